@@ -59,16 +59,16 @@ fn run() -> Result<(), Box<dyn std::error::Error>> {
     };
     if let Some(files) = files {
         println!("cargo::rustc-cfg=console_built");
-        embed(&files, &bundle::hash(&files), &out)?;
+        embed_files(&files, &bundle::hash(&files), &out)?;
     } else {
         let files = Files::from([("index.html".to_owned(), fs::read(STATUS_PAGE)?)]);
-        embed(&files, STATUS_PAGE_TAG, &out)?;
+        embed_files(&files, STATUS_PAGE_TAG, &out)?;
     }
     Ok(())
 }
 
 /// Writes the compressed files, and the table that `console.rs` includes.
-fn embed(files: &Files, tag: &str, out: &Path) -> io::Result<()> {
+fn embed_files(files: &Files, tag: &str, out: &Path) -> io::Result<()> {
     let mut table = format!(
         "/// The ETag of `index.html`.\nconst TAG: &str = {:?};\n\
          /// Name, media type, and gzip-compressed content.\n\

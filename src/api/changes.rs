@@ -38,7 +38,6 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// A draft as a client has sent it.
 pub struct Draft {
     pub replaces: Option<ChangeRef>,
     pub comment: String,
@@ -76,7 +75,7 @@ pub fn parse_action(text: &str) -> Result<ChangeAction, CallError> {
     })
 }
 
-/// Whether the base of an open change's item differs from its config.
+/// Whether a config has changed since an open change's item was drafted against it.
 pub fn is_stale(tables: &Tables, change: &Change, item: &ChangeItem) -> bool {
     let current = || Some(tables.get(change.name(item))?.formal.as_ref()?.md5);
     change.state.is_open() && current() != item.base
@@ -117,13 +116,13 @@ pub async fn propose(
         Code::AccessDenied | Code::ApprovalRequired => ErrorKind::Forbidden,
         Code::ResourceNotFound => ErrorKind::NotFound,
         Code::ResourceConflict => ErrorKind::Conflict,
-        Code::OverThreshold => return Err(over_limit(metrics, rejection.text.into_owned())),
+        Code::OverThreshold => return Err(over_limit_error(metrics, rejection.text.into_owned())),
         _ => ErrorKind::Invalid,
     };
     Err(CallError::new(reason, rejection.code, rejection.text))
 }
 
-fn over_limit(metrics: &metrics::Core, text: String) -> CallError {
+fn over_limit_error(metrics: &metrics::Core, text: String) -> CallError {
     metrics.inc(Counter::LimitChanges);
     CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, text)
 }
@@ -150,7 +149,7 @@ impl ChangeSession<'_> {
         self.claims.as_ref().map_or("", |claims| &claims.user.name)
     }
 
-    /// The caller, with only those roles that the namespace's policies name.
+    /// The calling user, with only those roles that the namespace's approval policies mention.
     fn actor(&self) -> Actor {
         let (identities, changes) = (self.tables.identities().load(), self.tables.changes());
         let policies = changes.policies(self.namespace);
@@ -177,7 +176,7 @@ impl ChangeSession<'_> {
         self.authenticator.check_permission(&claims.user, action, resource)
     }
 
-    fn may(&self, action: Action, change: &Change) -> bool {
+    fn is_permitted(&self, action: Action, change: &Change) -> bool {
         change.names().all(|name| self.check_permission(action, &resource(name)).is_ok())
     }
 
@@ -197,7 +196,6 @@ impl ChangeSession<'_> {
         Ok(())
     }
 
-    /// The permission on each config that an action requires.
     fn required_permission(&self, action: ChangeAction, change: &Change) -> Action {
         let is_review = action == ChangeAction::Approve
             && self.tables.changes().review(change).has_approver_roles();
@@ -207,7 +205,8 @@ impl ChangeSession<'_> {
     /// The names of the actions that the caller may take now, including `edit`.
     pub fn actions(&self, change: &Change) -> Vec<&'static str> {
         let (changes, actor) = (self.tables.changes(), self.actor());
-        let (review, may_write) = (changes.review(change), self.may(Action::Write, change));
+        let (review, may_write) =
+            (changes.review(change), self.is_permitted(Action::Write, change));
         let is_stale = change.items.iter().any(|item| is_stale(self.tables, change, item));
         let is_offered = |action: &&ChangeAction| {
             review.check(**action, &actor).is_ok()
@@ -231,7 +230,7 @@ impl ChangeSession<'_> {
         let (changes, mut readable) = (Arc::clone(&self.tables.changes()), Vec::new());
         for_each(changes.in_namespace(self.namespace).rev(), |stored| {
             let change = &stored.change;
-            if (change.state.is_open() || !open_only) && self.may(Action::Read, change) {
+            if (change.state.is_open() || !open_only) && self.is_permitted(Action::Read, change) {
                 readable.push(stored.clone());
             }
         })
@@ -272,9 +271,10 @@ impl ChangeSession<'_> {
         match items {
             0 => Err(CallError::invalid("the change has no items")),
             1..=ITEMS_MAX => Ok(()),
-            _ => {
-                Err(over_limit(self.metrics, format!("the limit is {ITEMS_MAX} items per change")))
-            }
+            _ => Err(over_limit_error(
+                self.metrics,
+                format!("the limit is {ITEMS_MAX} items per change"),
+            )),
         }
     }
 
@@ -291,7 +291,7 @@ impl ChangeSession<'_> {
         let caller = validate::config::Caller { client_ip, user: self.user(), now };
         let encoded = validate::batch::build_command(&batch, self.tables, self.settings, caller);
         let encoded = encoded.map_err(|error| match error.reason {
-            ErrorKind::TooLarge => over_limit(self.metrics, error.text.into_owned()),
+            ErrorKind::TooLarge => over_limit_error(self.metrics, error.text.into_owned()),
             _ => error,
         })?;
         drop(batch);
@@ -299,7 +299,7 @@ impl ChangeSession<'_> {
         let hash = move || contents::digest(&inputs.0, &inputs.1);
         let is_small = encoded.len() <= heap::UNCHECKED_BYTES;
         let digest = if is_small { hash() } else { jobs::run("review", hash).await? };
-        // A repeated request or pipeline continues with its draft, and keeps the approvals.
+        // A repeated request, such as a rerun pipeline, reuses its draft and keeps the approvals.
         let is_same = |StoredChange { change, .. }: &StoredChange| {
             change.digest == digest && change.state.is_open() && change.author == self.user()
         };
@@ -312,11 +312,12 @@ impl ChangeSession<'_> {
         let revision = self.submit(operation, &comment, &encoded).await?;
         match replaces {
             Some(ChangeRef { id, .. }) => self.find(id, None).await,
-            None => self.created_at(revision),
+            None => self.find_by_creation_revision(revision),
         }
     }
 
-    /// Returns the change after the action: the new one for a revert, and none for a deletion.
+    /// Applies an action and returns the resulting change: a new one for a revert, none for a
+    /// deletion.
     pub async fn act(
         &self,
         id: u64,
@@ -339,12 +340,12 @@ impl ChangeSession<'_> {
         let operation = ChangeOperation::Act { target, action, stage };
         let revision = self.submit(operation, comment, &[]).await?;
         match action {
-            ChangeAction::Revert => self.created_at(revision).map(Some),
+            ChangeAction::Revert => self.find_by_creation_revision(revision).map(Some),
             _ => Ok(self.tables.changes().get(self.namespace, id).cloned()),
         }
     }
 
-    fn created_at(&self, revision: u64) -> Result<Arc<StoredChange>, CallError> {
+    fn find_by_creation_revision(&self, revision: u64) -> Result<Arc<StoredChange>, CallError> {
         let changes = self.tables.changes();
         let mut transitions = changes.transitions(revision);
         let created = transitions.find(|(_, event)| event.kind == EventKind::Created);

@@ -26,7 +26,7 @@ pub struct BrowserHeaders<'a> {
     pub if_none_match: Option<&'a str>,
 }
 
-pub fn page(path: &str, context_path: &str, browser: BrowserHeaders<'_>) -> Option<Reply> {
+pub fn serve_page(path: &str, context_path: &str, browser: BrowserHeaders<'_>) -> Option<Reply> {
     if path == "/" && !context_path.is_empty() {
         return Some(redirect(&format!("{}/", context_path.trim_start_matches('/'))));
     }
@@ -47,11 +47,11 @@ pub fn page(path: &str, context_path: &str, browser: BrowserHeaders<'_>) -> Opti
                 "no-cache",
             ));
         }
-        let reply = with_header(file("index.html", browser)?, header::ETAG, TAG);
+        let reply = with_header(serve_file("index.html", browser)?, header::ETAG, TAG);
         return Some(with_cache_and_security(reply, "no-cache"));
     }
     // All other files have a hash of their content in their names.
-    Some(with_cache_and_security(file(rest, browser)?, "public, max-age=31536000, immutable"))
+    Some(with_cache_and_security(serve_file(rest, browser)?, "public, max-age=31536000, immutable"))
 }
 
 /// Redirects to a relative URL, because a proxy may serve this server under a path prefix.
@@ -63,7 +63,7 @@ pub(crate) fn redirect(to: &str) -> Reply {
     reply
 }
 
-fn file(name: &str, browser: BrowserHeaders<'_>) -> Option<Reply> {
+fn serve_file(name: &str, browser: BrowserHeaders<'_>) -> Option<Reply> {
     let (_, kind, gzipped) = PAGES.iter().find(|(page_name, ..)| *page_name == name)?;
     if browser.accepts_gzip {
         let reply = reply::with_type(StatusCode::OK, kind, Bytes::from_static(gzipped));
@@ -92,7 +92,7 @@ mod tests {
 
     const BROWSER: BrowserHeaders<'_> = BrowserHeaders { accepts_gzip: true, if_none_match: None };
 
-    fn header<'r>(reply: &'r Reply, name: &str) -> &'r str {
+    fn header_value<'r>(reply: &'r Reply, name: &str) -> &'r str {
         reply.headers().get(name).map_or("", |value| value.to_str().expect("a text"))
     }
 
@@ -108,15 +108,19 @@ mod tests {
             ("/next/index.html", "", "../"),
             ("/legacy/", "", "../"),
         ] {
-            let moved = page(path, context_path, BROWSER).expect(path);
-            assert_eq!((moved.status().as_u16(), header(&moved, "location")), (302, to), "{path}");
+            let moved = serve_page(path, context_path, BROWSER).expect(path);
+            assert_eq!(
+                (moved.status().as_u16(), header_value(&moved, "location")),
+                (302, to),
+                "{path}"
+            );
         }
         for (path, context_path) in
             [("/nacos/", "/nacos"), ("/nacos/index.html", "/nacos"), ("/", "")]
         {
-            let first = page(path, context_path, BROWSER).expect(path);
-            assert!(header(&first, "content-type").starts_with("text/html"), "{path}");
-            assert_eq!(header(&first, "content-encoding"), "gzip");
+            let first = serve_page(path, context_path, BROWSER).expect(path);
+            assert!(header_value(&first, "content-type").starts_with("text/html"), "{path}");
+            assert_eq!(header_value(&first, "content-encoding"), "gzip");
         }
         for path in [
             "/nacos/v1/ns/instance",
@@ -128,18 +132,19 @@ mod tests {
             "/x",
             "",
         ] {
-            assert!(page(path, "/nacos", BROWSER).is_none(), "{path}");
+            assert!(serve_page(path, "/nacos", BROWSER).is_none(), "{path}");
         }
     }
 
-    fn text_of(name: &str) -> String {
-        let reply = file(name, BrowserHeaders { accepts_gzip: false, ..BROWSER }).expect(name);
+    fn embedded_text(name: &str) -> String {
+        let reply =
+            serve_file(name, BrowserHeaders { accepts_gzip: false, ..BROWSER }).expect(name);
         String::from_utf8(reply.body().bytes().to_vec()).expect("UTF-8")
     }
 
     /// The files that `index.html` refers to. Vite lists every statically imported script there.
     fn initial_files() -> Vec<String> {
-        let html = text_of("index.html");
+        let html = embedded_text("index.html");
         html.split('"').filter_map(|part| part.strip_prefix("./")).map(str::to_owned).collect()
     }
 
@@ -150,10 +155,10 @@ mod tests {
         for extension in [".js", ".css", ".svg"] {
             assert!(names.iter().any(|name| name.ends_with(extension)), "{names:?}");
         }
-        let mut bytes = page("/", "", BROWSER).expect("index.html").body().bytes().len();
+        let mut bytes = serve_page("/", "", BROWSER).expect("index.html").body().bytes().len();
         for name in names {
-            let reply = page(&format!("/{name}"), "", BROWSER).expect(&name);
-            assert!(header(&reply, "cache-control").contains("immutable"), "{name}");
+            let reply = serve_page(&format!("/{name}"), "", BROWSER).expect(&name);
+            assert!(header_value(&reply, "cache-control").contains("immutable"), "{name}");
             bytes += reply.body().bytes().len();
         }
         assert!(bytes <= 150_000, "{bytes} bytes, compressed");
@@ -166,7 +171,8 @@ mod tests {
         // A CSS class of CodeMirror, and an event of uPlot.
         for marker in ["cm-announced", "dppxchange"] {
             let names = PAGES.iter().map(|(name, ..)| *name);
-            let holders: Vec<&str> = names.filter(|name| text_of(name).contains(marker)).collect();
+            let holders: Vec<&str> =
+                names.filter(|name| embedded_text(name).contains(marker)).collect();
             assert!(!holders.is_empty(), "no file contains {marker}");
             assert!(!first.iter().any(|name| holders.contains(&name.as_str())), "{holders:?}");
         }
@@ -174,8 +180,8 @@ mod tests {
 
     #[test]
     fn csp_forbids_inline_code_and_other_hosts() {
-        let first = page("/", "", BROWSER).expect("index.html");
-        let policy = header(&first, "content-security-policy");
+        let first = serve_page("/", "", BROWSER).expect("index.html");
+        let policy = header_value(&first, "content-security-policy");
         assert!(policy.starts_with("default-src 'none';"), "{policy}");
         for source in policy.split(';').flat_map(|directive| directive.split_whitespace().skip(1)) {
             assert!(["'self'", "'none'", "'script'"].contains(&source), "{policy}");
@@ -185,7 +191,7 @@ mod tests {
     #[test]
     fn matching_etag_returns_not_modified() {
         let again = BrowserHeaders { if_none_match: Some(TAG), ..BROWSER };
-        let reply = page("/", "", again).expect("an answer");
+        let reply = serve_page("/", "", again).expect("an answer");
         assert_eq!(reply.status(), StatusCode::NOT_MODIFIED);
     }
 }

@@ -90,7 +90,7 @@ use nacre_transport::http1::{ConnectionInfo, Incoming, Method, Request, StatusCo
 use nacre_transport::http1::{gzip, header, limits, pause};
 pub use node_info::{NodeInfo, Ports, Switches};
 use operation::{BoxedHandler, Handler, Inline, Operation};
-use request::{PROXY_HEADERS, decodable_encodings, header_str, parameters, source};
+use request::{PROXY_HEADERS, collect_parameters, decodable_encodings, header_str, source};
 use route::{Label, Route, RouteMatch, Routes};
 use std::io;
 use std::net::TcpListener;
@@ -190,7 +190,7 @@ impl Api {
     }
 
     pub fn body_bytes(&self) -> usize {
-        self.body_budget.used()
+        self.body_budget.used_bytes()
     }
 
     pub fn active_exports(&self) -> usize {
@@ -216,14 +216,14 @@ impl Api {
         let start_us = self.metrics.1.elapsed_us();
         let (head, body) = request.into_parts();
         let path = head.uri.path();
-        if let Err(reason) = sites::check(&head, self.info.hosts.as_deref()) {
+        if let Err(reason) = sites::check_host_and_origin(&head, self.info.hosts.as_deref()) {
             audit::record_origin_denial(&self, &head, conn.peer.ip(), reason);
             return response::with_security_headers(
-                response::error(StatusCode::FORBIDDEN, reason, path),
+                response::framework_error(StatusCode::FORBIDDEN, reason, path),
                 false,
             );
         }
-        if let Some(page) = self.page(&head) {
+        if let Some(page) = self.console_page(&head) {
             return page;
         }
         let (mut number, mut series) = (usize::MAX, None);
@@ -232,10 +232,10 @@ impl Api {
                 (number, series) =
                     (route_index(route), route.operation.histogram.map(Series::Http));
                 let reply = match admission::disabled_module(self.function_mode(), route) {
-                    Some(module) => Box::pin(admission::reject(route, module)).await,
+                    Some(module) => Box::pin(admission::reject_disabled_route(route, module)).await,
                     None => self.serve(route, conn, &head, body).await,
                 };
-                memory::within_budget(reply, &head.method, route)
+                memory::enforce_response_budget(reply, &head.method, route)
             }
             RouteMatch::OtherMethods(rows, indexes) => {
                 self.method_not_allowed(&head.method, path, rows, &indexes)
@@ -258,12 +258,12 @@ impl Api {
         let (counters, epoch) = &self.metrics;
         let RequestLabels { number, series, method, start_us } = labels;
         let reply = response::with_security_headers(reply, self.is_console);
-        let reply = if self.is_registry { extension::cross_origin(reply) } else { reply };
-        let reply = gzip::compressed(reply, encodings);
+        let reply = if self.is_registry { extension::allow_cross_origin(reply) } else { reply };
+        let reply = gzip::compress_if_accepted(reply, encodings);
         let elapsed_us = epoch.elapsed_us().saturating_sub(start_us);
         counters.record_http(number, method.as_str(), reply.status().as_u16(), elapsed_us);
         if let Some(series) = series {
-            counters.latency(series, elapsed_us * 1_000);
+            counters.record_latency(series, elapsed_us * 1_000);
         }
         reply
     }
@@ -273,7 +273,7 @@ impl Api {
     }
 
     /// The console's page at this path, if there is one and the console is enabled.
-    fn page(&self, head: &Parts) -> Option<Reply> {
+    fn console_page(&self, head: &Parts) -> Option<Reply> {
         let has_pages = self.info.console_enabled && !self.is_registry;
         if !has_pages || ![Method::GET, Method::HEAD].contains(&head.method) {
             return None;
@@ -283,7 +283,7 @@ impl Api {
             accepts_gzip: text(header::ACCEPT_ENCODING).contains("gzip"),
             if_none_match: header_str(head, header::IF_NONE_MATCH),
         };
-        console::page(head.uri.path(), &self.context_path, browser)
+        console::serve_page(head.uri.path(), &self.context_path, browser)
     }
 
     /// A copy for the console's port: only the console's routes, under their own context path.
@@ -292,7 +292,7 @@ impl Api {
         Self { routes, is_console: true, context_path: context_path.into(), ..self.clone() }
     }
 
-    /// A response that the operator's switches impose on v1 paths.
+    /// The response that the operator's switches force for a v1 path, if any.
     fn forced_response(&self, head: &Parts) -> Option<Reply> {
         if !self.is_naming_v1(head.uri.path()) {
             return None;
@@ -326,7 +326,7 @@ impl Api {
         let content_type = header_str(head, header::CONTENT_TYPE).unwrap_or_default();
         let mut files = Vec::new();
         let body = encoding::decode_body_bom(buffered.bytes());
-        let form = match parameters(head, route, content_type, &body, &mut files).await {
+        let form = match collect_parameters(head, route, content_type, &body, &mut files).await {
             Ok(form) => form,
             Err(rejection) => return response::rejection_reply(&rejection, version),
         };
@@ -362,7 +362,7 @@ impl Api {
                 // Some clients poll again immediately (`http-api.md` 15.2).
                 pause(REJECT_DELAY).await;
             }
-            let denied = identity::denied(denial, head.uri.path());
+            let denied = identity::denial_reply(denial, head.uri.path());
             self.log_if_watched(&input, &denied);
             return denied;
         }
@@ -377,8 +377,8 @@ impl Api {
     ) -> Result<BufferedBody, CallError> {
         let body = body::read_budgeted(incoming, bytes_max, &self.body_budget).await;
         body.map_err(|error| match error {
-            BodyError::OverBudget if memory::can_never_fit(head) => {
-                memory::rejection(RequestError::TooLarge)
+            BodyError::OverBudget if memory::always_exceeds_budget(head) => {
+                memory::memory_error(RequestError::TooLarge)
             }
             error => body_rejection(error, bytes_max),
         })
@@ -425,11 +425,11 @@ impl Api {
         }
         match operation.handler {
             Handler::Inline(Inline::InstanceList) => instance::list(self, input).await,
-            Handler::Inline(Inline::HostList) => instance::hosts(self, input).await,
+            Handler::Inline(Inline::HostList) => instance::list_hosts(self, input).await,
             Handler::Inline(Inline::Heartbeat) => instance::heartbeat(self, input).await,
             Handler::Inline(Inline::Config(read)) => config::read(self, read, input).await,
             Handler::Boxed(handler) => self.call_boxed(operation, handler, input).await,
-            Handler::Unsupported(reason) => Err(unsupported(reason)),
+            Handler::Unsupported(reason) => Err(unsupported_error(reason)),
             Handler::Consul(_) => Err(unexpected_reply()),
         }
     }
@@ -465,20 +465,19 @@ impl Api {
         }
     }
 
-    /// The instances of a service, encoded by `write`.
-    async fn instances(
+    async fn encode_instances(
         &self,
         call: Call,
         write: impl FnOnce(&View, &Filter) -> Bytes,
     ) -> Result<Bytes, CallError> {
-        let (view, filter) = self.view(call).await?;
+        let (view, filter) = self.fetch_view(call).await?;
         // Reserve memory for the list and for one copy that is renamed or wrapped in an envelope.
         let _room = memory::reserve(2 * view.bytes())?;
         Ok(write(&view, &filter))
     }
 
     /// The view of a service, and the filter that selects the instances visible to the caller.
-    async fn view(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), CallError> {
+    async fn fetch_view(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), CallError> {
         match self.call_shard(call).await? {
             CallResult::Instances { view, filter } => Ok((view, filter)),
             other => Err(unexpected_result(&other)),
@@ -494,7 +493,7 @@ impl Api {
             && input.claims.as_ref().is_none_or(is_granted)
     }
 
-    /// Nacos' parameter check, for names that no shard validates.
+    /// Runs Nacos' parameter check on names that the shard does not validate.
     fn check_names(&self, params: &Params<'_>) -> Result<(), CallError> {
         match self.info.config.param_check {
             true => check::validate_params(params, 0)
@@ -550,7 +549,7 @@ impl Api {
             Label::Inner => false,
         };
         const MESSAGE: &str = r#"{"code":40000,"message":"Current API will be deprecated, please use API(s) under /v3","data":null}"#;
-        (!is_enabled).then(|| response::error(StatusCode::GONE, MESSAGE, path))
+        (!is_enabled).then(|| response::framework_error(StatusCode::GONE, MESSAGE, path))
     }
 
     fn is_naming_v1(&self, path: &str) -> bool {
@@ -570,10 +569,10 @@ impl Api {
         let mut reply = if method == Method::OPTIONS {
             reply::text(StatusCode::OK, "")
         } else if self.is_naming_v1(path) {
-            no_such_api(method, path)
+            no_such_api_reply(method, path)
         } else {
             let message = format!("Request method '{method}' is not supported.");
-            response::error(StatusCode::METHOD_NOT_ALLOWED, &message, path)
+            response::framework_error(StatusCode::METHOD_NOT_ALLOWED, &message, path)
         };
         reply.headers_mut().insert(header::ALLOW, allow);
         reply
@@ -581,7 +580,7 @@ impl Api {
 
     fn not_found(&self, method: &Method, path: &str) -> Reply {
         if self.is_naming_v1(path) {
-            return no_such_api(method, path);
+            return no_such_api_reply(method, path);
         }
         if self.is_console {
             let message = format!(
@@ -589,19 +588,19 @@ impl Api {
                  and admin APIs are on port {}",
                 self.info.ports.http
             );
-            return response::error(StatusCode::NOT_FOUND, &message, path);
+            return response::framework_error(StatusCode::NOT_FOUND, &message, path);
         }
         let message = format!(
             "unknown path: HTTP API paths start with {}/v1, /v2 or /v3; clients of 2.x and later \
              use gRPC on port {}",
             self.info.context_path, self.info.ports.grpc
         );
-        response::error(StatusCode::NOT_FOUND, &message, path)
+        response::framework_error(StatusCode::NOT_FOUND, &message, path)
     }
 }
 
 /// Nacos' text for unknown paths below `/v1/ns`.
-fn no_such_api(method: &Method, path: &str) -> Reply {
+fn no_such_api_reply(method: &Method, path: &str) -> Reply {
     let text = format!("no such api:{method}:{}", response::truncate_path(path));
     reply::text(StatusCode::NOT_IMPLEMENTED, text)
 }
@@ -618,7 +617,7 @@ fn unexpected_reply() -> CallError {
     CallError::new(ErrorKind::Failed, Code::ServerError, "internal error: unexpected response type")
 }
 
-fn unsupported(reason: &'static str) -> CallError {
+fn unsupported_error(reason: &'static str) -> CallError {
     CallError::new(ErrorKind::NotImplemented, Code::ApiFunctionDisabled, reason)
 }
 

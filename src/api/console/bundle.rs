@@ -46,8 +46,8 @@ pub fn build(out_dir: &Path) -> Result<Files, BuildError> {
     for input in INSTALL_INPUTS.iter().chain(&BUILD_INPUTS) {
         println!("cargo::rerun-if-changed={PROJECT}/{input}");
     }
-    let manifests = read(Path::new(PROJECT), &INSTALL_INPUTS)?;
-    let mut sources = read(Path::new(PROJECT), &BUILD_INPUTS)?;
+    let manifests = read_files(Path::new(PROJECT), &INSTALL_INPUTS)?;
+    let mut sources = read_files(Path::new(PROJECT), &BUILD_INPUTS)?;
     sources.extend(manifests.clone());
 
     let work = target_directory(out_dir).join("console/project");
@@ -69,17 +69,19 @@ pub fn build(out_dir: &Path) -> Result<Files, BuildError> {
         run_if_changed(&work.join("install.stamp"), &manifests, || {
             let install = ["ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund"];
             let options = ["--cache=npm-cache", "--no-update-notifier"];
-            run(Command::new("npm").args(install).args(options).current_dir(&work))
+            run_command(Command::new("npm").args(install).args(options).current_dir(&work))
                 .map(drop)
                 .map_err(BuildError::Unavailable)
         })?;
         let vite = ["node_modules/vite/bin/vite.js", "build", "--outDir=dist"];
-        run(Command::new("node").args(vite).env("NODE_ENV", "production").current_dir(&work))
-            .map(drop)
-            .map_err(BuildError::Vite)
+        run_command(
+            Command::new("node").args(vite).env("NODE_ENV", "production").current_dir(&work),
+        )
+        .map(drop)
+        .map_err(BuildError::Vite)
     })?;
 
-    let mut files = read(&work.join("dist"), &[""])?;
+    let mut files = read_files(&work.join("dist"), &[""])?;
     files.remove(LICENSES);
     Ok(files)
 }
@@ -120,7 +122,8 @@ fn run_if_changed(
 
 /// Vite needs Node.js 20.19, or 22.12 or later.
 fn check_node() -> Result<(), BuildError> {
-    let version = run(Command::new("node").arg("--version")).map_err(BuildError::Unavailable)?;
+    let version =
+        run_command(Command::new("node").arg("--version")).map_err(BuildError::Unavailable)?;
     let version = version.trim();
     let mut numbers = version.trim_start_matches('v').split('.').map(str::parse::<u32>);
     match (numbers.next(), numbers.next()) {
@@ -134,7 +137,7 @@ fn check_node() -> Result<(), BuildError> {
 }
 
 /// Returns the standard output, or a message whose first line is a summary.
-fn run(command: &mut Command) -> Result<String, String> {
+fn run_command(command: &mut Command) -> Result<String, String> {
     let program = command.get_program().display().to_string();
     let output = command.output().map_err(|error| format!("cannot run {program}: {error}"))?;
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
@@ -145,7 +148,7 @@ fn run(command: &mut Command) -> Result<String, String> {
     Err(format!("`{program} {subcommand}` failed ({})\n{stdout}{stderr}", output.status))
 }
 
-fn read(root: &Path, names: &[&str]) -> io::Result<Files> {
+fn read_files(root: &Path, names: &[&str]) -> io::Result<Files> {
     let mut files = Files::new();
     let mut pending: Vec<_> = names.iter().map(|name| root.join(name)).collect();
     while let Some(path) = pending.pop() {

@@ -21,7 +21,6 @@ use serde::Deserialize;
 use std::borrow::Cow;
 use std::net::IpAddr;
 
-/// The default product and its service name.
 const DEFAULT_PRODUCT: &str = "nacos";
 const PRODUCT_SERVICE: &str = "nacos.as.default";
 
@@ -59,7 +58,7 @@ impl<'a> ListKey<'a> {
         Name { namespace: String::new(), group: String::new(), service }
     }
 
-    fn no_product(self) -> CallError {
+    fn product_not_found_error(self) -> CallError {
         let text = format!("product={} not found.", response::truncate_path(self.product));
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     }
@@ -68,7 +67,7 @@ impl<'a> ListKey<'a> {
     fn respond(self, lookup: ListLookup) -> Outcome {
         match lookup {
             ListLookup::Servers(servers) => Ok(reply::text(StatusCode::OK, servers)),
-            ListLookup::NoProduct => Err(self.no_product()),
+            ListLookup::NoProduct => Err(self.product_not_found_error()),
             ListLookup::NoCluster => {
                 let (product, cluster) =
                     (response::truncate_path(self.product), response::truncate_path(self.cluster));
@@ -88,7 +87,7 @@ enum ListLookup {
 }
 
 /// Whether the error means that the name does not exist or is invalid.
-fn is_unknown(error: &CallError) -> bool {
+fn is_not_found_or_invalid(error: &CallError) -> bool {
     matches!(error.reason, ErrorKind::Invalid | ErrorKind::NotFound)
 }
 
@@ -100,7 +99,7 @@ struct Server<'a> {
 }
 
 /// `/{product}/{cluster}`, any method.
-pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn get_server_list(api: &Api, input: &Input<'_>) -> Outcome {
     let key = ListKey::from_input(input);
     match lookup_list(api, key).await? {
         ListLookup::NoProduct if is_in_context_path(api, input) => {
@@ -117,7 +116,7 @@ fn is_in_context_path(api: &Api, input: &Input<'_>) -> bool {
 }
 
 /// `/serverlist`: the default list, or else the members of this node's cluster.
-pub(super) async fn default_list(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn get_default_server_list(api: &Api, input: &Input<'_>) -> Outcome {
     let servers = match lookup_list(
         api,
         ListKey { product: DEFAULT_PRODUCT, cluster: DEFAULT_LIST },
@@ -144,11 +143,11 @@ async fn lookup_list(api: &Api, key: ListKey<'_>) -> Result<ListLookup, CallErro
     // A comma would separate several clusters.
     let result = match key.cluster.contains(',') {
         true => Err(CallError::invalid("not a valid cluster name")),
-        false => api.instances(call, |view, filter| view.hosts_body(filter, false)).await,
+        false => api.encode_instances(call, |view, filter| view.hosts_body(filter, false)).await,
     };
     let json = match result {
         Ok(hosts) => hosts,
-        Err(error) if !is_unknown(&error) => return Err(error),
+        Err(error) if !is_not_found_or_invalid(&error) => return Err(error),
         Err(_) if product_exists(api, key).await? => return Ok(ListLookup::NoCluster),
         Err(_) => return Ok(ListLookup::NoProduct),
     };
@@ -167,7 +166,7 @@ async fn product_exists(api: &Api, key: ListKey<'_>) -> Result<bool, CallError> 
     let call = Call::Service { name: key.service(), with_instances: false };
     match api.call_shard(call).await {
         Ok(_) => Ok(true),
-        Err(error) if is_unknown(&error) => Ok(false),
+        Err(error) if is_not_found_or_invalid(&error) => Ok(false),
         Err(error) => Err(error),
     }
 }
@@ -233,7 +232,7 @@ async fn create_list(api: &Api, key: ListKey<'_>) -> Result<(), CallError> {
 pub(super) async fn remove_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     let key = ListKey::from_input(input);
     if input.form.get("ips").is_some() && !product_exists(api, key).await? {
-        return Err(key.no_product());
+        return Err(key.product_not_found_error());
     }
     let addresses = match parse_addresses(input)? {
         Ok(addresses) => addresses,
@@ -258,7 +257,7 @@ fn parse_addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply
     let Some(text) = input.form.get("ips") else {
         const MESSAGE: &str =
             "Required request parameter 'ips' for method parameter type String is not present";
-        return Ok(Err(response::error(StatusCode::BAD_REQUEST, MESSAGE, input.path)));
+        return Ok(Err(response::framework_error(StatusCode::BAD_REQUEST, MESSAGE, input.path)));
     };
     if list::words(text).next().is_none() {
         return Err(CallError::invalid("ips must not be empty."));

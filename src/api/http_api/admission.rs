@@ -1,8 +1,8 @@
-//! Rejects requests before their handler: by function mode, by rate limit, or because the node's
-//! lists are wrong.
+//! Rejects requests before their handler runs: for a disabled module, a rate limit, or incomplete
+//! instance lists.
 
 use super::route::Route;
-use super::{Api, CallError, REJECT_DELAY, Reply, response, unsupported};
+use super::{Api, CallError, REJECT_DELAY, Reply, response, unsupported_error};
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_transport::http1::{StatusCode, header, pause, reply};
 
@@ -12,18 +12,19 @@ pub fn disabled_module(mode: FunctionMode, route: &Route) -> Option<Module> {
 
 /// Responds with 501 for a disabled route. Nacos responds with 404, which a config client mistakes
 /// for a deleted config and then discards its local copy.
-pub async fn reject(route: &Route, module: Module) -> Reply {
+pub async fn reject_disabled_route(route: &Route, module: Module) -> Reply {
     if route.operation.is_poll() {
         pause(REJECT_DELAY).await;
     }
-    response::rejection_reply(&unsupported(module.disabled_message()), route.version())
+    response::rejection_reply(&unsupported_error(module.disabled_message()), route.version())
 }
 
-/// A parameter that makes an admin route fail on incomplete lists, as client routes do.
+/// The parameter that makes an admin route fail, like client routes, if instance lists are
+/// incomplete.
 pub const REQUIRE_COMPLETE: &str = "requireComplete";
 
-/// Rejects a read of services or instances while another node has better lists. Operators get this
-/// node's own view, unless they require a complete one.
+/// Rejects a read of services or instances while this node's lists are incomplete and another
+/// node's are complete. Operator routes are exempt unless they set `requires_complete`.
 pub fn check_lists(api: &Api, route: &Route, requires_complete: bool) -> Result<(), CallError> {
     match route.reads_lists() && (requires_complete || !route.is_for_operators()) {
         true => api.info.readiness.check_lists(),

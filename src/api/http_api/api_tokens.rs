@@ -1,5 +1,3 @@
-//! Creates, lists and revokes API tokens.
-
 use super::input::Input;
 use super::operation::Requirement::UserManagement;
 use super::operation::prelude::*;
@@ -42,7 +40,7 @@ fn to_json(name: &str, token: &ApiToken) -> Value {
     })
 }
 
-fn name<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
+fn token_name_param<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
     let name = input.required("name")?.trim();
     let is_legal = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
     if name.len() > NAME_BYTES_MAX || !name.chars().all(is_legal) {
@@ -59,7 +57,7 @@ fn list(api: &Api) -> Value {
 }
 
 async fn create(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let (name, role) = (name(input)?, input.required("role")?.trim());
+    let (name, role) = (token_name_param(input)?, input.required("role")?.trim());
     let ttl_s @ 1..=TTL_SECONDS_MAX = input.required_int("ttlSeconds")? else {
         return Err(CallError::invalid(format!("ttlSeconds must be 1 to {TTL_SECONDS_MAX}")));
     };
@@ -85,6 +83,6 @@ async fn create(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 }
 
 async fn revoke(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let command = Command::RevokeToken { name: name(input)? }.encode();
+    let command = Command::RevokeToken { name: token_name_param(input)? }.encode();
     propose(&api.shard_client, &api.metrics.0, command).await.map(|_| true.into())
 }

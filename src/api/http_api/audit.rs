@@ -31,7 +31,7 @@ pub(super) fn start_record(
     if effect == Effect::Read || effect == Effect::Heartbeat && denial.is_none() {
         return None;
     }
-    let source = source(api, route, (&input.method, input.headers), peer, input.source);
+    let source = request_source(api, route, (&input.method, input.headers), peer, input.source);
     if effect == Effect::Login {
         return Some(Request::from_login(source));
     }
@@ -42,7 +42,7 @@ pub(super) fn start_record(
     };
     let request = Request::new(source, effect == Effect::Durable);
     request.set_params(audit::format_params(input.form.iter()));
-    request.set_authorization(&user, &permissions::resource(route, input), denial);
+    request.set_authorization(&user, &permissions::target_resource(route, input), denial);
     Some(request)
 }
 
@@ -53,12 +53,12 @@ pub(super) fn record_origin_denial(api: &Api, head: &Parts, peer: IpAddr, reason
         && !matches!(route_effect(route, &head.method), Effect::Read | Effect::Login)
     {
         let from = super::source(peer.to_canonical(), head, &api.info.trusted_proxies);
-        let source = source(api, route, (&head.method, &head.headers), peer, from);
+        let source = request_source(api, route, (&head.method, &head.headers), peer, from);
         Request::new(source, true).finish_with_reason(403, reason);
     }
 }
 
-fn source(
+fn request_source(
     api: &Api,
     route: &Route,
     (method, headers): (&Method, &HeaderMap),

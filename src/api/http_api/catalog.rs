@@ -5,8 +5,8 @@
 
 use super::input::Input;
 use super::route::Version;
-use super::service::{fetch, hidden_items, hide_passwords};
-use super::service_detail::ServiceForm;
+use super::service::{fetch_encoded, hidden_items, hide_passwords};
+use super::service_detail::ServiceFormat;
 use super::service_pattern::{self, ServicePattern};
 use super::top::TopK;
 use super::{Api, CallError, Outcome};
@@ -25,12 +25,12 @@ use std::cmp::Ordering;
 const PAGE_SIZE_MAX: i64 = 500;
 
 /// Handles `/catalog/services` and v3's service list.
-pub(super) async fn services(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn get_services(api: &Api, input: &Input<'_>) -> Outcome {
     list_services(api, input, false).await
 }
 
 /// Handles `/v3/console/nacre/services`, which omits the services that the caller may not read.
-pub(super) async fn readable_services(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn get_readable_services(api: &Api, input: &Input<'_>) -> Outcome {
     list_services(api, input, true).await
 }
 
@@ -93,10 +93,10 @@ async fn list_services(api: &Api, input: &Input<'_>, readable_only: bool) -> Out
     let with_instances = input.flag("withInstances")?.unwrap_or(false);
     let (mut count, mut services) = find_services(api, input, readable_only).await?;
     let form = match (with_instances, version) {
-        (false, _) if input.path.contains("/v3/console/") => ServiceForm::ConsoleSummary,
-        (false, _) => ServiceForm::Summary,
-        (true, Version::V3) => ServiceForm::Full,
-        (true, _) => ServiceForm::Hosts,
+        (false, _) if input.path.contains("/v3/console/") => ServiceFormat::ConsoleSummary,
+        (false, _) => ServiceFormat::Summary,
+        (true, Version::V3) => ServiceFormat::Full,
+        (true, _) => ServiceFormat::Hosts,
     };
     if let Some(hidden) = hidden_items(api, input) {
         let listed = services.len();
@@ -159,25 +159,25 @@ async fn list_by_health(
             });
             for row in matches {
                 count += 1;
-                top.push((unhealthy && row.any_available, ByName(row.service)));
+                top.push((unhealthy && row.any_available, ServiceByName(row.service)));
             }
         }
     }
     let page = top.into_page(skipped).await;
-    Ok((count, page.into_iter().map(|(_, ByName(service))| service).collect()))
+    Ok((count, page.into_iter().map(|(_, ServiceByName(service))| service).collect()))
 }
 
 /// Orders services of one namespace by group, then name.
 #[derive(PartialEq, Eq)]
-struct ByName(ServiceKey);
+struct ServiceByName(ServiceKey);
 
-impl Ord for ByName {
+impl Ord for ServiceByName {
     fn cmp(&self, other: &Self) -> Ordering {
         (self.0.group(), self.0.service()).cmp(&(other.0.group(), other.0.service()))
     }
 }
 
-impl PartialOrd for ByName {
+impl PartialOrd for ServiceByName {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
@@ -191,13 +191,13 @@ async fn encode_services(
     api: &Api,
     input: &Input<'_>,
     services: &[ServiceKey],
-    form: ServiceForm,
+    form: ServiceFormat,
 ) -> Result<Vec<Vec<u8>>, CallError> {
     let mut lines = Vec::with_capacity(services.len());
     // Use small batches if instances are included, because each reply then copies a whole service.
     let (batch_size, mut bytes) = (if form.has_hosts() { 2 } else { CONCURRENT_CALLS }, 0);
     for services in services.chunks(batch_size) {
-        // Stops early if there is no memory to join the lines.
+        // Fail early if there is no memory to concatenate the encoded services.
         drop(memory::reserve(bytes)?);
         let send = |service: &ServiceKey| {
             let (namespace, group) = (service.namespace().to_owned(), service.group().to_owned());
@@ -232,25 +232,25 @@ fn list_with_count(version: Version, count: usize, key: &str, list: &[u8]) -> su
 }
 
 /// Handles `/catalog/service`.
-pub(super) async fn service(api: &Api, input: &Input<'_>) -> Outcome {
-    let json = fetch(api, input, ServiceForm::Catalog).await?;
+pub(super) async fn get_service(api: &Api, input: &Input<'_>) -> Outcome {
+    let json = fetch_encoded(api, input, ServiceFormat::Catalog).await?;
     Ok(response::versioned_json(input.version, json.into()))
 }
 
-/// v3's console: one page of a service's instances, of all clusters or of one.
-pub(super) async fn instance_page(api: &Api, input: &Input<'_>) -> Outcome {
+/// Handles the v3 console's page of a service's instances, from all clusters or from one.
+pub(super) async fn get_instance_page(api: &Api, input: &Input<'_>) -> Outcome {
     let (clusters, name) = (input.text("clusterName"), input.name()?);
     let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let call = Call::List { name, clusters, healthy_only, needs: MustExist::Service, poller: None };
-    let (view, filter) = api.view(call).await?;
+    let (view, filter) = api.fetch_view(call).await?;
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts) = view.hosts_page(&filter, start, items);
     Ok(response::page(count, page_no, page_size, &hosts))
 }
 
 /// `/catalog/instances`: one page of a service's instances, including disabled ones.
-pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn get_instances(api: &Api, input: &Input<'_>) -> Outcome {
     let (key, clusters) = match input.version {
         Version::V1 => ("list", input.required("clusterName")?),
         _ => ("instances", input.get("clusterName").unwrap_or_default()),
@@ -260,7 +260,7 @@ pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
     let page_size = input.required_int("pageSize")?.min(PAGE_SIZE_MAX);
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let call = Call::List { name, clusters, healthy_only, needs: MustExist::Service, poller: None };
-    let (view, filter) = match api.view(call).await {
+    let (view, filter) = match api.fetch_view(call).await {
         Err(error) if error.reason == ErrorKind::NotFound && input.version == Version::V2 => {
             return Ok(list_with_count(input.version, 0, key, b"[]"));
         }

@@ -5,7 +5,7 @@ mod json;
 mod policies;
 pub(super) mod survey;
 
-use super::config::batch::{Item, LogEntry, namespace};
+use super::config::batch::{ApplyLogEntry, Item, namespace};
 use super::document::Document;
 use super::input::Input;
 use super::operation::prelude::*;
@@ -23,7 +23,7 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 pub static OPERATIONS: &[Operation] = &[
-    config!(|api, input| save(api, input, false).await)
+    config!(|api, input| save_draft(api, input, false).await)
         .authenticated()
         .content()
         .point(Point::ConfigPublish)
@@ -31,7 +31,7 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["{} namespaceId source"])
         .route(Post, "/v3/admin/cs/change", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/change", WRITE_CONSOLE),
-    config!(|api, input| save(api, input, true).await)
+    config!(|api, input| save_draft(api, input, true).await)
         .authenticated()
         .content()
         .point(Point::ConfigPublish)
@@ -39,30 +39,30 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["{} namespaceId id!:i digest! source"])
         .route(Put, "/v3/admin/cs/change", WRITE_ADMIN)
         .route(Put, "/v3/console/cs/change", WRITE_CONSOLE),
-    config!(detail)
+    config!(get_change)
         .authenticated()
         .reads_configs()
         .takes(&["namespaceId id!:i"])
         .route(Get, "/v3/admin/cs/change", READ_ADMIN)
         .route(Get, "/v3/console/cs/change", READ_CONSOLE),
-    config!(list)
+    config!(list_changes)
         .authenticated()
         .reads_configs()
         .takes(&["namespaceId open:b"])
         .route(Get, "/v3/admin/cs/change/list", READ_ADMIN)
         .route(Get, "/v3/console/cs/change/list", READ_CONSOLE),
-    config!(item)
+    config!(get_change_item)
         .authenticated()
         .reads_configs()
         .takes(&["namespaceId id!:i groupName! dataId!"])
         .route(Get, "/v3/admin/cs/change/item", READ_ADMIN)
         .route(Get, "/v3/console/cs/change/item", READ_CONSOLE),
-    config!(clients)
+    config!(list_change_clients)
         .authenticated()
         .takes(&["namespaceId id!:i"])
         .route(Get, "/v3/admin/cs/change/clients", READ_ADMIN)
         .route(Get, "/v3/console/cs/change/clients", READ_CONSOLE),
-    config!(act)
+    config!(apply_action)
         .authenticated()
         .takes(&["namespaceId id!:i action! digest stage:i comment"])
         .route(Post, "/v3/admin/cs/change/action", WRITE_ADMIN)
@@ -91,7 +91,7 @@ struct DraftBody {
     items: Vec<Item>,
     comment: Option<String>,
     plan: Option<json::PlanJson>,
-    apply: Option<LogEntry>,
+    apply: Option<ApplyLogEntry>,
 }
 
 /// Counts the elements of a draft without allocating them.
@@ -108,7 +108,7 @@ struct PlanSize {
     services: Vec<IgnoredAny>,
 }
 
-async fn session<'a>(
+async fn open_session<'a>(
     api: &'a Api,
     input: &'a Input<'_>,
     action: Action,
@@ -128,54 +128,55 @@ async fn session<'a>(
     session.open(action).await
 }
 
-fn id(input: &Input<'_>) -> Result<u64, CallError> {
+fn change_id_param(input: &Input<'_>) -> Result<u64, CallError> {
     let id = input.required("id")?.trim().parse();
     id.map_err(|_| CallError::invalid("invalid id: expected the number of a change"))
 }
 
-async fn save(api: &Api, input: &Input<'_>, is_edit: bool) -> Result<Value, CallError> {
-    let session = session(api, input, Action::Write).await?;
+async fn save_draft(api: &Api, input: &Input<'_>, is_edit: bool) -> Result<Value, CallError> {
+    let session = open_session(api, input, Action::Write).await?;
     let replaces = match is_edit {
-        true => {
-            Some(ChangeRef { id: id(input)?, digest: parse_digest(input.required("digest")?)? })
-        }
+        true => Some(ChangeRef {
+            id: change_id_param(input)?,
+            digest: parse_digest(input.required("digest")?)?,
+        }),
         false => None,
     };
-    let size = input.object::<DraftSize>()?;
+    let size = input.json_body::<DraftSize>()?;
     let plan_size = size.plan.map(|plan| (plan.stages.len(), plan.services.len()));
     session.check_size(size.items.len(), plan_size)?;
-    let DraftBody { items, comment, plan, apply } = input.object::<DraftBody>()?;
+    let DraftBody { items, comment, plan, apply } = input.json_body::<DraftBody>()?;
     let batch = BatchRequest {
         namespace: session.namespace.to_owned(),
         source: input.text("source"),
-        apply: apply.map(LogEntry::into_request).transpose()?,
+        apply: apply.map(ApplyLogEntry::into_request).transpose()?,
         dry_run: false,
         items: items.into_iter().map(|item| item.into_request(session.namespace)).collect(),
     };
     let plan = plan.map(json::PlanJson::into_plan).transpose().map_err(CallError::invalid)?;
     let draft = Draft { replaces, comment: comment.unwrap_or_default(), plan, batch };
-    Ok(json::detail(&session, &session.save(draft).await?.change))
+    Ok(json::detail_json(&session, &session.save(draft).await?.change))
 }
 
-async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let session = session(api, input, Action::Read).await?;
-    Ok(json::detail(&session, &session.get(id(input)?).await?.change))
+async fn get_change(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let session = open_session(api, input, Action::Read).await?;
+    Ok(json::detail_json(&session, &session.get(change_id_param(input)?).await?.change))
 }
 
-async fn list(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
-    let session = session(api, input, Action::Read).await?;
+async fn list_changes(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
+    let session = open_session(api, input, Action::Read).await?;
     let (all, mut rows) = (session.list(input.flag("open")? == Some(true)).await, Vec::new());
     for_each(all, |stored| rows.push((session.actions(&stored.change), stored))).await;
     let tables = api.tables.clone();
     Ok(Document::default().array(rows, move |(actions, stored)| {
-        Some(json::summary(&tables, &stored.change, &actions))
+        Some(json::summary_json(&tables, &stored.change, &actions))
     }))
 }
 
-async fn item(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
-    let session = session(api, input, Action::Read).await?;
+async fn get_change_item(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
+    let session = open_session(api, input, Action::Read).await?;
     let (group, data_id) = (input.required("groupName")?, input.required("dataId")?);
-    let stored = session.get(id(input)?).await?;
+    let stored = session.get(change_id_param(input)?).await?;
     let name = stored.change.names().find(|name| (name.group, name.data_id) == (group, data_id));
     let name = name.ok_or_else(|| {
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, "the change has no such item")
@@ -184,25 +185,28 @@ async fn item(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let after = changes::content(&stored.batch, name)?;
     let bytes = before.iter().chain(&after).map(|(content, _)| content.len()).sum();
     let mut item = json!({ "digest": hex::encode(stored.change.digest) });
-    (item["before"], item["after"]) = (json::version(before), json::version(after));
+    (item["before"], item["after"]) =
+        (json::item_version_json(before), json::item_version_json(after));
     Ok(Document::from(item).with_held_bytes(bytes))
 }
 
-async fn clients(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let stored = session(api, input, Action::Read).await?.get(id(input)?).await?;
-    let observed = survey::listeners(api, &stored.change).await;
-    memory::check_collected(observed.listeners.len())?;
-    Ok(json::clients(&stored.change, &observed))
+async fn list_change_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let stored = open_session(api, input, Action::Read).await?.get(change_id_param(input)?).await?;
+    let observed = survey::cluster_listeners(api, &stored.change).await;
+    memory::check_list_memory(observed.listeners.len())?;
+    Ok(json::clients_json(&stored.change, &observed))
 }
 
-async fn act(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+async fn apply_action(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let action = input.required("action").and_then(parse_action);
     let is_approval = action == Ok(ChangeAction::Approve);
     let session =
-        session(api, input, if is_approval { Action::Read } else { Action::Write }).await?;
+        open_session(api, input, if is_approval { Action::Read } else { Action::Write }).await?;
     let digest = input.get("digest").map(parse_digest).transpose()?;
     let stage = input.get("stage").map(|stage| stage.trim().parse()).transpose();
     let stage = stage.map_err(|_| CallError::invalid("invalid stage: expected a number"))?;
-    let stored = session.act(id(input)?, action?, (digest, stage), &input.text("comment")).await?;
-    Ok(stored.map_or(Value::Null, |stored| json::detail(&session, &stored.change)))
+    let stored = session
+        .act(change_id_param(input)?, action?, (digest, stage), &input.text("comment"))
+        .await?;
+    Ok(stored.map_or(Value::Null, |stored| json::detail_json(&session, &stored.change)))
 }

@@ -15,16 +15,16 @@ use super::operation::prelude::*;
 use super::route::Version;
 use super::{Api, CallError, Outcome, memory, response};
 use find::{AddressScan, ClientData};
-pub(super) use find::{connections, persistent_clients};
+pub(super) use find::{count_persistent_clients, for_each_connection};
 use nacre_proto::code::Code;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::inspection::clients::{PublisherRow, Role, SubscriberRow};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::ErrorKind;
 use serde_json::{Value, json};
-pub(super) use service::{names, readable_services, statuses};
+pub(super) use service::{list_instance_statuses, list_service_names, readable_services};
 use std::collections::BTreeSet;
-pub(super) use subscribers::subscribers;
+pub(super) use subscribers::list_subscribers;
 
 /// Maximum rows per response. Nacos does not paginate these lists; a longer one is rejected, and
 /// the error names a paginated command.
@@ -35,50 +35,50 @@ const fn client_query(operation: Operation) -> Operation {
 }
 
 pub(super) static OPERATIONS: &[Operation] = &[
-    client_query(naming!(|api, _| list(api).await))
-        .legacy(Get, "/v2/ns/client/list", Admin, READ)
+    client_query(naming!(|api, _| list_clients(api).await))
+        .legacy_route(Get, "/v2/ns/client/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    client_query(naming!(detail))
+    client_query(naming!(get_client))
         .takes(&["clientId!"])
-        .legacy(Get, "/v2/ns/client", Admin, READ)
+        .legacy_route(Get, "/v2/ns/client", Admin, READ)
         .route(Get, "/v3/admin/ns/client", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
     client_query(naming!(list_publications))
         .takes(&["clientId!"])
-        .legacy(Get, "/v2/ns/client/publish/list", Admin, READ)
+        .legacy_route(Get, "/v2/ns/client/publish/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/publish/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
     client_query(naming!(list_subscriptions))
         .takes(&["clientId!"])
-        .legacy(Get, "/v2/ns/client/subscribe/list", Admin, READ)
+        .legacy_route(Get, "/v2/ns/client/subscribe/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/subscribe/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    client_query(naming!(service::publishers))
+    client_query(naming!(service::list_publishers))
         .takes(&[SERVICE, "ephemeral:b ip port:i"])
-        .legacy(Get, "/v2/ns/client/service/publisher/list", Admin, READ)
+        .legacy_route(Get, "/v2/ns/client/service/publisher/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/service/publisher/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    client_query(naming!(service::subscriber_clients))
+    client_query(naming!(service::list_subscriber_clients))
         .takes(&[SERVICE, "ephemeral:b ip port:i"])
-        .legacy(Get, "/v2/ns/client/service/subscriber/list", Admin, READ)
+        .legacy_route(Get, "/v2/ns/client/service/subscriber/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/service/subscriber/list", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
-    naming!(|_, input| responsible_server(input))
+    naming!(|_, input| get_responsible_server(input))
         .describes_node()
         .on("naming/switches")
         .exceeds_target()
         .search()
         .takes(&["ip! port!:i"])
-        .legacy(Get, "/v1/ns/operator/distro/client", Admin, NO_PERMISSION)
-        .legacy(Get, "/v1/ns/ops/distro/client", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v1/ns/operator/distro/client", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v1/ns/ops/distro/client", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/client/distro", READ_ADMIN)
         .with_resource("/v3/admin/ns/client"),
 ];
 
 fn check_row_limit(api: &Api, rows: usize) -> Result<(), CallError> {
     if rows <= LIST_ROWS_MAX {
-        return memory::check_collected(rows);
+        return memory::check_list_memory(rows);
     }
     api.count_list_limit();
     let text = format!(
@@ -88,7 +88,7 @@ fn check_row_limit(api: &Api, rows: usize) -> Result<(), CallError> {
     Err(CallError::invalid(text))
 }
 
-async fn list(api: &Api) -> Result<Document, CallError> {
+async fn list_clients(api: &Api) -> Result<Document, CallError> {
     let mut ids = Vec::new();
     for core in api.core_query.cores() {
         let mut from = Some(0);
@@ -108,20 +108,20 @@ async fn list(api: &Api) -> Result<Document, CallError> {
     let mut addresses = BTreeSet::new();
     let mut scan = AddressScan::all();
     while let Some(rows) = scan.next(api).await? {
-        addresses.extend(rows.into_iter().map(|row| find::address_id(&row.address, true)));
+        addresses.extend(rows.into_iter().map(|row| find::address_client_id(&row.address, true)));
         check_row_limit(api, ids.len() + addresses.len())?;
     }
     find::for_each_persistent(api, |_, instance| {
-        addresses.insert(find::persistent_id(instance));
+        addresses.insert(find::persistent_client_id(instance));
         check_row_limit(api, ids.len() + addresses.len())
     })
     .await?;
     Ok(Document::default().array(ids.into_iter().chain(addresses), |id| Some(id.into())))
 }
 
-async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = input.required("clientId")?;
-    let client = find::client(api, id, input.version).await?;
+    let client = find::find_client(api, id, input.version).await?;
     let mut detail = json!({
         "clientId": id,
         "ephemeral": !matches!(client, ClientData::Persistent(_)),
@@ -165,7 +165,7 @@ async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 
 async fn list_publications(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let id = input.required("clientId")?;
-    let rows = match find::client(api, id, input.version).await? {
+    let rows = match find::find_client(api, id, input.version).await? {
         ClientData::Connection(row) => find::publications(api, row.conn).await?,
         ClientData::Addresses(rows) => {
             let published = rows.into_iter().filter_map(|row| match row.role {
@@ -215,7 +215,7 @@ async fn list_publications(api: &Api, input: &Input<'_>) -> Result<Document, Cal
 
 async fn list_subscriptions(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let id = input.required("clientId")?;
-    let rows = match find::client(api, id, input.version).await? {
+    let rows = match find::find_client(api, id, input.version).await? {
         ClientData::Connection(row) => find::subscriptions(api, row.conn).await?,
         ClientData::Addresses(rows) => {
             let polled = rows.into_iter().filter_map(|row| match row.role {
@@ -248,7 +248,7 @@ async fn list_subscriptions(api: &Api, input: &Input<'_>) -> Result<Document, Ca
                     "clientId": null,
                     "appName": row.app,
                     "agent": row.agent,
-                    "address": find::address_text(row),
+                    "address": find::format_address(row),
                 },
             }),
             Version::V1 | Version::V2 => json!({
@@ -258,7 +258,7 @@ async fn list_subscriptions(api: &Api, input: &Input<'_>) -> Result<Document, Ca
                 "subscriberInfo": {
                     "app": row.app,
                     "agent": row.agent,
-                    "addr": find::address_text(row),
+                    "addr": find::format_address(row),
                 },
             }),
         }
@@ -267,14 +267,14 @@ async fn list_subscriptions(api: &Api, input: &Input<'_>) -> Result<Document, Ca
 }
 
 /// Reports this node as the responsible server for any client.
-pub(super) fn responsible_server(input: &Input<'_>) -> Outcome {
+pub(super) fn get_responsible_server(input: &Input<'_>) -> Outcome {
     input.required("ip")?;
     input.required_int("port")?;
     let body = json!({ "responsibleServer": input.local.to_string() });
     Ok(response::versioned_json(input.version, body.to_string().into()))
 }
 
-fn unknown_client(id: &str, version: Version) -> CallError {
+fn unknown_client_error(id: &str, version: Version) -> CallError {
     let id = response::truncate_path(id);
     let text = match version {
         Version::V3 => format!("Client id {id} not exist."),

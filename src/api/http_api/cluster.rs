@@ -26,55 +26,54 @@ const RAFT_GROUPS: [&str; 4] = [
 /// Maximum number of members in a request: more than any cluster has.
 const MEMBERS_MAX: usize = 1_000;
 
-pub(super) static OPERATIONS: &[Operation] =
-    &[
-        handler!(|api, input| response::in_envelope(input.version, &local_node(api, input)))
-            .v1_format(Format::RestResult)
-            .legacy(Get, "/v1/core/cluster/self", Admin, READ)
-            .legacy(Get, "/v2/core/cluster/node/self", Admin, READ)
-            .route(Get, "/v3/admin/core/cluster/node/self", READ_ADMIN),
-        handler!(|api, input| response::in_envelope(input.version, &state(api).into()))
-            .v1_format(Format::RestResult)
-            .legacy(Get, "/v1/core/cluster/health", Admin, READ)
-            .legacy(Get, "/v2/core/cluster/node/self/health", Admin, READ),
-        handler!(|api, input| list(api, input))
-            .v1_format(Format::RestResult)
-            .takes(&["23/address 23/state keyword"])
-            .route(Get, "/v3/console/core/cluster/nodes", READ_CONSOLE)
-            .with_resource("/v1/core/cluster")
-            .legacy(Get, "/v1/core/cluster/nodes", Console, READ)
-            .legacy(Get, "/v2/core/cluster/node/list", Admin, READ)
-            .route(Get, "/v3/admin/core/cluster/node/list", READ_ADMIN),
-        handler!(|_, input| update(input))
-            .takes(&["{}"])
-            .legacy(Put, "/v2/core/cluster/node/list", Admin, WRITE)
-            .route(Put, "/v3/admin/core/cluster/node/list", WRITE_ADMIN),
-        handler!(|api, input| response::in_envelope(input.version, &addresses(api, input).into()))
-            .v1_format(Format::RestResult)
-            .legacy(Get, "/v1/core/cluster/simple/nodes", Admin, READ),
-        naming!(|api, input| servers(api, input))
-            .describes_node()
-            .on("naming/switches")
-            .v1_format(Format::RestResult)
-            .takes(&["healthy:b"])
-            .legacy(Get, "/v1/ns/operator/servers", Admin, READ)
-            .legacy(Get, "/v1/ns/ops/servers", Admin, READ),
-        naming!(|api, input| leader(api, input))
-            .describes_node()
-            .v1_format(Format::RestResult)
-            .legacy(Get, "/v1/ns/raft/leader", Admin, READ),
-        handler!(|_, input| switch_lookup(input))
-            .v1_format(Format::RestResult)
-            .takes(&["type!"])
-            .legacy(Post, "/v1/core/cluster/switch/lookup", Admin, WRITE)
-            .legacy(Put, "/v2/core/cluster/lookup", Admin, WRITE)
-            .route(Put, "/v3/admin/core/cluster/lookup", WRITE_ADMIN),
-        handler!(|_, input| response::rest_failure(405, leave_disabled_message(input)))
-            .v1_format(Format::RestResult)
-            .takes(&["addresses"])
-            .legacy(Post, "/v1/core/cluster/server/leave", Console, WRITE)
-            .legacy(Delete, "/v2/core/cluster/nodes", Admin, WRITE),
-    ];
+pub(super) static OPERATIONS: &[Operation] = &[
+    handler!(|api, input| response::in_envelope(input.version, &local_node(api, input)))
+        .v1_format(Format::RestResult)
+        .legacy_route(Get, "/v1/core/cluster/self", Admin, READ)
+        .legacy_route(Get, "/v2/core/cluster/node/self", Admin, READ)
+        .route(Get, "/v3/admin/core/cluster/node/self", READ_ADMIN),
+    handler!(|api, input| response::in_envelope(input.version, &node_state(api).into()))
+        .v1_format(Format::RestResult)
+        .legacy_route(Get, "/v1/core/cluster/health", Admin, READ)
+        .legacy_route(Get, "/v2/core/cluster/node/self/health", Admin, READ),
+    handler!(|api, input| list(api, input))
+        .v1_format(Format::RestResult)
+        .takes(&["23/address 23/state keyword"])
+        .route(Get, "/v3/console/core/cluster/nodes", READ_CONSOLE)
+        .with_resource("/v1/core/cluster")
+        .legacy_route(Get, "/v1/core/cluster/nodes", Console, READ)
+        .legacy_route(Get, "/v2/core/cluster/node/list", Admin, READ)
+        .route(Get, "/v3/admin/core/cluster/node/list", READ_ADMIN),
+    handler!(|_, input| update_members(input))
+        .takes(&["{}"])
+        .legacy_route(Put, "/v2/core/cluster/node/list", Admin, WRITE)
+        .route(Put, "/v3/admin/core/cluster/node/list", WRITE_ADMIN),
+    handler!(|api, input| response::in_envelope(input.version, &addresses(api, input).into()))
+        .v1_format(Format::RestResult)
+        .legacy_route(Get, "/v1/core/cluster/simple/nodes", Admin, READ),
+    naming!(|api, input| list_servers(api, input))
+        .describes_node()
+        .on("naming/switches")
+        .v1_format(Format::RestResult)
+        .takes(&["healthy:b"])
+        .legacy_route(Get, "/v1/ns/operator/servers", Admin, READ)
+        .legacy_route(Get, "/v1/ns/ops/servers", Admin, READ),
+    naming!(|api, input| get_leader(api, input))
+        .describes_node()
+        .v1_format(Format::RestResult)
+        .legacy_route(Get, "/v1/ns/raft/leader", Admin, READ),
+    handler!(|_, input| switch_lookup(input))
+        .v1_format(Format::RestResult)
+        .takes(&["type!"])
+        .legacy_route(Post, "/v1/core/cluster/switch/lookup", Admin, WRITE)
+        .legacy_route(Put, "/v2/core/cluster/lookup", Admin, WRITE)
+        .route(Put, "/v3/admin/core/cluster/lookup", WRITE_ADMIN),
+    handler!(|_, input| response::rest_failure(405, leave_disabled_message(input)))
+        .v1_format(Format::RestResult)
+        .takes(&["addresses"])
+        .legacy_route(Post, "/v1/core/cluster/server/leave", Console, WRITE)
+        .legacy_route(Delete, "/v2/core/cluster/nodes", Admin, WRITE),
+];
 
 fn leave_disabled_message(input: &Input<'_>) -> &'static str {
     match input.version {
@@ -83,7 +82,7 @@ fn leave_disabled_message(input: &Input<'_>) -> &'static str {
     }
 }
 
-fn state(api: &Api) -> &'static str {
+fn node_state(api: &Api) -> &'static str {
     match api.info.readiness.get() {
         State::Up => "UP",
         State::Starting => "STARTING",
@@ -96,7 +95,6 @@ pub(super) fn addresses(api: &Api, input: &Input<'_>) -> Vec<String> {
     members(api, input).into_iter().map(|node| node.address).collect()
 }
 
-/// A member, with its state in Nacos' terms.
 struct Node {
     address: String,
     state: &'static str,
@@ -108,11 +106,11 @@ fn members(api: &Api, input: &Input<'_>) -> Vec<Node> {
     let members = api.info.members.snapshot();
     if members.is_empty() {
         let address = input.local.to_string();
-        return vec![Node { address, state: state(api), is_leader: true, is_voter: true }];
+        return vec![Node { address, state: node_state(api), is_leader: true, is_voter: true }];
     }
     let to_node = |member: &Member| {
         let state = match member.status {
-            MemberStatus::Local => state(api),
+            MemberStatus::Local => node_state(api),
             MemberStatus::Up => "UP",
             MemberStatus::Down => "DOWN",
         };
@@ -181,7 +179,7 @@ fn list(api: &Api, input: &Input<'_>) -> Outcome {
         let text = format!("Illegal state: {}", response::truncate_path(state_filter));
         return Err(CallError::new(ErrorKind::Invalid, Code::IllegalState, text));
     }
-    let prefix = input.either("address", "keyword").unwrap_or_default().trim();
+    let prefix = input.get_or_alias("address", "keyword").unwrap_or_default().trim();
     let all = members(api, input);
     let matches = |at: &usize| {
         let Node { address, state, .. } = &all[*at];
@@ -193,7 +191,7 @@ fn list(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 /// Lists all or only the healthy members, with the fields of both Nacos 1.0-1.2 and later versions.
-fn servers(api: &Api, input: &Input<'_>) -> Outcome {
+fn list_servers(api: &Api, input: &Input<'_>) -> Outcome {
     let only_healthy = input.flag("healthy")?.unwrap_or_default();
     let all = members(api, input);
     let entries = (0..all.len()).filter(|at| !only_healthy || all[*at].state == "UP").map(|at| {
@@ -210,7 +208,7 @@ fn servers(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 /// Reports the leader as JSON inside a string, as Nacos 1.x does; `"null"` if there is none.
-fn leader(api: &Api, input: &Input<'_>) -> Reply {
+fn get_leader(api: &Api, input: &Input<'_>) -> Reply {
     let all = members(api, input);
     let leader = all.iter().find(|node| node.is_leader);
     let leader = leader.map(
@@ -221,7 +219,7 @@ fn leader(api: &Api, input: &Input<'_>) -> Reply {
 }
 
 /// Validates and discards a member update: Nacos ignores unknown nodes, and known ones need none.
-fn update(input: &Input<'_>) -> Outcome {
+fn update_members(input: &Input<'_>) -> Outcome {
     let nodes: Vec<Value> = serde_json::from_slice(input.body).map_err(|_| {
         CallError::new(ErrorKind::Invalid, Code::ParameterMissing, "the body is not a member list")
     })?;

@@ -1,5 +1,5 @@
-//! Configs: `/v1/cs`, `/v2/cs`, `/v3/client/cs`, `/v3/admin/cs`, `/v3/console/cs` (`http-api.md` 2,
-//! 5 to 8). Five APIs for one resource.
+//! The config routes of five APIs: `/v1/cs`, `/v2/cs`, `/v3/client/cs`, `/v3/admin/cs` and
+//! `/v3/console/cs` (`http-api.md` 2, 5 to 8).
 //!
 //! Reads are served from the shared tables on the connection's core; writes and long polls go to
 //! the shard.
@@ -88,8 +88,8 @@ pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outc
         Box::pin(barrier.wait()).await?;
     }
     let result = match read {
-        _ if is_variant => input.tenant().scope(Box::pin(get(api, input)).as_mut()).await,
-        ConfigRead::Get | ConfigRead::Content => read::content(api, input),
+        _ if is_variant => input.tenant().scope(Box::pin(dispatch_get(api, input)).as_mut()).await,
+        ConfigRead::Get | ConfigRead::Content => read::get_content(api, input),
         ConfigRead::Query => read::client_query(api, input),
         ConfigRead::Poll => poll::poll(api, input).await,
     };
@@ -103,7 +103,7 @@ fn selects_other_operation(input: &Input<'_>) -> bool {
 }
 
 /// Dispatches the v1 GET operations that a parameter selects, each behind a compatibility switch.
-async fn get(api: &Api, input: &Input<'_>) -> HandlerResult {
+async fn dispatch_get(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str, value: &str| input.get(name) == Some(value);
     if is("search", "accurate") || is("search", "blur") {
         check_compat_switch(api, input)?;
@@ -111,22 +111,22 @@ async fn get(api: &Api, input: &Input<'_>) -> HandlerResult {
     }
     if is("show", "all") {
         check_compat_switch(api, input)?;
-        return gray::detail(api, input);
+        return gray::get_config_detail(api, input);
     }
     if is("beta", "true") {
         check_compat_switch(api, input)?;
-        return gray::beta(api, input);
+        return gray::get_beta(api, input);
     }
     if is("export", "true") || is("exportV2", "true") {
         check_compat_switch(api, input)?;
         let form = if is("export", "true") { MetadataFormat::Old } else { MetadataFormat::New };
         return transfer::export(api, input, form).await;
     }
-    read::content(api, input)
+    read::get_content(api, input)
 }
 
 /// Dispatches the v1 operations of POST, which are selected by a parameter.
-async fn post(api: &Api, input: &Input<'_>) -> HandlerResult {
+async fn dispatch_post(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str| input.get(name) == Some("true");
     if is("import") {
         check_compat_switch(api, input)?;
@@ -134,16 +134,16 @@ async fn post(api: &Api, input: &Input<'_>) -> HandlerResult {
     }
     if is("clone") {
         check_compat_switch(api, input)?;
-        return transfer::clone(api, input).await;
+        return transfer::clone_configs(api, input).await;
     }
     write::publish(api, input).await
 }
 
 /// Dispatches the v1 operations of DELETE, which are selected by a parameter.
-async fn delete(api: &Api, input: &Input<'_>) -> HandlerResult {
+async fn dispatch_delete(api: &Api, input: &Input<'_>) -> HandlerResult {
     if input.get("delType") == Some("ids") {
         check_compat_switch(api, input)?;
-        return search::remove_ids(api, input).await;
+        return search::remove_by_ids(api, input).await;
     }
     if input.get("beta") == Some("true") {
         check_compat_switch(api, input)?;
@@ -180,9 +180,9 @@ impl<'a> NameParams<'a> {
     fn from_input(input: &'a Input<'_>) -> Result<Self, HandlerError> {
         let group = if input.version == Version::V3 { "groupName" } else { "group" };
         Ok(Self {
-            data_id: required(input, "dataId", input.get("dataId"))?,
-            group: required(input, group, input.either("groupName", "group"))?,
-            tenant: input.either("namespaceId", "tenant"),
+            data_id: required_param(input, "dataId", input.get("dataId"))?,
+            group: required_param(input, group, input.get_or_alias("groupName", "group"))?,
+            tenant: input.get_or_alias("namespaceId", "tenant"),
         })
     }
 
@@ -211,7 +211,7 @@ impl<'a> NameParams<'a> {
 }
 
 /// A required parameter. In v1, blank values are accepted here and validated by the handler.
-fn required<'a>(
+fn required_param<'a>(
     input: &'a Input<'_>,
     name: &str,
     value: Option<&'a str>,
@@ -233,14 +233,18 @@ fn missing_parameter(input: &Input<'_>, name: &str) -> HandlerError {
     let text = format!(
         "Required request parameter '{name}' for method parameter type String is not present"
     );
-    HandlerError::Response(Box::new(response::error(StatusCode::BAD_REQUEST, &text, input.path)))
+    HandlerError::Response(Box::new(response::framework_error(
+        StatusCode::BAD_REQUEST,
+        &text,
+        input.path,
+    )))
 }
 
-fn bulk_author(input: &Input<'_>) -> WriteSource {
-    WriteSource { purpose: Purpose::HttpBulk, ..author(input) }
+fn bulk_write_source(input: &Input<'_>) -> WriteSource {
+    WriteSource { purpose: Purpose::HttpBulk, ..write_source(input) }
 }
 
-fn author(input: &Input<'_>) -> WriteSource {
+fn write_source(input: &Input<'_>) -> WriteSource {
     let user = input.claims.as_ref().map(|claims| &*claims.user.name);
     WriteSource {
         client_ip: input.source.to_string().into(),
@@ -249,7 +253,7 @@ fn author(input: &Input<'_>) -> WriteSource {
     }
 }
 
-fn true_response(version: Version) -> Reply {
+fn success_response(version: Version) -> Reply {
     response::versioned_json(version, bytes::Bytes::from_static(b"true"))
 }
 

@@ -15,7 +15,7 @@ mod rules;
 mod service_problems;
 
 use super::changes::survey;
-use super::client::subscribers;
+use super::client::list_subscribers;
 use super::config::own_listeners;
 use super::input::Input;
 use super::{Api, CallError, Outcome, instance, plugin, response, unexpected_reply};
@@ -52,9 +52,9 @@ async fn query_local(api: &Api, query: &NodeQuery) -> Result<Value, CallError> {
             survey::local_listeners(api, namespace, *id).await
         }
         NodeQuery::Rules => Ok(rules::local_rules(api)),
-        NodeQuery::Plugins => Ok(plugin::states(api)),
+        NodeQuery::Plugins => Ok(plugin::plugin_states(api)),
         NodeQuery::PutRule { point, text } => {
-            Ok(rules::put_local(api, point.as_deref(), text).await)
+            Ok(rules::put_local_rule(api, point.as_deref(), text).await)
         }
     }
 }
@@ -95,7 +95,7 @@ async fn edit_instances(api: &Api, input: &Input<'_>) -> Outcome {
         })
         .await?;
     }
-    Ok(response::done(input.version))
+    Ok(response::ok_reply(input.version))
 }
 
 /// Whether the caller may read the resource. Always true if authentication is disabled.

@@ -18,7 +18,7 @@ mod request;
 mod store;
 
 use super::operation::prelude::*;
-use super::operation::{self, Pending};
+use super::operation::{self, HandlerFuture};
 use super::route::{Route, Verb, Version};
 use super::{Api, Outcome, REJECT_DELAY, admission, memory, response};
 use http::request::Parts;
@@ -37,8 +37,7 @@ pub struct ConsulSettings {
     pub probes: Policy,
 }
 
-/// Handles an authenticated request.
-pub type Handler = for<'a> fn(Call<'a>) -> Pending<'a>;
+pub type Handler = for<'a> fn(Call<'a>) -> HandlerFuture<'a>;
 
 pub struct Call<'a> {
     request: &'a Request<'a>,
@@ -61,7 +60,7 @@ macro_rules! consul {
 const STARTUP_PATHS: [&str; 2] = ["/v1/agent/self", "/v1/agent/service/register"];
 
 static OPERATIONS: &[Operation] = &[
-    consul!(|call| agent::describe(call.request)).describes_node().takes(&["dc"]).route(
+    consul!(|call| agent::describe_agent(call.request)).describes_node().takes(&["dc"]).route(
         Get,
         "/v1/agent/self",
         READ,
@@ -75,7 +74,7 @@ static OPERATIONS: &[Operation] = &[
         .point(Point::NamingInstanceDeregister)
         .takes(&["dc"])
         .route(Put, "/v1/agent/service/deregister/{id}", WRITE),
-    consul!(|call| query::service(call.request, call.parameter).await)
+    consul!(|call| query::service_health(call.request, call.parameter).await)
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc passing:b cached:b tag filter index wait"])
         .route(Get, "/v1/health/service/{name}", READ),
@@ -83,7 +82,7 @@ static OPERATIONS: &[Operation] = &[
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc filter index wait"])
         .route(Get, "/v1/health/state/any", READ),
-    consul!(|call| catalog::services(call.request).await)
+    consul!(|call| catalog::list_services(call.request).await)
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc index wait"])
         .route(Get, "/v1/catalog/services", READ),
@@ -91,7 +90,7 @@ static OPERATIONS: &[Operation] = &[
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc tag index wait"])
         .route(Get, "/v1/catalog/service/{name}", READ),
-    consul!(|call| Ok(agent::leader(call.request))).describes_node().route(
+    consul!(|call| Ok(agent::get_leader(call.request))).describes_node().route(
         Get,
         "/v1/status/leader",
         READ,
@@ -134,7 +133,7 @@ pub(super) async fn serve(
         let text = "the Consul API is disabled; set nacre.consul.enabled=true";
         return reply::text(StatusCode::NOT_FOUND, text);
     };
-    let Some((index, parameter)) = find_route(path) else { return agent::unsupported() };
+    let Some((index, parameter)) = find_route(path) else { return agent::unsupported_reply() };
     *number = super::rows().len() + index;
     let route = &ROUTES[index];
     let methods: &[Method] =
@@ -146,7 +145,7 @@ pub(super) async fn serve(
         return reply::with_header(reply, header::ALLOW, allowed);
     }
     if let Some(module) = admission::disabled_module(api.function_mode(), route) {
-        return admission::reject(route, module).await;
+        return admission::reject_disabled_route(route, module).await;
     }
     if let Some(limited) = admission::rate_limit(api, route).await {
         return limited;
@@ -155,7 +154,7 @@ pub(super) async fn serve(
     let outcome = execute(&mut request, route, settings, (parameter, body)).await;
     request.finish_audit(&outcome);
     match outcome {
-        Ok(reply) => memory::within_budget(reply, &head.method, route),
+        Ok(reply) => memory::enforce_response_budget(reply, &head.method, route),
         Err(rejection) => {
             if rejection.reason == ErrorKind::Busy {
                 // Delay the rejection, because Dapr retries a failed blocking query immediately.

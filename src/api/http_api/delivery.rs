@@ -17,7 +17,7 @@ const ROWS_MAX: usize = 100;
 
 /// The clients of one topic on all cores of this node.
 #[derive(Default)]
-struct Delivery {
+struct DeliveryReport {
     clients: usize,
     up_to_date: usize,
     slowest_ms: u64,
@@ -37,7 +37,7 @@ pub(super) async fn config_delivery(api: &Api, key: ConfigKey) -> Outcome {
     let all = collect_delivery(api, &topics, |client| client.md5 == client.served).await?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex()).into_owned());
-    Ok(delivery_response(Delivery { md5: Some(md5.unwrap_or_default()), ..all }))
+    Ok(delivery_response(DeliveryReport { md5: Some(md5.unwrap_or_default()), ..all }))
 }
 
 /// The subscribers of a service: `/v3/console/ns/service/delivery`.
@@ -66,8 +66,8 @@ async fn collect_delivery(
     api: &Api,
     topics: &[Topic],
     has_newest: impl Fn(&SubscriberTrace) -> bool,
-) -> Result<Delivery, CallError> {
-    let mut all = Delivery::default();
+) -> Result<DeliveryReport, CallError> {
+    let mut all = DeliveryReport::default();
     for (core, topic) in
         api.core_query.cores().flat_map(|core| topics.iter().map(move |it| (core, it)))
     {
@@ -89,7 +89,7 @@ async fn collect_delivery(
     Ok(all)
 }
 
-impl Delivery {
+impl DeliveryReport {
     fn add(&mut self, client: &SubscriberTrace, has_newest: bool) {
         self.clients += 1;
         self.up_to_date += usize::from(has_newest);
@@ -103,7 +103,7 @@ impl Delivery {
                 "ip": client.ip,
                 "appName": client.app,
                 "hasNewest": has_newest,
-                "state": state(client),
+                "state": delivery_state(client),
                 "pushedTime": last.map(|push| push.unix_ms),
                 "acknowledgedAfterMs": acknowledged.map(|push| push.after_ms),
             }));
@@ -111,7 +111,7 @@ impl Delivery {
     }
 }
 
-fn state(client: &SubscriberTrace) -> &'static str {
+fn delivery_state(client: &SubscriberTrace) -> &'static str {
     match client.stage {
         _ if client.congested => "does not read",
         PushStage::Requested => "subscribing",
@@ -122,8 +122,8 @@ fn state(client: &SubscriberTrace) -> &'static str {
     }
 }
 
-fn delivery_response(delivery: Delivery) -> super::Reply {
-    let Delivery {
+fn delivery_response(delivery: DeliveryReport) -> super::Reply {
+    let DeliveryReport {
         clients,
         up_to_date: newest,
         slowest_ms,

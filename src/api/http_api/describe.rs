@@ -23,7 +23,7 @@ pub(super) fn openapi_response(api: &Api) -> Reply {
     let make = || {
         let is_enabled = |route: &&Route| disabled_module(api.function_mode(), route).is_none();
         let routes: Vec<Route> = super::rows().iter().filter(is_enabled).copied().collect();
-        document::document(&routes, &api.info.context_path).to_string().into()
+        document::openapi_document(&routes, &api.info.context_path).to_string().into()
     };
     reply::json(StatusCode::OK, DOCUMENT.get_or_init(make).clone())
 }

@@ -69,7 +69,7 @@ impl Document {
         mut encode: impl FnMut(T) -> Option<Value> + 'static,
     ) -> Self {
         let mut items = items.into_iter();
-        // An element's strings take a few times its own size.
+        // Estimate that an element's strings take a few times the size of the element itself.
         self.held_bytes += items.size_hint().0 * size_of::<T>() * 3;
         let next = move || items.find_map(&mut encode);
         self.parts.extend([Part::Text("[".into()), Part::Items(Box::new(next), false)]);

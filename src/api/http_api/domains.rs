@@ -12,25 +12,25 @@ use serde_json::{Value, json};
 const CACHE_MS: u64 = 3_000;
 
 /// The names of all services, by namespace and without their groups.
-pub(super) async fn names(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn list_service_names(api: &Api, input: &Input<'_>) -> Outcome {
     let own = client::readable_services(api, input, "", ServiceKey::service).await?;
     own.with_linked(api, input).await?.into_reply("doms", input)
 }
 
 /// The instances of a service of the default group. `valid` is the old name of `healthy`.
-pub(super) async fn instances(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn list_instances(api: &Api, input: &Input<'_>) -> Outcome {
     let service = input.required("dom")?.to_owned();
     let name = Name { namespace: input.text("namespaceId"), group: String::new(), service };
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (clusters, needs) = (input.text("clusters"), MustExist::Nothing);
     let call = Call::List { name, clusters, healthy_only, needs, poller: None };
-    let list = api.instances(call, |view, filter| view.grouped_body(filter)).await?;
+    let list = api.encode_instances(call, |view, filter| view.grouped_body(filter)).await?;
     let dom = input.required("dom")?.to_owned();
-    let converted = memory::parse_json(list.len(), move || convert(&dom, &list)).await?;
+    let converted = memory::parse_json(list.len(), move || to_legacy_list(&dom, &list)).await?;
     Ok(reply::json(StatusCode::OK, converted))
 }
 
-fn convert(dom: &str, list: &[u8]) -> String {
+fn to_legacy_list(dom: &str, list: &[u8]) -> String {
     let mut list: Value = serde_json::from_slice(list).expect("our own text");
     let mut converted = json!({
         "dom": dom,

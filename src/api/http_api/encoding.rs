@@ -43,7 +43,7 @@ pub enum TextError {
     Nul { line: usize },
 }
 
-pub fn text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
+pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     let text = match decode_bom(bytes) {
         Cow::Borrowed(bytes) => std::str::from_utf8(bytes).map(Cow::Borrowed),
         Cow::Owned(bytes) => String::from_utf8(bytes).map(Cow::Owned).map_err(|e| e.utf8_error()),
@@ -67,7 +67,7 @@ fn line_number(before: &[u8]) -> usize {
 mod tests {
     use super::*;
 
-    fn utf_16(text: &str, mark: &[u8], unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    fn encode_utf_16(text: &str, mark: &[u8], unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
         mark.iter().copied().chain(text.encode_utf16().flat_map(unit)).collect()
     }
 
@@ -77,12 +77,12 @@ mod tests {
         for bytes in [
             text.as_bytes().to_vec(),
             [UTF_8_BOM, text.as_bytes()].concat(),
-            utf_16(text, UTF_16_LE_BOM, u16::to_le_bytes),
-            utf_16(text, UTF_16_BE_BOM, u16::to_be_bytes),
+            encode_utf_16(text, UTF_16_LE_BOM, u16::to_le_bytes),
+            encode_utf_16(text, UTF_16_BE_BOM, u16::to_be_bytes),
         ] {
-            assert_eq!(super::text(&bytes).as_deref(), Ok(text), "{bytes:?}");
+            assert_eq!(super::decode_text(&bytes).as_deref(), Ok(text), "{bytes:?}");
         }
-        assert_eq!(super::text(b"").as_deref(), Ok(""));
+        assert_eq!(super::decode_text(b"").as_deref(), Ok(""));
     }
 
     #[test]
@@ -100,7 +100,7 @@ mod tests {
             (b"\xff\xfea", other(1)),
             (b"\xff\xfe\x00\xd8", other(1)),
         ] {
-            assert_eq!(text(bytes).map(Cow::into_owned), expected, "{bytes:?}");
+            assert_eq!(decode_text(bytes).map(Cow::into_owned), expected, "{bytes:?}");
         }
     }
 }

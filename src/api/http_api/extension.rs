@@ -1,9 +1,9 @@
 //! Lets the AI registry crate add routes at startup. They pass the same checks as built-in ones.
 
-pub use super::encoding::{decode_bom, text};
+pub use super::encoding::{decode_bom, decode_text};
 pub use super::input::Input;
 pub use super::request::decodable_encodings;
-pub use super::response::{failure, result};
+pub use super::response::{error_envelope, result};
 
 use super::operation::{BoxedHandler, Handler, Requirement};
 use super::route::{Route, Routes, Scope};
@@ -18,7 +18,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
-/// The default size limits of request bodies.
+/// The default size limits of request bodies, for forms and for config contents.
 pub const FORM_BYTES_MAX: usize = super::FORM_BYTES_MAX;
 pub const CONTENT_BYTES_MAX: usize = super::CONTENT_BYTES_MAX;
 
@@ -109,7 +109,6 @@ impl Api {
     }
 }
 
-/// The handler of an added route with this requirement and scope.
 pub fn handler(
     requirement: Requirement,
     scope: Scope,
@@ -131,7 +130,7 @@ pub fn handler(
 }
 
 /// Lets pages of any origin read a response of the registry port, which serves only public data.
-pub(super) fn cross_origin(reply: Reply) -> Reply {
+pub(super) fn allow_cross_origin(reply: Reply) -> Reply {
     let reply = reply::with_header(reply, header::ACCESS_CONTROL_ALLOW_ORIGIN, "*");
     let reply =
         reply::with_header(reply, header::ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD, OPTIONS");

@@ -24,9 +24,9 @@ use serde_json::{Value, json};
 const PAGE_ENTRIES_MAX: usize = 1_000;
 
 /// The response to a denied request, in the format of Nacos' web framework.
-pub(super) fn denied(denial: Denial, path: &str) -> Reply {
+pub(super) fn denial_reply(denial: Denial, path: &str) -> Reply {
     let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
-    response::error(status, denial.text(), path)
+    response::framework_error(status, denial.text(), path)
 }
 
 /// Issues a token for a name and password, or for a valid token.
@@ -90,7 +90,7 @@ async fn create_ldap_user(api: &Api, user: &str) {
 
 /// Creates the first administrator, if there is none. Requires a local client or the bootstrap
 /// token. Replacing the password of an existing user always requires the token.
-pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn create_first_administrator(api: &Api, input: &Input<'_>) -> Outcome {
     let has_token = input.get("token").is_some_and(|token| api.info.bootstrap_token.matches(token));
     if !input.is_local() && !has_token {
         return Err(denial_rejection(Denial::Forbidden));
@@ -100,13 +100,13 @@ pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome
         return Err(CallError::new(ErrorKind::NotImplemented, Code::ServerError, text));
     }
     if api.authenticator.identities().load().has_administrator() {
-        return Ok(admin_exists(input.version));
+        return Ok(admin_exists_reply(input.version));
     }
     let Password(chosen) = match input.get("password") {
         Some(chosen) => Password(chosen.to_owned()),
         None => password::random(),
     };
-    let hash = hash(api, &chosen).await?;
+    let hash = hash_password(api, &chosen).await?;
     // Check after hashing, because the users may have changed while the hash was queued.
     let all = api.authenticator.identities().load_full();
     if !has_token && !all.has_administrator() && all.user(FIRST_ADMINISTRATOR).is_some() {
@@ -120,14 +120,14 @@ pub(super) async fn first_administrator(api: &Api, input: &Input<'_>) -> Outcome
             Ok(response::versioned_json(input.version, body.to_string().into()))
         }
         Err(rejection) if rejection.reason == ErrorKind::Conflict => {
-            Ok(admin_exists(input.version))
+            Ok(admin_exists_reply(input.version))
         }
         Err(rejection) => Err(rejection),
     }
 }
 
 /// The response if an administrator exists. As in Nacos: 409 in v1, else 200 with 409 in the body.
-fn admin_exists(version: Version) -> Reply {
+fn admin_exists_reply(version: Version) -> Reply {
     const TEXT: &str = "have admin user cannot use it.";
     nacre_node::audit::mark_failed();
     let body = json!({ "code": 409, "message": TEXT, "data": null });
@@ -135,11 +135,10 @@ fn admin_exists(version: Version) -> Reply {
     reply::json(status, body.to_string())
 }
 
-/// `/auth/user`, `/auth/users`.
-pub(super) async fn users(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn manage_users(api: &Api, input: &Input<'_>) -> Outcome {
     let name = || input.required("username");
     match input.method {
-        Method::GET | Method::HEAD => user_list(api, input),
+        Method::GET | Method::HEAD => list_users(api, input),
         Method::POST => {
             let name = name()?;
             if input.version == Version::V1 && name == FIRST_ADMINISTRATOR {
@@ -149,7 +148,7 @@ pub(super) async fn users(api: &Api, input: &Input<'_>) -> Outcome {
             }
             check_names(&IdentityChange::CreateUser { name, hash: Secret("") })?;
             require_local_user(api, name)?;
-            let hash = hash(api, input.required("password")?).await?;
+            let hash = hash_password(api, input.required("password")?).await?;
             propose(api, IdentityChange::CreateUser { name, hash: Secret(&hash) }).await?;
             Ok(success_reply(input, "create user ok!"))
         }
@@ -175,7 +174,7 @@ async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     }
     check_names(&IdentityChange::DeleteUser { name })?;
     require_local_user(api, name)?;
-    let hash = hash(api, input.required("newPassword")?).await?;
+    let hash = hash_password(api, input.required("newPassword")?).await?;
     if let Some(claims) = &input.claims {
         // Recheck the caller, so that a password reset during hashing cannot be undone.
         api.authenticator.check_current(&claims.user).map_err(denial_rejection)?;
@@ -193,25 +192,24 @@ fn require_local_user(api: &Api, name: &str) -> Result<(), CallError> {
     Err(CallError::invalid(format!("the password of {name} is managed by the {provider}")))
 }
 
-pub(super) fn user_list(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) fn list_users(api: &Api, input: &Input<'_>) -> Outcome {
     let filter = ListFilter::from_input(input, "username")?;
     let all = api.authenticator.identities().load_full();
     let names = all.users().map(|(name, _)| name).filter(|name| filter.matches(name));
     // Hashes are never returned; Nacos' console shows none either.
     let rows = names.map(|name| json!({ "username": name, "password": "" }));
-    Ok(page(input, &filter, rows))
+    Ok(page_reply(input, &filter, rows))
 }
 
-pub(super) fn user_search(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) fn search_users(api: &Api, input: &Input<'_>) -> Outcome {
     let part = input.required("username")?;
     let all = api.authenticator.identities().load_full();
     Ok(names_reply(input, all.users().map(|(name, _)| name).filter(|name| name.contains(part))))
 }
 
-/// `/auth/role`, `/auth/roles`.
-pub(super) async fn roles(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn manage_roles(api: &Api, input: &Input<'_>) -> Outcome {
     match input.method {
-        Method::GET | Method::HEAD => role_list(api, input),
+        Method::GET | Method::HEAD => list_roles(api, input),
         Method::POST => {
             let (role, user) = (input.required("role")?, input.required("username")?);
             let change = IdentityChange::AddRole { role, user };
@@ -233,16 +231,16 @@ pub(super) async fn roles(api: &Api, input: &Input<'_>) -> Outcome {
     }
 }
 
-pub(super) fn role_list(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) fn list_roles(api: &Api, input: &Input<'_>) -> Outcome {
     let filter = ListFilter::from_input(input, "username")?;
     let role_filter = ListFilter { text: input.text("role"), ..filter.clone() };
     let all = api.authenticator.identities().load_full();
     let rows = all.roles().filter(|(role, user)| filter.matches(user) && role_filter.matches(role));
     let rows = rows.map(|(role, user)| json!({ "role": role, "username": user }));
-    Ok(page(input, &filter, rows))
+    Ok(page_reply(input, &filter, rows))
 }
 
-pub(super) fn role_search(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) fn search_roles(api: &Api, input: &Input<'_>) -> Outcome {
     let part = input.required("role")?;
     let all = api.authenticator.identities().load_full();
     let mut roles: Vec<&str> = all.roles().map(|(role, _)| role).collect();
@@ -252,12 +250,11 @@ pub(super) fn role_search(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(names_reply(input, roles.into_iter()))
 }
 
-/// `/auth/permission`, `/auth/permissions`.
-pub(super) async fn permissions(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn manage_permissions(api: &Api, input: &Input<'_>) -> Outcome {
     let is_get = matches!(input.method, Method::GET | Method::HEAD);
     let is_list = input.get("search").is_some() || input.get("resource").is_none();
     if is_get && input.version == Version::V1 && is_list {
-        return permission_list(api, input);
+        return list_permissions(api, input);
     }
     let (role, resource) = (input.required("role")?, input.required("resource")?);
     let action = input.required("action")?;
@@ -304,14 +301,14 @@ async fn ensure_role(api: &Api, role: &str) -> Result<(), CallError> {
     propose(api, IdentityChange::AddRole { role, user: name }).await
 }
 
-pub(super) fn permission_list(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) fn list_permissions(api: &Api, input: &Input<'_>) -> Outcome {
     let filter = ListFilter::from_input(input, "role")?;
     let all = api.authenticator.identities().load_full();
     let rows = all.permissions().filter(|(role, _, _)| filter.matches(role));
     let rows = rows.map(|(role, resource, actions)| {
         json!({ "role": role, "resource": resource, "action": actions.text() })
     });
-    Ok(page(input, &filter, rows))
+    Ok(page_reply(input, &filter, rows))
 }
 
 #[derive(Clone)]
@@ -341,7 +338,7 @@ impl ListFilter {
     }
 }
 
-fn page(input: &Input<'_>, filter: &ListFilter, rows: impl Iterator<Item = Value>) -> Reply {
+fn page_reply(input: &Input<'_>, filter: &ListFilter, rows: impl Iterator<Item = Value>) -> Reply {
     let rows: Vec<Value> = rows.collect();
     let total = rows.len();
     let from = (filter.page_no - 1).saturating_mul(filter.page_size);
@@ -376,7 +373,7 @@ fn check_names(change: &IdentityChange<'_>) -> Result<(), CallError> {
     identity_names::check(change).map_err(CallError::invalid)
 }
 
-async fn hash(api: &Api, password: &str) -> Result<String, CallError> {
+async fn hash_password(api: &Api, password: &str) -> Result<String, CallError> {
     password::check(password).map_err(|error| CallError::invalid(error.to_string()))?;
     let hashed = api
         .authenticator

@@ -13,7 +13,7 @@ use nacre_proto::quirks::is_sdk;
 use nacre_proto::text::Pairs;
 use nacre_shards::message::call::{Address, Name};
 use nacre_shards::message::result::{CallError, ErrorKind};
-use nacre_transport::http1::form::{Form, Part};
+use nacre_transport::http1::form::{Form, MultipartPart};
 use nacre_transport::http1::header::HeaderMap;
 use nacre_transport::http1::{DeadlineExtension, Method};
 use serde::de::DeserializeOwned;
@@ -24,7 +24,7 @@ use std::rc::Rc;
 #[derive(Debug)]
 pub struct Input<'a> {
     pub form: Form<'a>,
-    pub files: Vec<Part>,
+    pub files: Vec<MultipartPart>,
     /// The raw body, without a byte-order mark.
     pub body: &'a [u8],
     pub version: Version,
@@ -65,7 +65,7 @@ impl Input<'_> {
         credentials
     }
 
-    pub fn object<T: DeserializeOwned>(&self) -> Result<T, CallError> {
+    pub fn json_body<T: DeserializeOwned>(&self) -> Result<T, CallError> {
         let invalid = |reason: &dyn Display| {
             let text = format!("the body is not a JSON object: {reason}");
             CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text)
@@ -80,11 +80,12 @@ impl Input<'_> {
     /// The tenant that the request's jobs are charged to.
     pub fn tenant(&self) -> Tenant {
         let user = self.claims.as_ref().map_or("", |claims| &claims.user.name);
-        let namespace = self.either("namespaceId", "tenant").or_else(|| self.get("namespace"));
+        let namespace =
+            self.get_or_alias("namespaceId", "tenant").or_else(|| self.get("namespace"));
         Tenant::new(user, namespace.unwrap_or_default())
     }
 
-    pub fn file(&self, name: &str) -> Option<&Part> {
+    pub fn file(&self, name: &str) -> Option<&MultipartPart> {
         self.files.iter().find(|part| part.name == name)
     }
 
@@ -97,8 +98,8 @@ impl Input<'_> {
         self.form.get(name).filter(|value| !value.trim().is_empty())
     }
 
-    /// The first of two parameters that is present.
-    pub fn either(&self, name: &str, alias: &str) -> Option<&str> {
+    /// The value of parameter `name`, or else of `alias`.
+    pub fn get_or_alias(&self, name: &str, alias: &str) -> Option<&str> {
         self.get(name).or_else(|| self.get(alias))
     }
 
@@ -126,10 +127,11 @@ impl Input<'_> {
         parse_int(self.required(name)?.trim())
     }
 
-    /// `pageNo` and `pageSize`, the latter limited to `size_max`.
+    /// Reads `pageNo` and `pageSize`, and caps the size at `size_max`.
     ///
     /// # Errors
-    /// Either value is below 1. Only in v3, because other versions have no format for this error.
+    /// Either value is below 1. Only v3 fails, because other versions have no format for this
+    /// error.
     pub fn page(&self, default_size: i64, size_max: i64) -> Result<(i64, i64), CallError> {
         let (page_no, page_size) =
             (self.integer("pageNo", 1)?, self.integer("pageSize", default_size)?);
@@ -193,7 +195,7 @@ impl Input<'_> {
     pub fn address(&self) -> Result<Address, CallError> {
         let ip = self.required("ip")?.trim().to_owned();
         let port = self.required_int("port")?;
-        let cluster = self.either("clusterName", "cluster").unwrap_or_default().to_owned();
+        let cluster = self.get_or_alias("clusterName", "cluster").unwrap_or_default().to_owned();
         Ok(Address { ip, port, cluster })
     }
 
@@ -234,7 +236,7 @@ fn invalid_number(text: &str) -> CallError {
 mod tests {
     use super::*;
 
-    fn input(query: &'static str, version: Version) -> Input<'static> {
+    fn test_input(query: &'static str, version: Version) -> Input<'static> {
         let mut form = Form::default();
         form.add(query.as_bytes()).unwrap();
         let local = "127.0.0.1:8848".parse().unwrap();
@@ -260,12 +262,12 @@ mod tests {
     }
 
     fn name(query: &'static str, version: Version) -> Result<(String, String), String> {
-        let name = input(query, version).name().map_err(|error| error.text.into_owned())?;
+        let name = test_input(query, version).name().map_err(|error| error.text.into_owned())?;
         Ok((name.group, name.service))
     }
 
     #[test]
-    fn names_may_be_grouped_in_v1_only() {
+    fn only_v1_accepts_grouped_service_names() {
         let expected = |group: &str, service: &str| Ok((group.to_owned(), service.to_owned()));
         assert_eq!(name("serviceName=s", Version::V1), expected("", "s"));
         assert_eq!(name("serviceName=g%40%40s&groupName=x", Version::V1), expected("g", "s"));
@@ -286,7 +288,8 @@ mod tests {
 
     #[test]
     fn parses_flags_and_numbers_and_rejects_invalid_ones() {
-        let params = input("a=True&b=0&c=maybe&d=&n=12&m=1.5&w=0.5&x=99999999999", Version::V1);
+        let params =
+            test_input("a=True&b=0&c=maybe&d=&n=12&m=1.5&w=0.5&x=99999999999", Version::V1);
         assert_eq!(params.flag("a"), Ok(Some(true)));
         assert_eq!(params.flag("b"), Ok(Some(false)));
         assert_eq!(params.flag("d"), Ok(None));
@@ -301,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_are_bounded_and_begin_at_one_in_v3() {
+    fn page_size_is_capped_and_v3_rejects_page_zero() {
         for (query, version, page) in [
             ("", Version::V3, Some((1, 20))),
             ("pageNo=3&pageSize=999", Version::V3, Some((3, 500))),
@@ -311,9 +314,9 @@ mod tests {
             ("pageNo=-1&pageSize=-1", Version::V1, Some((-1, -1))),
             ("pageNo=x", Version::V1, None),
         ] {
-            assert_eq!(input(query, version).page(20, 500).ok(), page, "{query} {version:?}");
+            assert_eq!(test_input(query, version).page(20, 500).ok(), page, "{query} {version:?}");
         }
-        let error = input("pageNo=-1", Version::V3).page(20, 500).unwrap_err();
+        let error = test_input("pageNo=-1", Version::V3).page(20, 500).unwrap_err();
         let text = "Required parameter 'pageNo' should be positive integer, current is -1";
         assert_eq!((error.reason, &*error.text), (ErrorKind::Invalid, text));
     }

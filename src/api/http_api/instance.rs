@@ -27,13 +27,13 @@ use std::net::SocketAddr;
 type Outcome = Result<Reply, CallError>;
 
 pub(super) async fn register(api: &Api, input: &Input<'_>) -> Outcome {
-    let (name, instance) = (input.name()?, instance(api, input)?);
+    let (name, instance) = (input.name()?, instance_from_params(api, input)?);
     api.call_write(Call::Register { name, instance }).await?;
-    Ok(response::done(input.version))
+    Ok(response::ok_reply(input.version))
 }
 
 /// The instance that the parameters describe. v1 also accepts `enable` and `cluster`.
-fn instance(api: &Api, input: &Input<'_>) -> Result<Instance<'static>, CallError> {
+fn instance_from_params(api: &Api, input: &Input<'_>) -> Result<Instance<'static>, CallError> {
     let Address { ip, port, cluster } = input.address()?;
     let enabled = match input.flag("enabled")? {
         Some(enabled) => Some(enabled),
@@ -60,16 +60,16 @@ pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
         _ => Call::Deregister { name, address, ephemeral },
     };
     api.call_write(call).await?;
-    Ok(response::done(input.version))
+    Ok(response::ok_reply(input.version))
 }
 
 /// Replaces weight, enabled and metadata; absent fields are set to their defaults.
 pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
-    let Instance { weight, enabled, metadata, .. } = instance(api, input)?;
+    let Instance { weight, enabled, metadata, .. } = instance_from_params(api, input)?;
     let edit = Edit { weight: Some(weight), enabled: Some(enabled), metadata: Some(metadata) };
     api.call_write(Call::Edit { name, address, edit, mode: EditMode::Replace }).await?;
-    Ok(response::done(input.version))
+    Ok(response::ok_reply(input.version))
 }
 
 /// Changes only the given fields.
@@ -82,10 +82,10 @@ pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
     let edit = Edit { weight: input.float("weight")?, enabled, metadata: input.metadata()? };
     api.call_write(Call::Edit { name, address, edit, mode: EditMode::Patch }).await?;
     // This route has no envelope in v2 either.
-    Ok(response::done(Version::V1))
+    Ok(response::ok_reply(Version::V1))
 }
 
-pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn get_instance(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
     let (service, host) = match api.call_shard(Call::GetInstance { name, address }).await? {
         CallResult::Instance { service, host } => (service, host),
@@ -106,16 +106,17 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V2 | Version::V3 => input.text("clusterName"),
     };
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
-    let (name, poller) = (input.name()?, poller(input)?);
+    let (name, poller) = (input.name()?, udp_subscriber(input)?);
     let call = Call::List { name, clusters, healthy_only, needs: MustExist::Nothing, poller };
     let quirks = Quirks::new(input.agent);
-    let list = api.instances(call, |view, filter| view.grouped_body_for(filter, quirks)).await?;
+    let list =
+        api.encode_instances(call, |view, filter| view.grouped_body_for(filter, quirks)).await?;
     Ok(response::versioned_json(input.version, list))
 }
 
 /// The UDP address for notifications of a 1.x client: the given port at the request's source
 /// address. `clientIP` is ignored: otherwise a client could direct datagrams at any host.
-fn poller(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
+fn udp_subscriber(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
     if input.version != Version::V1 {
         return Ok(None);
     }
@@ -132,23 +133,24 @@ fn poller(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
 }
 
 /// v3 client API: lists only the hosts, of the default cluster unless another is given.
-pub(super) async fn hosts(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn list_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
     let call =
         Call::List { name, clusters, healthy_only: false, needs: MustExist::Nothing, poller: None };
-    let hosts = api.instances(call, |view, filter| view.hosts_body(filter, true)).await?;
+    let hosts = api.encode_instances(call, |view, filter| view.hosts_body(filter, true)).await?;
     Ok(response::versioned_json(input.version, hosts))
 }
 
-/// v3 admin API: like [`hosts`], plus disabled instances. An unknown service or cluster is a 404.
-pub(super) async fn all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
+/// v3 admin API: like [`list_hosts`], plus disabled instances. Responds with 404 to an unknown
+/// service or cluster.
+pub(super) async fn list_all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (needs, poller) = (MustExist::Service, None);
     let call = Call::List { name, clusters, healthy_only, needs, poller };
-    let hosts = api.instances(call, |view, filter| view.hosts_body(filter, false)).await?;
+    let hosts = api.encode_instances(call, |view, filter| view.hosts_body(filter, false)).await?;
     Ok(response::versioned_json(input.version, hosts))
 }
 
@@ -160,15 +162,15 @@ pub(super) async fn client_register(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
     match api.call_shard(Call::Heartbeat { name, address, instance: None }).await? {
         CallResult::UnknownInstance => {
-            Ok(response::failure(StatusCode::OK, Code::InstanceNotFound, None))
+            Ok(response::error_envelope(StatusCode::OK, Code::InstanceNotFound, None))
         }
-        _ => Ok(response::done(input.version)),
+        _ => Ok(response::ok_reply(input.version)),
     }
 }
 
 pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
-    let cluster = input.either("clusterName", "cluster").unwrap_or_default().to_owned();
+    let cluster = input.get_or_alias("clusterName", "cluster").unwrap_or_default().to_owned();
     let parsed = match input.get("beat") {
         Some(text) => Beat::parse(text)
             .map_err(|error| CallError::invalid(format!("Param 'beat' is illegal: {error}")))?,
@@ -195,7 +197,8 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
         }
     };
     let reply = api.call_shard(Call::Heartbeat { name, address, instance }).await?;
-    // The heartbeat is recorded but invisible to the quorum. An error makes the SDK fail over.
+    // If this node is isolated, the quorum never sees the heartbeat. An error makes the SDK fail
+    // over.
     if matches!(reply, CallResult::Heartbeat { .. }) {
         check_isolation(api, input)?;
     }
@@ -305,14 +308,14 @@ pub(super) async fn set_health(api: &Api, input: &Input<'_>) -> Outcome {
     })?;
     let (name, address) = (input.name()?, input.address()?);
     api.call_write(Call::SetHealth { name, address, healthy }).await?;
-    Ok(response::done(input.version))
+    Ok(response::ok_reply(input.version))
 }
 
 /// v3's partial update. Absent metadata is kept; absent weight and enabled revert to defaults.
 pub(super) async fn partial_update(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
-    let Instance { weight, enabled, .. } = instance(api, input)?;
+    let Instance { weight, enabled, .. } = instance_from_params(api, input)?;
     let edit = Edit { weight: Some(weight), enabled: Some(enabled), metadata: input.metadata()? };
     api.call_write(Call::Edit { name, address, edit, mode: EditMode::Patch }).await?;
-    Ok(response::done(input.version))
+    Ok(response::ok_reply(input.version))
 }

@@ -1,6 +1,6 @@
 //! Lists SDK connections and redirects them to other nodes (`ops.md` 9, `cluster.md` 8).
 
-use super::client::connections;
+use super::client::for_each_connection;
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
@@ -30,34 +30,38 @@ pub(super) static OPERATIONS: &[Operation] = &[
     handler!(list_connections)
         .search()
         .v2_format(Format::Json)
-        .legacy(Get, "/v2/core/loader/current", Admin, READ)
+        .legacy_route(Get, "/v2/core/loader/current", Admin, READ)
         .route(Get, "/v3/admin/core/loader/current", READ_ADMIN),
     handler!(|api, input| json_response(input, &cluster_load(api, input)))
         .search()
         .v2_format(Format::Json)
-        .legacy(Get, "/v2/core/loader/cluster", Admin, READ)
+        .legacy_route(Get, "/v2/core/loader/cluster", Admin, READ)
         .route(Get, "/v3/admin/core/loader/cluster", READ_ADMIN),
     // The v2 routes write with GET.
-    handler!(|api, input| reload(api, input).await.map(|()| success_reply(input, "success")))
-        .search()
-        .effect(Effect::Durable)
-        .v2_format(Format::Text)
-        .takes(&["count!:i redirectAddress"])
-        .legacy(Get, "/v2/core/loader/reloadCurrent", Admin, WRITE)
-        .route(Post, "/v3/admin/core/loader/reloadCurrent", WRITE_ADMIN),
-    handler!(|api, input| reload_one(api, input).await.map(|()| success_reply(input, "success")))
-        .search()
-        .effect(Effect::Durable)
-        .v2_format(Format::Text)
-        .takes(&["connectionId! redirectAddress"])
-        .legacy(Get, "/v2/core/loader/reloadClient", Admin, WRITE)
-        .route(Post, "/v3/admin/core/loader/reloadClient", WRITE_ADMIN),
+    handler!(|api, input| redirect_excess_connections(api, input)
+        .await
+        .map(|()| success_reply(input, "success")))
+    .search()
+    .effect(Effect::Durable)
+    .v2_format(Format::Text)
+    .takes(&["count!:i redirectAddress"])
+    .legacy_route(Get, "/v2/core/loader/reloadCurrent", Admin, WRITE)
+    .route(Post, "/v3/admin/core/loader/reloadCurrent", WRITE_ADMIN),
+    handler!(|api, input| redirect_connection(api, input)
+        .await
+        .map(|()| success_reply(input, "success")))
+    .search()
+    .effect(Effect::Durable)
+    .v2_format(Format::Text)
+    .takes(&["connectionId! redirectAddress"])
+    .legacy_route(Get, "/v2/core/loader/reloadClient", Admin, WRITE)
+    .route(Post, "/v3/admin/core/loader/reloadClient", WRITE_ADMIN),
     handler!(|_, input| smart_reload(input))
         .search()
         .effect(Effect::Durable)
         .v2_format(Format::Text)
         .takes(&["loaderFactor force"])
-        .legacy(Get, "/v2/core/loader/smartReloadCluster", Admin, WRITE)
+        .legacy_route(Get, "/v2/core/loader/smartReloadCluster", Admin, WRITE)
         .route(Post, "/v3/admin/core/loader/smartReloadCluster", WRITE_ADMIN),
 ];
 
@@ -85,7 +89,7 @@ fn success_reply(input: &Input<'_>, text: &'static str) -> Reply {
 
 async fn list_connections(api: &Api, input: &Input<'_>) -> Outcome {
     let mut all = Map::new();
-    connections(api, None, |row| {
+    for_each_connection(api, None, |row| {
         let local_port = api.info.ports.grpc;
         all.insert(row.id.clone(), connection_json(&row, local_port));
         if all.len() <= CONNECTIONS_MAX {
@@ -199,13 +203,13 @@ fn redirect_address(input: &Input<'_>) -> Result<Option<ServerAddr>, CallError> 
 }
 
 /// Redirects SDK connections until only the given number is left.
-async fn reload(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
+async fn redirect_excess_connections(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     let keep = input.required_int("count")?;
     let keep = usize::try_from(keep)
         .map_err(|_| CallError::invalid(format!("'count' must not be negative: {keep}")))?;
     let to = redirect_address(input)?;
     let mut conns = Vec::new();
-    connections(api, None, |row| {
+    for_each_connection(api, None, |row| {
         if row.source == Source::Sdk {
             conns.push(row.conn);
         }
@@ -215,11 +219,11 @@ async fn reload(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     reset_connections(api, &conns[keep.min(conns.len())..], to).await
 }
 
-async fn reload_one(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
+async fn redirect_connection(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     let id = input.required("connectionId")?;
     let to = redirect_address(input)?;
     let mut conns = Vec::new();
-    connections(api, Some(id), |row| {
+    for_each_connection(api, Some(id), |row| {
         conns.push(row.conn);
         Ok(())
     })

@@ -1,7 +1,7 @@
 //! Keeps large requests and responses within the memory budget.
 
 use super::input::Input;
-use super::operation::{Operation, Pending};
+use super::operation::{HandlerFuture, Operation};
 use super::request::header_str;
 use super::route::Route;
 use super::unsent::{UnsentBytes, out_of_memory_error};
@@ -19,7 +19,7 @@ use nacre_shards::message::result::ErrorKind;
 /// Parameters with config content, which are not parsed on a core.
 const CONTENT_PARAMS: [&str; 3] = ["content", "before", "base"];
 
-pub(super) fn rejection(error: RequestError) -> CallError {
+pub(super) fn memory_error(error: RequestError) -> CallError {
     let (reason, code) = match error {
         RequestError::Busy => (ErrorKind::Busy, Code::OverThreshold),
         RequestError::TooLarge => (ErrorKind::TooLarge, Code::ParameterValidateError),
@@ -28,7 +28,7 @@ pub(super) fn rejection(error: RequestError) -> CallError {
 }
 
 /// Whether the declared size of a request's body exceeds the budget even of an idle node.
-pub(super) fn can_never_fit(head: &Parts) -> bool {
+pub(super) fn always_exceeds_budget(head: &Parts) -> bool {
     let declared = header_str(head, header::CONTENT_LENGTH).and_then(|text| text.parse().ok());
     declared.is_some_and(heap::is_request_too_large)
 }
@@ -57,7 +57,7 @@ pub(super) fn reserve_copies(bytes: usize, copies: usize) -> Result<Reservation,
 }
 
 /// Fails if a list that is being collected is long, and the memory budget is exhausted.
-pub(super) fn check_collected(rows: usize) -> Result<(), CallError> {
+pub(super) fn check_list_memory(rows: usize) -> Result<(), CallError> {
     const UNCHECKED_ROWS: usize = 512;
     if rows <= UNCHECKED_ROWS || heap::admit(0) { Ok(()) } else { Err(out_of_memory_error()) }
 }
@@ -81,7 +81,7 @@ pub(super) async fn parse_json<T: Send + 'static>(
 pub(super) async fn with_parse_budget<'a>(
     operation: &Operation,
     input: &Input<'_>,
-    handler: impl FnOnce() -> Pending<'a>,
+    handler: impl FnOnce() -> HandlerFuture<'a>,
 ) -> Outcome {
     let mut bytes = 0;
     if input.body.len() > heap::UNCHECKED_BYTES {
@@ -91,7 +91,7 @@ pub(super) async fn with_parse_budget<'a>(
         let inputs = values.map(|(_, value)| value.as_bytes()).chain(json);
         bytes = inputs.map(element_bytes_max).sum::<usize>();
     }
-    let reservation = heap::reserve_parsed(bytes).map_err(rejection)?;
+    let reservation = heap::reserve_parsed(bytes).map_err(memory_error)?;
     let mut handler = handler();
     if let Some(outcome) = poll_once(&mut handler).await {
         return outcome;
@@ -101,7 +101,7 @@ pub(super) async fn with_parse_budget<'a>(
 }
 
 /// Replaces the response to a read with 503 if there is no memory to keep it.
-pub(super) fn within_budget(mut reply: Reply, method: &Method, route: &Route) -> Reply {
+pub(super) fn enforce_response_budget(mut reply: Reply, method: &Method, route: &Route) -> Reply {
     let bytes = reply.body().bytes().len();
     let is_large = method == Method::GET && bytes > heap::UNCHECKED_BYTES;
     if !is_large || route.operation.is_essential {

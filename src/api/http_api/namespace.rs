@@ -35,11 +35,11 @@ pub(super) static OPERATIONS: &[Operation] = &[
     handler!(v1_get)
         .exceeds_target()
         .takes(&["show namespaceId checkNamespaceIdExist:b customNamespaceId"])
-        .legacy(Get, "/v1/console/namespaces", Console, NO_PERMISSION),
+        .legacy_route(Get, "/v1/console/namespaces", Console, NO_PERMISSION),
     handler!(|api, input| list_response(input.version, &masked_list(api, input).await?))
         .on("console/namespaces")
         .exceeds_target()
-        .legacy(Get, "/v2/console/namespace/list", Console, NO_PERMISSION)
+        .legacy_route(Get, "/v2/console/namespace/list", Console, NO_PERMISSION)
         .route(Get, "/v3/admin/core/namespace/list", READ_ADMIN)
         .with_resource("/v3/admin/core/namespace"),
     handler!(list_readable).authenticated().exceeds_target().route(
@@ -51,7 +51,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .on("console/namespaces")
         .exceeds_target()
         .takes(&["namespaceId!"])
-        .legacy(Get, "/v2/console/namespace", Console, READ)
+        .legacy_route(Get, "/v2/console/namespace", Console, READ)
         .route(Get, "/v3/admin/core/namespace", READ_ADMIN)
         .with_resource("/v3/admin/core/namespace")
         .route(Get, "/v3/console/core/namespace", READ_CONSOLE),
@@ -59,8 +59,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .on("console/namespaces")
         .exceeds_target()
         .takes(&["customNamespaceId namespaceId namespaceName! namespaceDesc"])
-        .legacy(Post, "/v1/console/namespaces", Console, WRITE)
-        .legacy(Post, "/v2/console/namespace", Console, WRITE)
+        .legacy_route(Post, "/v1/console/namespaces", Console, WRITE)
+        .legacy_route(Post, "/v2/console/namespace", Console, WRITE)
         .route(Post, "/v3/admin/core/namespace", WRITE_ADMIN)
         .with_resource("/v3/admin/core/namespace")
         .route(Post, "/v3/console/core/namespace", WRITE_CONSOLE),
@@ -70,8 +70,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .takes(&[
             "1/namespace! 1/namespaceShowName! 23/namespaceId! 23/namespaceName! namespaceDesc",
         ])
-        .legacy(Put, "/v1/console/namespaces", Console, WRITE)
-        .legacy(Put, "/v2/console/namespace", Console, WRITE)
+        .legacy_route(Put, "/v1/console/namespaces", Console, WRITE)
+        .legacy_route(Put, "/v2/console/namespace", Console, WRITE)
         .route(Put, "/v3/admin/core/namespace", WRITE_ADMIN)
         .with_resource("/v3/admin/core/namespace")
         .route(Put, "/v3/console/core/namespace", WRITE_CONSOLE),
@@ -79,8 +79,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .on("console/namespaces")
         .exceeds_target()
         .takes(&["namespaceId!"])
-        .legacy(Delete, "/v1/console/namespaces", Console, WRITE)
-        .legacy(Delete, "/v2/console/namespace", Console, WRITE)
+        .legacy_route(Delete, "/v1/console/namespaces", Console, WRITE)
+        .legacy_route(Delete, "/v2/console/namespace", Console, WRITE)
         .route(Delete, "/v3/admin/core/namespace", WRITE_ADMIN)
         .with_resource("/v3/admin/core/namespace")
         .route(Delete, "/v3/console/core/namespace", WRITE_CONSOLE),
@@ -211,14 +211,14 @@ async fn masked_list(api: &Api, input: &Input<'_>) -> Result<NamespaceList, Call
 }
 
 async fn create(api: &Api, input: &Input<'_>) -> Outcome {
-    let id = input.either("customNamespaceId", "namespaceId").map(str::trim);
+    let id = input.get_or_alias("customNamespaceId", "namespaceId").map(str::trim);
     let new_id = match id {
         Some(id) => id.to_owned(),
         None => random_id(),
     };
     let name = input.required("namespaceName");
     let outcome = match name {
-        Ok(name) => write(api, &new_id, name, input.get("namespaceDesc"), false).await,
+        Ok(name) => put_namespace(api, &new_id, name, input.get("namespaceDesc"), false).await,
         Err(missing) => Err(missing),
     };
     write_response(input, outcome)
@@ -230,20 +230,20 @@ async fn update(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V2 | Version::V3 => ("namespaceId", "namespaceName"),
     };
     let (id, name) = (input.required(id)?.trim(), input.required(name)?);
-    write_response(input, write(api, id, name, input.get("namespaceDesc"), true).await)
+    write_response(input, put_namespace(api, id, name, input.get("namespaceDesc"), true).await)
 }
 
 /// Deletes a namespace but not its configs, as in Nacos. Deleting an unknown one succeeds.
 async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
     let id = input.required("namespaceId")?.trim();
-    if let Err(illegal) = check(id, "", "") {
+    if let Err(illegal) = validate_namespace(id, "", "") {
         return write_response(input, Err(illegal));
     }
     let command = Command::DeleteNamespace { id }.encode();
     write_response(input, commit_result(api.call_shard(Call::Propose(command)).await?))
 }
 
-async fn write(
+async fn put_namespace(
     api: &Api,
     id: &str,
     name: &str,
@@ -251,7 +251,7 @@ async fn write(
     exists: bool,
 ) -> Result<(), CallError> {
     let description = description.unwrap_or_default();
-    check(id, name, description)?;
+    validate_namespace(id, name, description)?;
     let call = ConfigCall::Namespace {
         id: id.into(),
         name: name.into(),
@@ -261,7 +261,7 @@ async fn write(
     commit_result(api.call_shard(Call::Config(call)).await?)
 }
 
-fn check(id: &str, name: &str, description: &str) -> Result<(), CallError> {
+fn validate_namespace(id: &str, name: &str, description: &str) -> Result<(), CallError> {
     let illegal = |text: String| CallError::new(ErrorKind::Invalid, Code::IllegalNamespace, text);
     let word = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-');
     if !id.bytes().all(word) {
@@ -323,18 +323,20 @@ mod tests {
             ("a", "n@x", false),
             ("a", "50%", false),
         ] {
-            assert_eq!(check(id, name, "").is_ok(), is_valid, "{id} {name}");
+            assert_eq!(validate_namespace(id, name, "").is_ok(), is_valid, "{id} {name}");
         }
-        assert!(check(&"x".repeat(ID_UNITS_MAX), &"n".repeat(NAME_UNITS_MAX), "").is_ok());
-        assert!(check(&"x".repeat(ID_UNITS_MAX + 1), "n", "").is_err());
-        assert!(check("x", &"n".repeat(NAME_UNITS_MAX + 1), "").is_err());
-        assert!(check("x", "n", &"d".repeat(DESCRIPTION_UNITS_MAX + 1)).is_err());
+        assert!(
+            validate_namespace(&"x".repeat(ID_UNITS_MAX), &"n".repeat(NAME_UNITS_MAX), "").is_ok()
+        );
+        assert!(validate_namespace(&"x".repeat(ID_UNITS_MAX + 1), "n", "").is_err());
+        assert!(validate_namespace("x", &"n".repeat(NAME_UNITS_MAX + 1), "").is_err());
+        assert!(validate_namespace("x", "n", &"d".repeat(DESCRIPTION_UNITS_MAX + 1)).is_err());
     }
 
     #[test]
     fn generated_ids_are_valid() {
         let id = random_id();
         assert_eq!((id.len(), id.as_bytes()[14]), (36, b'4'));
-        assert!(check(&id, "n", "").is_ok() && id != random_id());
+        assert!(validate_namespace(&id, "n", "").is_ok() && id != random_id());
     }
 }

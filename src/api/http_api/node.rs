@@ -13,7 +13,7 @@ use nacre_node::telemetry::health::{self, Probe, ResponseFormat, State};
 use nacre_node::telemetry::process::{self, ProcessStats};
 use nacre_transport::http1::{StatusCode, reply};
 
-pub(super) fn health(info: &NodeInfo, probe: Probe, format: ResponseFormat) -> Reply {
+pub(super) fn health_reply(info: &NodeInfo, probe: Probe, format: ResponseFormat) -> Reply {
     health::respond(probe, format, info.readiness.get())
 }
 
@@ -33,7 +33,7 @@ pub(super) fn actuator_links(input: &Input<'_>) -> Reply {
     reply::json(StatusCode::OK, links.to_string())
 }
 
-pub(super) fn metrics(info: &NodeInfo, input: &Input<'_>) -> Reply {
+pub(super) fn metrics_reply(info: &NodeInfo, input: &Input<'_>) -> Reply {
     let format = Format::from_accept(input.accept);
     let is_full = input.path.contains("/actuator/");
     let page = if is_full { Page::Full } else { Page::Conformant };
@@ -51,7 +51,7 @@ pub(super) fn auth_provider(policy: &Policy) -> &'static str {
 }
 
 /// The server state as JSON. As in Nacos, all values are strings or null.
-pub(super) fn state_map(api: &Api) -> String {
+pub(super) fn server_state_json(api: &Api) -> String {
     let Api { info: node, authenticator, .. } = api;
     let policy = authenticator.policy();
     let lacks_administrator = || !authenticator.identities().load().has_administrator();
@@ -104,7 +104,7 @@ pub(super) async fn naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
         let (heartbeat_clients, connected) =
             (gauge(Gauge::HeartbeatInstances), gauge(Gauge::ConnectionsNaming));
         let instances = gauge(Gauge::Instances);
-        let persistent = client::persistent_clients(api).await?;
+        let persistent = client::count_persistent_clients(api).await?;
         let process = ProcessStats::read();
         for (key, value) in [
             ("serviceCount", gauge(Gauge::Services)),

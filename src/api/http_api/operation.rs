@@ -14,8 +14,8 @@ use serde_json::Value;
 use std::fmt;
 use std::pin::Pin;
 
-pub type Pending<'a> = Pin<Box<dyn Future<Output = Outcome> + 'a>>;
-pub type BoxedHandler = dyn for<'a> Fn(&'a Api, &'a Input<'a>) -> Pending<'a> + Sync;
+pub type HandlerFuture<'a> = Pin<Box<dyn Future<Output = Outcome> + 'a>>;
+pub type BoxedHandler = dyn for<'a> Fn(&'a Api, &'a Input<'a>) -> HandlerFuture<'a> + Sync;
 
 #[derive(Clone, Copy)]
 pub enum Handler {
@@ -37,7 +37,6 @@ pub enum Inline {
     Config(ConfigRead),
 }
 
-/// The config reads of clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigRead {
     /// v1: the content, or another operation that a parameter selects.
@@ -52,13 +51,13 @@ pub enum ConfigRead {
 /// The authorization that an operation requires while authentication is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Requirement {
-    /// The caller is always anonymous.
+    /// No authentication is required; the caller is treated as anonymous.
     Nothing,
     /// Requires only authentication. The handler authorizes any resources that it returns.
     Authentication,
     /// The route's permission for its [`Target`].
     Permission,
-    /// An administrator's permission; a local client while authentication is off.
+    /// Requires an administrator, or a local client while authentication is off.
     UserManagement,
     /// As `UserManagement`, but PUT requires only authentication: users change their own password.
     UserManagementOrOwnPassword,
@@ -103,7 +102,6 @@ pub enum Effect {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     Text,
-    /// JSON without an envelope.
     Json,
     /// `{"code","message","data"}`, with code 0 for success.
     Envelope,
@@ -117,7 +115,7 @@ const ROUTES_MAX: usize = 6;
 
 /// A method and path that lead to an operation.
 #[derive(Debug, Clone, Copy)]
-struct Binding {
+struct RouteBinding {
     verb: Verb,
     path: &'static str,
     label: Label,
@@ -128,14 +126,14 @@ struct Binding {
 #[derive(Clone, Copy)]
 pub struct Operation {
     pub handler: Handler,
-    bindings: [Option<Binding>; ROUTES_MAX],
+    bindings: [Option<RouteBinding>; ROUTES_MAX],
     binding_count: usize,
     pub requirement: Requirement,
     pub target: Target,
     /// Whether requests without credentials are exempt from `requirement`.
     pub allows_anonymous: bool,
-    /// Whether a request accesses more resources than its target. The policy service is then
-    /// queried for those that the caller may access; the handler sees no others.
+    /// Whether a request accesses resources other than its target. If so, the policy service is
+    /// queried for the permitted ones, and the handler sees only those.
     pub exceeds_target: fn(&Input<'_>) -> bool,
     /// The effect for the audit log. If `None`, it is derived from the method and the permission.
     pub effect: Option<Effect>,
@@ -246,11 +244,11 @@ impl Operation {
     }
 
     pub const fn route(self, verb: Verb, path: &'static str, access: Access) -> Self {
-        self.legacy(verb, path, Label::None, access)
+        self.legacy_route(verb, path, Label::None, access)
     }
 
     /// Adds a v1 or v2 route, which the compatibility switch of its label turns off.
-    pub const fn legacy(
+    pub const fn legacy_route(
         mut self,
         verb: Verb,
         path: &'static str,
@@ -258,7 +256,7 @@ impl Operation {
         access: Access,
     ) -> Self {
         self.bindings[self.binding_count] =
-            Some(Binding { verb, path, label, access, resource: None });
+            Some(RouteBinding { verb, path, label, access, resource: None });
         self.binding_count += 1;
         self
     }
@@ -273,7 +271,7 @@ impl Operation {
 
     pub fn routes(&'static self) -> impl Iterator<Item = Route> {
         self.bindings.iter().flatten().map(
-            move |&Binding { verb, path, label, access, resource }| {
+            move |&RouteBinding { verb, path, label, access, resource }| {
                 let target = resource.map_or(self.target, Target::Named);
                 Route { verb, path, label, access, target, operation: self }
             },
@@ -338,12 +336,12 @@ macro_rules! handler {
     };
 }
 
-/// A [`handler`] of the naming module, for the service that the request names.
+/// Defines a naming operation, authorized for the service that the request names.
 macro_rules! naming {
     ($($handler:tt)+) => { handler!($($handler)+).naming() };
 }
 
-/// A [`handler`] of the config module, for the config that the request names.
+/// Defines a config operation, authorized for the config that the request names.
 macro_rules! config {
     ($($handler:tt)+) => { handler!($($handler)+).config() };
 }

@@ -23,8 +23,8 @@ const PEER_AGENT: &str = "Nacos-Server";
 /// The value to report if no cache time is set: the default of the setting.
 const PUSH_CACHE_MS: i64 = 10_000;
 
-pub(super) fn switches(api: &Api, input: &Input<'_>) -> Outcome {
-    let all = switch_domain(&api.tables.switches().load());
+pub(super) fn get_switches(api: &Api, input: &Input<'_>) -> Outcome {
+    let all = switch_domain_json(&api.tables.switches().load());
     Ok(response::versioned_json(input.version, all.to_string().into()))
 }
 
@@ -51,7 +51,7 @@ pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
         from = %input.source,
         "changed a switch"
     );
-    Ok(response::done(input.version))
+    Ok(response::ok_reply(input.version))
 }
 
 async fn propose(api: &Api, entry: &str, value: &str) -> Result<(), CallError> {
@@ -69,7 +69,7 @@ async fn propose(api: &Api, entry: &str, value: &str) -> Result<(), CallError> {
 }
 
 /// The JSON of Nacos' `SwitchDomain`.
-fn switch_domain(switches: &Switches) -> Value {
+fn switch_domain_json(switches: &Switches) -> Value {
     let interval = |interval: CheckInterval| json!({ "max": interval.max_ms, "min": interval.min_ms, "factor": interval.factor });
     let limited: serde_json::Map<String, Value> =
         switches.limited_urls.iter().map(|(url, code)| (url.to_string(), json!(code))).collect();
@@ -107,7 +107,7 @@ fn switch_domain(switches: &Switches) -> Value {
     // Format as `f32`, because widening to `f64` would turn 0.7 into 0.699999988.
     all["distroThreshold"] =
         serde_json::from_str(&switches.distro_threshold.to_string()).unwrap_or(Value::Null);
-    // Nacos writes both the field's name and the getter's.
+    // Nacos serializes these switches under both the field's name and the getter's.
     let names =
         [("Go", "Go"), ("Java", "Java"), ("Python", "Python"), ("C", "C"), ("Csharp", "CSharp")];
     for ((field, getter), version) in names.into_iter().zip(&switches.push_versions) {
@@ -165,8 +165,10 @@ mod tests {
 
     #[test]
     fn switch_domain_has_the_fields_of_nacos() {
-        let all =
-            switch_domain(&switches_with(&[("masters", "a,b"), ("pushVersion", "csharp:1.2.3")]));
+        let all = switch_domain_json(&switches_with(&[
+            ("masters", "a,b"),
+            ("pushVersion", "csharp:1.2.3"),
+        ]));
         assert_eq!(all["distroThreshold"].to_string(), "0.7");
         assert_eq!(
             (&all["defaultPushCacheMillis"], &all["checkTimes"]),
@@ -210,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn limited_paths_get_their_status_and_an_empty_body() {
+    fn limited_urls_return_the_configured_status_and_no_body() {
         let switches =
             switches_with(&[("limitedUrlMap", "/nacos/v1/ns/instance/list?serviceName=a:404")]);
         let at = |query| (&Method::GET, "/nacos/v1/ns/instance/list", query);

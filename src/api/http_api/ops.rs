@@ -18,47 +18,47 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub(super) static OPERATIONS: &[Operation] = &[
-    naming!(|_, input| set_level(input))
+    naming!(|_, input| set_log_level(input))
         .on("naming/switches")
         .v1_format(Format::Text)
         .takes(&["logName! logLevel!"])
-        .legacy(Put, "/v1/ns/operator/log", Admin, NO_PERMISSION)
-        .legacy(Put, "/v1/ns/ops/log", Admin, NO_PERMISSION)
+        .legacy_route(Put, "/v1/ns/operator/log", Admin, NO_PERMISSION)
+        .legacy_route(Put, "/v1/ns/ops/log", Admin, NO_PERMISSION)
         .route(Put, "/v3/admin/ns/ops/log", WRITE_ADMIN)
         .with_resource("/v3/admin/ns/ops"),
-    config!(|_, input| set_level(input))
+    config!(|_, input| set_log_level(input))
         .on("/v1/cs/ops")
         .v1_format(Format::Text)
         .takes(&["logName! logLevel!"])
-        .legacy(Put, "/v1/cs/ops/log", Admin, WRITE)
+        .legacy_route(Put, "/v1/cs/ops/log", Admin, WRITE)
         .route(Put, "/v3/admin/cs/ops/log", WRITE_ADMIN)
         .with_resource("/v3/admin/cs/ops"),
-    handler!(|_, input| set_level(input))
+    handler!(|_, input| set_log_level(input))
         .v1_format(Format::Text)
         .v2_format(Format::RestResult)
         .takes(&["1/logName! 1/logLevel! 23/{}"])
-        .legacy(Put, "/v1/core/ops/log", Admin, WRITE)
-        .legacy(Put, "/v2/core/ops/log", Admin, WRITE)
+        .legacy_route(Put, "/v1/core/ops/log", Admin, WRITE)
+        .legacy_route(Put, "/v2/core/ops/log", Admin, WRITE)
         .route(Put, "/v3/admin/core/ops/log", WRITE_ADMIN),
     handler!(raft_command)
         .v1_format(Format::RestResult)
         .v2_format(Format::RestResult)
         .takes(&["{}"])
-        .legacy(Post, "/v1/core/ops/raft", Admin, WRITE)
-        .legacy(Post, "/v2/core/ops/raft", Admin, WRITE)
+        .legacy_route(Post, "/v1/core/ops/raft", Admin, WRITE)
+        .legacy_route(Post, "/v2/core/ops/raft", Admin, WRITE)
         .route(Post, "/v3/admin/core/ops/raft", WRITE_ADMIN),
-    handler!(|_, input| id_generators(input))
+    handler!(|_, input| get_id_generators(input))
         .v1_format(Format::RestResult)
         .v2_format(Format::RestResult)
-        .legacy(Get, "/v1/core/ops/idInfo", Admin, NO_PERMISSION)
-        .legacy(Get, "/v2/core/ops/ids", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v1/core/ops/idInfo", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v2/core/ops/ids", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/core/ops/ids", WRITE_ADMIN),
-    naming!(|api, input| push_state(api, input))
+    naming!(|api, input| get_push_state(api, input))
         .describes_node()
         .on("naming/switches")
         .takes(&["detail:b reset:b"])
-        .legacy(Any, "/v1/ns/operator/push/state", Admin, NO_PERMISSION)
-        .legacy(Any, "/v1/ns/ops/push/state", Admin, NO_PERMISSION),
+        .legacy_route(Any, "/v1/ns/operator/push/state", Admin, NO_PERMISSION)
+        .legacy_route(Any, "/v1/ns/ops/push/state", Admin, NO_PERMISSION),
     handler!(|api, _| histograms::export(api).await).format(Format::Text).route(
         Get,
         "/v3/admin/core/ops/histograms",
@@ -73,27 +73,27 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .on("/v1/cs/ops")
         .v1_format(Format::RestResult)
         .takes(&["sql!"])
-        .legacy(Get, "/v1/cs/ops/derby", Admin, READ)
+        .legacy_route(Get, "/v1/cs/ops/derby", Admin, READ)
         .route(Get, "/v3/admin/cs/ops/derby", WRITE_ADMIN)
         .with_resource("/v3/admin/cs/ops"),
     config!(|_, input| response::error_in_body(input.version, "Limited to embedded storage mode"))
         .on("/v1/cs/ops")
         .v1_format(Format::RestResult)
         .takes(&["%file"])
-        .legacy(Post, "/v1/cs/ops/data/removal", Admin, WRITE)
+        .legacy_route(Post, "/v1/cs/ops/data/removal", Admin, WRITE)
         .route(Post, "/v3/admin/cs/ops/derby/import", WRITE_ADMIN)
         .with_resource("/v3/admin/cs/ops"),
     // The announcement and the guide are public, because the login page shows them.
-    handler!(|_, input| announcement(input))
+    handler!(|_, input| get_announcement(input))
         .public()
         .v1_format(Format::RestResult)
         .takes(&["language"])
-        .legacy(Get, "/v1/console/server/announcement", Console, NO_PERMISSION)
+        .legacy_route(Get, "/v1/console/server/announcement", Console, NO_PERMISSION)
         .route(Get, "/v3/console/server/announcement", NO_PERMISSION),
     handler!(|_, input| empty_result(input))
         .public()
         .v1_format(Format::RestResult)
-        .legacy(Get, "/v1/console/server/guide", Console, NO_PERMISSION)
+        .legacy_route(Get, "/v1/console/server/guide", Console, NO_PERMISSION)
         .route(Get, "/v3/console/server/guide", NO_PERMISSION),
     handler!(|_, input| cmdb_label(input)).v1_format(Format::Text).takes(&["entry! label!"]).route(
         Any,
@@ -102,7 +102,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     ),
 ];
 
-fn id_generators(input: &Input<'_>) -> Reply {
+fn get_id_generators(input: &Input<'_>) -> Reply {
     match input.version {
         Version::V1 => response::rest_result(b"{}"),
         Version::V2 => response::rest_result(b"[]"),
@@ -116,7 +116,7 @@ fn query_derby(input: &Input<'_>) -> Outcome {
     Ok(response::error_in_body(input.version, "The current storage mode is not Derby"))
 }
 
-fn announcement(input: &Input<'_>) -> Outcome {
+fn get_announcement(input: &Input<'_>) -> Outcome {
     let language = input.get("language").unwrap_or("zh-CN");
     if language.contains(['/', '\\']) || language.contains("..") {
         return Err(CallError::invalid("Invalid filename"));
@@ -144,12 +144,12 @@ struct LogLevelBody {
     log_level: Option<String>,
 }
 
-fn set_level(input: &Input<'_>) -> Outcome {
+fn set_log_level(input: &Input<'_>) -> Outcome {
     let is_core = input.path.contains("/core/");
     // nacos-maintainer-client 3.1 sends a form where Nacos expects JSON.
     let is_form = input.get("logName").is_some();
     let body: LogLevelBody = match (is_core, input.version) {
-        (true, Version::V2 | Version::V3) if !is_form => input.object()?,
+        (true, Version::V2 | Version::V3) if !is_form => input.json_body()?,
         _ => LogLevelBody::default(),
     };
     let param = |name, param: Option<String>| {
@@ -171,7 +171,7 @@ fn set_level(input: &Input<'_>) -> Outcome {
         "changed a log level"
     );
     Ok(match (input.path.contains("/ns/"), input.version) {
-        (true, version) => response::done(version),
+        (true, version) => response::ok_reply(version),
         (false, Version::V1) => reply::text(StatusCode::OK, "200"),
         (false, Version::V2) => response::rest_result(b"null"),
         (false, Version::V3) => response::result(b"null"),
@@ -181,7 +181,7 @@ fn set_level(input: &Input<'_>) -> Outcome {
 /// A command to the Raft group (`ops.md` 7).
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Command {
+struct RaftCommand {
     group_id: Option<String>,
     command: Option<String>,
     value: Option<String>,
@@ -201,9 +201,9 @@ async fn raft_command(api: &Api, input: &Input<'_>) -> Outcome {
     let body = match param("command") {
         Some(command) => {
             let (group_id, value) = (param("groupId"), param("value"));
-            Command { group_id, command: Some(command), value }
+            RaftCommand { group_id, command: Some(command), value }
         }
-        None => input.object()?,
+        None => input.json_body()?,
     };
     let failed = |text: &str| match input.version {
         Version::V3 => response::error_in_body(Version::V3, text),
@@ -272,7 +272,7 @@ pub struct PushBaseline {
     failed: AtomicU64,
 }
 
-fn push_state(api: &Api, input: &Input<'_>) -> Outcome {
+fn get_push_state(api: &Api, input: &Input<'_>) -> Outcome {
     let (detail, reset) = (input.flag("detail")?, input.flag("reset")?.unwrap_or(false));
     let (metrics, base) = (&api.info.metrics, &api.info.push_base);
     let (sent, lost) = (metrics.counter(Counter::PushSent), metrics.counter(Counter::PushFailed));

@@ -17,7 +17,7 @@ use std::rc::Rc;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RequiredAuth {
     Nothing,
-    /// A login, if authentication is on for this scope.
+    /// Requires a login if authentication is on for this scope.
     Login(Scope),
     Permission(Scope, Action),
 }
@@ -38,11 +38,11 @@ pub(super) async fn authorize(
         }
         // While authentication is off, only local clients may manage users: otherwise any client
         // could create an administrator before it is turned on.
-        false if is_management(route) && !input.is_local() => return Err(Denial::Forbidden),
+        false if is_user_management(route) && !input.is_local() => return Err(Denial::Forbidden),
         false => None,
     };
     if let RequiredAuth::Permission(_, action) = required {
-        let resource = resource(route, input);
+        let resource = target_resource(route, input);
         if let Some(claims) = &claims {
             api.authenticator.check_permission(&claims.user, action, &resource)?;
         }
@@ -78,7 +78,7 @@ pub(super) async fn namespace_access(
     if !(route.operation.exceeds_target)(input) || is_public(route, &input.method) {
         return Ok(api.authenticator.default_namespace_access());
     }
-    let actions = match action_of(&input.method) {
+    let actions = match action_for_method(&input.method) {
         Action::Read => &[Action::Read][..],
         Action::Write => &[Action::Read, Action::Write],
     };
@@ -98,7 +98,6 @@ fn is_auth_enabled(api: &Api, required: RequiredAuth) -> bool {
     }
 }
 
-/// Whether authentication is on for the routes of this scope that require a permission.
 pub(super) fn requires_auth(api: &Api, scope: route::Scope) -> bool {
     is_auth_enabled(api, RequiredAuth::Permission(auth_scope(scope), Action::Read))
 }
@@ -116,7 +115,7 @@ pub(super) fn is_public(route: &Route, method: &Method) -> bool {
     required_auth(route, method) == RequiredAuth::Nothing
 }
 
-fn is_management(route: &Route) -> bool {
+fn is_user_management(route: &Route) -> bool {
     use Requirement::{UserManagement, UserManagementOrOwnPassword};
     matches!(route.operation.requirement, UserManagement | UserManagementOrOwnPassword)
 }
@@ -134,23 +133,25 @@ fn required_auth(route: &Route, method: &Method) -> RequiredAuth {
         (Requirement::UserManagementOrOwnPassword, _) if method == Method::PUT => {
             RequiredAuth::Login(Scope::Admin)
         }
-        _ if is_management(route) => RequiredAuth::Permission(Scope::Admin, action_of(method)),
+        _ if is_user_management(route) => {
+            RequiredAuth::Permission(Scope::Admin, action_for_method(method))
+        }
         (Requirement::Authentication, Some((_, scope))) => RequiredAuth::Login(scope),
         (_, Some((action, scope))) => RequiredAuth::Permission(scope, action),
         // Nacos requires nothing here; nacre requires a login to read, a permission to write.
-        (_, None) => match action_of(method) {
+        (_, None) => match action_for_method(method) {
             Action::Read => RequiredAuth::Login(Scope::Clients),
             Action::Write => RequiredAuth::Permission(Scope::Admin, Action::Write),
         },
     }
 }
 
-fn action_of(method: &Method) -> Action {
+fn action_for_method(method: &Method) -> Action {
     if *method == Method::GET || *method == Method::HEAD { Action::Read } else { Action::Write }
 }
 
 /// The resource of a request, taken from the parameters that the handler uses (`auth.md` 3.1).
-pub(super) fn resource<'a>(route: &Route, input: &'a Input<'_>) -> Resource<'a> {
+pub(super) fn target_resource<'a>(route: &Route, input: &'a Input<'_>) -> Resource<'a> {
     let text = |name: &str| input.get(name).unwrap_or_default();
     let service = |(group, name)| Resource::Item {
         namespace: text("namespaceId"),
@@ -160,8 +161,10 @@ pub(super) fn resource<'a>(route: &Route, input: &'a Input<'_>) -> Resource<'a> 
     };
     let group = || input.get("groupName").unwrap_or(DEFAULT_GROUP);
     let config = |namespace: Option<&'a str>| Resource::Item {
-        namespace: namespace.or_else(|| input.either("namespaceId", "tenant")).unwrap_or_default(),
-        group: input.either("groupName", "group").unwrap_or_default(),
+        namespace: namespace
+            .or_else(|| input.get_or_alias("namespaceId", "tenant"))
+            .unwrap_or_default(),
+        group: input.get_or_alias("groupName", "group").unwrap_or_default(),
         kind: ResourceKind::Config,
         name: text("dataId"),
     };

@@ -85,7 +85,7 @@ fn plugins(api: &Api) -> Vec<Plugin> {
 }
 
 /// Whether each plugin is enabled on this node, by plugin id.
-pub(super) fn states(api: &Api) -> Value {
+pub(super) fn plugin_states(api: &Api) -> Value {
     plugins(api).iter().map(|plugin| (plugin.id(), Value::Bool(plugin.is_enabled))).collect()
 }
 
@@ -95,12 +95,12 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/core/plugin/list", READ_ADMIN)
         .route(Get, "/v3/console/plugin/list", READ_CONSOLE)
         .with_resource("console/plugins"),
-    handler!(|api, input| detail(api, input))
+    handler!(|api, input| get_plugin(api, input))
         .takes(&["pluginType! pluginName!"])
         .route(Get, "/v3/admin/core/plugin/detail", READ_ADMIN)
         .route(Get, "/v3/console/plugin", READ_CONSOLE)
         .with_resource("console/plugins"),
-    handler!(availability)
+    handler!(get_availability)
         .takes(&["pluginType! pluginName!"])
         .route(Get, "/v3/admin/core/plugin/availability", READ_ADMIN)
         .route(Get, "/v3/console/plugin/availability", READ_CONSOLE)
@@ -117,7 +117,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .with_resource("console/plugins"),
 ];
 
-fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+fn get_plugin(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let mut detail = find(api, input)?.summary();
     detail["config"] = json!({});
     detail["configDefinitions"] = json!([]);
@@ -126,7 +126,7 @@ fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 }
 
 /// Whether a plugin is enabled, for each member.
-async fn availability(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+async fn get_availability(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = find(api, input)?.id();
     let members = member_states(api, input).await?.into_iter();
     let states = members.map(|(address, states)| (address, (states[&id] == true).into()));
@@ -178,10 +178,10 @@ fn find(api: &Api, input: &Input<'_>) -> Result<Plugin, CallError> {
     })
 }
 
-/// The address and the [`states`] of each member; null for a member that does not respond.
+/// The address and the [`plugin_states`] of each member; null for a member that does not respond.
 async fn member_states(api: &Api, input: &Input<'_>) -> Result<Vec<(String, Value)>, CallError> {
     if api.info.members.snapshot().is_empty() {
-        return Ok(vec![(input.local.to_string(), states(api))]);
+        return Ok(vec![(input.local.to_string(), plugin_states(api))]);
     }
     let responses = nodes::query_all(api, &NodeQuery::Plugins).await?;
     let unreachable = responses.unreachable.into_iter().map(|address| (address, Value::Null));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// The overrides of weight and `enabled` in a service. With `ip` and `port`: those of one address,
 /// and the revision and the last renewal of its persistent registration.
-pub(super) fn read(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) fn get_provenance(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     api.check_names(&Params { ip: input.get("ip"), ..name.params() })?;
     let key = name.required_key()?;

@@ -12,7 +12,6 @@ pub(super) const X_FORWARDED_FOR: header::HeaderName =
     header::HeaderName::from_static("x-forwarded-for");
 pub(super) const X_REAL_IP: header::HeaderName = header::HeaderName::from_static("x-real-ip");
 
-/// Headers which show that a proxy has forwarded the request.
 pub(super) static PROXY_HEADERS: [header::HeaderName; 3] =
     [X_FORWARDED_FOR, X_REAL_IP, header::FORWARDED];
 
@@ -31,32 +30,32 @@ pub fn decodable_encodings(headers: &header::HeaderMap) -> Option<&str> {
 
 /// Collects parameters from the path, then the query, then a urlencoded or multipart body. A
 /// declared charset is ignored: real clients send UTF-8 whatever they declare (`http-api.md` 1.6).
-pub(super) async fn parameters<'a>(
+pub(super) async fn collect_parameters<'a>(
     head: &'a Parts,
     route: &Route,
     content_type: &str,
     body: &'a bytes::Bytes,
-    files: &mut Vec<form::Part>,
+    files: &mut Vec<form::MultipartPart>,
 ) -> Result<Form<'a>, CallError> {
     let malformed = |malformed: form::FormError| CallError::invalid(malformed.to_string());
     let (mut form, rest) =
-        short_parameters(head, route, content_type, body, files).map_err(malformed)?;
+        collect_short_parameters(head, route, content_type, body, files).map_err(malformed)?;
     if !rest.is_empty() {
         // Credentials may be among the parameters, so this precedes authentication. The result is
         // flat, and no larger than the text.
-        let _reservation = heap::reserve_parsed(rest.len()).map_err(memory::rejection)?;
+        let _reservation = heap::reserve_parsed(rest.len()).map_err(memory::memory_error)?;
         Box::pin(form.add_in_slices(rest)).await.map_err(malformed)?;
     }
     Ok(form)
 }
 
 /// Collects the parameters that are cheap to decode. A long urlencoded body is returned undecoded.
-fn short_parameters<'a>(
+fn collect_short_parameters<'a>(
     head: &'a Parts,
     route: &Route,
     content_type: &str,
     body: &'a bytes::Bytes,
-    files: &mut Vec<form::Part>,
+    files: &mut Vec<form::MultipartPart>,
 ) -> Result<(Form<'a>, &'a [u8]), form::FormError> {
     let mut form = Form::default();
     for (name, text) in route.path_params(head.uri.path()) {

@@ -22,15 +22,15 @@ pub fn with_security_headers(reply: Reply, is_console: bool) -> Reply {
     reply::with_header(reply, header::CACHE_CONTROL, "no-cache, no-store")
 }
 
-/// `ok`: plain text in v1, in an envelope in v2 and v3.
-pub fn done(version: Version) -> Reply {
+/// Responds with `ok`: as plain text in v1, and in an envelope in v2 and v3.
+pub fn ok_reply(version: Version) -> Reply {
     match version {
         Version::V1 => reply::with_type(StatusCode::OK, "text/html;charset=UTF-8", "ok"),
         Version::V2 | Version::V3 => result(b"\"ok\""),
     }
 }
 
-/// JSON: without an envelope in v1, with one in v2 and v3.
+/// Responds with JSON: bare in v1, and in an envelope in v2 and v3.
 pub fn versioned_json(version: Version, json: bytes::Bytes) -> Reply {
     match version {
         Version::V1 => reply::json(StatusCode::OK, json),
@@ -101,7 +101,7 @@ pub fn error_in_body(version: Version, text: &str) -> Reply {
 }
 
 /// A `Result` with an error.
-pub fn failure(status: StatusCode, code: Code, text: Option<&str>) -> Reply {
+pub fn error_envelope(status: StatusCode, code: Code, text: Option<&str>) -> Reply {
     audit::mark_failed();
     // In Nacos, a NacosException has no code of its own in an envelope.
     let code = if code.number() < 1_000 { Code::ResultServerError } else { code };
@@ -118,24 +118,24 @@ pub fn failure(status: StatusCode, code: Code, text: Option<&str>) -> Reply {
     reply::json(status, out)
 }
 
-pub fn status_of(reason: ErrorKind) -> StatusCode {
+pub fn status_for_error(reason: ErrorKind) -> StatusCode {
     StatusCode::from_u16(reason.number()).expect("the numbers are those of HTTP statuses")
 }
 
 /// Formats an error: plain text in v1 and for parameter check errors, otherwise an envelope.
 pub fn rejection_reply(error: &CallError, version: Version) -> Reply {
-    let status = status_of(error.reason);
+    let status = status_for_error(error.reason);
     if error.is_plain_text {
         return reply::text(status, format!("{}\r\n", error.text));
     }
     match version {
         Version::V1 => reply::text(status, error.text.clone().into_owned()),
-        Version::V2 | Version::V3 => failure(status, error.code, Some(&error.text)),
+        Version::V2 | Version::V3 => error_envelope(status, error.code, Some(&error.text)),
     }
 }
 
 /// The error format of Nacos' web framework, used where no handler responds.
-pub fn error(status: StatusCode, message: &str, path: &str) -> Reply {
+pub fn framework_error(status: StatusCode, message: &str, path: &str) -> Reply {
     let mut out = b"{\"status\":".to_vec();
     json::write_i64(&mut out, i64::from(status.as_u16()));
     out.extend_from_slice(b",\"error\":");
@@ -148,7 +148,6 @@ pub fn error(status: StatusCode, message: &str, path: &str) -> Reply {
     reply::json(status, out)
 }
 
-/// The truncated path that is echoed in responses.
 pub fn truncate_path(path: &str) -> &str {
     &path[..path.floor_char_boundary(ECHO_BYTES_MAX)]
 }
@@ -158,7 +157,7 @@ mod tests {
     use super::*;
     use serde_json::Value;
 
-    fn body(reply: &Reply) -> Value {
+    fn json_body(reply: &Reply) -> Value {
         serde_json::from_slice(reply.body().bytes()).unwrap()
     }
 
@@ -170,18 +169,18 @@ mod tests {
         let reply = rejection_reply(&weight, Version::V3);
         assert_eq!(reply.status(), 400);
         let expected = r#"{"code":21001,"message":"weight error","data":"too heavy"}"#;
-        assert_eq!(body(&reply), serde_json::from_str::<Value>(expected).unwrap());
+        assert_eq!(json_body(&reply), serde_json::from_str::<Value>(expected).unwrap());
         let checked = CallError { is_plain_text: true, ..weight };
         assert_eq!(rejection_reply(&checked, Version::V3).body().bytes(), b"too heavy\r\n");
         let busy = CallError::busy("busy");
-        assert_eq!(body(&rejection_reply(&busy, Version::V2))["code"], 30_000);
+        assert_eq!(json_body(&rejection_reply(&busy, Version::V2))["code"], 30_000);
     }
 
     #[test]
     fn errors_truncate_the_echoed_path() {
         let long = format!("/{}", "é".repeat(1_000));
-        let reply = error(StatusCode::NOT_FOUND, "no \"such\"", &long);
-        let body = body(&reply);
+        let reply = framework_error(StatusCode::NOT_FOUND, "no \"such\"", &long);
+        let body = json_body(&reply);
         let repeated = body["path"].as_str().unwrap();
         assert!(repeated.len() <= ECHO_BYTES_MAX && long.starts_with(repeated));
         assert_eq!((&body["status"], &body["error"]), (&404.into(), &"Not Found".into()));

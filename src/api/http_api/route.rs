@@ -60,7 +60,6 @@ pub enum Label {
     Console,
     /// Routes between the nodes of a mixed-version Nacos cluster. Always off.
     Inner,
-    /// Always on.
     None,
 }
 
@@ -92,7 +91,7 @@ pub enum Version {
     V3,
 }
 
-/// One route: a method and path, its permission, and everything else in its [`Operation`].
+/// A method and path, with the required permission and the [`Operation`] that handles it.
 #[derive(Debug, Clone, Copy)]
 pub struct Route {
     pub verb: Verb,
@@ -161,8 +160,9 @@ impl Route {
         PREFIXES.iter().any(|prefix| self.path.starts_with(prefix))
     }
 
-    /// Whether the route also works without the context path. This applies to what 3.x has on the
-    /// console's own port, whose context path is empty, and to the usual health and metrics paths.
+    /// Whether the route is also served without the context path. This applies to the routes of
+    /// Nacos 3's console port, whose context path is empty, and to the usual health and metrics
+    /// paths.
     fn is_served_without_prefix(&self) -> bool {
         const UNPREFIXED_PATHS: [&str; 7] = [
             "/v1/console/",
@@ -216,7 +216,6 @@ pub enum RouteMatch {
 pub struct Routes {
     rows: &'static [Route],
     by_path: HashMap<&'static str, Vec<usize>, ahash::RandomState>,
-    /// The few paths that have parameters.
     parameterized: Vec<&'static str>,
     at_root: Vec<usize>,
     context_path: Box<str>,

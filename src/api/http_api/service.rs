@@ -4,7 +4,7 @@ use super::document::Document;
 use super::input::Input;
 use super::response;
 use super::route::Version;
-use super::service_detail::ServiceForm;
+use super::service_detail::ServiceFormat;
 use super::{Api, Reply};
 use bytes::Bytes;
 use nacre_proto::code::Code;
@@ -24,10 +24,10 @@ type Outcome = Result<Reply, CallError>;
 const PAGE_SIZE_MAX: i64 = 500;
 
 pub(super) async fn create(api: &Api, input: &Input<'_>) -> Outcome {
-    let (name, settings) = (input.name()?, settings(input)?);
+    let (name, settings) = (input.name()?, settings_from_params(input)?);
     let ephemeral = input.flag("ephemeral")?.unwrap_or(false);
     api.call_write(Call::Create { name, settings, ephemeral }).await?;
-    Ok(response::done(input.version))
+    Ok(response::ok_reply(input.version))
 }
 
 pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
@@ -35,34 +35,34 @@ pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
     if input.version == Version::V1 {
         input.required("protectThreshold")?;
     }
-    let settings = settings(input)?;
+    let settings = settings_from_params(input)?;
     api.call_write(Call::Update { name, settings }).await?;
-    Ok(response::done(input.version))
+    Ok(response::ok_reply(input.version))
 }
 
 pub(super) async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
     api.call_write(Call::Delete { name: input.name()? }).await?;
-    Ok(response::done(input.version))
+    Ok(response::ok_reply(input.version))
 }
 
-pub(super) async fn detail(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn get_service(api: &Api, input: &Input<'_>) -> Outcome {
     let form = match input.version {
-        Version::V1 => ServiceForm::List,
-        Version::V2 => ServiceForm::Map,
-        Version::V3 if input.flag("withInstances")? == Some(false) => ServiceForm::Map,
-        Version::V3 => ServiceForm::Full,
+        Version::V1 => ServiceFormat::List,
+        Version::V2 => ServiceFormat::Map,
+        Version::V3 if input.flag("withInstances")? == Some(false) => ServiceFormat::Map,
+        Version::V3 => ServiceFormat::Full,
     };
-    let json = fetch(api, input, form).await?;
+    let json = fetch_encoded(api, input, form).await?;
     Ok(response::versioned_json(input.version, json.into()))
 }
 
-pub(super) async fn fetch(
+pub(super) async fn fetch_encoded(
     api: &Api,
     input: &Input<'_>,
-    form: ServiceForm,
+    form: ServiceFormat,
 ) -> Result<Vec<u8>, CallError> {
     let call = Call::Service { name: input.name()?, with_instances: form.has_hosts() };
-    let is_catalog = matches!(form, ServiceForm::Catalog) || input.path.contains("/v3/console/");
+    let is_catalog = matches!(form, ServiceFormat::Catalog) || input.path.contains("/v3/console/");
     // Nacos' consoles respond with 404 to an unknown service, and its other routes with 400.
     let result = api.call_shard(call).await.map_err(|error| match error.code {
         Code::ServiceNotExist if is_catalog => CallError { reason: ErrorKind::NotFound, ..error },
@@ -129,22 +129,26 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     }
 }
 
-fn settings(input: &Input<'_>) -> Result<Settings, CallError> {
+fn settings_from_params(input: &Input<'_>) -> Result<Settings, CallError> {
     let protect_threshold = input.float("protectThreshold")?.unwrap_or(0.0) as f32;
     if !protect_threshold.is_finite() {
         // JSON cannot represent NaN or infinity.
         return Err(CallError::invalid("Param 'protectThreshold' is illegal, it is not a number"));
     }
-    Ok(Settings { protect_threshold, metadata: metadata(input)?, selector: selector(input)? })
+    Ok(Settings {
+        protect_threshold,
+        metadata: metadata_param(input)?,
+        selector: selector_param(input)?,
+    })
 }
 
 /// The `metadata` parameter in its stored form; empty if it is absent.
-fn metadata(input: &Input<'_>) -> Result<String, CallError> {
+fn metadata_param(input: &Input<'_>) -> Result<String, CallError> {
     Ok(input.metadata()?.as_ref().map(pairs_json).unwrap_or_default())
 }
 
 /// The `selector` parameter in response format, or empty. v1 clients URL-encode it twice.
-fn selector(input: &Input<'_>) -> Result<String, CallError> {
+fn selector_param(input: &Input<'_>) -> Result<String, CallError> {
     let Some(text) = input.get("selector") else { return Ok(String::new()) };
     let decoded = nacre_transport::http1::form::decode(text.as_bytes());
     let text = if text.starts_with('%') { decoded.as_deref().unwrap_or(text) } else { text };
@@ -164,7 +168,7 @@ fn selector(input: &Input<'_>) -> Result<String, CallError> {
     }
 }
 
-pub(super) fn selector_types(input: &Input<'_>) -> Reply {
+pub(super) fn list_selector_types(input: &Input<'_>) -> Reply {
     match input.version {
         Version::V3 => response::result(br#"["label","none"]"#),
         _ => response::rest_result(br#"["none","label"]"#),
@@ -172,7 +176,7 @@ pub(super) fn selector_types(input: &Input<'_>) -> Reply {
 }
 
 /// Sets the health check and metadata of a cluster (`http-api.md` 3.2, 7.3).
-pub(super) async fn cluster(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn update_cluster(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let mut cluster = Cluster {
         name: input.required("clusterName")?.to_owned(),
@@ -182,16 +186,16 @@ pub(super) async fn cluster(api: &Api, input: &Input<'_>) -> Outcome {
             input.flag("useInstancePort4Check")?.unwrap_or(true)
         },
         checker: input.required("healthChecker")?.to_owned(),
-        metadata: metadata(input)?,
+        metadata: metadata_param(input)?,
     };
     if let Some(checker) = with_stored_password(api, &name, &cluster.name, &cluster.checker) {
         cluster.checker = checker;
     }
     api.call_write(Call::SetCluster { name, cluster }).await?;
-    Ok(response::done(input.version))
+    Ok(response::ok_reply(input.version))
 }
 
-pub(super) fn checkers(input: &Input<'_>) -> Reply {
+pub(super) fn list_health_checkers(input: &Input<'_>) -> Reply {
     const CHECKERS: &str = concat!(
         r#"{"TCP":{"type":"TCP"},"HTTP":{"type":"HTTP","path":"","headers":"","#,
         r#""expectedResponseCode":200},"MYSQL":{"type":"MYSQL","user":null,"pwd":null,"#,

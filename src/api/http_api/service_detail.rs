@@ -6,24 +6,24 @@ use nacre_shards::naming::host::GroupedName;
 use nacre_shards::naming::replicated::Cluster;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ServiceForm {
+pub enum ServiceFormat {
     /// v1: clusters as a list.
     List,
     /// v2: clusters as a map.
     Map,
     /// v3: clusters as a map, with the instances of each.
     Full,
-    /// An item of a list: the numbers of instances and of healthy ones.
+    /// A list item with the total and healthy instance counts.
     Summary,
     /// Like `Summary`, with the numbers of disabled and of available instances, for the console.
     ConsoleSummary,
-    /// v1's catalog: the service, then its clusters.
+    /// The v1 catalog format: the service, followed by its clusters.
     Catalog,
-    /// v1's list with instances.
+    /// The v1 service list format that includes the instances.
     Hosts,
 }
 
-impl ServiceForm {
+impl ServiceFormat {
     pub fn has_hosts(self) -> bool {
         matches!(self, Self::Full | Self::Hosts)
     }
@@ -32,14 +32,16 @@ impl ServiceForm {
         match self {
             Self::List => list_json(service),
             Self::Map | Self::Full => map_json(service, self == Self::Full),
-            Self::Summary | Self::ConsoleSummary => summary(service, self == Self::ConsoleSummary),
-            Self::Catalog => catalog(service),
-            Self::Hosts => with_hosts(service),
+            Self::Summary | Self::ConsoleSummary => {
+                summary_json(service, self == Self::ConsoleSummary)
+            }
+            Self::Catalog => catalog_json(service),
+            Self::Hosts => catalog_with_hosts_json(service),
         }
     }
 }
 
-fn put(out: &mut Vec<u8>, key: &str, value: &str) {
+fn put_field(out: &mut Vec<u8>, key: &str, value: &str) {
     out.extend_from_slice(key.as_bytes());
     json::write_string(out, value);
 }
@@ -83,13 +85,13 @@ fn write_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
 
 fn list_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
-    put(&mut out, "{\"namespaceId\":", service.key.namespace());
-    put(&mut out, ",\"groupName\":", service.key.group());
-    put(&mut out, ",\"name\":", service.key.service());
+    put_field(&mut out, "{\"namespaceId\":", service.key.namespace());
+    put_field(&mut out, ",\"groupName\":", service.key.group());
+    put_field(&mut out, ",\"name\":", service.key.service());
     write_settings(&mut out, service);
     out.extend_from_slice(b",\"clusters\":[");
     for (at, cluster) in service.clusters.iter().enumerate() {
-        put(&mut out, if at > 0 { ",{\"name\":" } else { "{\"name\":" }, &cluster.name);
+        put_field(&mut out, if at > 0 { ",{\"name\":" } else { "{\"name\":" }, &cluster.name);
         write_checker(&mut out, cluster);
         out.push(b'}');
     }
@@ -100,14 +102,14 @@ fn list_json(service: &ServiceDetail) -> Vec<u8> {
 fn map_json(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
     let mut out = Vec::new();
     let namespace = if with_hosts_list { "{\"namespaceId\":" } else { "{\"namespace\":" };
-    put(&mut out, namespace, service.key.namespace());
-    put(&mut out, ",\"serviceName\":", service.key.service());
-    put(&mut out, ",\"groupName\":", service.key.group());
+    put_field(&mut out, namespace, service.key.namespace());
+    put_field(&mut out, ",\"serviceName\":", service.key.service());
+    put_field(&mut out, ",\"groupName\":", service.key.group());
     out.extend_from_slice(b",\"clusterMap\":{");
     for (at, cluster) in service.clusters.iter().enumerate() {
         out.extend_from_slice(if at > 0 { b"," } else { b"" });
         json::write_string(&mut out, &cluster.name);
-        put(&mut out, ":{\"clusterName\":", &cluster.name);
+        put_field(&mut out, ":{\"clusterName\":", &cluster.name);
         write_checker(&mut out, cluster);
         out.extend_from_slice(b",\"healthyCheckPort\":");
         json::write_i64(&mut out, i64::from(cluster.check_port));
@@ -127,10 +129,10 @@ fn map_json(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
 }
 
 /// Encodes a list item. `triggerFlag`: the protection threshold is reached.
-fn summary(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
+fn summary_json(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
     let mut out = Vec::new();
-    put(&mut out, "{\"name\":", service.key.service());
-    put(&mut out, ",\"groupName\":", service.key.group());
+    put_field(&mut out, "{\"name\":", service.key.service());
+    put_field(&mut out, ",\"groupName\":", service.key.group());
     let standard = [
         (",\"clusterCount\":", service.clusters.len()),
         (",\"ipCount\":", service.instances),
@@ -144,22 +146,22 @@ fn summary(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
         out.extend_from_slice(name.as_bytes());
         json::write_i64(&mut out, number as i64);
     }
-    put(&mut out, ",\"triggerFlag\":", if service.is_protected() { "true" } else { "false" });
+    put_field(&mut out, ",\"triggerFlag\":", if service.is_protected() { "true" } else { "false" });
     out.push(b'}');
     out
 }
 
 /// v1's `/catalog/service`.
-fn catalog(service: &ServiceDetail) -> Vec<u8> {
+fn catalog_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
-    put(&mut out, "{\"service\":{\"name\":", service.key.service());
-    put(&mut out, ",\"groupName\":", service.key.group());
+    put_field(&mut out, "{\"service\":{\"name\":", service.key.service());
+    put_field(&mut out, ",\"groupName\":", service.key.group());
     write_settings(&mut out, service);
     out.extend_from_slice(b"},\"clusters\":[");
     for (at, cluster) in service.clusters.iter().enumerate() {
         out.extend_from_slice(if at > 0 { b"," } else { b"" });
-        put(&mut out, "{\"serviceName\":", service.key.grouped());
-        put(&mut out, ",\"name\":", &cluster.name);
+        put_field(&mut out, "{\"serviceName\":", service.key.grouped());
+        put_field(&mut out, ",\"name\":", &cluster.name);
         write_checker(&mut out, cluster);
         out.extend_from_slice(b",\"defaultPort\":80,\"defaultCheckPort\":");
         json::write_i64(&mut out, i64::from(cluster.check_port));
@@ -172,15 +174,15 @@ fn catalog(service: &ServiceDetail) -> Vec<u8> {
 }
 
 /// v1's `/catalog/services` with instances.
-fn with_hosts(service: &ServiceDetail) -> Vec<u8> {
+fn catalog_with_hosts_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
-    put(&mut out, "{\"serviceName\":", service.key.service());
-    put(&mut out, ",\"groupName\":", service.key.group());
+    put_field(&mut out, "{\"serviceName\":", service.key.service());
+    put_field(&mut out, ",\"groupName\":", service.key.group());
     out.extend_from_slice(b",\"clusterMap\":{");
     for (at, cluster) in service.clusters.iter().enumerate() {
         out.extend_from_slice(if at > 0 { b"," } else { b"" });
         json::write_string(&mut out, &cluster.name);
-        put(&mut out, ":{\"clusterName\":", &cluster.name);
+        put_field(&mut out, ":{\"clusterName\":", &cluster.name);
         write_checker(&mut out, cluster);
         write_hosts(&mut out, service, &cluster.name);
         out.push(b'}');
@@ -199,7 +201,7 @@ mod tests {
     use nacre_shards::naming::detail::ServiceSettings;
     use serde_json::{Value, json};
 
-    fn service() -> ServiceDetail {
+    fn sample_service() -> ServiceDetail {
         let settings = ServiceSettings {
             protect_threshold: 0.8,
             metadata: r#"{"a":"b"}"#.into(),
@@ -219,23 +221,24 @@ mod tests {
     }
 
     #[test]
-    fn each_form_has_the_field_names_of_its_version() {
+    fn each_format_uses_the_field_names_of_its_api_version() {
         let cases = [
-            (ServiceForm::List, "/clusters/1/name", json!("we\"st")),
-            (ServiceForm::List, "/protectThreshold", json!(0.8)),
-            (ServiceForm::Map, "/clusterMap/east/clusterName", json!("east")),
-            (ServiceForm::Map, "/namespace", json!("public")),
-            (ServiceForm::Full, "/clusterMap/east/hosts", json!([])),
-            (ServiceForm::Full, "/namespaceId", json!("public")),
-            (ServiceForm::Summary, "/healthyInstanceCount", json!(3)),
-            (ServiceForm::ConsoleSummary, "/availableInstanceCount", json!(2)),
-            (ServiceForm::Summary, "/triggerFlag", json!("true")),
-            (ServiceForm::Catalog, "/service/metadata/a", json!("b")),
-            (ServiceForm::Catalog, "/clusters/0/defaultCheckPort", json!(80)),
-            (ServiceForm::Hosts, "/metadata/a", json!("b")),
+            (ServiceFormat::List, "/clusters/1/name", json!("we\"st")),
+            (ServiceFormat::List, "/protectThreshold", json!(0.8)),
+            (ServiceFormat::Map, "/clusterMap/east/clusterName", json!("east")),
+            (ServiceFormat::Map, "/namespace", json!("public")),
+            (ServiceFormat::Full, "/clusterMap/east/hosts", json!([])),
+            (ServiceFormat::Full, "/namespaceId", json!("public")),
+            (ServiceFormat::Summary, "/healthyInstanceCount", json!(3)),
+            (ServiceFormat::ConsoleSummary, "/availableInstanceCount", json!(2)),
+            (ServiceFormat::Summary, "/triggerFlag", json!("true")),
+            (ServiceFormat::Catalog, "/service/metadata/a", json!("b")),
+            (ServiceFormat::Catalog, "/clusters/0/defaultCheckPort", json!(80)),
+            (ServiceFormat::Hosts, "/metadata/a", json!("b")),
         ];
         for (form, path, expected) in cases {
-            let actual: Value = serde_json::from_slice(&form.write(&service())).expect("JSON");
+            let actual: Value =
+                serde_json::from_slice(&form.write(&sample_service())).expect("JSON");
             assert_eq!(actual.pointer(path), Some(&expected), "{form:?} {path}");
         }
     }

@@ -17,7 +17,6 @@ const NESTING_MAX: u32 = 16;
 
 /// A search whose group or name has the syntax of a regular expression.
 pub struct ServicePattern {
-    /// The patterns for the group and the name.
     patterns: [String; 2],
     case: Case,
 }

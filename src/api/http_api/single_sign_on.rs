@@ -26,7 +26,7 @@ pub(super) fn provider(api: &Api) -> Result<&Oidc, CallError> {
     })
 }
 
-pub(super) async fn begin(api: &Api, oidc: &Oidc) -> Outcome {
+pub(super) async fn begin_login(api: &Api, oidc: &Oidc) -> Outcome {
     let metadata = api.authenticator.provider_metadata().await.map_err(denial_rejection)?;
     let attempt = LoginAttempt::begin();
     let rules = &oidc.settings;
@@ -62,7 +62,7 @@ pub(super) fn callback(input: &Input<'_>) -> Outcome {
     Ok(redirect(&address))
 }
 
-pub(super) async fn finish(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome {
+pub(super) async fn finish_login(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome {
     let (code, state) = (input.required("code")?, input.required("state")?);
     let name = cookie_name(oidc);
     let cookies = input.headers.get_all(header::COOKIE).iter();

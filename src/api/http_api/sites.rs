@@ -11,7 +11,7 @@ const CONSOLE_HEADER: &str = "x-nacre";
 
 /// Rejects cross-site writes and unknown host names. `hosts`: the allowed names, if the server has
 /// no authentication and listens only on loopback.
-pub fn check(head: &Parts, hosts: Option<&[String]>) -> Result<(), &'static str> {
+pub fn check_host_and_origin(head: &Parts, hosts: Option<&[String]>) -> Result<(), &'static str> {
     if is_cross_site_write(head) {
         return Err("cross-site write requests are not allowed");
     }
@@ -110,11 +110,14 @@ mod tests {
             let request = http::Request::get("/").header("host", host);
             let from_browser = request.header("accept-language", "en");
             let (head, ()) = from_browser.body(()).expect("a request").into_parts();
-            assert_eq!(check(&head, Some(&hosts)).is_ok(), is_known, "{host}");
-            assert!(check(&head, None).is_ok(), "with logins, or on a network, all names are good");
+            assert_eq!(check_host_and_origin(&head, Some(&hosts)).is_ok(), is_known, "{host}");
+            assert!(
+                check_host_and_origin(&head, None).is_ok(),
+                "with logins, or on a network, all names are good"
+            );
         }
         let (head, ()) =
             http::Request::get("/").header("host", "alias").body(()).expect("").into_parts();
-        assert!(check(&head, Some(&hosts)).is_ok(), "SDKs may use any name");
+        assert!(check_host_and_origin(&head, Some(&hosts)).is_ok(), "SDKs may use any name");
     }
 }

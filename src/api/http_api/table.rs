@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn only_clients_reads_of_services_and_instances_need_correct_lists() {
+    fn only_client_naming_reads_require_complete_instance_lists() {
         let rows = ROWS.iter().chain(crate::http_api::consul::routes());
         let gated = rows.filter(|row| row.reads_lists() && !row.is_for_operators());
         let mut paths: Vec<_> = gated.map(|row| row.path).collect();

@@ -95,7 +95,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
         }
     }
     if is_denied && chunks.is_empty() {
-        return Ok(identity::denied(Denial::Forbidden, input.path));
+        return Ok(identity::denial_reply(Denial::Forbidden, input.path));
     }
     chunks.first_mut().into_iter().for_each(|first| first.advance(1));
     chunks.insert(0, "[".into());
@@ -142,7 +142,7 @@ fn write_target(out: &mut Vec<u8>, host: &Host) {
     json::write_string(out, CLUSTER_LABEL);
     out.push(b':');
     json::write_string(out, host.cluster());
-    for (name, value) in labels(host.metadata()) {
+    for (name, value) in metadata_to_labels(host.metadata()) {
         out.push(b',');
         json::write_string(out, &name);
         out.push(b':');
@@ -152,7 +152,7 @@ fn write_target(out: &mut Vec<u8>, host: &Host) {
 }
 
 /// Converts metadata to labels. If several keys become the same name, the last one counts.
-fn labels(metadata: &str) -> BTreeMap<String, String> {
+fn metadata_to_labels(metadata: &str) -> BTreeMap<String, String> {
     // The text is our own JSON; it is empty for an instance without metadata.
     let metadata: BTreeMap<String, String> = serde_json::from_str(metadata).unwrap_or_default();
     let named = metadata.into_iter().map(|(key, value)| (label_name(&key), value));

@@ -199,8 +199,8 @@ fn routes_match_by_method() {
 fn forwarded_addresses_require_a_trusted_proxy() {
     let ip = |text: &str| text.parse::<IpAddr>().unwrap();
     let trusted = [ip("10.0.0.1"), ip("10.0.0.2")];
-    type Case = (&'static str, &'static [(&'static str, &'static str)], &'static str);
-    let table: &[Case] = &[
+    type TestCase = (&'static str, &'static [(&'static str, &'static str)], &'static str);
+    let table: &[TestCase] = &[
         ("9.9.9.9", &[("x-forwarded-for", "1.1.1.1")], "9.9.9.9"),
         ("10.0.0.1", &[], "10.0.0.1"),
         ("10.0.0.1", &[("x-forwarded-for", "1.1.1.1")], "1.1.1.1"),
@@ -225,7 +225,7 @@ fn parses_query_form_and_multipart_parameters() {
         let head = request_head(query, &[]);
         let body = bytes::Bytes::from_static(body.as_bytes());
         let mut files = Vec::new();
-        let form = parameters(&head, &table::ROWS[0], kind, &body, &mut files);
+        let form = collect_parameters(&head, &table::ROWS[0], kind, &body, &mut files);
         let form = futures_lite::future::block_on(form).map_err(|error| error.text)?;
         let pairs = form.iter().map(|(name, value)| format!("{name}={value}"));
         Ok::<_, std::borrow::Cow<'static, str>>((pairs.collect::<Vec<_>>(), files.len()))

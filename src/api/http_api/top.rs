@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn page_matches_the_sorted_list() {
+    fn top_k_page_matches_a_full_sort() {
         let page = |skipped: usize, size: usize| {
             let mut top = TopK::new(skipped + size);
             (0..1_000).for_each(|number| top.push(number * 7 % 1_000));

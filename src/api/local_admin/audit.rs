@@ -42,7 +42,7 @@ pub(super) fn start_record(request: &Request, peer: Peer) -> Option<Rc<AuditRequ
     Some(audited)
 }
 
-pub(super) fn describe(change: &MemberChange) {
+pub(super) fn describe_member_change(change: &MemberChange) {
     let (operation, address, replaces) = match change {
         MemberChange::Add { address, replaces } => ("member.add", address, replaces.as_ref()),
         MemberChange::Remove { address } => ("member.remove", address, None),

@@ -68,7 +68,7 @@ pub struct Manifest {
     /// older versions can still verify the other fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<String>,
-    /// The node's `clock` file, so revisions do not decrease after a restore. Not checksummed.
+    /// The node's `clock` file, so that revisions do not decrease after a restore. Not checksummed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<Value>,
 }
@@ -199,7 +199,6 @@ pub struct BackupWriter {
     temp_dir: PathBuf,
     file: File,
     hasher: Sha256,
-    /// Encrypts the chunks.
     key_store: Option<DataKeyStore>,
     head: Option<Value>,
     clock: Option<Value>,
@@ -223,7 +222,7 @@ impl BackupWriter {
         Ok(writer)
     }
 
-    /// Creates a temporary directory beside the target.
+    /// Creates a temporary directory next to the target.
     ///
     /// # Errors
     /// The target exists and is not empty, or the directory cannot be created.
@@ -359,8 +358,9 @@ fn new_file(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(path)
 }
 
-pub fn text(manifest: &Manifest, target: &Path) -> String {
-    let count = |table: &TableSummary| display::count(table.records, labels::table(&table.name));
+pub fn summary_text(manifest: &Manifest, target: &Path) -> String {
+    let count =
+        |table: &TableSummary| display::count(table.records, labels::table_label(&table.name));
     let counts: Vec<String> = manifest.families.values().map(count).collect();
     let advice = match &manifest.key {
         None => "protect this backup: it contains password hashes and the token signing key",
@@ -371,14 +371,14 @@ pub fn text(manifest: &Manifest, target: &Path) -> String {
         target.display(),
         manifest.index,
         manifest.term,
-        display::bytes(&manifest.bytes.into()),
+        display::format_bytes(&manifest.bytes.into()),
         counts.join(", "),
-        warnings(manifest)
+        format_warnings(manifest)
     )
 }
 
 /// Warnings about data that the backup lacks or may lack, one per line.
-pub(super) fn warnings(manifest: &Manifest) -> String {
+pub(super) fn format_warnings(manifest: &Manifest) -> String {
     let database = manifest.database.iter().map(|database| {
         format!(
             "NOT included: configs, their history, namespaces, quotas and users. Back up the \
@@ -436,16 +436,16 @@ fn subdirectories(path: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(children)
 }
 
-pub fn table(rows: &[Value]) -> String {
+pub fn format_table(rows: &[Value]) -> String {
     let heads = [("BACKUP", "path"), ("TIME", "time"), ("INDEX", "index"), ("WARNING", "warning")];
-    display::table(&heads, rows.iter())
+    display::format_table(&heads, rows.iter())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn manifest() -> Manifest {
+    fn sample_manifest() -> Manifest {
         let table =
             TableSummary { name: "config".to_owned(), records: 3, digest: "00ff".to_owned() };
         Manifest {
@@ -469,15 +469,15 @@ mod tests {
 
     #[test]
     fn manifest_round_trips_and_detects_changes() {
-        let sealed = manifest().seal().unwrap();
-        assert_eq!(Manifest::unseal(&sealed).unwrap(), manifest());
-        assert_eq!(manifest().totals().unwrap().0[&1].digest, 0xff);
+        let sealed = sample_manifest().seal().unwrap();
+        assert_eq!(Manifest::unseal(&sealed).unwrap(), sample_manifest());
+        assert_eq!(sample_manifest().totals().unwrap().0[&1].digest, 0xff);
         for (from, to) in [("\"index\": 9", "\"index\": 8"), ("config", "gonfig")] {
             assert!(sealed.contains(from));
             let error = Manifest::unseal(&sealed.replace(from, to)).unwrap_err().to_string();
             assert!(error.contains("checksum mismatch"), "{error}");
         }
-        let with_database = Manifest { database: Some("db".to_owned()), ..manifest() };
+        let with_database = Manifest { database: Some("db".to_owned()), ..sample_manifest() };
         assert_eq!(Manifest::unseal(&with_database.seal().unwrap()).unwrap(), with_database);
         let newer = sealed.replace("\"format\": 1", "\"format\": 3");
         assert!(Manifest::unseal(&newer).unwrap_err().to_string().contains("unsupported format 3"));

@@ -12,7 +12,7 @@ pub fn escape(text: &str) -> String {
 }
 
 /// Formats a value as a table cell; `-` if it is null or empty.
-pub fn plain(value: &Value) -> String {
+pub fn cell_text(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) if text.is_empty() => "-".to_owned(),
@@ -31,7 +31,7 @@ pub fn count(number: impl Display, noun: &str) -> String {
 }
 
 /// Aligned columns: each as wide as its widest cell, with two blanks in between.
-pub fn columns(lines: &[Vec<String>]) -> String {
+pub fn align_columns(lines: &[Vec<String>]) -> String {
     let mut widths: Vec<usize> = Vec::new();
     for line in lines {
         for (at, cell) in line.iter().enumerate() {
@@ -57,14 +57,14 @@ pub fn columns(lines: &[Vec<String>]) -> String {
 }
 
 /// Formats rows as a table. `heads` pairs each column heading with the JSON field it shows.
-pub fn table<'a>(heads: &[(&str, &str)], rows: impl Iterator<Item = &'a Value>) -> String {
+pub fn format_table<'a>(heads: &[(&str, &str)], rows: impl Iterator<Item = &'a Value>) -> String {
     let mut lines = vec![heads.iter().map(|(head, _)| (*head).to_owned()).collect::<Vec<_>>()];
-    lines.extend(rows.map(|row| heads.iter().map(|(_, member)| plain(&row[member])).collect()));
-    columns(&lines)
+    lines.extend(rows.map(|row| heads.iter().map(|(_, member)| cell_text(&row[member])).collect()));
+    align_columns(&lines)
 }
 
 /// Formats a size in the largest unit in which it is at least 1.
-pub fn bytes(value: &Value) -> String {
+pub fn format_bytes(value: &Value) -> String {
     let Some(bytes) = value.as_u64() else { return "-".to_owned() };
     if bytes == u64::MAX {
         return "unknown".to_owned();
@@ -78,7 +78,7 @@ pub fn bytes(value: &Value) -> String {
 }
 
 /// Seconds as days, hours, minutes: the two largest units that are not zero.
-pub fn duration(seconds: u64) -> String {
+pub fn format_duration(seconds: u64) -> String {
     let (days, hours) = (seconds / 86_400, seconds / 3_600 % 24);
     let (minutes, rest) = (seconds / 60 % 60, seconds % 60);
     match (days, hours, minutes) {
@@ -97,14 +97,14 @@ mod tests {
     #[test]
     fn columns_align_with_non_ascii_cells() {
         let rows = [json!({ "a": "x", "b": 12_345 }), json!({ "a": "öäüß", "b": null })];
-        let text = table(&[("A", "a"), ("LONG HEAD", "b")], rows.iter());
+        let text = format_table(&[("A", "a"), ("LONG HEAD", "b")], rows.iter());
         assert_eq!(text, "A     LONG HEAD\nx     12345\nöäüß  -\n");
     }
 
     #[test]
     fn control_characters_are_escaped() {
         let row = json!({ "a": "x\u{1b}[31mred\u{7}\u{9b}2J\n" });
-        let text = plain(&row["a"]);
+        let text = cell_text(&row["a"]);
         assert!(text.chars().all(|character| !character.is_control()), "{text:?}");
         assert!(text.contains("red"), "{text}");
     }
@@ -112,12 +112,12 @@ mod tests {
     #[test]
     fn formats_counts_sizes_and_durations() {
         assert_eq!([0, 1, 2].map(|it| count(it, "entry")), ["0 entries", "1 entry", "2 entries"]);
-        assert_eq!(bytes(&json!(1_023)), "1023 B");
-        assert_eq!(bytes(&json!(1_536)), "1.5 KiB");
-        assert_eq!(bytes(&json!(5_u64 << 30)), "5.0 GiB");
+        assert_eq!(format_bytes(&json!(1_023)), "1023 B");
+        assert_eq!(format_bytes(&json!(1_536)), "1.5 KiB");
+        assert_eq!(format_bytes(&json!(5_u64 << 30)), "5.0 GiB");
         for (seconds, text) in [(59, "59 s"), (61, "1 min 1 s"), (7_200, "2 h 0 min")] {
-            assert_eq!(duration(seconds), text);
+            assert_eq!(format_duration(seconds), text);
         }
-        assert_eq!(duration(90_000), "1 d 1 h");
+        assert_eq!(format_duration(90_000), "1 d 1 h");
     }
 }

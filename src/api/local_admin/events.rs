@@ -160,7 +160,7 @@ impl<W: Write> Sink for Printer<W> {
 }
 
 fn format_event(event: &Value) -> String {
-    let field = |name: &str| display::plain(&event[name]);
+    let field = |name: &str| display::cell_text(&event[name]);
     let at = event["unix_ms"].as_u64().map(display::time).unwrap_or_default();
     let head = format!("{at}  {}  {}  {}", field("kind"), field("namespace"), field("group"));
     if event["data_id"].is_null() {

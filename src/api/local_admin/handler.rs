@@ -77,18 +77,18 @@ impl AdminHandler {
 
     pub async fn handle(&self, request: Request, out: &mut impl ResponseWriter) -> CommandResult {
         match request {
-            Request::Status => Ok(status::collect(self).await),
+            Request::Status => Ok(status::collect_status(self).await),
             Request::Store => Ok(status::store_json(&self.group()?.status())),
-            Request::Services(listing) => lists::services(self, &listing, out).await,
-            Request::Clients(listing) => lists::clients(self, &listing, out).await,
+            Request::Services(listing) => lists::list_services(self, &listing, out).await,
+            Request::Clients(listing) => lists::list_clients(self, &listing, out).await,
             Request::Configs(listing) => {
                 let tables = self.context.replica.tables.clone();
                 self.group()?;
-                lists::configs(&tables, Some(self), &listing, out).await
+                lists::list_configs(&tables, Some(self), &listing, out).await
             }
             Request::Users => {
                 self.group()?;
-                users::list(&self.context.replica.tables, out).await
+                users::list_users(&self.context.replica.tables, out).await
             }
             Request::User(change) => {
                 self.group()?;
@@ -97,7 +97,7 @@ impl AdminHandler {
                 users::apply_change(&replica.tables, put, &change).await
             }
             Request::Member(change) => {
-                audit::describe(&change);
+                audit::describe_member_change(&change);
                 change_members(&self.group()?, &change).await
             }
             Request::UnblockLocks => unblock_locks(&self.context).await,

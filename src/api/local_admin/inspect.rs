@@ -22,11 +22,11 @@ pub fn inspect(dir: &Path, as_json: bool) -> (String, u8) {
     if as_json {
         return (format!("{description:#}\n"), code);
     }
-    (plain(&description), code)
+    (to_text(&description), code)
 }
 
 /// The description as indented lines, one per field.
-pub fn plain(description: &Value) -> String {
+pub fn to_text(description: &Value) -> String {
     yaml_lines(description).join("\n") + "\n"
 }
 
@@ -100,7 +100,7 @@ fn yaml_lines(value: &Value) -> Vec<String> {
     match value {
         Value::Object(fields) if !fields.is_empty() => {
             for (name, value) in fields {
-                let name = labels::field(name);
+                let name = labels::field_label(name);
                 if is_nested(value) {
                     all.push(format!("{name}:"));
                     all.extend(yaml_lines(value).iter().map(|line| format!("  {line}")));
@@ -139,8 +139,8 @@ mod tests {
     #[test]
     fn plain_output_indents_lists_and_prints_none_for_empty_values() {
         let members = json!({ "members": [{ "address": "a:1", "votes": true }] });
-        assert_eq!(plain(&members), "members:\n  - address: a:1\n    voter: true\n");
-        assert_eq!(plain(&json!({ "why": null, "wrong": [] })), "reason: none\nerrors: none\n");
-        assert_eq!(plain(&json!({ "wrong": ["bad page"] })), "errors:\n  - bad page\n");
+        assert_eq!(to_text(&members), "members:\n  - address: a:1\n    voter: true\n");
+        assert_eq!(to_text(&json!({ "why": null, "wrong": [] })), "reason: none\nerrors: none\n");
+        assert_eq!(to_text(&json!({ "wrong": ["bad page"] })), "errors:\n  - bad page\n");
     }
 }

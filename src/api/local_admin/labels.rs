@@ -1,8 +1,7 @@
 //! Display names for the text output. The identifiers that they replace are part of `--json` output
 //! and of backup manifests, and cannot change.
 
-/// The name of a limit in `nacre status`.
-pub fn limit(name: &str) -> &str {
+pub fn limit_label(name: &str) -> &str {
     match name {
         "subscriptions of a core" => "subscriptions per core",
         "listeners of a core" => "config listeners per core",
@@ -17,7 +16,7 @@ pub fn limit(name: &str) -> &str {
     }
 }
 
-pub fn table(name: &str) -> &str {
+pub fn table_label(name: &str) -> &str {
     match name {
         "gray" => "gray release",
         "history" => "history entry",
@@ -37,8 +36,7 @@ pub fn table(name: &str) -> &str {
     }
 }
 
-/// The name of a field in `nacre inspect`.
-pub fn field(name: &str) -> &str {
+pub fn field_label(name: &str) -> &str {
     match name {
         "why" => "reason",
         "votes" => "voter",
@@ -65,7 +63,7 @@ mod tests {
         for table in Table::ALL {
             let name = format!("{table:?}").to_lowercase();
             let is_clear = ["config", "namespace"].contains(&name.as_str());
-            assert!(is_clear || super::table(&name) != name, "{name}");
+            assert!(is_clear || super::table_label(&name) != name, "{name}");
         }
     }
 }

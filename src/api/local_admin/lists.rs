@@ -74,11 +74,11 @@ async fn scan_cores(
     Ok(page_trailer(None, &unresponsive))
 }
 
-/// The number of rows sent and the position after them; `None` after an unexpected reply.
+/// The number of rows sent and the cursor after them; `None` after an unexpected reply.
 type SentRows = Option<(usize, Option<u32>)>;
 
 /// The services of all cores, each with its number of subscribers.
-pub async fn services(
+pub async fn list_services(
     handler: &AdminHandler,
     listing: &ListRequest,
     out: &mut impl ResponseWriter,
@@ -114,7 +114,7 @@ fn service_json(row: &ServiceRow, core: u32, subscribers: u64) -> Value {
     })
 }
 
-pub async fn clients(
+pub async fn list_clients(
     handler: &AdminHandler,
     listing: &ListRequest,
     out: &mut impl ResponseWriter,
@@ -148,7 +148,7 @@ fn client_json(row: &ClientRow, core: u32) -> Value {
 }
 
 /// Lists the configs, with their listener counts if the node is running.
-pub async fn configs(
+pub async fn list_configs(
     tables: &Tables,
     handler: Option<&AdminHandler>,
     listing: &ListRequest,
@@ -228,7 +228,7 @@ fn config_json(entry: &Entry) -> Value {
 }
 
 /// The list as text: the rows, and how to get the remaining ones.
-pub fn text(noun: &str, parts: &[Value], done: &Value) -> String {
+pub fn format_text(noun: &str, parts: &[Value], done: &Value) -> String {
     let mut rows: Vec<Value> =
         parts.iter().flat_map(|part| part.as_array().cloned()).flatten().collect();
     let heads: &[(&str, &str)] = match noun {
@@ -271,11 +271,14 @@ pub fn text(noun: &str, parts: &[Value], done: &Value) -> String {
         }
     }
     let key = |row: &Value| {
-        heads.iter().take(3).map(|(_, m)| display::plain(&row[m])).collect::<Vec<_>>()
+        heads.iter().take(3).map(|(_, m)| display::cell_text(&row[m])).collect::<Vec<_>>()
     };
     rows.sort_by_cached_key(key);
-    let mut text =
-        if rows.is_empty() { format!("no {noun}\n") } else { display::table(heads, rows.iter()) };
+    let mut text = if rows.is_empty() {
+        format!("no {noun}\n")
+    } else {
+        display::format_table(heads, rows.iter())
+    };
     if let Some(next) = done["next"].as_str() {
         let _ = writeln!(text, "more rows may follow: use --from {next}, or a larger --limit");
     }
@@ -285,7 +288,7 @@ pub fn text(noun: &str, parts: &[Value], done: &Value) -> String {
     text
 }
 
-pub fn json(noun: &str, parts: Vec<Value>, done: &Value) -> Value {
+pub fn format_json(noun: &str, parts: Vec<Value>, done: &Value) -> Value {
     let rows: Vec<Value> = parts
         .into_iter()
         .flat_map(|part| match part {

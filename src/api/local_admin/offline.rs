@@ -50,11 +50,11 @@ pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandRes
         Request::Events(_) => only_running("events require a running node"),
         Request::Configs(listing) => with_read_only_store(data, async |group| {
             let tables = group.with(|replica| replica.state().tables().clone());
-            lists::configs(&tables, None, listing, &mut DirectWriter(sink)).await
+            lists::list_configs(&tables, None, listing, &mut DirectWriter(sink)).await
         }),
         Request::Users => with_read_only_store(data, async |group| {
             let tables = group.with(|replica| replica.state().tables().clone());
-            users::list(&tables, &mut DirectWriter(sink)).await
+            users::list_users(&tables, &mut DirectWriter(sink)).await
         }),
         Request::Backup => with_read_only_store(data, async |group| {
             let stale = staleness::check_stopped(group, data).await;

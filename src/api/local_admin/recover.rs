@@ -43,8 +43,8 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
     // Leave the address empty: the first member records it at startup.
     let address = String::new();
     let draft =
-        restore::create_draft(&backup, (&manifest, key), data, (address, key_store.as_ref()))?;
-    // Rename the draft first, because a later attempt deletes whatever has the draft's name.
+        restore::stage_store(&backup, (&manifest, key), data, (address, key_store.as_ref()))?;
+    // Rename the staged store first, because a later attempt deletes the staging directory.
     let previous = data.join(format!("recovery-{now_ms}.{DIR}"));
     fs::rename(draft, &previous).map_err(failed)?;
     renameat_with(CWD, &previous, CWD, &dir, RenameFlags::EXCHANGE).map_err(|error| {

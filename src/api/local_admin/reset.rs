@@ -61,7 +61,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
             note = format!("{reason}; the node starts only with nacre.data.kms\n");
         }
     }
-    // Also move the draft of an interrupted restore, which would prevent startup.
+    // Also move the staged store of an interrupted restore, which would prevent startup.
     let previous = move_state_aside(data, &[STAGING_DIR], now_ms).map_err(failed)?;
     if next.exists() {
         fs::rename(next, data.join(DIR)).map_err(failed)?;
@@ -69,7 +69,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
     }
     Ok(format!(
         "{path}: reset; start the node with the member list to join a cluster\n{note}{}",
-        previous_data_line(previous.as_deref())
+        format_previous_data_notice(previous.as_deref())
     ))
 }
 
@@ -91,7 +91,8 @@ impl Encryption {
             Self::UnknownService(format!("the key service of the old data is unknown ({reason})"))
         };
         let mut encryption = Self::Off;
-        // Check all three: after an interruption between the renames, only the new store has a key.
+        // Check all three stores: after an interruption between renames, only the new one has a
+        // key.
         for store in [DIR, STAGING_DIR, NEW_STORE].map(|name| data.join(name)) {
             match Envelope::read(&store) {
                 Ok(Some(envelope)) => return Self::On(Kms::new(envelope.kms)),
@@ -127,6 +128,6 @@ pub(super) fn move_state_aside(
     Ok(Some(target))
 }
 
-pub(super) fn previous_data_line(previous: Option<&Path>) -> String {
+pub(super) fn format_previous_data_notice(previous: Option<&Path>) -> String {
     previous.map_or(String::new(), |path| format!("previous data: {}\n", path.display()))
 }

@@ -124,7 +124,7 @@ pub fn restore(
     let key_store = new_key_store(manifest, data, &options);
     let key_store = key_store.map_err(|error| CommandError::cannot_run(error.to_string()))?;
     // The existing data stays in place until the new store is complete.
-    let draft = create_draft(backup, (manifest, key), data, (options.address, key_store.as_ref()))?;
+    let draft = stage_store(backup, (manifest, key), data, (options.address, key_store.as_ref()))?;
     let previous = reset::move_state_aside(data, &[], options.now_ms).map_err(write_error)?;
     restore_clock(manifest, data).map_err(write_error)?;
     fs::rename(draft, data.join(DIR)).map_err(write_error)?;
@@ -135,8 +135,8 @@ pub fn restore(
          nodes with empty data directories\nencryption at rest: {}\n{}{}",
         manifest.index,
         if key_store.is_some() { "on" } else { "off" },
-        reset::previous_data_line(previous.as_deref()),
-        backup::warnings(manifest)
+        reset::format_previous_data_notice(previous.as_deref()),
+        backup::format_warnings(manifest)
     ))
 }
 
@@ -180,7 +180,7 @@ fn restore_clock(manifest: &Manifest, data: &Path) -> io::Result<()> {
 }
 
 /// Creates the store of a new cluster's first member under a temporary name, and returns its path.
-pub(super) fn create_draft(
+pub(super) fn stage_store(
     backup: &Path,
     (manifest, key): (&Manifest, BackupKey),
     data: &Path,

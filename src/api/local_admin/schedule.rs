@@ -45,7 +45,7 @@ pub struct Schedule {
     /// Free space that a backup must leave on the data directory's file system.
     pub reserve_bytes: u64,
     pub readiness: Readiness,
-    /// The member state, on which the backup alert is set.
+    /// The cluster members' state, which holds the backup alert.
     pub members: Members,
     pub metrics: Arc<BackupMetrics>,
 }
@@ -64,7 +64,7 @@ impl Schedule {
         while self.wait_until_started() {
             let job = Job { schedule: self, is_resuming };
             let overdue = || self.report(Some(&BackupError::Overdue(DURATION_MAX)));
-            let result = supervise(DURATION_MAX, || job.run(), overdue);
+            let result = run_with_watchdog(DURATION_MAX, || job.run(), overdue);
             if self.readiness.get() == State::Stopping {
                 return;
             }
@@ -75,7 +75,8 @@ impl Schedule {
             self.report(result.as_ref().err());
             let delay = match result {
                 Ok(delay) => delay,
-                // The backup succeeded; an early retry would only add more that cannot be pruned.
+                // The backup itself succeeded. An early retry would only add more backups that
+                // cannot be pruned.
                 Err(BackupError::Retention(_)) => self.settings.interval,
                 Err(_) => {
                     thread::sleep(RETRY_DELAY.min(self.settings.interval));
@@ -111,7 +112,7 @@ impl Schedule {
 }
 
 /// Runs `work` on another thread and waits for it. Calls `overdue` if that takes more than `limit`.
-fn supervise<T: Send>(
+fn run_with_watchdog<T: Send>(
     limit: Duration,
     work: impl FnOnce() -> T + Send,
     overdue: impl FnOnce(),
@@ -137,8 +138,8 @@ mod tests {
     fn hung_job_is_reported_while_running() {
         let (release, released) = sync_channel(1);
         let hung = move || released.recv().unwrap();
-        let result = supervise(Duration::from_millis(1), hung, || release.send(7).unwrap());
+        let result = run_with_watchdog(Duration::from_millis(1), hung, || release.send(7).unwrap());
         assert_eq!(result.unwrap(), 7);
-        assert_eq!(supervise(DURATION_MAX, || 8, || panic!("not overdue")).unwrap(), 8);
+        assert_eq!(run_with_watchdog(DURATION_MAX, || 8, || panic!("not overdue")).unwrap(), 8);
     }
 }

@@ -106,7 +106,7 @@ pub async fn serve(listener: UnixListener, handler: AdminHandler, until: impl Fu
     }
 }
 
-/// One of [`ADMIN_CLIENTS_MAX`] permits.
+/// A permit for one of the [`ADMIN_CLIENTS_MAX`] concurrent clients.
 struct ClientPermit(Rc<Cell<usize>>);
 
 impl Drop for ClientPermit {

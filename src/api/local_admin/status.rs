@@ -27,7 +27,7 @@ const THIS_NODE: &str = "this node";
 const UNREACHABLE: &str = "DOES NOT ANSWER";
 
 /// The status of a running node. `fine` is false if something needs attention.
-pub async fn collect(handler: &AdminHandler) -> Value {
+pub async fn collect_status(handler: &AdminHandler) -> Value {
     let context = &handler.context;
     let mut cores = Vec::new();
     for core in handler.cores() {
@@ -48,7 +48,7 @@ pub async fn collect(handler: &AdminHandler) -> Value {
         health::State::Impaired => "not ready",
     };
     let store = group.as_ref().map(store_json);
-    let limits = limits(handler, &cores, &process, group.as_ref());
+    let limits = limits_json(handler, &cores, &process, group.as_ref());
     let writes = matches!(group.as_ref().map(|status| &status.state), Some(raft::State::Ok));
     let database = context.replica.database();
     let writes = writes && database.as_ref().is_none_or(|database| database.accepts_writes());
@@ -172,7 +172,7 @@ pub fn store_json(status: &raft::Status) -> Value {
     })
 }
 
-fn limits(
+fn limits_json(
     handler: &AdminHandler,
     cores: &[Option<ShardMetrics>],
     process: &ProcessStats,
@@ -214,22 +214,22 @@ fn limit_json(name: &str, used: u64, max: u64) -> Value {
     json!({ "name": name, "used": used, "max": max, "near": is_near && used > 0 })
 }
 
-pub fn text(status: &Value) -> String {
-    let field = |name: &str| display::plain(&status[name]);
+pub fn format_text(status: &Value) -> String {
+    let field = |name: &str| display::cell_text(&status[name]);
     let store = &status["store"];
     let mut text = String::new();
-    let uptime = display::duration(status["uptime_s"].as_u64().unwrap_or(0));
+    let uptime = display::format_duration(status["uptime_s"].as_u64().unwrap_or(0));
     let _ = writeln!(
         text,
         "nacre {}: {}, uptime {uptime}, pid {}, memory {}",
         field("version"),
         field("state"),
         field("pid"),
-        display::bytes(&status["memory_bytes"]),
+        display::format_bytes(&status["memory_bytes"]),
     );
     let joined = |name: &str| {
         let all = status[name].as_array().into_iter().flatten();
-        all.map(display::plain).collect::<Vec<_>>().join(", ")
+        all.map(display::cell_text).collect::<Vec<_>>().join(", ")
     };
     let mut lines = vec![
         vec!["data".to_owned(), field("data")],
@@ -256,7 +256,7 @@ pub fn text(status: &Value) -> String {
     for core in status["cores"].as_array().into_iter().flatten() {
         lines.push(vec![format!("core {}", core["core"]), core_line(core)]);
     }
-    text.push_str(&display::columns(&lines));
+    text.push_str(&display::align_columns(&lines));
     text.push_str(&alert_lines(status));
     text.push_str(&password_warnings(status));
     let near: Vec<&Value> = status["limits"]
@@ -272,7 +272,7 @@ pub fn text(status: &Value) -> String {
         let _ = writeln!(
             text,
             "NEAR ITS LIMIT {}: {} of {}",
-            labels::limit(&display::plain(&limit["name"])),
+            labels::limit_label(&display::cell_text(&limit["name"])),
             limit["used"],
             limit["max"]
         );
@@ -281,19 +281,21 @@ pub fn text(status: &Value) -> String {
 }
 
 fn password_warnings(status: &Value) -> String {
-    let users = status["known_passwords"].as_array().into_iter().flatten().map(display::plain);
+    let users = status["known_passwords"].as_array().into_iter().flatten().map(display::cell_text);
     let advice = "change it with `nacre user password`";
     users.map(|user| format!("WARNING user {user} has a well-known password; {advice}\n")).collect()
 }
 
 fn alert_lines(status: &Value) -> String {
     let alerts = status["alerts"].as_object().into_iter().flatten();
-    alerts.map(|(name, message)| format!("ALERT {name}: {}\n", display::plain(message))).collect()
+    alerts
+        .map(|(name, message)| format!("ALERT {name}: {}\n", display::cell_text(message)))
+        .collect()
 }
 
 /// The socket engine. If it was chosen automatically and is not io_uring, with the reason.
 fn engine_line(status: &Value) -> String {
-    let engine = display::plain(&status["engine"]);
+    let engine = display::cell_text(&status["engine"]);
     match status["engine_why"].as_str() {
         Some(reason) => format!("{engine}: {}", display::escape(reason)),
         None => engine,
@@ -301,7 +303,7 @@ fn engine_line(status: &Value) -> String {
 }
 
 fn version_line(status: &Value) -> String {
-    let field = |name: &str| display::plain(&status[name]);
+    let field = |name: &str| display::cell_text(&status[name]);
     let (current, supported) = (field("cluster_version"), field("cluster_version_supported"));
     format!("{current} (this node supports {supported})")
 }
@@ -334,33 +336,36 @@ fn store_line(store: &Value) -> String {
     }
     format!(
         "{}, {} of term {}, applied index {}, apply lag {}, checkpoint lag {}, {} free on disk",
-        display::plain(&store["state"]),
-        display::plain(&store["role"]),
+        display::cell_text(&store["state"]),
+        display::cell_text(&store["role"]),
         store["term"],
-        display::plain(&store["applied"]),
+        display::cell_text(&store["applied"]),
         store["lag"],
         store["checkpoint_lag"],
-        display::bytes(&store["free_bytes"])
+        display::format_bytes(&store["free_bytes"])
     )
 }
 
-pub fn members(status: &Value) -> String {
+pub fn format_members(status: &Value) -> String {
     let lines = member_lines(status);
     let alerts = alert_lines(status);
     if lines.is_empty() && alerts.is_empty() {
         return "this node is standalone\n".to_owned();
     }
-    display::columns(&lines) + &alerts
+    display::align_columns(&lines) + &alerts
 }
 
 fn member_lines(status: &Value) -> Vec<Vec<String>> {
     let members = status["members"].as_array().into_iter().flatten();
-    let name = |member: &Value| format!("member {}", display::plain(&member["address"]));
+    let name = |member: &Value| format!("member {}", display::cell_text(&member["address"]));
     let invitations = status["store"]["invitations"].as_array().into_iter().flatten();
     let invitation_line = |invitation: &Value| {
         let replaces = invitation["replaces"].as_str().map(|old| format!(", replaces {old}"));
         let state = format!("not a voter yet{}", replaces.unwrap_or_default());
-        vec![format!("invited {}", display::plain(&invitation["address"])), display::escape(&state)]
+        vec![
+            format!("invited {}", display::cell_text(&invitation["address"])),
+            display::escape(&state),
+        ]
     };
     let members = members.map(|member| vec![name(member), member_line(member)]);
     members.chain(invitations.map(invitation_line)).collect()

@@ -27,12 +27,12 @@ pub async fn trace(
         TraceTarget::Service { namespace, group, name } => {
             check_name([namespace, group, name])?;
             let key = ServiceKey::new(namespace, group, name).map_err(invalid)?;
-            (Topic::Service(key.clone()), service_head(handler, key).await?)
+            (Topic::Service(key.clone()), describe_service(handler, key).await?)
         }
         TraceTarget::Config { namespace, group, data_id } => {
             check_name([namespace, group, data_id])?;
             let name = ConfigName { data_id, group, namespace };
-            (Topic::Config(ConfigKey::new(name).map_err(invalid)?), config_head(handler, name)?)
+            (Topic::Config(ConfigKey::new(name).map_err(invalid)?), describe_config(handler, name)?)
         }
     };
     let (mut overwritten, mut polls) = (0, 0);
@@ -69,7 +69,7 @@ fn check_name(parts: [&String; 3]) -> Result<(), CommandError> {
 }
 
 /// Describes the service, by querying its owner core.
-async fn service_head(handler: &AdminHandler, key: ServiceKey) -> CommandResult {
+async fn describe_service(handler: &AdminHandler, key: ServiceKey) -> CommandResult {
     let map = nacre_shards::key::CoreMap { cores: handler.context.node.cores };
     let query = Inspection::Service { service: key.clone() };
     let rows = match handler.inspect(map.owner(&key).0, query).await {
@@ -93,8 +93,7 @@ async fn service_head(handler: &AdminHandler, key: ServiceKey) -> CommandResult 
     }))
 }
 
-/// Describes the config, from the shared tables.
-fn config_head(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResult {
+fn describe_config(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResult {
     handler.group()?;
     let entry = handler.context.replica.tables.for_most_clients(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
@@ -165,9 +164,9 @@ fn push_json(push: &PushTrace) -> Value {
     })
 }
 
-pub fn text(parts: &[Value], head: &Value) -> String {
+pub fn format_text(parts: &[Value], head: &Value) -> String {
     let mut text = String::new();
-    let field = |name: &str| display::plain(&head[name]);
+    let field = |name: &str| display::cell_text(&head[name]);
     let _ = write!(
         text,
         "{} {} (group {}, namespace {}): ",
@@ -192,10 +191,10 @@ pub fn text(parts: &[Value], head: &Value) -> String {
         let _ =
             writeln!(text, "also waiting: {}", display::count(&head["long_polls"], "long poll"));
     }
-    for one in items_of(parts, "subscribers") {
+    for one in array_items(parts, "subscribers") {
         write_subscriber(&mut text, one, head);
     }
-    let disconnected: Vec<&Value> = items_of(parts, "gone").collect();
+    let disconnected: Vec<&Value> = array_items(parts, "gone").collect();
     if !disconnected.is_empty() {
         text.push_str("disconnected clients (by id prefix):\n");
         for push in disconnected {
@@ -216,7 +215,7 @@ pub fn text(parts: &[Value], head: &Value) -> String {
     text
 }
 
-fn items_of<'a>(parts: &'a [Value], member: &'a str) -> impl Iterator<Item = &'a Value> {
+fn array_items<'a>(parts: &'a [Value], member: &'a str) -> impl Iterator<Item = &'a Value> {
     parts.iter().filter_map(move |part| part[member].as_array()).flatten()
 }
 
@@ -232,7 +231,7 @@ fn write_subscriber(text: &mut String, client: &Value, head: &Value) {
         (false, _, md5) if *md5 == head["md5"] => {
             "had the latest content when it subscribed".to_owned()
         }
-        (false, _, md5) => format!("had md5 {} when it subscribed", display::plain(md5)),
+        (false, _, md5) => format!("had md5 {} when it subscribed", display::cell_text(md5)),
     };
     let until = client["state_until_ms"].as_u64().map(display::time).unwrap_or_default();
     let state = match client["state"].as_str().unwrap_or_default() {
@@ -251,9 +250,9 @@ fn write_subscriber(text: &mut String, client: &Value, head: &Value) {
         more.push_str(", SLOW READER: pushes are paused");
     }
     let (id, ip, app) = (
-        display::plain(&client["id"]),
-        display::plain(&client["ip"]),
-        display::plain(&client["app"]),
+        display::cell_text(&client["id"]),
+        display::cell_text(&client["ip"]),
+        display::cell_text(&client["app"]),
     );
     let _ = writeln!(text, "{id}  {ip}  {app}: {version}, {state}{more}");
     for push in client["tellings"].as_array().into_iter().flatten() {
@@ -279,9 +278,9 @@ fn write_push(text: &mut String, push: &Value) {
     };
 }
 
-pub fn json(parts: &[Value], head: &Value) -> Value {
+pub fn format_json(parts: &[Value], head: &Value) -> Value {
     let mut output = head.clone();
-    output["told"] = items_of(parts, "subscribers").cloned().collect();
-    output["gone"] = items_of(parts, "gone").cloned().collect();
+    output["told"] = array_items(parts, "subscribers").cloned().collect();
+    output["gone"] = array_items(parts, "gone").cloned().collect();
     output
 }

@@ -17,7 +17,7 @@ use std::fmt::Display;
 const HASH_LENGTH: usize = 60;
 
 /// All users with their roles, ordered by name.
-pub async fn list(tables: &Tables, out: &mut impl ResponseWriter) -> CommandResult {
+pub async fn list_users(tables: &Tables, out: &mut impl ResponseWriter) -> CommandResult {
     let all = tables.identities().load_full();
     let mut rows = Vec::new();
     for (name, user) in all.users() {
@@ -57,7 +57,7 @@ pub async fn apply_change<E: Display>(
             (name.as_str(), "password set"),
         ),
         UserChange::Remove { name } => {
-            if !exists(tables, name) {
+            if !user_exists(tables, name) {
                 return Err(not_found(name));
             }
             (IdentityChange::DeleteUser { name }, (name.as_str(), "removed"))
@@ -79,7 +79,7 @@ pub async fn apply_change<E: Display>(
     }
 }
 
-fn exists(tables: &Tables, name: &str) -> bool {
+fn user_exists(tables: &Tables, name: &str) -> bool {
     tables.identities().load().user(name).is_some()
 }
 
@@ -95,10 +95,10 @@ fn rejection_error(
 ) -> CommandError {
     match change {
         _ if rejection.code != Code::InvalidParam => CommandError::rejected(&*rejection.text),
-        UserChange::Add { name, .. } if exists(tables, name) => {
+        UserChange::Add { name, .. } if user_exists(tables, name) => {
             CommandError::rejected(format!("user {name} already exists"))
         }
-        UserChange::Password { name, .. } if !exists(tables, name) => not_found(name),
+        UserChange::Password { name, .. } if !user_exists(tables, name) => not_found(name),
         _ => CommandError::rejected(&*rejection.text),
     }
 }
@@ -120,12 +120,12 @@ pub fn format_table(parts: &[Value]) -> String {
     let rows: Vec<Value> = users
         .map(|user| {
             let roles = user["roles"].as_array().into_iter().flatten();
-            let roles: Vec<String> = roles.map(display::plain).collect();
+            let roles: Vec<String> = roles.map(display::cell_text).collect();
             json!({ "name": user["name"], "roles": roles.join(", ") })
         })
         .collect();
     if rows.is_empty() {
         return "no users; create the first administrator with `nacre user admin`\n".to_owned();
     }
-    display::table(&[("USER", "name"), ("ROLES", "roles")], rows.iter())
+    display::format_table(&[("USER", "name"), ("ROLES", "roles")], rows.iter())
 }

@@ -11,7 +11,6 @@ use std::fmt::Write;
 use std::io;
 use std::path::Path;
 
-/// Exit code: no damage was found.
 pub const EXIT_OK: u8 = 0;
 /// Exit code: damage was found, and is described in the output.
 pub const EXIT_CORRUPT: u8 = 1;
@@ -40,7 +39,7 @@ pub fn verify_backup(directory: &Path, kms: Option<&Kms>) -> Result<(String, u8)
         "intact: all checksums match, up to log entry {} of term {}\n{}",
         manifest.index,
         manifest.term,
-        backup::warnings(&manifest)
+        backup::format_warnings(&manifest)
     );
     Ok((text, manifest.exit_code()))
 }

@@ -9,7 +9,7 @@ use std::fmt;
 use std::future::Future;
 use std::io;
 
-/// The maximum size of a request: names and a hash.
+/// Maximum size of a request, which contains at most names and a password hash.
 pub const REQUEST_BYTES_MAX: usize = 64 * 1_024;
 
 /// The maximum size of one response line: `INSPECTION_ROWS_MAX` rows with names of full length.
@@ -71,7 +71,7 @@ pub struct ListRequest {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum UserChange {
-    /// The first administrator.
+    /// Creates the first administrator.
     Admin {
         hash: Hash,
     },
@@ -128,7 +128,6 @@ pub enum ResponseLine {
 pub struct CommandError {
     /// [`EXIT_REJECTED`] or [`EXIT_CANNOT_RUN`].
     pub exit: u8,
-    /// The error message, including the remedy.
     pub text: String,
 }
 

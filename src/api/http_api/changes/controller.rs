@@ -1,4 +1,5 @@
-//! The leader's loop that observes each rollout and proposes the steps that its gate decides.
+//! The leader's loop that observes each staged rollout and proposes the step that its health gate
+//! selects.
 
 use super::survey;
 use crate::changes::propose;
@@ -37,7 +38,7 @@ impl Api {
                 let rounds = all.iter().map(|stored| {
                     let (api, key) = (&self, (term, stored.change.id));
                     let gate = gates.remove(&key);
-                    async move { (key, evaluate(api, &stored.change, gate).await) }
+                    async move { (key, evaluate_rollout(api, &stored.change, gate).await) }
                 });
                 gates = stream::iter(rounds).buffer_unordered(CONCURRENCY).collect().await;
             }
@@ -45,8 +46,8 @@ impl Api {
     }
 }
 
-async fn evaluate(api: &Api, change: &Change, gate: Option<Gate>) -> Gate {
-    let mut observed = survey::listeners(api, change).await;
+async fn evaluate_rollout(api: &Api, change: &Change, gate: Option<Gate>) -> Gate {
+    let mut observed = survey::cluster_listeners(api, change).await;
     observed.healthy = survey::healthy_instances(api, change).await.ok();
     let now_ms = api.authenticator.now().tick_ms;
     let mut gate = gate.unwrap_or_else(|| Gate::new(change, now_ms));

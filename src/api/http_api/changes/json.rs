@@ -1,5 +1,3 @@
-//! The JSON forms of changes.
-
 use crate::changes::{ChangeSession, is_stale};
 use nacre_shards::config::change::gate::Observation;
 use nacre_shards::config::change::plan::{Plan, ServiceName, Stage};
@@ -62,7 +60,7 @@ impl PlanJson {
     }
 }
 
-pub fn summary(tables: &Tables, change: &Change, actions: &[&str]) -> Value {
+pub fn summary_json(tables: &Tables, change: &Change, actions: &[&str]) -> Value {
     let changes = tables.changes();
     let review = changes.review(change);
     let item = |item: &ChangeItem| {
@@ -98,7 +96,7 @@ pub fn summary(tables: &Tables, change: &Change, actions: &[&str]) -> Value {
     })
 }
 
-pub fn detail(session: &ChangeSession<'_>, change: &Change) -> Value {
+pub fn detail_json(session: &ChangeSession<'_>, change: &Change) -> Value {
     let event = |event: &ChangeEvent| {
         json!({
             "time": event.at_ms,
@@ -109,13 +107,13 @@ pub fn detail(session: &ChangeSession<'_>, change: &Change) -> Value {
             "text": event.text,
         })
     };
-    let mut json = summary(session.tables, change, &session.actions(change));
+    let mut json = summary_json(session.tables, change, &session.actions(change));
     json["events"] = change.events.iter().map(event).collect();
     json
 }
 
-/// One side of an item, with the field names of a draft.
-pub fn version(version: Option<(String, Details<'_>)>) -> Value {
+/// Encodes the old or new version of a changed config, with the field names of a draft.
+pub fn item_version_json(version: Option<(String, Details<'_>)>) -> Value {
     let Some((content, details)) = version else { return Value::Null };
     let mut json = json!({
         "type": details.config_type,
@@ -131,7 +129,7 @@ pub fn version(version: Option<(String, Details<'_>)>) -> Value {
     json
 }
 
-pub fn clients(change: &Change, observed: &Observation) -> Value {
+pub fn clients_json(change: &Change, observed: &Observation) -> Value {
     let rows = observed.candidates().take(CLIENT_ROWS_MAX).map(|(_, ip, counts)| {
         json!({
             "ip": ip,

@@ -1,6 +1,4 @@
-//! Lists, sets and deletes approval policies.
-
-use super::session;
+use super::open_session;
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError};
 use nacre_auth::Scope;
@@ -37,13 +35,13 @@ fn to_json(policy: &Policy) -> Value {
 }
 
 pub async fn list(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let session = session(api, input, Action::Read).await?;
+    let session = open_session(api, input, Action::Read).await?;
     Ok(api.tables.changes().policies(session.namespace).iter().map(to_json).collect())
 }
 
 pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let session = session(api, input, Action::Write).await?;
-    let body = input.object::<PolicyBody>()?;
+    let session = open_session(api, input, Action::Write).await?;
+    let body = input.json_body::<PolicyBody>()?;
     let policy = Policy {
         name: body.name,
         group: body.group_name.unwrap_or_else(|| "*".to_owned()),
@@ -68,7 +66,7 @@ pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 }
 
 pub async fn delete(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let session = session(api, input, Action::Write).await?;
+    let session = open_session(api, input, Action::Write).await?;
     let name = input.required("name")?.to_owned();
     if name.len() > NAME_BYTES_MAX {
         return Err(CallError::invalid(format!("the name exceeds {NAME_BYTES_MAX} bytes")));

@@ -1,4 +1,4 @@
-//! Collects the listeners and instances that the gates of a rollout evaluate.
+//! Collects the listeners and instances on which a rollout's health gates are evaluated.
 
 use crate::http_api::config::visit_listeners;
 use crate::http_api::console_api::nodes::{NodeQuery, local_address, query_all};
@@ -45,8 +45,7 @@ pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Valu
     Ok(rows.into())
 }
 
-/// The listeners on all nodes.
-pub async fn listeners(api: &Api, change: &Change) -> Observation {
+pub async fn cluster_listeners(api: &Api, change: &Change) -> Observation {
     let query = NodeQuery::ChangeListeners { namespace: change.namespace.clone(), id: change.id };
     let Ok(responses) = query_all(api, &query).await else {
         return Observation { unreachable: vec![local_address(api)], ..Observation::default() };
@@ -100,7 +99,7 @@ pub async fn healthy_instances(
             for host in hosts.filter(|host| host.healthy() && host.enabled()) {
                 *healthy.entry(host.ip().to_owned()).or_default() += 1;
             }
-            memory::check_collected(healthy.len())?;
+            memory::check_list_memory(healthy.len())?;
             cursor = next;
         }
     }

@@ -1,6 +1,6 @@
-//! Finds one client, and collects lists that take several queries.
+//! Looks up naming clients, and collects lists that need several core queries.
 
-use super::{check_row_limit, unknown_client};
+use super::{check_row_limit, unknown_client_error};
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, unexpected_reply};
 use nacre_runtime::executor::for_each;
@@ -23,9 +23,8 @@ const STEP_PAUSE: Duration = Duration::from_micros(100);
 
 pub enum ClientData {
     Connection(Box<ConnectionRow>),
-    /// Everything that an HTTP client publishes and polls, on all cores.
+    /// The publications and subscriptions of an HTTP client, from all cores.
     Addresses(Vec<AddressRow>),
-    /// The persistent instances at an address.
     Persistent(Vec<PublisherRow>),
 }
 
@@ -48,20 +47,20 @@ pub fn parse_id(id: &str) -> Option<(Address, bool)> {
     Some((address, ephemeral.parse().ok()?))
 }
 
-pub fn address_id(address: &Address, ephemeral: bool) -> String {
+pub fn address_client_id(address: &Address, ephemeral: bool) -> String {
     format!("{}:{}#{ephemeral}", address.ip, address.port)
 }
 
-pub fn persistent_id(instance: &PersistentInstance) -> String {
+pub fn persistent_client_id(instance: &PersistentInstance) -> String {
     format!("{}:{}#false", instance.host.ip(), instance.host.port())
 }
 
 /// The address of a subscriber, without a port if that is 0.
-pub fn address_text(row: &SubscriberRow) -> String {
+pub fn format_address(row: &SubscriberRow) -> String {
     if row.port == 0 { row.ip.clone() } else { format!("{}:{}", row.ip, row.port) }
 }
 
-pub async fn client(api: &Api, id: &str, version: Version) -> Result<ClientData, CallError> {
+pub async fn find_client(api: &Api, id: &str, version: Version) -> Result<ClientData, CallError> {
     let data = match parse_id(id) {
         Some((address, true)) => {
             let mut rows = Vec::new();
@@ -77,17 +76,17 @@ pub async fn client(api: &Api, id: &str, version: Version) -> Result<ClientData,
             (!rows.is_empty()).then_some(ClientData::Persistent(rows))
         }
         None => {
-            let row = connection(api, id).await?.filter(|row| row.is_naming);
+            let row = find_connection(api, id).await?.filter(|row| row.is_naming);
             row.map(|row| ClientData::Connection(Box::new(row)))
         }
     };
-    data.ok_or_else(|| unknown_client(id, version))
+    data.ok_or_else(|| unknown_client_error(id, version))
 }
 
 /// Finds a connection by its id, whether it is a naming client or not.
-pub async fn connection(api: &Api, id: &str) -> Result<Option<ConnectionRow>, CallError> {
+pub async fn find_connection(api: &Api, id: &str) -> Result<Option<ConnectionRow>, CallError> {
     let mut result = None;
-    connections(api, Some(id), |row| {
+    for_each_connection(api, Some(id), |row| {
         result = Some(row);
         Ok(())
     })
@@ -96,7 +95,7 @@ pub async fn connection(api: &Api, id: &str) -> Result<Option<ConnectionRow>, Ca
 }
 
 /// Calls `each` for all connections that are set up, or for the one with this id.
-pub async fn connections(
+pub async fn for_each_connection(
     api: &Api,
     id: Option<&str>,
     mut each: impl FnMut(ConnectionRow) -> Result<(), CallError>,
@@ -174,7 +173,7 @@ pub async fn for_each_persistent(
 }
 
 /// Number of addresses with persistent instances. Nacos counts each as a client.
-pub async fn persistent_clients(api: &Api) -> Result<u64, CallError> {
+pub async fn count_persistent_clients(api: &Api) -> Result<u64, CallError> {
     let hasher = RandomState::new();
     let mut seen = HashSet::new();
     for_each_persistent(api, |_, instance| {
@@ -296,7 +295,7 @@ mod tests {
         ] {
             let (address, is_ephemeral) = parse_id(id).expect("an address");
             assert_eq!((&*address.ip, address.port, is_ephemeral), (ip, port, ephemeral));
-            assert_eq!(address_id(&address, is_ephemeral), id);
+            assert_eq!(address_client_id(&address, is_ephemeral), id);
         }
         for id in ["1700000000000_127.0.0.1_5", "x#true", "a:b#true", "a:1#maybe", ""] {
             assert!(parse_id(id).is_none(), "{id}");

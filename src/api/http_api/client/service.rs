@@ -1,6 +1,6 @@
 //! Clients of a service, and lists of service names.
 
-use super::find::{self, address_text};
+use super::find::{self, format_address};
 use super::{CallError, check_row_limit};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
@@ -44,7 +44,7 @@ pub(super) fn service_key(api: &Api, input: &Input<'_>) -> Result<ServiceKey, Ca
     key_of(&input.name()?, api.info.config.param_check)
 }
 
-pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
+pub async fn list_publishers(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let (key, filter) = (service_key(api, input)?, AddressFilter::from_input(input)?);
     let core = api.core_query.map().owner(&key).0;
     let mut rows: Vec<PublisherRow> = Vec::new();
@@ -87,7 +87,7 @@ pub async fn publishers(api: &Api, input: &Input<'_>) -> Result<Document, CallEr
     Ok(Document::default().array(rows, encode))
 }
 
-pub async fn subscriber_clients(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
+pub async fn list_subscriber_clients(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let (key, filter) = (service_key(api, input)?, AddressFilter::from_input(input)?);
     let mut all = Vec::new();
     for core in api.core_query.cores() {
@@ -109,7 +109,7 @@ pub async fn subscriber_clients(api: &Api, input: &Input<'_>) -> Result<Document
                 "clientId": row.id,
                 "appName": row.app,
                 "agent": row.agent,
-                "address": address_text(&row),
+                "address": format_address(&row),
             }),
             Version::V1 | Version::V2 => {
                 json!({ "clientId": row.id, "ip": row.ip, "port": row.port })
@@ -132,7 +132,7 @@ pub(super) async fn query_subscribers(
 }
 
 /// `service/names`: the listed services of one or all namespaces whose grouped name matches.
-pub async fn names(api: &Api, input: &Input<'_>) -> Outcome {
+pub async fn list_service_names(api: &Api, input: &Input<'_>) -> Outcome {
     let expression = input.get("expr").unwrap_or_default();
     let mut service_names = readable_services(api, input, expression, ServiceKey::grouped).await?;
     if let Some(namespace) = input.get("namespaceId") {
@@ -141,7 +141,6 @@ pub async fn names(api: &Api, input: &Input<'_>) -> Outcome {
     service_names.into_reply("META-INF/services", input)
 }
 
-/// Names of services, by namespace.
 pub struct ServiceNames(BTreeMap<String, BTreeSet<String>>);
 
 impl ServiceNames {
@@ -245,14 +244,14 @@ struct HostStatus {
 }
 
 /// `instance/statuses`: all instances of a service with their health, as `ip:port_true`.
-pub async fn statuses(api: &Api, input: &Input<'_>) -> Outcome {
+pub async fn list_instance_statuses(api: &Api, input: &Input<'_>) -> Outcome {
     let key = input.required("key")?;
     let (namespace, grouped) = key.split_once("##").unwrap_or((PUBLIC, key));
     let (group, service) = grouped.split_once("@@").unwrap_or(("", grouped));
     let checked_group = if group.is_empty() { DEFAULT_GROUP } else { group };
     // Authorize here, because the route's check reads parameters that this path does not have.
     if !may_read(api, input, (namespace, checked_group, service)) {
-        return Ok(identity::denied(Denial::Forbidden, input.path));
+        return Ok(identity::denial_reply(Denial::Forbidden, input.path));
     }
     let name = Name {
         namespace: namespace.to_owned(),
@@ -266,12 +265,13 @@ pub async fn statuses(api: &Api, input: &Input<'_>) -> Outcome {
         needs: MustExist::Service,
         poller: None,
     };
-    let hosts = match api.instances(call, |view, filter| view.hosts_body(filter, false)).await {
-        Ok(hosts) => hosts,
-        // An unknown service has no instances.
-        Err(error) if error.reason == ErrorKind::NotFound => bytes::Bytes::from_static(b"[]"),
-        Err(error) => return Err(error),
-    };
+    let hosts =
+        match api.encode_instances(call, |view, filter| view.hosts_body(filter, false)).await {
+            Ok(hosts) => hosts,
+            // An unknown service has no instances.
+            Err(error) if error.reason == ErrorKind::NotFound => bytes::Bytes::from_static(b"[]"),
+            Err(error) => return Err(error),
+        };
     let statuses = memory::parse_json(hosts.len(), move || {
         let status = |host: HostStatus| format!("{}:{}_{}", host.ip, host.port, host.healthy);
         let hosts: Vec<HostStatus> =

@@ -1,6 +1,6 @@
 //! The paginated subscribers of a service: `service/subscribers`. Each node tracks only its own.
 
-use super::find::address_text;
+use super::find::format_address;
 use super::service::{may_read, query_subscribers, service_key};
 use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_one};
 use crate::http_api::input::Input;
@@ -70,7 +70,7 @@ impl Subscriber {
         let service = [key.namespace(), key.grouped(), key.group(), key.service()];
         Self {
             service: service.map(str::to_owned),
-            address: address_text(&row),
+            address: format_address(&row),
             ip: row.ip,
             port: row.port,
             agent: row.agent.into(),
@@ -106,7 +106,7 @@ impl Subscriber {
 }
 
 /// One page of a service's subscribers. v1 matches the group and service name as substrings.
-pub async fn subscribers(api: &Api, input: &Input<'_>) -> Outcome {
+pub async fn list_subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     let _walking = api.searches.acquire()?;
     let key = service_key(api, input)?;
     let aggregate = input.flag("aggregation")?.unwrap_or(true);
@@ -178,7 +178,7 @@ pub async fn local_page(
     }
     let all = counts.iter().map(|(_, count)| count).sum();
     if search.are_merged && all <= DEDUP_SUBSCRIBERS_MAX {
-        return merged_page(api, &filter, from, size).await;
+        return deduplicated_page(api, &filter, from, size).await;
     }
     let (mut before, mut rows) = (0, Vec::new());
     for (core, count) in counts {
@@ -214,7 +214,7 @@ async fn count_subscribers(
 
 /// One page of this node's subscribers. As in Nacos, connections with the same address, agent and
 /// application count as one subscriber of a service, since a process often has several.
-async fn merged_page(
+async fn deduplicated_page(
     api: &Api,
     filter: &ServiceFilter,
     from: u64,
@@ -229,7 +229,7 @@ async fn merged_page(
             for row in batch {
                 let number = seen.len() as u64;
                 let (agent, app) = (row.agent.clone(), row.app.clone());
-                let is_new = seen.insert((row.service.clone(), address_text(&row), agent, app));
+                let is_new = seen.insert((row.service.clone(), format_address(&row), agent, app));
                 if is_new && number >= from && rows.len() < size {
                     rows.push(Subscriber::new(row));
                 }

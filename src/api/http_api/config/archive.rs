@@ -84,10 +84,8 @@ pub enum ArchiveError {
     /// Not a zip file, or too large.
     #[error("{0}")]
     Zip(String),
-    /// The metadata is missing or invalid.
     #[error("{0}")]
     Metadata(String),
-    /// The unpacked entries exceed the memory budget.
     #[error("not enough memory to unpack the archive; retry later")]
     Memory,
 }
@@ -144,11 +142,11 @@ impl<I: Iterator<Item = Item> + Clone> ArchiveWriter<I> {
             if self.zip.is_none() {
                 return Ok(Vec::new());
             }
-            self.step().map_err(io::Error::other)?;
+            self.write_next_entry().map_err(io::Error::other)?;
         }
     }
 
-    fn step(&mut self) -> Result<(), ZipError> {
+    fn write_next_entry(&mut self) -> Result<(), ZipError> {
         let Some(zip) = &mut self.zip else { return Ok(()) };
         let options = SimpleFileOptions::default().compression_method(CompressionMethod::Deflated);
         if let Some(item) = self.contents.next() {
@@ -202,7 +200,7 @@ pub fn unpack(bytes: &[u8], allow_old: bool) -> Result<UnpackedArchive, ArchiveE
     };
     if let Some(text) = text_of(METADATA).transpose()? {
         let listed = metadata::parse(&text)?;
-        return Ok(join_metadata(entries, listed));
+        return Ok(join_with_metadata(entries, listed));
     }
     if !allow_old {
         let reason = format!(
@@ -237,8 +235,7 @@ pub fn unpack(bytes: &[u8], allow_old: bool) -> Result<UnpackedArchive, ArchiveE
     Ok(unpacked)
 }
 
-/// Combines each config of the metadata with its entry.
-fn join_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchive {
+fn join_with_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchive {
     let mut unpacked = UnpackedArchive::default();
     for mut item in listed {
         let path = format!("{}/{}", item.group, item.data_id);
@@ -298,7 +295,7 @@ fn strip_top_dir(entries: Entries) -> Entries {
     entries.into_iter().map(|(path, entry)| (strip(path), entry)).collect()
 }
 
-fn not_zip(error: ZipError) -> ArchiveError {
+fn invalid_zip_error(error: ZipError) -> ArchiveError {
     ArchiveError::Zip(format!("not a zip file: {error}"))
 }
 
@@ -314,13 +311,13 @@ fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, Archi
     if count(b"PK\x05\x06") > END_RECORDS_MAX {
         return reject(format!("the archive has more than {END_RECORDS_MAX} end records"));
     }
-    let archive = ZipArchive::new(Cursor::new(bytes)).map_err(not_zip)?;
+    let archive = ZipArchive::new(Cursor::new(bytes)).map_err(invalid_zip_error)?;
     if archive.len() > ENTRIES_MAX {
         return reject(too_many());
     }
     let (mut compressed, mut unpacked) = (0_u64, 0_u64);
     for at in 0..archive.len() {
-        let header = archive.by_index_data(at).map_err(not_zip)?;
+        let header = archive.by_index_data(at).map_err(invalid_zip_error)?;
         compressed = compressed.saturating_add(header.compressed_size());
         unpacked = unpacked.saturating_add(header.size());
     }
@@ -339,7 +336,7 @@ fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
     let mut archive = open(bytes, bytes_max)?;
     let mut entries = Entries::new();
     for at in 0..archive.len() {
-        let header = archive.by_index_data(at).map_err(not_zip)?;
+        let header = archive.by_index_data(at).map_err(invalid_zip_error)?;
         let (name, size) = (header.name_raw().to_vec(), header.size());
         let (name, is_text) = match String::from_utf8(name) {
             Ok(name) => (name, true),
@@ -375,7 +372,7 @@ fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
 
 /// Decodes an entry, without copying plain UTF-8.
 fn into_text(bytes: Vec<u8>) -> Result<String, String> {
-    match encoding::text(&bytes).map_err(|error| error.to_string())? {
+    match encoding::decode_text(&bytes).map_err(|error| error.to_string())? {
         Cow::Borrowed(text) if text.len() == bytes.len() => {}
         text => return Ok(text.into_owned()),
     }

@@ -2,7 +2,7 @@
 
 use super::reader::ReadAccess;
 use super::{
-    HandlerError, HandlerResult, NameParams, author, commit_result, history, true_response,
+    HandlerError, HandlerResult, NameParams, commit_result, history, success_response, write_source,
 };
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
@@ -29,22 +29,21 @@ use serde_json::{Value, json};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Body<T> {
+struct BatchBody<T> {
     items: Vec<T>,
-    apply: Option<LogEntry>,
+    apply: Option<ApplyLogEntry>,
 }
 
-/// The JSON form of an [`Apply`].
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct LogEntry {
+pub struct ApplyLogEntry {
     after: u64,
     group: String,
     digest: String,
     revision: String,
 }
 
-impl LogEntry {
+impl ApplyLogEntry {
     pub fn into_request(self) -> Result<Apply<String>, CallError> {
         let digest = Md5::parse(&self.digest).ok_or_else(|| {
             CallError::invalid("invalid digest: expected 32 lower-case hexadecimal digits")
@@ -112,10 +111,10 @@ impl Item {
 }
 
 pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
-    input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim)
+    input.get_or_alias("namespaceId", "tenant").map_or(PUBLIC, str::trim)
 }
 
-pub(super) async fn apply(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub(super) async fn apply_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     let result = submit(api, input).await;
     if matches!(&result, Err(HandlerError::Rejected(error)) if error.reason == ErrorKind::TooLarge)
     {
@@ -136,8 +135,8 @@ async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
         Some(_) => return Err(CallError::invalid("invalid dryRun: expected true or false").into()),
     };
     // Counts the items without allocating them.
-    validate::batch::check_count(input.object::<Body<IgnoredAny>>()?.items.len())?;
-    let Body { items, apply } = input.object::<Body<Item>>()?;
+    validate::batch::check_count(input.json_body::<BatchBody<IgnoredAny>>()?.items.len())?;
+    let BatchBody { items, apply } = input.json_body::<BatchBody<Item>>()?;
     for item in &items {
         authorize(api, input, [&item.group_name, &item.data_id]).await?;
     }
@@ -146,12 +145,12 @@ async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut batch = BatchRequest {
         namespace: namespace.to_owned(),
         source: input.text("source"),
-        apply: apply.map(LogEntry::into_request).transpose()?,
+        apply: apply.map(ApplyLogEntry::into_request).transpose()?,
         dry_run,
         items: items.into_iter().map(|item| item.into_request(namespace)).collect(),
     };
     api.info.plugins.prepare_batch(&api.tables, &mut batch).await?;
-    let call = config::Call::Batch { batch: Box::new(batch), source: author(input) };
+    let call = config::Call::Batch { batch: Box::new(batch), source: write_source(input) };
     match api.call_shard(Call::Config(call)).await? {
         CallResult::Done => {}
         reply => commit_result(reply).map_err(|error| match error.code {
@@ -159,7 +158,7 @@ async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
             _ => error,
         })?,
     }
-    Ok(true_response(input.version))
+    Ok(success_response(input.version))
 }
 
 /// Checks the write permission on one config, as the route of a single write does.
@@ -182,7 +181,7 @@ async fn authorize(
     .await;
     allowed.map_err(|denial| {
         if let Some(request) = audit::current() {
-            request.set_authorization(&author(input).user, &resource, Some(denial));
+            request.set_authorization(&write_source(input).user, &resource, Some(denial));
         }
         let rejection = identity::denial_rejection(denial);
         let text = format!("failed to write {group:.128}/{name:.256}: {}", rejection.text);
@@ -192,7 +191,7 @@ async fn authorize(
 
 /// Returns the baselines of a namespace's readable configs and the apply log of one source, or why
 /// the store does not support them.
-pub(super) async fn baselines(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub(super) async fn get_baselines(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (namespace, group) = (input.required("namespaceId")?.trim(), input.get("groupName"));
     api.check_names(&Params { namespace: Some(namespace), group, ..Params::default() })?;
     let query = StateQuery::Baselines { namespace: namespace.into() };

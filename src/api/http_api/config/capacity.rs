@@ -1,7 +1,7 @@
 //! Quotas of namespaces and groups (`http-api.md` 2.4, `config.md` 12).
 
 use super::history::query_state;
-use super::{HandlerError, HandlerResult, commit_result, true_response};
+use super::{HandlerError, HandlerResult, commit_result, success_response};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, response};
@@ -27,8 +27,8 @@ const DEFAULT_AGGREGATE_COUNT: u32 = 10_000;
 const DEFAULT_AGGREGATE_BYTES: u32 = 1_024;
 
 fn quota_target<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str), HandlerError> {
-    let group = input.either("groupName", "group").map(str::trim);
-    let namespace = input.either("namespaceId", "tenant").map(str::trim);
+    let group = input.get_or_alias("groupName", "group").map(str::trim);
+    let namespace = input.get_or_alias("namespaceId", "tenant").map(str::trim);
     let subject = match (group, namespace) {
         (Some(group), _) => (Scope::Group, group),
         (None, Some(namespace)) => (Scope::Namespace, namespace),
@@ -84,7 +84,7 @@ pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 /// Changes the given values and keeps the others.
-pub async fn set(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn set_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (scope, id) = quota_target(api, input)?;
     let mut sizes =
         stored_capacity(api, scope, id).await?.map(|stored| stored.limits).unwrap_or_default();
@@ -113,6 +113,6 @@ pub async fn set(api: &Api, input: &Input<'_>) -> HandlerResult {
     commit_result(api.call_shard(Call::Config(call)).await?)?;
     Ok(match input.version {
         Version::V1 => response::rest_result(b"true"),
-        version => true_response(version),
+        version => success_response(version),
     })
 }

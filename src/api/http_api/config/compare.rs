@@ -63,10 +63,10 @@ struct NameCursor<'a> {
 }
 
 impl NameCursor<'_> {
-    fn step(&mut self) {
+    fn advance(&mut self) {
         self.current = match self.remaining {
             0 => None,
-            _ => self.scan.step().map(|name| name.key()),
+            _ => self.scan.advance().map(|name| name.key()),
         };
         self.remaining = self.remaining.saturating_sub(1);
     }
@@ -88,7 +88,7 @@ impl Comparison {
         let start = from.map_or(all.start, |from| locate(from).start.clamp(all.start, all.end));
         let mut side =
             NameCursor { scan: names.scan(start), remaining: all.end - start, current: None };
-        side.step();
+        side.advance();
         side
     }
 
@@ -112,15 +112,15 @@ impl Comparison {
                 next = Some(<[&str; 2]>::from(group_and_data_id(key)).join("/"));
                 break;
             }
-            match self.difference(group_and_data_id(key)).transpose()? {
+            match self.compare_config(group_and_data_id(key)).transpose()? {
                 Some(Value::Null) => same += 1,
                 row => rows.extend(row),
             }
             if order != Ordering::Greater {
-                left.step();
+                left.advance();
             }
             if order != Ordering::Less {
-                right.step();
+                right.advance();
             }
         }
         Ok(json!({ "items": rows, "same": same, "next": next }))
@@ -128,7 +128,7 @@ impl Comparison {
 
     /// Compares one config in both namespaces. Returns JSON null if it is equal, and `None` if it
     /// is a projection or the user may not read it.
-    fn difference(&self, (group, data_id): (&str, &str)) -> Option<Result<Value, CallError>> {
+    fn compare_config(&self, (group, data_id): (&str, &str)) -> Option<Result<Value, CallError>> {
         let [left, right] = [0, 1].map(|at| {
             ConfigKey::new(ConfigName { data_id, group, namespace: &self.namespaces[at] })
         });
@@ -145,7 +145,7 @@ impl Comparison {
             return None;
         }
         let [left, right] = [&left, &right].map(|entry| formal_variant(entry.as_deref()));
-        Some(is_same(data_id, left, right).map(|is_same| match is_same {
+        Some(has_same_content(data_id, left, right).map(|is_same| match is_same {
             true => Value::Null,
             false => json!({
                 "groupName": group,
@@ -168,7 +168,7 @@ fn formal_variant(entry: Option<&Entry>) -> Option<&Variant> {
 }
 
 /// Encrypted contents are compared after decryption, because each has its own key.
-fn is_same(
+fn has_same_content(
     data_id: &str,
     left: Option<&Variant>,
     right: Option<&Variant>,

@@ -81,9 +81,9 @@ pub async fn find(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 /// The cursor of a search: namespace, group and dataId. None of them contains a slash.
-type Position = [String; 3];
+type SearchCursor = [String; 3];
 
-fn parse_cursor(text: &str) -> Result<Position, CallError> {
+fn parse_cursor(text: &str) -> Result<SearchCursor, CallError> {
     let parts: Vec<String> = text.splitn(3, '/').map(str::to_owned).collect();
     let invalid = |_| {
         CallError::invalid(format!(
@@ -142,7 +142,7 @@ async fn find_services(
 }
 
 impl Search {
-    fn run(&self, from: Option<Position>) -> Result<Value, CallError> {
+    fn run(&self, from: Option<SearchCursor>) -> Result<Value, CallError> {
         let names = self.tables.names();
         let all = match &self.namespace {
             _ if !self.tables.modules().local().serves(Module::Config) => 0..0,
@@ -192,7 +192,6 @@ impl Search {
         }))
     }
 
-    /// Whether the user may read every config that is searched.
     fn may_read_all(&self) -> bool {
         self.reader
             .may_read(ResourceKind::Config, [self.namespace.as_deref().unwrap_or("*"), "", ""])

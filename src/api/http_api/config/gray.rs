@@ -2,8 +2,8 @@
 
 use super::write::{map_comment_error, publish_request, send_remove};
 use super::{
-    HandlerError, HandlerResult, NameParams, author, commit_result, config_not_found, render,
-    true_response,
+    HandlerError, HandlerResult, NameParams, commit_result, config_not_found, render,
+    success_response, write_source,
 };
 use crate::http_api::input::{self, Input};
 use crate::http_api::route::Version;
@@ -25,16 +25,16 @@ const DATABASE_NAME_CHARS_MAX: usize = 50;
 /// `config_info_gray.gray_rule` holds 65,535 bytes of JSON, including the rule's other fields.
 const DATABASE_EXPRESSION_BYTES_MAX: usize = 65_000;
 
-fn entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, HandlerError> {
+fn requested_entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, HandlerError> {
     let parts = NameParams::from_input(input)?.to_array();
     Ok(validate::read::entry(&api.tables, &api.info.config, parts)?)
 }
 
 /// Returns all data of a config's main (non-gray) variant. A missing config gives an empty response
 /// in v1, null for the console, and otherwise 404, which released CLIs need on the console's route.
-pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let entry = entry(api, input)?;
-    let Some((name, formal)) = entry.as_deref().and_then(render::formal) else {
+pub fn get_config_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let entry = requested_entry(api, input)?;
+    let Some((name, formal)) = entry.as_deref().and_then(render::name_and_formal_variant) else {
         return match input.version {
             Version::V1 => Ok(reply::json(StatusCode::OK, "")),
             _ if input.path.contains("/v3/console/") && input.agent != "nacre-cli" => {
@@ -56,9 +56,9 @@ pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
             render::detail_with_content(json, name.data_id, formal)?
         }
         _ => {
-            let tenant = render::tenant(input, name.namespace);
+            let tenant = render::tenant_as_requested(input, name.namespace);
             let json = render::merge_fields(
-                render::info(name, tenant, formal, false),
+                render::info_json(name, tenant, formal, false),
                 render::advanced_info_json(formal),
             );
             render::with_content(json, name.data_id, formal)?
@@ -67,9 +67,9 @@ pub fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(document.in_envelope_if(input.version != Version::V1).into_reply(input.deadline)?)
 }
 
-/// v1: the details of a config without its content.
-pub fn catalog(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let entry = entry(api, input)?;
+/// Returns the details of a config without its content (v1 only).
+pub fn get_catalog_entry(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let entry = requested_entry(api, input)?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let json = formal.map_or(Value::Null, render::advanced_info_json);
     Ok(response::rest_result(json.to_string().as_bytes()))
@@ -77,14 +77,14 @@ pub fn catalog(api: &Api, input: &Input<'_>) -> HandlerResult {
 
 /// Returns the beta variant. A missing one gives null in v1 and for the console, whose editor
 /// requests it first, and otherwise 404.
-pub fn beta(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let entry = entry(api, input)?;
+pub fn get_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let entry = requested_entry(api, input)?;
     let beta = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(BETA)?)));
     if input.version == Version::V1 {
         let data = match beta {
             Some((name, beta)) => {
-                let tenant = render::tenant(input, name.namespace);
-                let mut info = render::info(name, tenant, &beta.variant, false);
+                let tenant = render::tenant_as_requested(input, name.namespace);
+                let mut info = render::info_json(name, tenant, &beta.variant, false);
                 info["betaIps"] = beta.rule().expression.into();
                 render::with_content(info, name.data_id, &beta.variant)?
             }
@@ -104,17 +104,17 @@ pub fn beta(api: &Api, input: &Input<'_>) -> HandlerResult {
 pub async fn stop_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut request = NameParams::from_input(input)?.remove_request();
     request.tag = Some(BETA.into());
-    send_remove(api, request, author(input)).await?;
+    send_remove(api, request, write_source(input)).await?;
     Ok(match input.version {
         Version::V1 => {
             reply::json(StatusCode::OK, r#"{"code":200,"message":"stop beta ok","data":true}"#)
         }
-        version => true_response(version),
+        version => success_response(version),
     })
 }
 
 pub fn query(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let entry = entry(api, input)?;
+    let entry = requested_entry(api, input)?;
     let name = gray_name(input)?;
     let release = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(name)?)));
     let (config, gray) = release.ok_or_else(|| {
@@ -132,7 +132,7 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     // Drop `tag` and `betaIps`, because only the gray rule may select the variant.
     request.addition.0.retain(|(key, _)| !matches!(key.as_str(), "tag" | "betaIps"));
     let name = gray_name(input)?;
-    let expression = input.either("grayMatchRuleExp", "grayRuleExp");
+    let expression = input.get_or_alias("grayMatchRuleExp", "grayRuleExp");
     let expression =
         expression.ok_or_else(|| input::missing_param("grayRuleExp", input.version))?;
     if api.info.database.is_some() {
@@ -148,15 +148,16 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
         priority,
     });
     api.info.plugins.prepare(&api.tables, &mut request).await?;
-    let call = ConfigCall::PublishGray { request: Box::new(request), gray, source: author(input) };
+    let call =
+        ConfigCall::PublishGray { request: Box::new(request), gray, source: write_source(input) };
     let outcome = commit_result(api.call_shard(Call::Config(call)).await?);
     outcome.map_err(|error| map_comment_error(input, error))?;
-    Ok(true_response(input.version))
+    Ok(success_response(input.version))
 }
 
 /// Removes a named gray release; succeeds if there is none.
 pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let entry = entry(api, input)?;
+    let entry = requested_entry(api, input)?;
     let name = gray_name(input)?;
     // Skip if the name matches only a tag, whose variant the command would otherwise remove.
     let is_only_a_tag = entry.is_some_and(|entry| {
@@ -166,11 +167,14 @@ pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
         let mut request = Box::new(NameParams::from_input(input)?.remove_request());
         request.tag = Some(name.to_owned().into());
         commit_result(
-            api.call_shard(Call::Config(ConfigCall::RemoveGray { request, source: author(input) }))
-                .await?,
+            api.call_shard(Call::Config(ConfigCall::RemoveGray {
+                request,
+                source: write_source(input),
+            }))
+            .await?,
         )?;
     }
-    Ok(true_response(input.version))
+    Ok(success_response(input.version))
 }
 
 fn check_column_sizes(name: &str, expression: &str) -> Result<(), CallError> {

@@ -2,7 +2,7 @@
 
 use super::reader::ReadAccess;
 use super::search::{self, page_json, page_params};
-use super::{HandlerError, HandlerResult, NameParams, render, required};
+use super::{HandlerError, HandlerResult, NameParams, render, required_param};
 use crate::http_api::input::Input;
 use crate::http_api::operation::IntoOutcome;
 use crate::http_api::route::Version;
@@ -35,13 +35,13 @@ const TRUNCATED_HEADER: HeaderName = HeaderName::from_static("nacre-truncated");
 pub async fn list_or_row_v1(api: &Api, input: &Input<'_>) -> HandlerResult {
     match input.get("search") {
         Some("accurate") => list(api, input).await,
-        _ => row(api, input).await,
+        _ => get_row(api, input).await,
     }
 }
 
 /// One page of a config's history, newest first, without contents.
 pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let key = key(api, input)?;
+    let key = config_key_param(api, input)?;
     let (number, size) = page_params(input)?;
     match read(api, input, StateQuery::Page { key, number, size }).await? {
         StateReply::Page { total, rows } => {
@@ -55,7 +55,7 @@ pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
 
 /// The latest changes of all configs of a namespace, newest first, without contents; with
 /// `opType=D`, the configs that were deleted and not recreated. Nacos has no such list.
-pub async fn recent(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn list_recent_changes(api: &Api, input: &Input<'_>) -> HandlerResult {
     let namespace = search::namespace(input);
     let (_, size) = page_params(input)?;
     let deleted = match input.get("opType").map(str::trim) {
@@ -96,15 +96,15 @@ pub async fn recent(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(if is_truncated { reply::with_header(reply, TRUNCATED_HEADER, "true") } else { reply })
 }
 
-pub async fn row(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let key = key(api, input)?;
+pub async fn get_row(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let key = config_key_param(api, input)?;
     let number = id_param(input, "nid")?;
     row_response(input, read(api, input, StateQuery::Row { key, number }).await?, number)
 }
 
 /// One change, with the state before and after it (`ConfigHistoryInfoDetail`).
-pub async fn detail(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let key = key(api, input)?;
+pub async fn get_change_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let key = config_key_param(api, input)?;
     let number = id_param(input, "nid")?;
     let mut row = match read(api, input, StateQuery::Row { key: key.clone(), number }).await? {
         StateReply::Row(Some(row)) => row,
@@ -153,8 +153,8 @@ async fn state_after(
     Ok(current.map(|current| render::current_state(key.name().data_id, current)).transpose()?)
 }
 
-pub async fn previous(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let key = key(api, input)?;
+pub async fn get_previous_version(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let key = config_key_param(api, input)?;
     let id = id_param(input, "id")?;
     row_response(input, read(api, input, StateQuery::Previous { key, id }).await?, id)
 }
@@ -177,14 +177,14 @@ fn row_response(input: &Input<'_>, state: StateReply, id: u64) -> HandlerResult 
     }
 }
 
-fn key(api: &Api, input: &Input<'_>) -> Result<ConfigKey, HandlerError> {
+fn config_key_param(api: &Api, input: &Input<'_>) -> Result<ConfigKey, HandlerError> {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     Ok(ConfigKey::new(name).map_err(CallError::from)?)
 }
 
 fn id_param(input: &Input<'_>, name: &str) -> Result<u64, HandlerError> {
-    let text = required(input, name, input.get(name))?.trim();
+    let text = required_param(input, name, input.get(name))?.trim();
     let number = text.parse::<u64>();
     Ok(number.map_err(|_| CallError::invalid(format!("For input string: \"{text}\"")))?)
 }

@@ -2,7 +2,7 @@
 //! tracks only its own.
 
 use super::search::namespace;
-use super::{HandlerError, HandlerResult, NameParams, required};
+use super::{HandlerError, HandlerResult, NameParams, required_param};
 use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_all};
 use crate::http_api::console_api::{WatchKind, cluster_delivery};
 use crate::http_api::document::Document;
@@ -28,7 +28,7 @@ pub async fn config_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 /// The connections that listen to a config, and which of them have its newest content.
-pub async fn delivery(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn get_delivery_status(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     let parts = [name.namespace, name.group, name.data_id];
@@ -38,10 +38,10 @@ pub async fn delivery(api: &Api, input: &Input<'_>) -> HandlerResult {
 
 /// The configs that an address listens to: in one namespace, or with `all` in every one.
 pub async fn client_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let ip = required(input, "ip", input.get("ip"))?.trim();
+    let ip = required_param(input, "ip", input.get("ip"))?.trim();
     let all = input.flag("all")?.unwrap_or(false);
     let (requested, mut listeners) = (namespace(input), Map::new());
-    // Up to v2, the default namespace is blank in the request and in the group key.
+    // In v1 and v2, the default namespace is blank in the request and in the group key.
     let omits_public = input.version != Version::V3 && requested == PUBLIC && !all;
     for_each(
         collect_listeners(api, input, ListenerQuery::Client(ip.to_owned())).await?,
@@ -131,7 +131,7 @@ pub async fn visit_listeners(
                 }
                 other => return Err(unexpected_result(&other)),
             }
-            memory::check_collected(visited)?;
+            memory::check_list_memory(visited)?;
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! Metrics reported by config clients (`http-api.md` 2.4, 7.2; `config.md` 15). The server requests
 //! them from each client, which has a second to respond.
 
-use super::{HandlerError, HandlerResult, NameParams, required};
+use super::{HandlerError, HandlerResult, NameParams, required_param};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, response, unexpected_result};
@@ -25,9 +25,9 @@ struct MetricResponse {
 
 /// Merges the metrics of all clients at an address, keeping one value per metric name.
 pub async fn client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let client_ip = required(input, "ip", input.get("ip"))?.trim().into();
+    let client_ip = required_param(input, "ip", input.get("ip"))?.trim().into();
     let config = match input.get("dataId").is_some_and(|data_id| !is_blank(data_id)) {
-        true => Some(key(api, input)?),
+        true => Some(client_config_key(api, input)?),
         false => None,
     };
     let query = ClientQuery { client_ip, config };
@@ -41,7 +41,7 @@ pub async fn client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
     for call in pending {
         match call.await? {
             CallResult::Metrics(replies) => {
-                replies.iter().for_each(|json| merge(&mut metrics, json))
+                replies.iter().for_each(|json| merge_client_metrics(&mut metrics, json))
             }
             other => return Err(unexpected_result(&other).into()),
         }
@@ -54,7 +54,7 @@ pub async fn client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 /// The config's key as the client sends it. Clients up to 2.x omit the default namespace.
-fn key(api: &Api, input: &Input<'_>) -> Result<Box<str>, HandlerError> {
+fn client_config_key(api: &Api, input: &Input<'_>) -> Result<Box<str>, HandlerError> {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     let key = group_key(&ConfigKey::new(name).map_err(CallError::from)?);
@@ -64,7 +64,7 @@ fn key(api: &Api, input: &Input<'_>) -> Result<Box<str>, HandlerError> {
 }
 
 /// Adds the metrics of one client response to `metrics`. Ignores an invalid response.
-fn merge(metrics: &mut Map<String, Value>, json: &[u8]) {
+fn merge_client_metrics(metrics: &mut Map<String, Value>, json: &[u8]) {
     if let Ok(MetricResponse { metrics: Some(reported) }) = serde_json::from_slice(json) {
         metrics.extend(reported);
     }

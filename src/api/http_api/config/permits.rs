@@ -9,20 +9,20 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 #[derive(Debug, Clone, Copy)]
-struct Limit {
+struct PermitLimit {
     per_tenant: usize,
     per_core: usize,
 }
 
 /// Limit for searches and reviews. Additional jobs would only queue for the core's job thread.
-const SEARCHES: Limit = Limit { per_tenant: 4, per_core: 16 };
+const SEARCHES: PermitLimit = PermitLimit { per_tenant: 4, per_core: 16 };
 
 /// Limit for exports. An export lasts while its client reads, with at most a minute between chunks.
 /// It holds its configs plus about 280 bytes each: 27 MiB for 100,000 configs.
-const EXPORTS: Limit = Limit { per_tenant: 4, per_core: 8 };
+const EXPORTS: PermitLimit = PermitLimit { per_tenant: 4, per_core: 8 };
 
 /// The import limit. Each import holds up to 64 MiB until its last config is written.
-const IMPORTS: Limit = Limit { per_tenant: 2, per_core: 4 };
+const IMPORTS: PermitLimit = PermitLimit { per_tenant: 2, per_core: 4 };
 
 const SEARCHES_FULL: &str = "Too many concurrent searches, please try again later.";
 const EXPORTS_FULL: &str = "Too many concurrent exports, please try again later.";
@@ -32,7 +32,7 @@ const IMPORTS_FULL: &str = "Too many concurrent imports, please try again later.
 #[derive(Debug, Clone)]
 pub struct Permits {
     holders: Rc<RefCell<Vec<Tenant>>>,
-    limit: Limit,
+    limit: PermitLimit,
     rejection: (&'static str, Counter),
     metrics: metrics::Core,
 }
@@ -57,7 +57,7 @@ impl Permits {
         Self::new(IMPORTS, (IMPORTS_FULL, Counter::LimitImports), metrics)
     }
 
-    fn new(limit: Limit, full: (&'static str, Counter), metrics: metrics::Core) -> Self {
+    fn new(limit: PermitLimit, full: (&'static str, Counter), metrics: metrics::Core) -> Self {
         Self { holders: Rc::default(), limit, rejection: full, metrics }
     }
 

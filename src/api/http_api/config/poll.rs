@@ -46,7 +46,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     };
     if let Some(denial) = denial.or(watched.is_empty().then_some(Denial::Forbidden)) {
         pause(REJECT_DELAY).await;
-        return Err(HandlerError::Response(Box::new(identity::denied(denial, input.path))));
+        return Err(HandlerError::Response(Box::new(identity::denial_reply(denial, input.path))));
     }
     use_stored_md5s(api, &mut watched)?;
     let timeout = requested_timeout(input)?;
@@ -73,7 +73,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Ok(defer_poll(api.clone(), poll, input));
     }
     let user = input.claims.as_ref().map(|claims| &claims.user);
-    let changed = changes(api, poll, user, false).await?;
+    let changed = wait_for_changes(api, poll, user, false).await?;
     let reply = match timeout {
         Some(_) => long_poll_response(&changed),
         None => short_poll_response(&changed, input),
@@ -87,7 +87,7 @@ fn defer_poll(api: Api, poll: Box<Poll>, input: &Input<'_>) -> Reply {
         (input.claims.clone(), input.version, input.is_from_sdk());
     reply::deferred(async move {
         let user = claims.as_ref().map(|claims| &claims.user);
-        match changes(&api, poll, user, needs_quorum).await {
+        match wait_for_changes(&api, poll, user, needs_quorum).await {
             Ok(changed) => close_if_stopping(&api, long_poll_response(&changed)),
             Err(error) => reject(format_rejection(error, version), version).await,
         }
@@ -95,7 +95,7 @@ fn defer_poll(api: Api, poll: Box<Poll>, input: &Input<'_>) -> Reply {
 }
 
 /// Runs a poll, and returns the changed configs that the user may read.
-async fn changes(
+async fn wait_for_changes(
     api: &Api,
     poll: Box<Poll>,
     user: Option<&Subject>,
@@ -111,7 +111,8 @@ async fn changes(
         other => return Err(super::super::unexpected_result(&other)),
     };
     if needs_quorum && changed.is_empty() {
-        // The quorum may have changes. An error makes the SDK poll its next server.
+        // The quorum may have changes that this node lacks. An error makes the SDK poll another
+        // server.
         require_quorum(api)?;
     }
     if let Some(user) = user {

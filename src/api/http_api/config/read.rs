@@ -20,7 +20,7 @@ use nacre_transport::http1::{StatusCode, reply};
 pub const NOT_FOUND_MESSAGE: &str = "config data not exist";
 
 /// Returns a config's content (plain in v1, in an envelope in v2), with its metadata in headers.
-pub fn content(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub fn get_content(api: &Api, input: &Input<'_>) -> HandlerResult {
     let lookup = find_config(api, input)?;
     let Some(variant) = lookup.variant() else {
         return Ok(not_found(&lookup, input));
@@ -46,7 +46,7 @@ pub fn client_query(api: &Api, input: &Input<'_>) -> HandlerResult {
     let lookup = find_config(api, input)?;
     let Some(variant) = lookup.variant() else {
         let error = config_not_found();
-        return Ok(response::failure(StatusCode::OK, error.code, None));
+        return Ok(response::error_envelope(StatusCode::OK, error.code, None));
     };
     let details = variant.details();
     let gray = lookup.gray().map(|gray| gray.rule());
@@ -94,7 +94,7 @@ fn not_found(lookup: &ReadResult, input: &Input<'_>) -> Reply {
     let mut reply = match input.version {
         // Nacos ends this message with a line break.
         Version::V1 => reply::text(StatusCode::NOT_FOUND, format!("{NOT_FOUND_MESSAGE}\n")),
-        Version::V2 | Version::V3 => response::failure(
+        Version::V2 | Version::V3 => response::error_envelope(
             StatusCode::NOT_FOUND,
             Code::ResourceNotFound,
             Some(NOT_FOUND_MESSAGE),

@@ -33,7 +33,7 @@ impl ReadAccess {
         if self.may_read_in(namespace) {
             return Ok(());
         }
-        Err(HandlerError::Response(Box::new(identity::denied(Denial::Forbidden, input.path))))
+        Err(HandlerError::Response(Box::new(identity::denial_reply(Denial::Forbidden, input.path))))
     }
 
     pub fn may_read_config(&self, key: &ConfigKey) -> bool {

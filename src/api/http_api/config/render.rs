@@ -42,7 +42,7 @@ pub fn with_content(
     Ok(object_with_content(fields, escaped_content(data_id, variant)?))
 }
 
-/// [`with_content`] for v3, which marks content that only clients can decrypt.
+/// Like [`with_content`], but also marks content that only clients can decrypt, as v3 does.
 pub fn detail_with_content(
     mut fields: Value,
     data_id: &str,
@@ -65,13 +65,18 @@ fn object_with_content(mut fields: Value, escaped: Bytes) -> Document {
 }
 
 /// The namespace as the client sent it: up to v2, the default namespace may be blank.
-pub fn tenant<'a>(input: &Input<'_>, namespace: &'a str) -> &'a str {
-    let named = input.either("namespaceId", "tenant").is_some();
+pub fn tenant_as_requested<'a>(input: &Input<'_>, namespace: &'a str) -> &'a str {
+    let named = input.get_or_alias("namespaceId", "tenant").is_some();
     if input.version == Version::V3 || named || namespace != PUBLIC { namespace } else { "" }
 }
 
-/// `ConfigInfo`; without content, `ConfigInfoWrapper`.
-pub fn info(name: ConfigName<'_>, tenant: &str, variant: &Variant, with_content: bool) -> Value {
+/// Encodes Nacos' `ConfigInfo`, or its `ConfigInfoWrapper` if the content is omitted.
+pub fn info_json(
+    name: ConfigName<'_>,
+    tenant: &str,
+    variant: &Variant,
+    with_content: bool,
+) -> Value {
     let details = variant.details();
     json!({
         "id": variant.id.to_string(),
@@ -87,7 +92,7 @@ pub fn info(name: ConfigName<'_>, tenant: &str, variant: &Variant, with_content:
     })
 }
 
-/// The fields that v1's `ConfigAllInfo` has in addition to [`info`].
+/// The fields that v1's `ConfigAllInfo` has in addition to [`info_json`].
 pub fn advanced_info_json(variant: &Variant) -> Value {
     let details = variant.details();
     json!({
@@ -166,16 +171,14 @@ pub fn merge_fields(mut target: Value, extra: Value) -> Value {
     target
 }
 
-pub fn formal(entry: &Entry) -> Option<(ConfigName<'_>, &Variant)> {
+pub fn name_and_formal_variant(entry: &Entry) -> Option<(ConfigName<'_>, &Variant)> {
     Some((entry.key.name(), entry.formal.as_ref()?))
 }
 
-/// A history row without its content.
 pub fn history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
     with_comment(nacos_history_row(input, row), row)
 }
 
-/// A history row with its content.
 pub fn history_document(input: &Input<'_>, mut row: HistoryRow) -> Result<Document, CallError> {
     let state = take_state(&mut row)?;
     let mut json = history_row(input, &row);
@@ -190,7 +193,8 @@ pub fn history_document(input: &Input<'_>, mut row: HistoryRow) -> Result<Docume
     Ok(with_contents(input, json, [("content", Some(state.content))]))
 }
 
-/// Moves large strings into an object, from which they are encoded while the response is sent.
+/// Adds large strings to a JSON object without copying them. They are encoded while the response is
+/// sent.
 fn with_contents<const N: usize>(
     input: &Input<'_>,
     mut json: Value,
@@ -241,7 +245,7 @@ fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
         "lastId": -1,
         "dataId": name.data_id,
         "group": name.group,
-        "tenant": tenant(input, name.namespace),
+        "tenant": tenant_as_requested(input, name.namespace),
         "appName": details.app_name,
         "md5": md5,
         "content": null,
@@ -298,7 +302,6 @@ fn new_state(
     Ok(ConfigState { app, md5: md5.to_hex(), content, data_key, is_ciphertext, ext_info })
 }
 
-/// One change, with the states before and after it.
 pub fn change_document(
     input: &Input<'_>,
     row: &HistoryRow,
@@ -322,7 +325,7 @@ fn change_json(
         "lastId": -1,
         "dataId": name.data_id,
         "group": name.group,
-        "tenant": tenant(input, name.namespace),
+        "tenant": tenant_as_requested(input, name.namespace),
         "opType": padded_op_type(row.operation),
         "publishType": if row.gray.is_some() { "gray" } else { "formal" },
         "grayName": row.gray.as_ref().map(|gray| &*gray.name),

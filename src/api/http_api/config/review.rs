@@ -6,7 +6,7 @@
 mod changes;
 
 use super::history::{query_state, read};
-use super::{HandlerResult, NameParams, render, required};
+use super::{HandlerResult, NameParams, render, required_param};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, response};
 use nacre_node::hooks::{encryption, format};
@@ -46,7 +46,7 @@ impl MergeBase {
 struct ReviewInput {
     config_type: String,
     draft: String,
-    /// The other side of the diff: the published content, unless the request supplies one.
+    /// The old side of the diff: the published content, unless the request supplies one.
     before: String,
     /// The merge base. Set only if another version has been published since the draft was started.
     base: Option<MergeBase>,
@@ -60,15 +60,15 @@ pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     let content = input.form.get("content");
     let draft =
-        check_size(content.map_or_else(|| required(input, "content", None), Ok)?, "content")?;
+        check_size(content.map_or_else(|| required_param(input, "content", None), Ok)?, "content")?;
     validate::read::check_ready(&api.tables)?;
     let key = ConfigKey::new(name).map_err(CallError::from)?;
     let entry = api.tables.get(key.name()).filter(|entry| entry.formal.is_some());
-    let published = entry.as_deref().map(plaintext).transpose()?.unwrap_or_default();
+    let published = entry.as_deref().map(plaintext_content).transpose()?.unwrap_or_default();
     let (mut base, mut deleted) = (None, Value::Null);
     let base_md5 = input.get("baseMd5").filter(|md5| !Md5::digest("").eq_hex(md5));
     if entry.is_none() || base_md5.is_some_and(|md5| !is_published(entry.as_deref(), md5)) {
-        let mut versions = history(api, input, &key).await?;
+        let mut versions = read_history(api, input, &key).await?;
         versions.retain(|row| row.gray.is_none());
         deleted = versions.first().filter(|_| entry.is_none()).map_or(Value::Null, deletion_json);
         let base_row = base_md5.and_then(|md5| versions.iter().find(|row| row.md5.eq_hex(md5)));
@@ -77,7 +77,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
         }
     }
     if let (Some(name), Some(entry)) = (input.get("grayName"), &entry) {
-        base = base_of_release(api, input, entry, name, draft).await?;
+        base = gray_release_merge_base(api, input, entry, name, draft).await?;
     }
     if let Some(text) = input.form.get("base") {
         base = Some(MergeBase::new(check_size(text, "base")?.to_owned()));
@@ -129,7 +129,7 @@ fn run_review(input: &ReviewInput, deadline: Deadline) -> Option<Value> {
     }))
 }
 
-fn plaintext(entry: &Entry) -> Result<String, CallError> {
+fn plaintext_content(entry: &Entry) -> Result<String, CallError> {
     let Some(formal) = &entry.formal else { return Ok(String::new()) };
     Ok(encryption::try_plaintext(entry.key.name().data_id, formal)?.into_owned())
 }
@@ -153,7 +153,7 @@ fn current_json(entry: &Entry) -> Value {
 
 /// The merge base of a gray release: the formal content when it began. `None` if the history does
 /// not reach back that far, or if the release's content is no longer `content`.
-async fn base_of_release(
+async fn gray_release_merge_base(
     api: &Api,
     input: &Input<'_>,
     entry: &Entry,
@@ -165,7 +165,7 @@ async fn base_of_release(
     if encryption::try_plaintext(data_id, &gray.variant)? != content {
         return Ok(None);
     }
-    let rows = history(api, input, &entry.key).await?;
+    let rows = read_history(api, input, &entry.key).await?;
     let is_start = |row: &HistoryRow| {
         row.operation == Operation::Insert && row.gray.as_ref().is_some_and(|it| *it.name == *name)
     };
@@ -173,7 +173,7 @@ async fn base_of_release(
     // Each later history row of the formal config holds the content that it replaced.
     let mut changes = rows[..start].iter().rev().filter(|row| row.gray.is_none());
     let text = match changes.next() {
-        None => Some(plaintext(entry)?),
+        None => Some(plaintext_content(entry)?),
         Some(row) if row.operation == Operation::Insert => Some(String::new()),
         Some(row) => history_content(api, &entry.key, row.number).await?,
     };
@@ -207,7 +207,7 @@ async fn history_contents(
 }
 
 /// The history of a config and its gray releases, newest first, without contents.
-async fn history(
+async fn read_history(
     api: &Api,
     input: &Input<'_>,
     key: &ConfigKey,

@@ -1,7 +1,8 @@
-//! The routes of configs.
-
 use super::archive::MetadataFormat;
-use super::{batch, capacity, compare, delete, find, gray, history, listeners, metrics, post};
+use super::{
+    batch, capacity, compare, dispatch_delete, dispatch_post, find, gray, history, listeners,
+    metrics,
+};
 use super::{review, search, transfer, write};
 use crate::http_api::input::Input;
 use crate::http_api::operation::prelude::*;
@@ -31,8 +32,8 @@ pub static OPERATIONS: &[Operation] = &[
         .histogram(HttpRequest::ConfigQuery)
         .v1_format(Format::Text)
         .takes(&[CONFIG, "tag show search beta export exportV2 @Vipserver-Tag"])
-        .legacy(Get, "/v1/cs/configs", Open, READ),
-    config!(post)
+        .legacy_route(Get, "/v1/cs/configs", Open, READ),
+    config!(dispatch_post)
         .target(Target::ConfigOrImport)
         .content()
         .exceeds_target_if(is_bulk_operation)
@@ -44,19 +45,19 @@ pub static OPERATIONS: &[Operation] = &[
             "&content! tag appName src_user config_tags type desc use effect schema",
             "encryptedDataKey comment import:b clone:b policy @betaIps @casMd5",
         ])
-        .legacy(Post, "/v1/cs/configs", Open, WRITE),
-    config!(delete)
+        .legacy_route(Post, "/v1/cs/configs", Open, WRITE),
+    config!(dispatch_delete)
         .exceeds_target_if(is_bulk_operation)
         .point(Point::ConfigRemove)
         .v1_format(Format::Text)
         .takes(&[CONFIG, "tag delType ids beta:b"])
-        .legacy(Delete, "/v1/cs/configs", Open, WRITE),
+        .legacy_route(Delete, "/v1/cs/configs", Open, WRITE),
     Operation::inline(Inline::Config(ConfigRead::Content))
         .config()
         .point(Point::ConfigQuery)
         .histogram(HttpRequest::ConfigQuery)
         .takes(&[CONFIG, "tag @Vipserver-Tag"])
-        .legacy(Get, "/v2/cs/config", Admin, READ),
+        .legacy_route(Get, "/v2/cs/config", Admin, READ),
     Operation::inline(Inline::Config(ConfigRead::Query))
         .config()
         .point(Point::ConfigQuery)
@@ -71,16 +72,16 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(Effect::Read)
         .v1_format(Format::Text)
         .takes(&["&Listening-Configs! @Long-Pulling-Timeout @Long-Pulling-Timeout-No-Hangup"])
-        .legacy(Post, "/v1/cs/configs/listener", Open, READ),
-    reader!(|api, input| gray::detail(api, input))
+        .legacy_route(Post, "/v1/cs/configs/listener", Open, READ),
+    reader!(|api, input| gray::get_config_detail(api, input))
         .point(Point::ConfigQuery)
         .takes(&[CONFIG])
         .route(Get, "/v3/admin/cs/config", READ_ADMIN)
         .route(Get, "/v3/console/cs/config", READ_CONSOLE),
-    reader!(|api, input| gray::catalog(api, input))
+    reader!(|api, input| gray::get_catalog_entry(api, input))
         .v1_format(Format::RestResult)
         .takes(&[CONFIG])
-        .legacy(Get, "/v1/cs/configs/catalog", Admin, READ),
+        .legacy_route(Get, "/v1/cs/configs/catalog", Admin, READ),
     config!(write::publish)
         .content()
         .point(Point::ConfigPublish)
@@ -90,13 +91,13 @@ pub static OPERATIONS: &[Operation] = &[
             "&content! srcUser configTags @betaIps @casMd5",
             "tag appName type desc use effect schema encryptedDataKey comment",
         ])
-        .legacy(Post, "/v2/cs/config", Admin, WRITE)
+        .legacy_route(Post, "/v2/cs/config", Admin, WRITE)
         .route(Post, "/v3/admin/cs/config", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/config", WRITE_CONSOLE),
     config!(write::remove)
         .point(Point::ConfigRemove)
         .takes(&[CONFIG, "tag"])
-        .legacy(Delete, "/v2/cs/config", Admin, WRITE)
+        .legacy_route(Delete, "/v2/cs/config", Admin, WRITE)
         .route(Delete, "/v3/admin/cs/config", WRITE_ADMIN)
         .route(Delete, "/v3/console/cs/config", WRITE_CONSOLE),
     reader!(write::update_metadata).takes(&[CONFIG, "desc configTags"]).route(
@@ -104,7 +105,7 @@ pub static OPERATIONS: &[Operation] = &[
         "/v3/admin/cs/config/metadata",
         WRITE_ADMIN,
     ),
-    config!(batch::apply)
+    config!(batch::apply_batch)
         .authenticated()
         .content()
         .point(Point::ConfigPublish)
@@ -112,16 +113,16 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["{} namespaceId source dryRun:b"])
         .route(Post, "/v3/admin/cs/config/batch", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/config/batch", WRITE_CONSOLE),
-    reader!(batch::baselines).takes(&["namespaceId! groupName source"]).route(
+    reader!(batch::get_baselines).takes(&["namespaceId! groupName source"]).route(
         Get,
         "/v3/console/cs/config/baselines",
         READ_CONSOLE,
     ),
-    reader!(search::remove_ids)
+    reader!(search::remove_by_ids)
         .takes(&["ids!"])
         .route(Delete, "/v3/admin/cs/config/batch", WRITE_ADMIN)
         .route(Delete, "/v3/console/cs/config/batchDelete", WRITE_CONSOLE),
-    reader!(|api, input| gray::beta(api, input))
+    reader!(|api, input| gray::get_beta(api, input))
         .takes(&[CONFIG])
         .route(Get, "/v3/admin/cs/config/beta", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/beta", READ),
@@ -150,7 +151,7 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&[CONFIG, "grayName!"])
         .route(Delete, "/v3/admin/cs/config/gray", WRITE_ADMIN)
         .route(Delete, "/v3/console/cs/config/gray", WRITE_CONSOLE),
-    reader!(|api, input| search::list(api, input, is_exact(input)).await)
+    reader!(|api, input| search::list(api, input, is_exact_search(input)).await)
         .v2_format(Format::Json)
         .takes(&[
             "2/dataId! 2/group! 2/pageNo:i 2/pageSize:i 2/config_detail 2/appName 2/tenant",
@@ -158,14 +159,14 @@ pub static OPERATIONS: &[Operation] = &[
             "3/configDetail search 3/ignoreCase:b 3/orphanedGrays:b",
             PAGES,
         ])
-        .legacy(Get, "/v2/cs/config/searchDetail", Console, READ)
+        .legacy_route(Get, "/v2/cs/config/searchDetail", Console, READ)
         .route(Get, "/v3/admin/cs/config/list", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/list", READ_CONSOLE)
         .route(Get, "/v3/console/cs/config/searchDetail", READ_CONSOLE),
     reader!(search::namespace_configs)
         .takes(&["1/tenant! 23/namespaceId!"])
-        .legacy(Get, "/v1/cs/history/configs", Console, READ)
-        .legacy(Get, "/v2/cs/history/configs", Admin, READ)
+        .legacy_route(Get, "/v1/cs/history/configs", Console, READ)
+        .legacy_route(Get, "/v2/cs/history/configs", Admin, READ)
         .route(Get, "/v3/admin/cs/history/configs", READ_ADMIN)
         .route(Get, "/v3/console/cs/history/configs", READ_CONSOLE),
     reader!(|api, input| transfer::export(api, input, MetadataFormat::New).await)
@@ -179,7 +180,7 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["%file namespaceId policy src_user"])
         .route(Post, "/v3/admin/cs/config/import", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/config/import", WRITE_CONSOLE),
-    reader!(transfer::clone)
+    reader!(transfer::clone_configs)
         .target(Target::ClonedConfigs)
         .takes(&["{} namespaceId targetNamespaceId policy src_user"])
         .route(Post, "/v3/admin/cs/config/clone", WRITE_CONSOLE)
@@ -187,17 +188,17 @@ pub static OPERATIONS: &[Operation] = &[
     config!(listeners::config_listeners)
         .exceeds_target()
         .takes(&[CONFIG, "aggregation:b"])
-        .legacy(Get, "/v1/cs/configs/listener", Console, READ)
+        .legacy_route(Get, "/v1/cs/configs/listener", Console, READ)
         .route(Get, "/v3/admin/cs/config/listener", WRITE_ADMIN)
         .route(Get, "/v3/console/cs/config/listener", READ_CONSOLE),
     config!(listeners::client_listeners)
         .exceeds_target()
         .takes(&["ip! all:b 1/tenant 3/namespaceId"])
-        .legacy(Get, "/v1/cs/listener", Console, READ)
+        .legacy_route(Get, "/v1/cs/listener", Console, READ)
         .with_resource("/v1/cs/listener")
         .route(Get, "/v3/admin/cs/listener", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/listener/ip", READ_CONSOLE),
-    config!(listeners::delivery).exceeds_target().takes(&[CONFIG]).route(
+    config!(listeners::get_delivery_status).exceeds_target().takes(&[CONFIG]).route(
         Get,
         "/v3/console/cs/config/delivery",
         READ_CONSOLE,
@@ -206,13 +207,13 @@ pub static OPERATIONS: &[Operation] = &[
         .on("/v1/cs/metrics")
         .exceeds_target()
         .takes(&["ip! dataId", SCOPE_PARAMS])
-        .legacy(Get, "/v1/cs/metrics/cluster", Admin, READ)
-        .legacy(Get, "/v1/cs/metrics/current", Admin, READ)
+        .legacy_route(Get, "/v1/cs/metrics/cluster", Admin, READ)
+        .legacy_route(Get, "/v1/cs/metrics/current", Admin, READ)
         .route(Get, "/v3/admin/cs/metrics/cluster", READ_ADMIN)
         .with_resource("/v3/admin/cs/metrics")
         .route(Get, "/v3/admin/cs/metrics/ip", READ_ADMIN)
         .with_resource("/v3/admin/cs/metrics"),
-    reader!(history::list_or_row_v1).takes(&[CONFIG, "search nid", PAGES]).legacy(
+    reader!(history::list_or_row_v1).takes(&[CONFIG, "search nid", PAGES]).legacy_route(
         Get,
         "/v1/cs/history",
         Console,
@@ -220,25 +221,25 @@ pub static OPERATIONS: &[Operation] = &[
     ),
     reader!(history::list)
         .takes(&[CONFIG, PAGES])
-        .legacy(Get, "/v2/cs/history/list", Admin, READ)
+        .legacy_route(Get, "/v2/cs/history/list", Admin, READ)
         .route(Get, "/v3/admin/cs/history/list", READ_ADMIN)
         .route(Get, "/v3/console/cs/history/list", READ_CONSOLE),
-    reader!(history::row)
+    reader!(history::get_row)
         .takes(&[CONFIG, "nid!"])
-        .legacy(Get, "/v2/cs/history", Admin, READ)
+        .legacy_route(Get, "/v2/cs/history", Admin, READ)
         .route(Get, "/v3/admin/cs/history", READ_ADMIN)
         .route(Get, "/v3/console/cs/history", READ_CONSOLE),
-    reader!(history::detail)
+    reader!(history::get_change_detail)
         .takes(&[CONFIG, "nid!"])
         .route(Get, "/v2/cs/history/detail", READ)
         .route(Get, "/v3/console/cs/history/detail", READ_CONSOLE),
-    reader!(history::previous)
+    reader!(history::get_previous_version)
         .takes(&[CONFIG, "id!"])
-        .legacy(Get, "/v1/cs/history/previous", Console, READ)
-        .legacy(Get, "/v2/cs/history/previous", Admin, READ)
+        .legacy_route(Get, "/v1/cs/history/previous", Console, READ)
+        .legacy_route(Get, "/v2/cs/history/previous", Admin, READ)
         .route(Get, "/v3/admin/cs/history/previous", READ_ADMIN)
         .route(Get, "/v3/console/cs/history/previous", READ_CONSOLE),
-    reader!(history::recent).takes(&["namespaceId opType pageSize:i"]).route(
+    reader!(history::list_recent_changes).takes(&["namespaceId opType pageSize:i"]).route(
         Get,
         "/v3/console/cs/history/recent",
         READ_CONSOLE,
@@ -248,7 +249,7 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(Effect::Read)
         .takes(&[CONFIG, "&content! &before &base type baseMd5"])
         .route(Post, "/v3/console/nacre/review", READ_CONSOLE),
-    // This route belongs to no module; it searches those that are enabled.
+    // This route belongs to no single module, and searches whichever modules are enabled.
     handler!(find::find)
         .authenticated()
         .exceeds_target()
@@ -272,18 +273,18 @@ pub static OPERATIONS: &[Operation] = &[
         .on("/v1/cs/capacity")
         .v1_format(Format::RestResult)
         .takes(&[SCOPE_PARAMS])
-        .legacy(Get, "/v1/cs/capacity", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v1/cs/capacity", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/cs/capacity", READ_ADMIN)
         .with_resource("/v3/admin/cs/capacity"),
-    config!(capacity::set)
+    config!(capacity::set_quota)
         .on("/v1/cs/capacity")
         .exceeds_target()
         .v1_format(Format::RestResult)
         .takes(&[SCOPE_PARAMS, "quota:i maxSize:i maxAggrCount:i maxAggrSize:i"])
-        .legacy(Post, "/v1/cs/capacity", Admin, NO_PERMISSION)
+        .legacy_route(Post, "/v1/cs/capacity", Admin, NO_PERMISSION)
         .route(Post, "/v3/admin/cs/capacity", WRITE_ADMIN)
         .with_resource("/v3/admin/cs/capacity"),
-    config!(|_, _| reply::text(StatusCode::OK, "UP")).v1_format(Format::Text).legacy(
+    config!(|_, _| reply::text(StatusCode::OK, "UP")).v1_format(Format::Text).legacy_route(
         Get,
         "/v1/cs/health",
         Admin,
@@ -292,7 +293,7 @@ pub static OPERATIONS: &[Operation] = &[
     config!(|_, input| reload_cache(input))
         .on("/v1/cs/ops")
         .v1_format(Format::Text)
-        .legacy(Post, "/v1/cs/ops/localCache", Admin, WRITE)
+        .legacy_route(Post, "/v1/cs/ops/localCache", Admin, WRITE)
         .route(Post, "/v3/admin/cs/ops/localCache", WRITE_ADMIN)
         .with_resource("/v3/admin/cs/ops"),
 ];
@@ -303,7 +304,7 @@ fn is_bulk_operation(input: &Input<'_>) -> bool {
     BULK_PARAMS.iter().any(|name| input.get(name).is_some())
 }
 
-fn is_exact(input: &Input<'_>) -> bool {
+fn is_exact_search(input: &Input<'_>) -> bool {
     input.get("search") == Some("accurate")
 }
 

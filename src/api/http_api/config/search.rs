@@ -11,7 +11,7 @@ pub mod readable;
 
 use super::reader::ReadAccess;
 use super::write::send_remove;
-use super::{HandlerError, HandlerResult, NameParams, bulk_author, render, required};
+use super::{HandlerError, HandlerResult, NameParams, bulk_write_source, render, required_param};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::operation::IntoOutcome;
@@ -59,11 +59,11 @@ pub async fn scan_all(
     api: &Api,
     matches: impl Fn(&Entry) -> bool + Send + 'static,
 ) -> Result<Vec<Arc<Entry>>, CallError> {
-    Ok(scan_top(api, usize::MAX, matches).await?.1)
+    Ok(scan_lowest_ids(api, usize::MAX, matches).await?.1)
 }
 
-/// The number of matches, and the `keep` ones with the lowest row ids.
-async fn scan_top(
+/// Returns the number of matching configs, and the `keep` matches with the lowest row ids.
+async fn scan_lowest_ids(
     api: &Api,
     keep: usize,
     matches: impl Fn(&Entry) -> bool + Send + 'static,
@@ -83,7 +83,7 @@ async fn scan_top(
 }
 
 /// The number of matching configs, and one page of them.
-async fn page(
+async fn find_page(
     api: &Api,
     filter: Filter,
     from: usize,
@@ -92,7 +92,8 @@ async fn page(
     check_ready(&api.tables)?;
     let Some((total, results)) = search_by_name(api, &filter, from, size).await? else {
         let keep = from.saturating_add(size);
-        let (total, mut results) = scan_top(api, keep, move |entry| filter.matches(entry)).await?;
+        let (total, mut results) =
+            scan_lowest_ids(api, keep, move |entry| filter.matches(entry)).await?;
         let page = results.split_off(from.min(results.len()));
         for_each(results, drop).await;
         return Ok((total, page));
@@ -142,17 +143,17 @@ async fn search_by_name(
     Ok(Some((scan.total(), scan.into_result())))
 }
 
-/// One page of configs: v1 and v2 with contents, v3 without.
+/// Returns one page of configs, with their contents in v1 and v2 but not in v3.
 pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
     if input.version != Version::V3 {
         for name in ["dataId", "group"] {
-            required(input, name, input.form.get(name))?;
+            required_param(input, name, input.form.get(name))?;
         }
     }
     let (number, size) = page_params(input)?;
     let from = (number - 1).saturating_mul(size);
     if input.version == Version::V3 && input.flag("orphanedGrays")? == Some(true) {
-        let all = with_orphaned_grays(api, input).await?;
+        let all = gray_only_configs(api, input).await?;
         let item = |entry: &Arc<Entry>| {
             let name = entry.key.name();
             let grays = render::gray_names(entry);
@@ -161,7 +162,7 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
         let items = all.iter().skip(from).take(size).map(item).collect();
         return Ok(page_json(all.len(), number, size, items).into_outcome(input)?);
     }
-    let (total, page) = page(api, parse_filter(api, input, exact)?, from, size).await?;
+    let (total, page) = find_page(api, parse_filter(api, input, exact)?, from, size).await?;
     page_reply(input, total, page)
 }
 
@@ -174,12 +175,12 @@ fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> Handler
         return Err(CallError::invalid(text).into());
     }
     let largest = if with_content { page.iter().map(bytes).max().unwrap_or(0) } else { 0 };
-    let tenant = render::tenant(input, namespace(input)).to_owned();
+    let tenant = render::tenant_as_requested(input, namespace(input)).to_owned();
     let is_console = input.path.contains("/v3/console/");
     let item = move |entry: Arc<Entry>| {
-        let (name, formal) = render::formal(&entry)?;
+        let (name, formal) = render::name_and_formal_variant(&entry)?;
         Some(match with_content {
-            true => render::info(name, &tenant, formal, true),
+            true => render::info_json(name, &tenant, formal, true),
             // `grayCount` is a nacre extension: the console marks configs with gray releases.
             false if is_console => render::merge_fields(
                 render::basic_info(name, formal),
@@ -200,10 +201,7 @@ fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> Handler
 
 /// The readable configs that have gray releases but no formal content, sorted by name: the one that
 /// the request names, or else all of the namespace.
-async fn with_orphaned_grays(
-    api: &Api,
-    input: &Input<'_>,
-) -> Result<Vec<Arc<Entry>>, HandlerError> {
+async fn gray_only_configs(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry>>, HandlerError> {
     let (reader, requested) = (ReadAccess::new(api, input), namespace(input).to_owned());
     let is_listed = move |entry: &Entry| {
         entry.formal.is_none()
@@ -233,7 +231,7 @@ pub fn page_params(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
     let is_required = input.version == Version::V1 && !input.path.contains("/history");
     let integer = |name: &str, default: i64| -> Result<i64, HandlerError> {
         if is_required {
-            required(input, name, input.get(name))?;
+            required_param(input, name, input.get(name))?;
         }
         let value = input.integer(name, default)?;
         match value {
@@ -248,11 +246,11 @@ pub fn page_params(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
 fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, CallError> {
     let pattern = |text: &str| if exact { Pattern::exact(text) } else { Pattern::wildcard(text) };
     let list = |name: &str, alias: &str| {
-        let raw = input.either(name, alias).unwrap_or_default();
+        let raw = input.get_or_alias(name, alias).unwrap_or_default();
         list::entries(raw)
     };
-    let content = input.either("configDetail", "config_detail").unwrap_or_default();
-    let group = input.either("groupName", "group").unwrap_or_default().trim();
+    let content = input.get_or_alias("configDetail", "config_detail").unwrap_or_default();
+    let group = input.get_or_alias("groupName", "group").unwrap_or_default().trim();
     let is_one_group = !group.is_empty() && !group.contains('*');
     let filter = Filter {
         namespace: namespace(input).to_owned(),
@@ -307,25 +305,27 @@ pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> 
 }
 
 pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
-    input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim)
+    input.get_or_alias("namespaceId", "tenant").map_or(PUBLIC, str::trim)
 }
 
 /// The readable configs of a namespace, without contents: `history/configs`.
 pub async fn namespace_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
-    let requested = required(input, name, input.either("namespaceId", "tenant"))?.trim();
+    let requested =
+        required_param(input, name, input.get_or_alias("namespaceId", "tenant"))?.trim();
     let requested = if requested.is_empty() { PUBLIC } else { requested };
     let filter = Filter { namespace: requested.to_owned(), ..Filter::default() };
     let reader = ReadAccess::new(api, input);
     let is_listed =
         move |entry: &Entry| filter.matches(entry) && reader.may_read_config(&entry.key);
     let all = scan_all(api, is_listed).await?;
-    let (version, tenant) = (input.version, render::tenant(input, requested).to_owned());
+    let (version, tenant) =
+        (input.version, render::tenant_as_requested(input, requested).to_owned());
     let item = move |entry: Arc<Entry>| {
-        let (name, formal) = render::formal(&entry)?;
+        let (name, formal) = render::name_and_formal_variant(&entry)?;
         Some(match version {
             Version::V3 => render::basic_info(name, formal),
-            _ => render::info(name, &tenant, formal, false),
+            _ => render::info_json(name, &tenant, formal, false),
         })
     };
     let document = Document::default().array(all, item).in_envelope_if(version != Version::V1);
@@ -333,15 +333,15 @@ pub async fn namespace_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 /// Removes configs by row id. Removes none unless all are user configs that the caller may write.
-pub async fn remove_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let text = required(input, "ids", input.get("ids"))?;
+pub async fn remove_by_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let text = required_param(input, "ids", input.get("ids"))?;
     let ids = parse_ids(text)?;
     let is_selected = move |entry: &Entry| {
         entry.formal.as_ref().is_some_and(|formal| ids.binary_search(&formal.id).is_ok())
     };
     let all = scan_all(api, is_selected).await?;
     if !all.iter().all(|entry| api.is_allowed(input, Action::Write, &for_config(&entry.key))) {
-        let denied = identity::denied(Denial::Forbidden, input.path);
+        let denied = identity::denial_reply(Denial::Forbidden, input.path);
         return Err(HandlerError::Response(Box::new(denied)));
     }
     for entry in &all {
@@ -352,11 +352,11 @@ pub async fn remove_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
         let name = entry.key.name();
         let (data_id, group) = (name.data_id, name.group);
         let parts = NameParams { data_id, group, tenant: Some(name.namespace) };
-        send_remove(api, parts.remove_request(), bulk_author(input)).await?;
+        send_remove(api, parts.remove_request(), bulk_write_source(input)).await?;
     }
     Ok(match input.version {
         Version::V1 => response::rest_result(b"true"),
-        version => super::true_response(version),
+        version => super::success_response(version),
     })
 }
 

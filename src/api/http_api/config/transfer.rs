@@ -9,7 +9,8 @@ use super::permits::Permit;
 use super::search::{export_filter, namespace, scan_all};
 use super::write::reserve_rewrite;
 use super::{
-    HandlerError, HandlerResult, NameParams, bulk_author, commit_result, render, required,
+    HandlerError, HandlerResult, NameParams, bulk_write_source, commit_result, render,
+    required_param,
 };
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
@@ -173,7 +174,7 @@ impl Iterator for ExportItems {
             let entry = self.entries.get(self.next)?;
             self.next += 1;
             // Gray variants are not exported.
-            if let Some(formal) = render::formal(entry) {
+            if let Some(formal) = render::name_and_formal_variant(entry) {
                 return Some(archive_item(formal));
             }
         }
@@ -297,7 +298,7 @@ impl PublishOptions {
             // Use a CAS: another writer may create the config before this publish is applied.
             self.cas_md5 = Some(absent.to_hex());
         }
-        // Fail here, because a CAS accepts any MD5 for a config that does not exist.
+        // Fail here, because a compare-and-set accepts any MD5 if the config does not exist.
         if !is_present && self.cas_md5.as_ref().is_some_and(|md5| !absent.eq_hex(md5)) {
             let text = "the target was deleted after its MD5 was read";
             return Err(CallError::new(ErrorKind::Conflict, Code::ResourceConflict, text));
@@ -317,13 +318,13 @@ impl CloneItem {
 }
 
 /// Copies configs, under new names if these are given.
-pub async fn clone(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let policy = ConflictPolicy::from_input(input)?;
     let named =
         ["targetNamespaceId", "namespaceId", "tenant"].iter().any(|name| input.get(name).is_some());
     if !named {
         let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
-        required(input, name, None)?;
+        required_param(input, name, None)?;
     }
     let target = target_namespace(input, "targetNamespaceId").to_owned();
     let selected: Vec<CloneItem> = serde_json::from_slice(input.body).map_err(|reason| {
@@ -352,7 +353,7 @@ pub async fn clone(api: &Api, input: &Input<'_>) -> HandlerResult {
             continue;
         };
         authorize(api, input, Action::Read, entry.key.name())?;
-        let Some((name, formal)) = render::formal(entry) else { continue };
+        let Some((name, formal)) = render::name_and_formal_variant(entry) else { continue };
         let data_id = non_blank(&selected.data_id).unwrap_or(name.data_id);
         let group = non_blank(&selected.group).unwrap_or(name.group);
         check_source(selected, Some((name, formal)))?;
@@ -418,9 +419,10 @@ fn authorize(
     let resource = Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id };
     match api.is_allowed(input, action, &resource) {
         true => Ok(()),
-        false => {
-            Err(HandlerError::Response(Box::new(identity::denied(Denial::Forbidden, input.path))))
-        }
+        false => Err(HandlerError::Response(Box::new(identity::denial_reply(
+            Denial::Forbidden,
+            input.path,
+        )))),
     }
 }
 
@@ -525,7 +527,7 @@ async fn publish_item(
     let parts = NameParams { data_id, group, tenant: Some(target) };
     let mut request = parts.publish_request(item.content);
     request.cas_md5 = options.cas_md5.map(Into::into);
-    let source = input.either("srcUser", "src_user").unwrap_or_default();
+    let source = input.get_or_alias("srcUser", "src_user").unwrap_or_default();
     let members = [
         ("type", item.config_type),
         ("appName", item.app_name),
@@ -537,7 +539,7 @@ async fn publish_item(
     let pairs = members.into_iter().filter(|(_, value)| !value.trim().is_empty());
     request.addition = Pairs(pairs.map(|(key, value)| (Text::from(key), value.into())).collect());
     api.info.plugins.prepare(&api.tables, &mut request).await?;
-    let call = ConfigCall::Publish { request: Box::new(request), source: bulk_author(input) };
+    let call = ConfigCall::Publish { request: Box::new(request), source: bulk_write_source(input) };
     commit_result(api.call_shard(Call::Config(call)).await?)
 }
 
@@ -574,7 +576,7 @@ fn failure_reply_with(
     let (number, message) = match input.version {
         Version::V1 => {
             data["reason"] = reason.into();
-            let (number, text) = v1_error(failure);
+            let (number, text) = v1_error_code_and_text(failure);
             (number, text.to_owned())
         }
         Version::V2 | Version::V3 => (code.number(), format!("{}: {reason}", code.text())),
@@ -583,7 +585,7 @@ fn failure_reply_with(
     reply::json(StatusCode::OK, json.to_string())
 }
 
-fn v1_error(failure: TransferError) -> (i32, &'static str) {
+fn v1_error_code_and_text(failure: TransferError) -> (i32, &'static str) {
     match failure {
         TransferError::NoNamespace => (100_001, "目标 namespace 不存在"),
         TransferError::Metadata => (100_002, "导入的元数据非法"),

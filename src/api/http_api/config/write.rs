@@ -1,8 +1,6 @@
-//! Publishes and removes configs.
-
 use super::{
-    HandlerError, HandlerResult, NameParams, author, commit_result, config_not_found, required,
-    true_response,
+    HandlerError, HandlerResult, NameParams, commit_result, config_not_found, required_param,
+    success_response, write_source,
 };
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
@@ -22,7 +20,7 @@ use nacre_shards::message::result::Unavailable;
 use nacre_shards::validate;
 use nacre_transport::http1::reply;
 
-/// Fields other than the content: the name in the command, and the accepted parameter names.
+/// The publish fields other than the content: each field's name and its accepted parameter names.
 const FIELDS: [(&str, &[&str]); 11] = [
     ("tag", &["tag"]),
     ("appName", &["appName"]),
@@ -48,16 +46,17 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     if !is_verbatim {
         api.info.plugins.prepare(&api.tables, &mut request).await?;
     }
-    let call = message::config::Call::Publish { request: Box::new(request), source: author(input) };
+    let call =
+        message::config::Call::Publish { request: Box::new(request), source: write_source(input) };
     let shard_reply = api.call_shard(Call::Config(call)).await?;
     match commit_result(shard_reply) {
-        Ok(()) => Ok(true_response(input.version)),
+        Ok(()) => Ok(success_response(input.version)),
         // In v1 a rejected publish only returns `false`.
         Err(rejection)
             if input.version == Version::V1
                 && !matches!(rejection.reason, ErrorKind::Busy | ErrorKind::Forbidden) =>
         {
-            Ok(reply::json(response::status_of(rejection.reason), "false"))
+            Ok(reply::json(response::status_for_error(rejection.reason), "false"))
         }
         Err(rejection) => Err(map_comment_error(input, rejection).into()),
     }
@@ -77,7 +76,7 @@ pub fn map_comment_error(input: &Input<'_>, rejection: CallError) -> CallError {
 }
 
 pub fn publish_request(input: &Input<'_>) -> Result<ConfigPublishRequest<'static>, HandlerError> {
-    let content = content(input)?;
+    let content = content_from_request(input)?;
     let mut request = NameParams::from_input(input)?.publish_request(content);
     request.cas_md5 = input.header("casmd5")?.map(owned_text);
     request.addition = addition_fields(input)?;
@@ -85,13 +84,13 @@ pub fn publish_request(input: &Input<'_>) -> Result<ConfigPublishRequest<'static
 }
 
 /// The content from the parameter, or from an uploaded file.
-fn content(input: &Input<'_>) -> Result<String, HandlerError> {
+fn content_from_request(input: &Input<'_>) -> Result<String, HandlerError> {
     if let (None, Some(file)) = (input.get("content"), input.file("content")) {
-        let text = encoding::text(&file.content);
+        let text = encoding::decode_text(&file.content);
         let text = text.map_err(|error| CallError::invalid(format!("file 'content': {error}")))?;
         return Ok(text.into_owned());
     }
-    Ok(required(input, "content", input.get("content"))?.to_owned())
+    Ok(required_param(input, "content", input.get("content"))?.to_owned())
 }
 
 /// Updates the description and tags by republishing the current content with a CAS on its MD5.
@@ -129,9 +128,10 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
         ("schema", details.schema.to_owned()),
     ];
     request.addition = Pairs(members.map(|(key, value)| (key.into(), value.into())).into());
-    let call = message::config::Call::Publish { request: Box::new(request), source: author(input) };
+    let call =
+        message::config::Call::Publish { request: Box::new(request), source: write_source(input) };
     commit_result(api.call_shard(Call::Config(call)).await?)?;
-    Ok(true_response(input.version))
+    Ok(success_response(input.version))
 }
 
 /// Reserves memory before a stored content is copied to be published again. The reservation ends
@@ -171,8 +171,8 @@ fn owned_text(text: &str) -> Text<'static> {
 pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut request = NameParams::from_input(input)?.remove_request();
     request.tag = input.get("tag").map(owned_text);
-    send_remove(api, request, author(input)).await?;
-    Ok(true_response(input.version))
+    send_remove(api, request, write_source(input)).await?;
+    Ok(success_response(input.version))
 }
 
 pub async fn send_remove(

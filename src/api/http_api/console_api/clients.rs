@@ -36,7 +36,7 @@ fn parse_cursor(text: &str) -> Option<(&str, (u16, u32))> {
 
 /// One page of the clients whose id, address or application contains `text`; with `doesNotRead`,
 /// only those that have stopped reading their socket.
-pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let (_, page_size) = input.page(PAGE_SIZE_MAX, PAGE_SIZE_MAX)?;
     let size = usize::try_from(page_size).unwrap_or(1);
     let stuck = input.flag("doesNotRead")?.unwrap_or_default();
@@ -148,7 +148,7 @@ fn client_json(row: &ClientRow) -> Value {
 }
 
 /// A client's publications, subscriptions and config listeners that the user may read.
-pub async fn detail(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = input.required("clientId")?;
     let replies = query_all(api, &NodeQuery::Client { id: id.to_owned() }).await?;
     let matching = replies.replies.into_iter().find(|(_, reply)| reply.is_object());
@@ -190,13 +190,13 @@ pub async fn local_detail(api: &Api, id: &str) -> Result<Value, CallError> {
     if find::parse_id(id).is_some() {
         // Take a search permit, because this scans all connectionless clients.
         let _walking = api.searches.acquire()?;
-        return match find::client(api, id, Version::V3).await {
+        return match find::find_client(api, id, Version::V3).await {
             Ok(data) => connectionless_detail(id, &data).await,
             Err(rejection) if rejection.reason == ErrorKind::NotFound => Ok(Value::Null),
             Err(rejection) => Err(rejection),
         };
     }
-    let Some(row) = find::connection(api, id).await? else { return Ok(Value::Null) };
+    let Some(row) = find::find_connection(api, id).await? else { return Ok(Value::Null) };
     let published = find::publications(api, row.conn).await?;
     let subscribed = find::subscriptions(api, row.conn).await?;
     let subscribes = encode_array(subscribed, |row| {
@@ -229,7 +229,7 @@ async fn encode_array<T>(
     for row in rows {
         cooperate().await;
         all.push(encode(row));
-        memory::check_collected(all.len())?;
+        memory::check_list_memory(all.len())?;
     }
     Ok(all.into())
 }
@@ -242,7 +242,6 @@ fn instance_json(row: &PublisherRow) -> Value {
     })
 }
 
-/// The details of a connectionless client, which is identified by its address.
 async fn connectionless_detail(id: &str, data: &ClientData) -> Result<Value, CallError> {
     let to_json = |row: &AddressRow, instance: Option<&str>| {
         let service = &row.service;
@@ -307,7 +306,7 @@ async fn listened_configs(
             })
         };
         all.extend(rows.iter().map(to_json));
-        memory::check_collected(all.len())?;
+        memory::check_list_memory(all.len())?;
         next = more.map(Some);
     }
     Ok(all)
@@ -317,7 +316,7 @@ async fn listened_configs(
 pub async fn set_enabled(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     input.required("enabled")?;
     let enabled = input.flag("enabled")?.unwrap_or_default();
-    let client = detail(api, input).await?;
+    let client = get_client(api, input).await?;
     let mut services: BTreeMap<[String; 3], Vec<InstanceAddr>> = BTreeMap::new();
     for row in client["publishes"].as_array().into_iter().flatten() {
         let text = |key: &str| row[key].as_str().unwrap_or_default().to_owned();

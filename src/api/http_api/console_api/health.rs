@@ -19,18 +19,18 @@ use std::collections::HashMap;
 
 const PAGE_SIZE_MAX: i64 = 500;
 
-pub async fn health_page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn get_health_page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let (clusters, name) = (input.text("clusterName"), input.name()?);
     let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
     let key = nacre_shards::validate::call::key_of(&name, false)?;
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts, counts) = if input.flag("withInstances")? == Some(true) {
-        let page = listing::page(api, input, start, items).await?;
+        let page = listing::instance_page(api, input, start, items).await?;
         (page.match_count, page.instances, Some(page.counts))
     } else {
         let (needs, poller) = (MustExist::Service, None);
         let call = Call::List { name, clusters, healthy_only: false, needs, poller };
-        let (view, filter) = api.view(call).await?;
+        let (view, filter) = api.fetch_view(call).await?;
         let (count, hosts) = view.hosts_page(&filter, start, items);
         (count, serde_json::from_slice::<Vec<Value>>(&hosts).map_err(|_| unexpected_reply())?, None)
     };

@@ -18,7 +18,7 @@ const PAGE_SIZE_MAX: i64 = 500;
 const WAITERS_MAX: usize = 20;
 
 /// One page of the locks that the caller may read.
-pub async fn page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn list_locks(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let (page_no, page_size) = input.page(PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)?;
     let LockReply::Keys(all) =
         lock_call(api, LockCall::Search(input.text("search").into())).await?

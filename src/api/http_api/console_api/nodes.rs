@@ -49,7 +49,7 @@ pub enum NodeQuery {
     },
     /// Long poll counts for each recent change of a config.
     PollReceipts(ResourceName),
-    /// Services that need attention.
+    /// The services with health problems.
     Troubles,
     /// Subscribers of services, starting at an offset.
     Subscribers {
@@ -59,7 +59,6 @@ pub enum NodeQuery {
     },
     /// The listeners of a config, or the configs that a client listens to.
     Listeners(ListenerQuery),
-    /// The addresses that listen to the configs of a change.
     ChangeListeners {
         namespace: String,
         id: u64,

@@ -18,7 +18,7 @@ const RECEIPTS_MAX: usize = 65_536;
 
 /// The wire form of a [`PollReceipt`]: one client's long poll counts for one config version.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Receipt {
+struct WireReceipt {
     ip: String,
     tag: String,
     version: u64,
@@ -51,7 +51,7 @@ pub async fn local_receipts(
             version, changed_ms, notified, returned, held, has_outdated_poll, ..
         } = receipt;
         let (ip, tag) = (receipt.ip.into(), receipt.tag.into());
-        Receipt { ip, tag, version, changed_ms, notified, returned, held, has_outdated_poll }
+        WireReceipt { ip, tag, version, changed_ms, notified, returned, held, has_outdated_poll }
     });
     serde_json::to_value(receipts.collect::<Vec<_>>()).map_err(|_| unexpected_reply())
 }
@@ -69,7 +69,7 @@ pub async fn outdated_clients(
     }
     let mut receipts = Vec::new();
     for (_, response) in responses.replies {
-        receipts.extend(Vec::<Receipt>::deserialize(response).map_err(|_| unexpected_reply())?);
+        receipts.extend(Vec::<WireReceipt>::deserialize(response).map_err(|_| unexpected_reply())?);
     }
     let outdated = count_outdated(&receipts);
     let addresses: Vec<_> = outdated.keys().take(ADDRESSES_MAX).collect();
@@ -78,13 +78,13 @@ pub async fn outdated_clients(
     Ok(json!({ "count": count, "addresses": addresses, "current": current }))
 }
 
-/// Counts the outdated clients by address. A poll that returns with a version confirms a
-/// notification of that or an earlier version, never of a later one.
-fn count_outdated(receipts: &[Receipt]) -> BTreeMap<&str, u32> {
-    let mut clients = BTreeMap::<_, BTreeMap<u64, Receipt>>::new();
+/// Counts the outdated clients by address. A client that polls again with some version confirms the
+/// notifications up to that version, but not later ones.
+fn count_outdated(receipts: &[WireReceipt]) -> BTreeMap<&str, u32> {
+    let mut clients = BTreeMap::<_, BTreeMap<u64, WireReceipt>>::new();
     for receipt in receipts {
         let versions = clients.entry((&*receipt.ip, &*receipt.tag)).or_default();
-        let empty = Receipt { changed_ms: u64::MAX, ..Receipt::default() };
+        let empty = WireReceipt { changed_ms: u64::MAX, ..WireReceipt::default() };
         let sum = versions.entry(receipt.version).or_insert(empty);
         sum.changed_ms = sum.changed_ms.min(receipt.changed_ms);
         sum.notified += receipt.notified;
@@ -122,13 +122,13 @@ mod tests {
             (&[(1, 0, 0, true)], Some(1)),
             (&[(1, 1, 1, false), (1, 0, 0, true)], None),
         ] {
-            let receipt = |&(version, notified, returned, has_outdated_poll)| Receipt {
+            let receipt = |&(version, notified, returned, has_outdated_poll)| WireReceipt {
                 version,
                 changed_ms: version,
                 notified,
                 returned,
                 has_outdated_poll,
-                ..Receipt::default()
+                ..WireReceipt::default()
             };
             let receipts: Vec<_> = counts.iter().map(receipt).collect();
             assert_eq!(count_outdated(&receipts).get("").copied(), expected, "{counts:?}");

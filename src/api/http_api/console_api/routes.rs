@@ -16,7 +16,7 @@ pub static OPERATIONS: &[Operation] =
             .authenticated()
             .exceeds_target()
             .route(Get, "/v3/console/nacre/alerts", READ_CONSOLE),
-        naming!(health::health_page)
+        naming!(health::get_health_page)
             .exceeds_target()
             .takes(&[SERVICE, "clusterName", PAGES, "withInstances:b text healthy:b enabled:b"])
             .route(Get, "/v3/console/nacre/health", READ_CONSOLE),
@@ -29,17 +29,17 @@ pub static OPERATIONS: &[Operation] =
             "/v3/console/nacre/changes",
             READ_CONSOLE,
         ),
-        handler!(locks::page).authenticated().exceeds_target().takes(&["search", PAGES]).route(
-            Get,
-            "/v3/console/nacre/locks",
-            READ_CONSOLE,
-        ),
+        handler!(locks::list_locks)
+            .authenticated()
+            .exceeds_target()
+            .takes(&["search", PAGES])
+            .route(Get, "/v3/console/nacre/locks", READ_CONSOLE),
         naming!(service_problems::namespace_problems)
             .authenticated()
             .exceeds_target()
             .takes(&["namespaceId"])
             .route(Get, "/v3/console/nacre/troubles", READ_CONSOLE),
-        naming!(catalog::readable_services)
+        naming!(catalog::get_readable_services)
             .authenticated()
             .exceeds_target()
             .takes(&[
@@ -52,12 +52,12 @@ pub static OPERATIONS: &[Operation] =
             .exceeds_target()
             .takes(&[SERVICE, "instances! weight:n enabled:b metadata removeMetadata"])
             .route(Put, "/v3/console/nacre/instances", WRITE_CONSOLE),
-        handler!(clients::page)
+        handler!(clients::list_clients)
             .authenticated()
             .exceeds_target()
             .takes(&["text doesNotRead:b from pageSize:i"])
             .route(Get, "/v3/console/nacre/clients", READ_CONSOLE),
-        handler!(clients::detail).authenticated().exceeds_target().takes(&["clientId!"]).route(
+        handler!(clients::get_client).authenticated().exceeds_target().takes(&["clientId!"]).route(
             Get,
             "/v3/console/nacre/clients/one",
             READ_CONSOLE,

@@ -4,7 +4,7 @@
 use super::nodes::{NodeQuery, local_address, query_all};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError};
-use nacre_node::rate_limit::{Point, Rule, RuleStatus, RuleTarget, put};
+use nacre_node::rate_limit::{Point, Rule, RuleStatus, RuleTarget, apply_rule};
 use nacre_node::telemetry::counter::Gauge;
 use nacre_proto::list;
 use nacre_runtime::executor::run_blocking;
@@ -104,7 +104,7 @@ pub async fn remove_connections(api: &Api) -> Result<Value, CallError> {
 
 fn parse_point(input: &Input<'_>) -> Result<Point, CallError> {
     let name = input.required("pointName")?;
-    Point::named(name).ok_or_else(|| {
+    Point::from_name(name).ok_or_else(|| {
         let all: Vec<_> = Point::ALL.iter().map(|point| point.name()).collect();
         CallError::invalid(format!(
             "Param 'pointName' is illegal: expected one of {}",
@@ -134,8 +134,8 @@ async fn put_cluster_rule(
     Ok(json!({ "node": local_address(api), "refused": rejected, "silent": replies.unreachable }))
 }
 
-pub async fn put_local(api: &Api, point: Option<&str>, text: &str) -> Value {
-    let target = match point.map(Point::named) {
+pub async fn put_local_rule(api: &Api, point: Option<&str>, text: &str) -> Value {
+    let target = match point.map(Point::from_name) {
         None => RuleTarget::Connections,
         Some(Some(point)) => RuleTarget::Point(point),
         Some(None) => return json!({ "refused": "unknown rate limit point" }),
@@ -144,7 +144,7 @@ pub async fn put_local(api: &Api, point: Option<&str>, text: &str) -> Value {
         return json!({ "refused": DISABLED_MESSAGE });
     };
     let (limits, text) = (Arc::clone(&api.info.limits), text.to_owned());
-    match run_blocking(move || put(&directory, &limits, target, &text)).await {
+    match run_blocking(move || apply_rule(&directory, &limits, target, &text)).await {
         Ok(()) => json!({}),
         Err(error) => json!({ "refused": error.to_string() }),
     }

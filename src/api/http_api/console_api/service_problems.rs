@@ -37,11 +37,11 @@ pub struct ProblemCache {
 #[derive(Debug)]
 struct CachedScan {
     expires_us: u64,
-    scan: Arc<Scan>,
+    scan: Arc<ProblemScan>,
 }
 
 #[derive(Debug, Default)]
-struct Scan {
+struct ProblemScan {
     problems: Vec<Problem>,
     unreachable: Vec<String>,
     /// Another node did not report all its subscribers.
@@ -52,8 +52,8 @@ struct Scan {
 async fn cached_scan(
     api: &Api,
     cache: &ArcSwapOption<CachedScan>,
-    scan: impl Future<Output = Result<Scan, CallError>>,
-) -> Result<Arc<Scan>, CallError> {
+    scan: impl Future<Output = Result<ProblemScan, CallError>>,
+) -> Result<Arc<ProblemScan>, CallError> {
     let now_us = api.metrics.1.elapsed_us();
     let until_us = now_us + CACHE_TTL_US;
     if let Some(last) = cache.load_full() {
@@ -74,13 +74,11 @@ async fn cached_scan(
 /// A service's health problem, ordered from most to least severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ProblemKind {
-    /// The service has no available instance.
     Down,
     /// All instances are disabled, so clients get an empty list.
     Disabled,
     /// Too few instances are healthy, so clients receive all of them.
     Protected,
-    /// Some instances are unhealthy.
     Degraded,
     /// The service has subscribers, but was never registered.
     Missing,
@@ -176,7 +174,7 @@ pub async fn local_report(api: &Api) -> Result<Value, CallError> {
     Ok(report)
 }
 
-async fn scan_node(api: &Api) -> Result<Scan, CallError> {
+async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
     let mut problems = Vec::new();
     for core in api.core_query.cores() {
         let mut next = Some(0);
@@ -208,14 +206,14 @@ async fn scan_node(api: &Api) -> Result<Scan, CallError> {
                     revision: row.revision,
                 })
             }));
-            memory::check_collected(problems.len())?;
+            memory::check_list_memory(problems.len())?;
         }
     }
-    Ok(Scan { problems, ..Scan::default() })
+    Ok(ProblemScan { problems, ..ProblemScan::default() })
 }
 
 /// Combines the local scan with the subscriber counts of the other nodes.
-async fn scan_cluster(api: &Api) -> Result<Scan, CallError> {
+async fn scan_cluster(api: &Api) -> Result<ProblemScan, CallError> {
     let responses = nodes::query_others(api, &NodeQuery::Troubles).await;
     let (mut remote, mut is_truncated) = (BTreeMap::<ServiceKey, Problem>::new(), false);
     for (_, report) in &responses.replies {
@@ -235,7 +233,7 @@ async fn scan_cluster(api: &Api) -> Result<Scan, CallError> {
     })
     .await;
     problems.extend(remote.into_values());
-    Ok(Scan { problems, unreachable: responses.unreachable, is_truncated })
+    Ok(ProblemScan { problems, unreachable: responses.unreachable, is_truncated })
 }
 
 /// The problems of one namespace and the counts of the others, limited to readable services.

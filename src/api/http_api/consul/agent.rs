@@ -1,4 +1,4 @@
-//! The calls that describe the server, and the response to those that are not supported.
+//! The Consul endpoints that describe the server, and the response for unsupported endpoints.
 
 use super::request::Request;
 use crate::http_api::Outcome;
@@ -13,7 +13,7 @@ const SECTIONS: &str = "acl agent catalog config connect coordinate discovery-ch
                         partition partitions peering peerings query session snapshot status txn";
 
 /// `GET /v1/agent/self`. Consul's client expects nested objects; Prometheus reads the datacenter.
-pub fn describe(request: &Request<'_>) -> Outcome {
+pub fn describe_agent(request: &Request<'_>) -> Outcome {
     let (any_service, local) = (request.service_key("any")?, request.conn.local);
     let (datacenter, ip) = (any_service.namespace(), local.ip().to_canonical().to_string());
     let body = json!({
@@ -25,7 +25,7 @@ pub fn describe(request: &Request<'_>) -> Outcome {
 }
 
 /// `GET /v1/status/leader`: the leader's HTTP address. As in Consul, it is empty if there is none.
-pub fn leader(request: &Request<'_>) -> Reply {
+pub fn get_leader(request: &Request<'_>) -> Reply {
     let info = &request.api.info;
     let (members, health) = (info.members.snapshot(), info.members.health());
     let leader =
@@ -44,7 +44,7 @@ pub fn is_consul_path(path: &str) -> bool {
 }
 
 /// Responds with 501, because Consul's clients would mistake 404 for a missing key or service.
-pub fn unsupported() -> Reply {
+pub fn unsupported_reply() -> Reply {
     let paths: Vec<&str> = super::routes().map(|route| route.path).collect();
     let text = format!("this call of the Consul API is not supported; use {}", paths.join(", "));
     reply::text(StatusCode::NOT_IMPLEMENTED, text)

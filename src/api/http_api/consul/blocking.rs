@@ -5,7 +5,7 @@
 
 use super::document::{CHUNK_BYTES, Document};
 use super::instance;
-use super::pace::{TURN_BUDGET, pace};
+use super::pace::{TURN_BUDGET, wait_for_budget};
 use super::request::Request;
 use crate::http_api::identity::denial_rejection;
 use bytes::Bytes;
@@ -67,7 +67,7 @@ impl WaitParams {
         &self,
         request: &'a Request<'a>,
         services: &'a [ServiceKey],
-    ) -> Result<BlockedQuery<'a>, CallError> {
+    ) -> Result<BlockingQuery<'a>, CallError> {
         let watches = services.len().max(1);
         if WATCHES.get() + watches > WATCHES_MAX {
             request.api.count_list_limit();
@@ -80,7 +80,7 @@ impl WaitParams {
         WATCHES.set(WATCHES.get() + watches);
         request.conn.deadline.extend_to(self.duration_ms.div_ceil(1_000) as u16 + RESPONSE_SECONDS);
         let deadline_ms = request.api.metrics.1.elapsed_ms() + self.duration_ms;
-        Ok(BlockedQuery { request, services, deadline_ms, epoch: None })
+        Ok(BlockingQuery { request, services, deadline_ms, epoch: None })
     }
 }
 
@@ -99,7 +99,7 @@ fn parse_duration(mut text: &str) -> Option<u64> {
 }
 
 /// A query that waits for a change. Holds its share of [`WATCHES_MAX`].
-pub struct BlockedQuery<'a> {
+pub struct BlockingQuery<'a> {
     request: &'a Request<'a>,
     services: &'a [ServiceKey],
     deadline_ms: u64,
@@ -107,7 +107,7 @@ pub struct BlockedQuery<'a> {
     epoch: Option<u64>,
 }
 
-impl BlockedQuery<'_> {
+impl BlockingQuery<'_> {
     fn remaining_ms(&self) -> u64 {
         self.deadline_ms.saturating_sub(self.request.api.metrics.1.elapsed_ms())
     }
@@ -134,14 +134,14 @@ impl BlockedQuery<'_> {
     }
 }
 
-impl Drop for BlockedQuery<'_> {
+impl Drop for BlockingQuery<'_> {
     fn drop(&mut self) {
         WATCHES.set(WATCHES.get() - self.services.len().max(1));
     }
 }
 
 /// Computes a response's Consul index. Never returns 0, which would disable blocking.
-pub fn index_of<'a>(documents: impl IntoIterator<Item = &'a Rc<Document>>) -> u64 {
+pub fn consul_index<'a>(documents: impl IntoIterator<Item = &'a Rc<Document>>) -> u64 {
     let digests = documents.into_iter().map(|it| it.digest).filter(|digest| *digest != 0);
     instance::digest(&Vec::from_iter(digests.flat_map(u64::to_le_bytes))) + 1
 }
@@ -161,10 +161,10 @@ pub async fn respond(
     }
     chunks.push(close.into());
     let bytes: usize = chunks.iter().map(Bytes::len).sum();
-    pace(RESPONSE_WORK + bytes.min(2 * CHUNK_BYTES)).await;
+    wait_for_budget(RESPONSE_WORK + bytes.min(2 * CHUNK_BYTES)).await;
     // The node may have lost its peers while the documents were built.
     request.api.info.readiness.check_lists()?;
-    let index = index_of(&documents);
+    let index = consul_index(&documents);
     let mut reply = match bytes < GZIP_BYTES_MIN {
         true => reply::json(StatusCode::OK, chunks.concat()),
         false => stream_reply(chunks, documents),
@@ -190,7 +190,7 @@ fn stream_reply(chunks: Vec<Bytes>, documents: Vec<Rc<Document>>) -> Reply {
     let chunks = stream::unfold(state, |(mut chunks, mut unpaced, documents)| async move {
         let chunk = chunks.next()?;
         if unpaced >= 2 * CHUNK_BYTES {
-            pace(std::mem::take(&mut unpaced)).await;
+            wait_for_budget(std::mem::take(&mut unpaced)).await;
         }
         unpaced += chunk.len();
         Some((Ok(chunk), (chunks, unpaced, documents)))

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 const GROWTH_BYTES_MAX: u64 = 4 << 20;
 const HEAP_DIVISOR: u64 = 256;
 
-/// Memory of an entry, besides its document and its tags.
+/// Memory overhead of a cache entry, in addition to its document and tags.
 const ENTRY_BYTES: usize = 2 << 10;
 
 const EVICTION_INTERVAL: Duration = Duration::from_secs(60);
@@ -172,7 +172,7 @@ mod tests {
     use futures_util::future::join_all;
     use nacre_runtime::executor::{run, yield_now};
 
-    fn key(namespace: &str) -> Key {
+    fn namespace_key(namespace: &str) -> Key {
         Key::Namespace { namespace: namespace.into(), lists_checks: false, reader: None }
     }
 
@@ -181,7 +181,7 @@ mod tests {
         revisions: impl Iterator<Item = u64>,
         fails: bool,
     ) -> (usize, usize) {
-        let (builds, key) = (Cell::new(0), key("n"));
+        let (builds, key) = (Cell::new(0), namespace_key("n"));
         let build = async || {
             builds.set(builds.get() + 1);
             // Keep building until all requests have started.
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn waiter_takes_over_abandoned_build() {
         run(async {
-            let key = key("n");
+            let key = namespace_key("n");
             let mut first = Box::pin(get(&key, 1, Freshness::Current, async || pending().await));
             let build = async || Ok(Document::default());
             let mut second = Box::pin(get(&key, 1, Freshness::Current, build));
@@ -229,7 +229,8 @@ mod tests {
         let entries_max = GROWTH_BYTES_MAX as usize / ENTRY_BYTES + 2;
         run(async {
             for number in 0..3 * entries_max {
-                let (key, build) = (key(&number.to_string()), async || Ok(Document::default()));
+                let (key, build) =
+                    (namespace_key(&number.to_string()), async || Ok(Document::default()));
                 assert!(get(&key, 1, Freshness::Current, build).await.is_ok());
                 assert!(CACHE.with_borrow(|cache| cache.entries.len()) <= entries_max);
             }

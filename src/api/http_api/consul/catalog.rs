@@ -5,7 +5,7 @@ use super::cache::{self, CachedDocument, Freshness, Key};
 use super::document::{Document, Rows};
 use super::entry::{self, Format, Instance};
 use super::instance;
-use super::pace::{TURN_BUDGET, pace};
+use super::pace::{TURN_BUDGET, wait_for_budget};
 use super::request::Request;
 use crate::http_api::identity::denial_rejection;
 use crate::http_api::{Api, Outcome, unexpected_reply};
@@ -24,21 +24,21 @@ use std::collections::BTreeSet;
 /// Interval at which a blocking query compares the revision of its namespace.
 const POLL_INTERVAL_MS: u64 = 250;
 
-/// The number of low bits of a revision that count service changes; the epoch is above them.
+/// Bit position of the sharing rules' epoch in a revision. The lower bits count service changes.
 const EPOCH_SHIFT: u32 = 40;
 
-/// Work units per instance and per byte of its metadata; see [`pace`].
+/// Work units per instance and per byte of its metadata; see [`wait_for_budget`].
 const INSTANCE_WORK: usize = 4 << 10;
 const METADATA_WORK: usize = 32;
 
 /// `GET /v1/catalog/services`: the tags of each service that has a listed instance.
-pub async fn services(request: &Request<'_>) -> Outcome {
+pub async fn list_services(request: &Request<'_>) -> Outcome {
     request.reject_parameters(&["filter"])?;
     respond(request, false).await
 }
 
 /// `GET /v1/health/state/any` without a filter, which Traefik watches.
-pub async fn checks(request: &Request<'_>) -> Outcome {
+pub async fn list_checks(request: &Request<'_>) -> Outcome {
     respond(request, true).await
 }
 
@@ -48,7 +48,7 @@ async fn respond(request: &Request<'_>, lists_checks: bool) -> Outcome {
     query.check_policy().await?;
     let wait = WaitParams::from_request(request)?;
     let (mut state, mut cached) = query.read(Freshness::Current).await?;
-    if blocking::index_of([&cached.document]) == wait.index {
+    if blocking::consul_index([&cached.document]) == wait.index {
         let (mut blocked, digest) = (wait.begin(request, &[])?, cached.document.digest);
         while !blocked.is_finished()? && cached.document.digest == digest {
             blocked.sleep(POLL_INTERVAL_MS).await;
@@ -95,7 +95,8 @@ impl Query<'_> {
         let sources = rules.source_namespaces(Kind::Service, self.namespace);
         let namespaces = sources.into_iter().chain([self.namespace]);
         let changes: u64 = namespaces.map(|it| tables.namespace_revisions().get(it)).sum();
-        // The epoch is more significant, so the revision also rises when a source is removed.
+        // The epoch is in the high bits, so the revision also rises when a linked source is
+        // removed.
         ((rules.epoch() << EPOCH_SHIFT) + changes, tables.identities().load().epoch())
     }
 
@@ -122,7 +123,7 @@ async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Docume
     }
     let linked = api.tables.sharing().load().linked_services(namespace, &|_| true);
     for service in &linked {
-        let call = Call::Sources { name: instance::name(service) };
+        let call = Call::Sources { name: instance::service_name(service) };
         let CallResult::Sources(found) = api.call_shard(call).await? else {
             return Err(unexpected_reply());
         };
@@ -134,7 +135,7 @@ async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Docume
     for core in api.core_query.cores() {
         let mut next = Some((0, 0));
         while let Some(from) = next {
-            pace(TURN_BUDGET / 2).await;
+            wait_for_budget(TURN_BUDGET / 2).await;
             let page = api
                 .inspect(core, Inspection::Targets { from, filter: target_filter.clone() })
                 .await?;
@@ -162,7 +163,7 @@ struct Listing {
     /// The current service and its tags. Its instances may continue on the next page.
     service: Option<(ServiceKey, BTreeSet<String>)>,
     buffer: Vec<u8>,
-    /// Work since the last call of [`pace`].
+    /// Work units since the last call of [`wait_for_budget`].
     work: usize,
 }
 
@@ -182,7 +183,7 @@ impl Listing {
         for host in hosts {
             self.work += INSTANCE_WORK + METADATA_WORK * host.metadata().len();
             if self.work >= TURN_BUDGET {
-                pace(std::mem::take(&mut self.work)).await;
+                wait_for_budget(std::mem::take(&mut self.work)).await;
             }
             let Some(instance) = Instance::from_host(host)? else { continue };
             if self.lists_checks {
@@ -200,9 +201,9 @@ impl Listing {
     fn end_service(&mut self) {
         let Some((service, tags)) = self.service.take() else { return };
         self.buffer.clear();
-        entry::write(&mut self.buffer, &instance::consul_name(&service));
+        entry::write_json(&mut self.buffer, &instance::consul_name(&service));
         self.buffer.push(b':');
-        entry::write(&mut self.buffer, &tags);
+        entry::write_json(&mut self.buffer, &tags);
         self.rows.add(&self.buffer);
     }
 }

@@ -1,7 +1,7 @@
 //! The encoded rows of a response, built in slices and shared by all clients that receive them.
 
 use super::instance::truncate_digest;
-use super::pace::pace;
+use super::pace::wait_for_budget;
 use crate::http_api::unsent::UnsentBytes;
 use bytes::Bytes;
 use nacre_shards::message::result::CallError;
@@ -13,7 +13,7 @@ pub const CHUNK_BYTES: usize = 128 << 10;
 /// Maximum size of a document: about 200,000 checks, or a million names.
 const DOCUMENT_BYTES_MAX: usize = 64 << 20;
 
-/// Memory of a row in [`Rows`], besides its text.
+/// Memory overhead of a row in [`Rows`], in addition to its text.
 const ROW_OVERHEAD_BYTES: usize = 32;
 
 /// JSON values or members, separated by commas.
@@ -56,7 +56,7 @@ impl Rows {
         let (mut chunks, mut hasher) = (Vec::new(), Sha256::new());
         let mut rows = self.rows.into_iter().peekable();
         while rows.peek().is_some() {
-            pace(4 * self.bytes.min(CHUNK_BYTES)).await;
+            wait_for_budget(4 * self.bytes.min(CHUNK_BYTES)).await;
             let mut chunk = Vec::new();
             while let Some(row) = rows.next_if(|_| chunk.len() < CHUNK_BYTES) {
                 chunk.extend_from_slice(&row);

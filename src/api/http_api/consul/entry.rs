@@ -26,9 +26,9 @@ pub enum Format {
     Check,
 }
 
-/// Whether listed instances need a Dapr sidecar. Dapr fails if its random pick has none.
+/// Whether only instances with a Dapr sidecar are listed. Dapr fails if it picks one without.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Sidecars {
+pub enum SidecarFilter {
     Optional,
     /// Like `Required` if any instance of the service has a sidecar; otherwise no filtering.
     Preferred,
@@ -38,7 +38,7 @@ pub enum Sidecars {
 #[derive(PartialEq, Eq, Hash)]
 pub struct Selection {
     pub format: Format,
-    pub sidecars: Sidecars,
+    pub sidecars: SidecarFilter,
     pub passing_only: bool,
     /// An instance must have all of these tags.
     pub tags: BTreeSet<String>,
@@ -62,7 +62,7 @@ pub struct Instance {
     #[serde(default)]
     ip: String,
     port: i32,
-    #[serde(deserialize_with = "weight")]
+    #[serde(deserialize_with = "deserialize_weight")]
     weight: f64,
     healthy: bool,
     #[serde(default)]
@@ -70,7 +70,7 @@ pub struct Instance {
 }
 
 /// Deserializes a weight. As in Java, a non-finite weight is encoded as a string.
-fn weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
+fn deserialize_weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
     let value = serde_json::Value::deserialize(deserializer)?;
     Ok(value.as_f64().or_else(|| value.as_str()?.parse().ok()).unwrap_or(0.0))
 }
@@ -128,7 +128,7 @@ impl Instance {
         // Dapr reloads a service only if a (Node, ServiceID) appears, disappears or changes status.
         // A metadata digest in Node makes it notice a new DAPR_PORT under the same ID too.
         let node = &*if has_sidecar {
-            write(out, &(port, &metadata));
+            write_json(out, &(port, &metadata));
             format!("{ip}-{:012x}", instance::digest(out))
         } else {
             ip.clone()
@@ -144,7 +144,7 @@ impl Instance {
             service_tags: tags,
         };
         if format == Format::Check {
-            return write(out, &check);
+            return write_json(out, &check);
         }
         let node_id = format!("00000000-0000-0000-0000-{:012x}", instance::digest(node.as_bytes()));
         let node = Node { node, id: node_id, address: &ip, datacenter: service.namespace() };
@@ -152,7 +152,7 @@ impl Instance {
         let (address, meta) = (&*ip, &metadata);
         if format == Format::Health {
             let service = Service { id, service: name, tags, address, port, meta, weights };
-            return write(out, &HealthEntry { node, service, checks: [check] });
+            return write_json(out, &HealthEntry { node, service, checks: [check] });
         }
         let entry = CatalogEntry {
             node,
@@ -164,11 +164,11 @@ impl Instance {
             service_meta: meta,
             service_weights: weights,
         };
-        write(out, &entry);
+        write_json(out, &entry);
     }
 }
 
-pub fn write(out: &mut Vec<u8>, value: &impl Serialize) {
+pub fn write_json(out: &mut Vec<u8>, value: &impl Serialize) {
     serde_json::to_writer(out, value).expect("all keys are strings");
 }
 

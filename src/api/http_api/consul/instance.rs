@@ -13,7 +13,6 @@ use std::sync::Arc;
 pub const CLUSTER_PREFIX: &str = "consul-";
 pub const RESERVED_PREFIX: &str = "consul.";
 
-/// Metadata: the Consul service ID.
 pub const ID_KEY: &str = "consul.id";
 /// Metadata: the tags of the registration, as a JSON array; absent if it has none.
 pub const TAGS_KEY: &str = "consul.tags";
@@ -40,21 +39,21 @@ pub fn owner_id(user: &str) -> String {
     format!("{:012x}", digest(user.as_bytes()))
 }
 
-pub fn is_consul(host: &Host) -> bool {
+pub fn is_consul_instance(host: &Host) -> bool {
     host.cluster().starts_with(CLUSTER_PREFIX) && host.metadata().contains("\"consul.id\":")
 }
 
 /// Whether an instance that was registered through the Consul API has this value in its metadata.
 pub fn has_metadata(host: &Host, key: &str, value: &str) -> bool {
     // Valid IDs and owners need no escaping in JSON, so most instances are rejected unparsed.
-    is_consul(host)
+    is_consul_instance(host)
         && host.metadata().contains(value)
         && serde_json::from_str::<serde_json::Value>(host.metadata())
             .is_ok_and(|metadata| metadata[key] == value)
 }
 
 /// All services with persistent instances in the group that the Consul API uses.
-pub async fn services(api: &Api) -> Vec<Arc<Entry>> {
+pub async fn persistent_services(api: &Api) -> Vec<Arc<Entry>> {
     let mut result = Vec::new();
     for index in 0..SLOTS {
         let slot = api.tables.services().slot(index);
@@ -67,7 +66,7 @@ pub async fn services(api: &Api) -> Vec<Arc<Entry>> {
     result
 }
 
-pub fn name(key: &ServiceKey) -> Name {
+pub fn service_name(key: &ServiceKey) -> Name {
     let (namespace, group) = (key.namespace().into(), key.group().into());
     Name { namespace, group, service: key.service().into() }
 }
@@ -79,11 +78,11 @@ pub fn consul_name(key: &ServiceKey) -> &str {
 
 /// Whether a service's name is valid in a query. Invalid names exist if validation is disabled.
 pub fn can_be_queried(key: &ServiceKey) -> bool {
-    key_of(&name(key), true).is_ok_and(|valid| valid == *key)
+    key_of(&service_name(key), true).is_ok_and(|valid| valid == *key)
 }
 
-pub fn deregistration(service: &ServiceKey, host: &Host) -> Call {
+pub fn deregister_call(service: &ServiceKey, host: &Host) -> Call {
     let (ip, cluster) = (host.ip().into(), host.cluster().into());
     let address = Address { ip, port: host.port().into(), cluster };
-    Call::Deregister { name: name(service), address, ephemeral: false }
+    Call::Deregister { name: service_name(service), address, ephemeral: false }
 }

@@ -1,4 +1,4 @@
-//! Spreads a core's Consul work over event-loop turns. One change wakes all of a service's
+//! Spreads a core's Consul work over event-loop iterations. One change wakes all of a service's
 //! watchers, and the executor runs every ready task before the core reads its sockets again.
 
 use nacre_runtime::executor::{spawn, yield_now};
@@ -8,7 +8,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
-/// Work units per event-loop turn, about 0.5 ms. One unit is the time to send one byte.
+/// Work units per event-loop iteration, about 0.5 ms. One unit is the time to send one byte.
 pub const TURN_BUDGET: usize = 512 << 10;
 
 /// A waiting task. It may continue once the queue has dropped its reference.
@@ -27,8 +27,8 @@ thread_local! {
     static PACER: RefCell<Pacer> = RefCell::default();
 }
 
-/// Waits, in FIFO order, for an event-loop turn with budget for `work`.
-pub async fn pace(work: usize) {
+/// Waits, in FIFO order, for an event-loop iteration with budget for `work`.
+pub async fn wait_for_budget(work: usize) {
     let waiter = PACER.with_borrow_mut(|pacer| {
         if pacer.queue.is_empty() && pacer.spent < TURN_BUDGET {
             pacer.spent += work;
@@ -71,13 +71,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_is_served_in_order_over_many_turns() {
+    fn burst_is_admitted_in_order_over_several_iterations() {
         let served = Rc::new(RefCell::new(Vec::new()));
         let burst = async {
             for number in 0..100 {
                 let served = served.clone();
                 let request = async move {
-                    pace(TURN_BUDGET / 4).await;
+                    wait_for_budget(TURN_BUDGET / 4).await;
                     served.borrow_mut().push(number);
                 };
                 spawn(request).detach();

@@ -3,8 +3,8 @@
 use super::blocking::{self, WaitParams};
 use super::cache::{self, Freshness, Key};
 use super::document::{Document, Rows};
-use super::entry::{Format, Instance, Selection, Sidecars};
-use super::pace::pace;
+use super::entry::{Format, Instance, Selection, SidecarFilter};
+use super::pace::wait_for_budget;
 use super::request::Request;
 use super::{catalog, instance};
 use crate::http_api::{Api, Outcome, unexpected_result};
@@ -27,19 +27,19 @@ const TAGS_MAX: usize = 32;
 /// Interval at which a blocking query checks the node's state and the user's permissions.
 const CHECK_INTERVAL_MS: u64 = 1_000;
 
-/// Bytes of a view that are rendered at a time, and the work per byte; see [`pace`].
+/// Bytes of an instance list rendered per step, and the work per byte; see [`wait_for_budget`].
 const SLICE_BYTES: usize = 16 << 10;
 const RENDER_WORK: usize = 32;
 
 /// `GET /v1/health/service/{name}`.
-pub async fn service(request: &Request<'_>, name: &str) -> Outcome {
-    let (passing_only, tags) = (request.flag("passing"), tags(request)?);
+pub async fn service_health(request: &Request<'_>, name: &str) -> Outcome {
+    let (passing_only, tags) = (request.flag("passing"), requested_tags(request)?);
     // Dapr does not identify itself. It sends `passing`, no tag, and `cached` unless it has a cache
     // or query options of its own.
     let sidecars = match passing_only && tags.is_empty() {
-        true if request.flag("cached") => Sidecars::Required,
-        true if request.may_be_dapr() => Sidecars::Preferred,
-        _ => Sidecars::Optional,
+        true if request.flag("cached") => SidecarFilter::Required,
+        true if request.may_be_dapr() => SidecarFilter::Preferred,
+        _ => SidecarFilter::Optional,
     };
     one_service(request, name, Selection { format: Format::Health, sidecars, passing_only, tags })
         .await
@@ -47,11 +47,12 @@ pub async fn service(request: &Request<'_>, name: &str) -> Outcome {
 
 /// `GET /v1/catalog/service/{name}`.
 pub async fn catalog_service(request: &Request<'_>, name: &str) -> Outcome {
-    let (format, sidecars, tags) = (Format::Catalog, Sidecars::Optional, tags(request)?);
+    let (format, sidecars, tags) =
+        (Format::Catalog, SidecarFilter::Optional, requested_tags(request)?);
     one_service(request, name, Selection { format, sidecars, passing_only: false, tags }).await
 }
 
-fn tags(request: &Request<'_>) -> Result<BTreeSet<String>, CallError> {
+fn requested_tags(request: &Request<'_>) -> Result<BTreeSet<String>, CallError> {
     if request.get_all("tag").count() > TAGS_MAX {
         request.api.count_list_limit();
         return Err(CallError::invalid(format!("the query has more than {TAGS_MAX} tags")));
@@ -70,7 +71,7 @@ async fn one_service(request: &Request<'_>, name: &str, selection: Selection) ->
 /// error would make Dapr drop its cache of all the others.
 pub async fn health_state(request: &Request<'_>) -> Outcome {
     request.reject_parameters(&["tag"])?;
-    let Some(filter) = request.get("filter") else { return catalog::checks(request).await };
+    let Some(filter) = request.get("filter") else { return catalog::list_checks(request).await };
     let names = parse_filter(filter).ok_or_else(|| {
         CallError::invalid(r#"expected a filter of the form ServiceName=="a" or ServiceName=="b""#)
     })?;
@@ -89,7 +90,8 @@ pub async fn health_state(request: &Request<'_>) -> Outcome {
             Err(error) => return Err(error),
         }
     }
-    let sidecars = if request.may_be_dapr() { Sidecars::Required } else { Sidecars::Optional };
+    let sidecars =
+        if request.may_be_dapr() { SidecarFilter::Required } else { SidecarFilter::Optional };
     let (format, tags) = (Format::Check, BTreeSet::new());
     respond(request, &keys, Selection { format, sidecars, passing_only: false, tags }).await
 }
@@ -115,9 +117,9 @@ async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: Selectio
     let selection = Rc::new(selection);
     let mut documents = Vec::new();
     for key in keys {
-        documents.push(document(api, current_view(api, key).await?, &selection).await?);
+        documents.push(cached_document(api, current_view(api, key).await?, &selection).await?);
     }
-    if blocking::index_of(&documents) != wait.index {
+    if blocking::consul_index(&documents) != wait.index {
         return blocking::respond(request, documents, "[]").await;
     }
     let mut blocked = wait.begin(request, keys)?;
@@ -138,7 +140,7 @@ async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: Selectio
         if let Some((position, view)) = future::or(update, timeout).await {
             let view = view?;
             let revision = view.revision;
-            let latest = document(api, view, &selection).await?;
+            let latest = cached_document(api, view, &selection).await?;
             is_changed = latest.digest != documents[position].digest;
             documents[position] = latest;
             if !is_changed {
@@ -150,13 +152,13 @@ async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: Selectio
 }
 
 async fn current_view(api: &Api, key: &ServiceKey) -> Result<Arc<View>, CallError> {
-    let (name, clusters, needs) = (instance::name(key), String::new(), MustExist::Nothing);
+    let (name, clusters, needs) = (instance::service_name(key), String::new(), MustExist::Nothing);
     let call = Call::List { name, clusters, healthy_only: false, needs, poller: None };
-    Ok(api.view(call).await?.0)
+    Ok(api.fetch_view(call).await?.0)
 }
 
 async fn next_view(api: &Api, key: &ServiceKey, after: u64) -> Result<Arc<View>, CallError> {
-    let call = Call::Watch { name: instance::name(key), after };
+    let call = Call::Watch { name: instance::service_name(key), after };
     match api.shard_client.call_cancellable(call, Call::CancelWatch).await {
         CallResult::View(view) => Ok(view),
         CallResult::Rejected(error) => Err(error),
@@ -164,8 +166,8 @@ async fn next_view(api: &Api, key: &ServiceKey, after: u64) -> Result<Arc<View>,
     }
 }
 
-/// The rows of a service, as of `view` or later.
-async fn document(
+/// Returns the rendered instances of a service, at least as new as `view`.
+async fn cached_document(
     api: &Api,
     view: Arc<View>,
     selection: &Rc<Selection>,
@@ -188,14 +190,14 @@ async fn render(view: &View, selection: &Selection) -> Result<Document, CallErro
         if slice_left == 0 {
             rows.check_size()?;
             slice_left = SLICE_BYTES.min(view.bytes());
-            pace(slice_left * RENDER_WORK).await;
+            wait_for_budget(slice_left * RENDER_WORK).await;
         }
         slice_left = slice_left.saturating_sub(host.len());
         let Some(instance) = Instance::from_json(host)? else { continue };
-        if sidecars == Sidecars::Preferred && instance.has_sidecar() {
-            (rows, sidecars) = (Rows::default(), Sidecars::Required);
+        if sidecars == SidecarFilter::Preferred && instance.has_sidecar() {
+            (rows, sidecars) = (Rows::default(), SidecarFilter::Required);
         }
-        if (sidecars != Sidecars::Required || instance.has_sidecar())
+        if (sidecars != SidecarFilter::Required || instance.has_sidecar())
             && selection.matches(&instance)
         {
             instance.encode(view.service(), selection.format, &mut row);

@@ -36,7 +36,7 @@ pub async fn remove_dead_instances(api: Api) {
     loop {
         executor::sleep(interval).await;
         let earlier = std::mem::take(&mut dead_since_ms);
-        let dead = find_dead(&api).await;
+        let dead = find_dead_instances(&api).await;
         // Remove nothing without a quorum: this node may be the one that is partitioned.
         if dead.is_empty() || catch_up(&api).await.is_err() {
             continue;
@@ -54,14 +54,14 @@ pub async fn remove_dead_instances(api: Api) {
 
 /// The unhealthy instances whose last probe got no response, or an error from another sidecar that
 /// has since registered the same check address.
-async fn find_dead(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstance>)> {
+async fn find_dead_instances(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstance>)> {
     if !api.tables.switches().load().health_check_enabled {
         return Vec::new();
     }
-    let services = instance::services(api).await;
+    let services = instance::persistent_services(api).await;
     let (mut healthy_revisions, mut unhealthy) = (HashMap::new(), Vec::new());
     for entry in &services {
-        for instance in entry.instances.iter().filter(|it| instance::is_consul(&it.host)) {
+        for instance in entry.instances.iter().filter(|it| instance::is_consul_instance(&it.host)) {
             if instance.host.healthy() {
                 healthy_revisions.insert(check_address(entry, instance), instance.revision);
             } else {
@@ -125,7 +125,7 @@ async fn remove(api: &Api, service: &ServiceKey, instance: &PersistentInstance) 
     {
         return;
     }
-    let result = api.call_write(instance::deregistration(service, &instance.host)).await;
+    let result = api.call_write(instance::deregister_call(service, &instance.host)).await;
     let (namespace, service) = (service.namespace(), service.service());
     match result {
         Ok(()) => tracing::warn!(

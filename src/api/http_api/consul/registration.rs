@@ -1,5 +1,3 @@
-//! Parses and validates the body of a registration.
-
 use super::instance::RESERVED_PREFIX;
 use http::Uri;
 use nacre_node::probe::PREFER_MINIMAL;
@@ -41,7 +39,7 @@ pub enum RegistrationError {
 /// Consul's `AgentServiceRegistration`. Other fields are ignored.
 #[derive(Deserialize, Default)]
 #[serde(default, rename_all = "PascalCase")]
-struct Body {
+struct RegistrationBody {
     #[serde(rename = "ID")]
     id: String,
     name: String,
@@ -83,7 +81,7 @@ pub struct Registration {
 
 impl Registration {
     pub fn parse(body: &[u8], probes: &Policy) -> Result<Self, RegistrationError> {
-        let Body { id, name, address, port, meta, tags, check, checks } =
+        let RegistrationBody { id, name, address, port, meta, tags, check, checks } =
             serde_json::from_slice(body)?;
         if name.trim().is_empty() {
             return Err(RegistrationError::Name);

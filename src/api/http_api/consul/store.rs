@@ -49,7 +49,7 @@ pub async fn register(
     let key = request.service_key(&registration.service)?;
     request.authorize(Action::Write, &key).await?;
     loop {
-        let attempt = pin!(write(request, &key, &registration));
+        let attempt = pin!(write_registration(request, &key, &registration));
         match scope(request.audit.clone(), attempt).await {
             Err(error) if TRANSIENT_ERRORS.contains(&error.cause) && request.backoff().await => {}
             result => return result,
@@ -58,7 +58,7 @@ pub async fn register(
 }
 
 /// Stores the instance, then its check, and removes what it replaces. Idempotent.
-async fn write(
+async fn write_registration(
     request: &Request<'_>,
     key: &ServiceKey,
     registration: &Registration,
@@ -68,7 +68,7 @@ async fn write(
     let entry = api.tables.services().get(key);
     let (ip, port) = (registration.address.ip().to_string(), registration.address.port().into());
     let previous = entry.as_ref().and_then(|entry| entry.instance(&ip, port)).map(|it| &it.host);
-    if previous.is_some_and(|host| !instance::is_consul(host)) {
+    if previous.is_some_and(|host| !instance::is_consul_instance(host)) {
         let address = registration.address;
         let text = format!("{address} is already registered in this service through another API");
         return Err(CallError::new(ErrorKind::Conflict, Code::InvalidParam, text));
@@ -85,11 +85,11 @@ async fn write(
         healthy,
         ephemeral: false,
         cluster_name: Some(cluster.clone().into()),
-        metadata: metadata(request, registration),
+        metadata: registration_metadata(request, registration),
         ..Instance::default()
     };
     // Register the instance first, because cluster settings would make an empty service ephemeral.
-    api.call_write(Call::Register { name: instance::name(key), instance }).await?;
+    api.call_write(Call::Register { name: instance::service_name(key), instance }).await?;
     let Some(entry) = api.tables.services().get(key) else { return Ok(()) };
     if !entry.cluster(&cluster).is_some_and(|cluster| has_check(cluster, registration)) {
         let cluster = call::Cluster {
@@ -99,12 +99,12 @@ async fn write(
             checker: registration.checker.clone(),
             metadata: String::new(),
         };
-        api.call_write(Call::SetCluster { name: instance::name(key), cluster }).await?;
+        api.call_write(Call::SetCluster { name: instance::service_name(key), cluster }).await?;
     }
     // Remove this sidecar's instance at its previous app port, whose check would keep passing.
     for host in entry.instances.iter().map(|it| &it.host) {
         if host.ip() == ip && host.port() != port && has_id(host) {
-            api.call_write(instance::deregistration(key, host)).await?;
+            api.call_write(instance::deregister_call(key, host)).await?;
         }
     }
     Ok(())
@@ -118,7 +118,7 @@ pub async fn catch_up(api: &Api) -> Result<(), CallError> {
     Ok(())
 }
 
-fn metadata(request: &Request<'_>, registration: &Registration) -> Pairs<'static> {
+fn registration_metadata(request: &Request<'_>, registration: &Registration) -> Pairs<'static> {
     let reserved = [
         (ID_KEY, registration.id.clone()),
         (OWNER_KEY, instance::owner_id(request.user())),
@@ -168,7 +168,7 @@ pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), CallError
     let api = request.api;
     let (any_service, owner) = (request.service_key("any")?, instance::owner_id(request.user()));
     catch_up(api).await?;
-    let services = instance::services(api).await;
+    let services = instance::persistent_services(api).await;
     let mut candidates = Vec::new();
     for entry in services.iter().filter(|entry| entry.key.namespace() == any_service.namespace()) {
         let hosts = entry.instances.iter().map(|it| &it.host);
@@ -190,6 +190,6 @@ pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), CallError
         return Err(CallError::new(ErrorKind::Conflict, Code::InvalidParam, text));
     };
     request.authorize(Action::Write, service).await?;
-    let removal = pin!(async { api.call_write(instance::deregistration(service, host)).await });
+    let removal = pin!(async { api.call_write(instance::deregister_call(service, host)).await });
     scope(request.audit.clone(), removal).await
 }

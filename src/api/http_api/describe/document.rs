@@ -7,7 +7,7 @@ use crate::http_api::route::{Action, Label, Route, Scope, Verb, Version, WILDCAR
 use nacre_transport::http1::Method;
 use serde_json::{Map, Value, json};
 
-pub fn document(rows: &[Route], context_path: &str) -> Value {
+pub fn openapi_document(rows: &[Route], context_path: &str) -> Value {
     let mut paths = Map::new();
     for row in rows {
         // In OpenAPI, a path parameter cannot contain slashes.
@@ -15,8 +15,8 @@ pub fn document(rows: &[Route], context_path: &str) -> Value {
         if row.is_at_root() {
             path["servers"] = json!([{ "url": "/" }]);
         }
-        for method in methods(row.verb) {
-            path[method.as_str().to_ascii_lowercase()] = operation(row, &method);
+        for method in http_methods(row.verb) {
+            path[method.as_str().to_ascii_lowercase()] = operation_json(row, &method);
         }
     }
     let url = if context_path.is_empty() { "/" } else { context_path };
@@ -29,13 +29,13 @@ pub fn document(rows: &[Route], context_path: &str) -> Value {
             "license": { "name": "Apache License 2.0", "identifier": "Apache-2.0" },
         },
         "servers": [{ "url": url }],
-        "tags": tags(rows),
+        "tags": tags_json(rows),
         "paths": paths,
-        "components": { "securitySchemes": security_schemes(), "schemas": schemas() },
+        "components": { "securitySchemes": security_schemes(), "schemas": component_schemas() },
     })
 }
 
-fn methods(verb: Verb) -> Vec<Method> {
+fn http_methods(verb: Verb) -> Vec<Method> {
     match verb {
         Verb::Get => vec![Method::GET],
         Verb::Post => vec![Method::POST],
@@ -46,7 +46,7 @@ fn methods(verb: Verb) -> Vec<Method> {
     }
 }
 
-fn tag(path: &str) -> String {
+fn tag_for_path(path: &str) -> String {
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
     let is_versioned = |part: &&&str| part.starts_with('v') && part.len() == 2;
     let depth = match parts.first().filter(is_versioned) {
@@ -57,33 +57,33 @@ fn tag(path: &str) -> String {
     parts[..depth.min(parts.len())].join("/")
 }
 
-fn tags(rows: &[Route]) -> Value {
-    let mut names: Vec<String> = rows.iter().map(|row| tag(row.path)).collect();
+fn tags_json(rows: &[Route]) -> Value {
+    let mut names: Vec<String> = rows.iter().map(|row| tag_for_path(row.path)).collect();
     names.sort();
     names.dedup();
     names.into_iter().map(|name| json!({ "name": name })).collect()
 }
 
-fn operation(row: &Route, method: &Method) -> Value {
+fn operation_json(row: &Route, method: &Method) -> Value {
     let input = route_input(row);
     let parameters: Vec<Value> = input
         .parameters
         .iter()
-        .filter(|parameter| !in_body(parameter, method))
+        .filter(|parameter| !is_in_body(parameter, method))
         .map(parameter)
         .collect();
     let mut operation = json!({
         "operationId": operation_id(row.path, method),
-        "tags": [tag(row.path)],
+        "tags": [tag_for_path(row.path)],
         "parameters": parameters,
-        "responses": responses(row),
+        "responses": responses_json(row),
         "security": if is_public(row, method) {
             json!([])
         } else {
             json!([{ "accessToken": [] }, { "bearer": [] }])
         },
     });
-    if let Some(body) = body(&input, method) {
+    if let Some(body) = request_body_json(&input, method) {
         operation["requestBody"] = body;
     }
     if let Some((action, scope)) = row.access {
@@ -126,11 +126,11 @@ pub(super) fn switch_name(label: Label) -> Option<&'static str> {
 }
 
 /// Form fields are only sent in the body of POST and PUT; other methods have them in the query.
-fn in_body(parameter: &Parameter, method: &Method) -> bool {
+fn is_in_body(parameter: &Parameter, method: &Method) -> bool {
     parameter.location == ParamLocation::Form && [Method::POST, Method::PUT].contains(method)
 }
 
-fn schema(kind: ParamType) -> Value {
+fn type_schema(kind: ParamType) -> Value {
     match kind {
         ParamType::Text => json!({ "type": "string" }),
         ParamType::Integer => json!({ "type": "integer", "format": "int32" }),
@@ -150,22 +150,22 @@ fn parameter(parameter: &Parameter) -> Value {
         "name": parameter.name,
         "in": location,
         "required": parameter.required,
-        "schema": schema(parameter.kind),
+        "schema": type_schema(parameter.kind),
     })
 }
 
-fn body(input: &RouteInput, method: &Method) -> Option<Value> {
+fn request_body_json(input: &RouteInput, method: &Method) -> Option<Value> {
     if input.json {
         let schema = json!({ "$ref": "#/components/schemas/Any" });
         return Some(json!({ "content": { "application/json": { "schema": schema } } }));
     }
     let fields: Vec<&Parameter> =
-        input.parameters.iter().filter(|parameter| in_body(parameter, method)).collect();
+        input.parameters.iter().filter(|parameter| is_in_body(parameter, method)).collect();
     if fields.is_empty() {
         return None;
     }
     let properties: Map<String, Value> =
-        fields.iter().map(|field| (field.name.to_owned(), schema(field.kind))).collect();
+        fields.iter().map(|field| (field.name.to_owned(), type_schema(field.kind))).collect();
     let required: Vec<&str> =
         fields.iter().filter(|field| field.required).map(|field| field.name).collect();
     let has_file = fields.iter().any(|field| field.kind == ParamType::File);
@@ -174,7 +174,7 @@ fn body(input: &RouteInput, method: &Method) -> Option<Value> {
     Some(json!({ "required": true, "content": { kind: { "schema": schema } } }))
 }
 
-fn responses(row: &Route) -> Value {
+fn responses_json(row: &Route) -> Value {
     let result = content(Format::Envelope);
     match (row.operation.handler, row.label) {
         (_, Label::Inner) => {
@@ -226,7 +226,7 @@ fn security_schemes() -> Value {
     })
 }
 
-fn schemas() -> Value {
+fn component_schemas() -> Value {
     let envelope = |code: &str| {
         json!({
             "type": "object",
@@ -263,7 +263,7 @@ mod tests {
 
     #[test]
     fn operations_are_unique_and_each_path_has_its_parameters() {
-        let document = document(&ROWS, "/nacos");
+        let document = openapi_document(&ROWS, "/nacos");
         let mut ids = HashSet::new();
         for (path, operations) in document["paths"].as_object().unwrap() {
             let operations = operations.as_object().unwrap();

@@ -9,7 +9,7 @@ use nacre_shards::config::sharing::record::{Kind, Side};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::message::result::CallError;
 
-/// The prefix restricts it to administrators.
+/// The permission resource of these routes. Its prefix restricts them to administrators.
 const RESOURCE: &str = "console/sharing";
 const RECORD: &str = "namespaceId name! revision:i";
 const LIST: &str = "namespaceId search";
@@ -45,25 +45,25 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .takes(&[RECORD])
         .route(Delete, "/v3/admin/core/sharing/link", WRITE_ADMIN)
         .route(Delete, "/v3/console/core/sharing/link", WRITE_CONSOLE),
-    naming!(|api, input| sources::linked(api, input, Kind::Service).await)
+    naming!(|api, input| sources::list_linked_names(api, input, Kind::Service).await)
         .target(Target::ServicesOfNamespace)
         .exceeds_target()
         .search()
         .takes(&[LIST, PAGES])
         .route(Get, "/v3/admin/ns/service/linked", READ_ADMIN)
         .route(Get, "/v3/console/ns/service/linked", READ_CONSOLE),
-    config!(|api, input| sources::linked(api, input, Kind::Config).await)
+    config!(|api, input| sources::list_linked_names(api, input, Kind::Config).await)
         .exceeds_target()
         .reads_configs()
         .search()
         .takes(&[LIST, PAGES])
         .route(Get, "/v3/admin/cs/config/linked", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/linked", READ_CONSOLE),
-    naming!(sources::service)
+    naming!(sources::get_service_sources)
         .takes(&[SERVICE])
         .route(Get, "/v3/admin/ns/service/sources", READ_ADMIN)
         .route(Get, "/v3/console/ns/service/sources", READ_CONSOLE),
-    config!(|api, input| sources::config(api, input))
+    config!(|api, input| sources::get_config_sources(api, input))
         .reads_configs()
         .takes(&["dataId! groupName! namespaceId"])
         .route(Get, "/v3/admin/cs/config/sources", READ_ADMIN)
@@ -71,6 +71,6 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
 ];
 
 fn namespace<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
-    let id = input.either("namespaceId", "tenant").map_or(PUBLIC, str::trim);
-    super::check(id, "", "").map(|()| id)
+    let id = input.get_or_alias("namespaceId", "tenant").map_or(PUBLIC, str::trim);
+    super::validate_namespace(id, "", "").map(|()| id)
 }

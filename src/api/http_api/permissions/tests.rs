@@ -47,7 +47,7 @@ fn user_management_requires_an_administrator() {
 
 /// Each protected route has a resource of its own module.
 #[test]
-fn targets_belong_to_the_module_of_the_path() {
+fn route_targets_match_their_module() {
     for row in ROWS
         .iter()
         .filter(|row| matches!(required_auth(row, &Method::POST), RequiredAuth::Permission(..)))

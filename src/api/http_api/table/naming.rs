@@ -1,5 +1,3 @@
-//! The routes of services and instances.
-
 use crate::http_api::operation::Inline;
 use crate::http_api::operation::prelude::*;
 use crate::http_api::targets::{self, TargetScope};
@@ -18,8 +16,8 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(Effect::MaybeDurable)
         .v1_format(Format::Text)
         .takes(&[ADDRESS, INSTANCE])
-        .legacy(Post, "/v1/ns/instance", Open, WRITE)
-        .legacy(Post, "/v2/ns/instance", Admin, WRITE)
+        .legacy_route(Post, "/v1/ns/instance", Open, WRITE)
+        .legacy_route(Post, "/v2/ns/instance", Admin, WRITE)
         .route(Post, "/v3/admin/ns/instance", WRITE_ADMIN),
     // Registers, or sends a heartbeat without instance data.
     naming!(instance::client_register)
@@ -34,48 +32,48 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(Effect::MaybeDurable)
         .v1_format(Format::Text)
         .takes(&[ADDRESS, "ephemeral:b mirrorOnly:b"])
-        .legacy(Delete, "/v1/ns/instance", Open, WRITE)
-        .legacy(Delete, "/v2/ns/instance", Admin, WRITE)
+        .legacy_route(Delete, "/v1/ns/instance", Open, WRITE)
+        .legacy_route(Delete, "/v2/ns/instance", Admin, WRITE)
         .route(Delete, "/v3/client/ns/instance", WRITE)
         .route(Delete, "/v3/admin/ns/instance", WRITE_ADMIN),
     naming!(instance::update)
         .point(Point::NamingInstanceUpdate)
         .v1_format(Format::Text)
         .takes(&[ADDRESS, INSTANCE])
-        .legacy(Put, "/v1/ns/instance", Admin, WRITE)
-        .legacy(Put, "/v2/ns/instance", Admin, WRITE)
+        .legacy_route(Put, "/v1/ns/instance", Admin, WRITE)
+        .legacy_route(Put, "/v2/ns/instance", Admin, WRITE)
         .route(Put, "/v3/admin/ns/instance", WRITE_ADMIN)
         .route(Put, "/v3/console/ns/instance", WRITE_CONSOLE),
     naming!(instance::patch)
         .point(Point::NamingInstanceUpdate)
         .v1_format(Format::Text)
         .takes(&[ADDRESS, "weight:n enabled:b metadata"])
-        .legacy(Patch, "/v1/ns/instance", Admin, WRITE)
-        .legacy(Patch, "/v2/ns/instance", Admin, WRITE),
+        .legacy_route(Patch, "/v1/ns/instance", Admin, WRITE)
+        .legacy_route(Patch, "/v2/ns/instance", Admin, WRITE),
     naming!(instance::partial_update)
         .point(Point::NamingInstanceUpdate)
         .takes(&[ADDRESS, INSTANCE])
         .route(Put, "/v3/admin/ns/instance/partial", WRITE_ADMIN),
-    naming!(instance::detail)
+    naming!(instance::get_instance)
         .point(Point::NamingInstanceQuery)
         .takes(&[ADDRESS])
-        .legacy(Get, "/v1/ns/instance", Admin, READ)
-        .legacy(Get, "/v2/ns/instance", Admin, READ)
+        .legacy_route(Get, "/v1/ns/instance", Admin, READ)
+        .legacy_route(Get, "/v2/ns/instance", Admin, READ)
         .route(Get, "/v3/admin/ns/instance", WRITE_ADMIN),
     Operation::inline(Inline::InstanceList)
         .naming()
         .point(Point::NamingServiceSubscribe)
         .histogram(HttpRequest::InstanceList)
         .takes(&[SERVICE, "1/clusters 2/clusterName healthyOnly:b 1/clientIP 1/udpPort:i"])
-        .legacy(Get, "/v1/ns/instance/list", Open, READ)
-        .legacy(Get, "/v2/ns/instance/list", Admin, READ),
+        .legacy_route(Get, "/v1/ns/instance/list", Open, READ)
+        .legacy_route(Get, "/v2/ns/instance/list", Admin, READ),
     Operation::inline(Inline::HostList)
         .naming()
         .point(Point::NamingServiceSubscribe)
         .histogram(HttpRequest::InstanceList)
         .takes(&[SERVICE, "clusterName"])
         .route(Get, "/v3/client/ns/instance/list", READ),
-    naming!(instance::all_hosts)
+    naming!(instance::list_all_hosts)
         .point(Point::NamingServiceSubscribe)
         .takes(&[SERVICE, "clusterName healthyOnly:b"])
         .route(Get, "/v3/admin/ns/instance/list", READ_ADMIN),
@@ -86,58 +84,56 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(Effect::Heartbeat)
         .format(Format::Json)
         .takes(&[SERVICE, "beat ip port:i clusterName"])
-        .legacy(Put, "/v1/ns/instance/beat", Open, WRITE)
-        .legacy(Put, "/v2/ns/instance/beat", Admin, WRITE),
-    naming!(client::statuses)
+        .legacy_route(Put, "/v1/ns/instance/beat", Open, WRITE)
+        .legacy_route(Put, "/v2/ns/instance/beat", Admin, WRITE),
+    naming!(client::list_instance_statuses)
         .exceeds_target()
         .takes(&["key!"])
-        .legacy(Any, "/v1/ns/instance/statuses", Admin, NO_PERMISSION)
-        .legacy(Any, "/v2/ns/instance/statuses/{key}", Admin, NO_PERMISSION),
-    naming!(|api, input| provenance::read(api, input)).takes(&[SERVICE, "ip port:i"]).route(
-        Get,
-        "/v3/admin/ns/instance/provenance",
-        READ_ADMIN,
-    ),
+        .legacy_route(Any, "/v1/ns/instance/statuses", Admin, NO_PERMISSION)
+        .legacy_route(Any, "/v2/ns/instance/statuses/{key}", Admin, NO_PERMISSION),
+    naming!(|api, input| provenance::get_provenance(api, input))
+        .takes(&[SERVICE, "ip port:i"])
+        .route(Get, "/v3/admin/ns/instance/provenance", READ_ADMIN),
     naming!(|api, input| instance::edit_metadata(api, input, EditMode::Merge).await)
         .point(Point::NamingInstanceMetadataUpdate)
         .takes(&[SERVICE, METADATA])
-        .legacy(Put, "/v1/ns/instance/metadata/batch", Admin, WRITE)
-        .legacy(Put, "/v2/ns/instance/metadata/batch", Admin, WRITE)
+        .legacy_route(Put, "/v1/ns/instance/metadata/batch", Admin, WRITE)
+        .legacy_route(Put, "/v2/ns/instance/metadata/batch", Admin, WRITE)
         .route(Put, "/v3/admin/ns/instance/metadata/batch", WRITE_ADMIN),
     naming!(|api, input| instance::edit_metadata(api, input, EditMode::RemoveKeys).await)
         .point(Point::NamingInstanceMetadataUpdate)
         .takes(&[SERVICE, METADATA])
-        .legacy(Delete, "/v1/ns/instance/metadata/batch", Admin, WRITE)
-        .legacy(Delete, "/v2/ns/instance/metadata/batch", Admin, WRITE)
+        .legacy_route(Delete, "/v1/ns/instance/metadata/batch", Admin, WRITE)
+        .legacy_route(Delete, "/v2/ns/instance/metadata/batch", Admin, WRITE)
         .route(Delete, "/v3/admin/ns/instance/metadata/batch", WRITE_ADMIN),
     naming!(instance::set_health)
         .v1_format(Format::Text)
         .takes(&[ADDRESS, "healthy!:b"])
-        .legacy(Put, "/v1/ns/health", Admin, WRITE)
-        .legacy(Put, "/v1/ns/health/instance", Admin, WRITE)
-        .legacy(Put, "/v2/ns/health", Admin, WRITE)
-        .legacy(Put, "/v2/ns/health/instance", Admin, WRITE)
+        .legacy_route(Put, "/v1/ns/health", Admin, WRITE)
+        .legacy_route(Put, "/v1/ns/health/instance", Admin, WRITE)
+        .legacy_route(Put, "/v2/ns/health", Admin, WRITE)
+        .legacy_route(Put, "/v2/ns/health/instance", Admin, WRITE)
         .route(Put, "/v3/admin/ns/health/instance", WRITE_ADMIN),
-    naming!(|_, input| service::checkers(input))
+    naming!(|_, input| service::list_health_checkers(input))
         .describes_node()
-        .legacy(Get, "/v1/ns/health/checkers", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v1/ns/health/checkers", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/health/checkers", WRITE_ADMIN),
-    naming!(service::cluster)
+    naming!(service::update_cluster)
         .v1_format(Format::Text)
         .takes(&[
             SERVICE,
             "clusterName! checkPort!:i useInstancePort4Check!:b",
             "healthChecker! metadata",
         ])
-        .legacy(Put, "/v1/ns/cluster", Console, WRITE)
+        .legacy_route(Put, "/v1/ns/cluster", Console, WRITE)
         .route(Put, "/v3/admin/ns/cluster", WRITE_ADMIN)
         .route(Put, "/v3/console/ns/service/cluster", WRITE_CONSOLE),
     naming!(service::create)
         .point(Point::NamingServiceRegister)
         .v1_format(Format::Text)
         .takes(&[SERVICE, "protectThreshold:n metadata selector ephemeral:b"])
-        .legacy(Post, "/v1/ns/service", Admin, WRITE)
-        .legacy(Post, "/v2/ns/service", Admin, WRITE)
+        .legacy_route(Post, "/v1/ns/service", Admin, WRITE)
+        .legacy_route(Post, "/v2/ns/service", Admin, WRITE)
         .route(Post, "/v3/admin/ns/service", WRITE_ADMIN)
         .route(Post, "/v3/console/ns/service", WRITE_CONSOLE),
     naming!(service::update)
@@ -147,42 +143,42 @@ pub static OPERATIONS: &[Operation] = &[
             SERVICE,
             "1/protectThreshold!:n protectThreshold:n metadata selector 23/ephemeral:b",
         ])
-        .legacy(Put, "/v1/ns/service", Admin, WRITE)
-        .legacy(Put, "/v2/ns/service", Admin, WRITE)
+        .legacy_route(Put, "/v1/ns/service", Admin, WRITE)
+        .legacy_route(Put, "/v2/ns/service", Admin, WRITE)
         .route(Put, "/v3/admin/ns/service", WRITE_ADMIN)
         .route(Put, "/v3/console/ns/service", WRITE_CONSOLE),
     naming!(service::delete)
         .point(Point::NamingServiceDeregister)
         .v1_format(Format::Text)
         .takes(&[SERVICE])
-        .legacy(Delete, "/v1/ns/service", Admin, WRITE)
-        .legacy(Delete, "/v2/ns/service", Admin, WRITE)
+        .legacy_route(Delete, "/v1/ns/service", Admin, WRITE)
+        .legacy_route(Delete, "/v2/ns/service", Admin, WRITE)
         .route(Delete, "/v3/admin/ns/service", WRITE_ADMIN)
         .route(Delete, "/v3/console/ns/service", WRITE_CONSOLE),
-    naming!(service::detail)
+    naming!(service::get_service)
         .point(Point::NamingServiceQuery)
         .takes(&[SERVICE, "3/withInstances:b"])
-        .legacy(Get, "/v1/ns/service", Admin, READ)
-        .legacy(Get, "/v2/ns/service", Admin, READ)
+        .legacy_route(Get, "/v1/ns/service", Admin, READ)
+        .legacy_route(Get, "/v2/ns/service", Admin, READ)
         .route(Get, "/v3/admin/ns/service", READ_ADMIN)
         .route(Get, "/v3/console/ns/service", READ_CONSOLE),
     naming!(service::list)
         .target(Target::ServicesOfGroup)
         .point(Point::NamingServiceListQuery)
         .takes(&["1/pageNo!:i 1/pageSize!:i", PAGES, "namespaceId groupName selector"])
-        .legacy(Get, "/v1/ns/service/list", Open, READ)
-        .legacy(Get, "/v2/ns/service/list", Admin, READ),
-    naming!(client::names).exceeds_target().takes(&["namespaceId expr"]).legacy(
+        .legacy_route(Get, "/v1/ns/service/list", Open, READ)
+        .legacy_route(Get, "/v2/ns/service/list", Admin, READ),
+    naming!(client::list_service_names).exceeds_target().takes(&["namespaceId expr"]).legacy_route(
         Any,
         "/v1/ns/service/names",
         Admin,
         READ,
     ),
-    naming!(client::subscribers)
+    naming!(client::list_subscribers)
         .describes_node()
         .exceeds_target()
         .takes(&[SERVICE, PAGES, "aggregation:b"])
-        .legacy(Get, "/v1/ns/service/subscribers", Admin, READ)
+        .legacy_route(Get, "/v1/ns/service/subscribers", Admin, READ)
         .route(Get, "/v3/admin/ns/service/subscribers", READ_ADMIN)
         .route(Get, "/v3/console/ns/service/subscribers", READ_CONSOLE),
     naming!(delivery::service_delivery).takes(&[SERVICE]).route(
@@ -190,17 +186,17 @@ pub static OPERATIONS: &[Operation] = &[
         "/v3/console/ns/service/delivery",
         READ_CONSOLE,
     ),
-    naming!(|_, input| service::selector_types(input))
+    naming!(|_, input| service::list_selector_types(input))
         .describes_node()
         .v1_format(Format::RestResult)
-        .legacy(Get, "/v1/ns/service/selector/types", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v1/ns/service/selector/types", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/service/selector/types", READ_ADMIN),
-    naming!(|_, input| service::selector_types(input)).authenticated().route(
+    naming!(|_, input| service::list_selector_types(input)).authenticated().route(
         Get,
         "/v3/console/ns/service/selector/types",
         READ_CONSOLE,
     ),
-    naming!(catalog::services)
+    naming!(catalog::get_services)
         .target(Target::ServicesOfNamespace)
         .takes(&[
             "namespaceId serviceNameParam groupNameParam withInstances:b",
@@ -208,35 +204,35 @@ pub static OPERATIONS: &[Operation] = &[
             "3/ignoreEmptyService:b 1/hasIpCount:b hasUnhealthy:b ignoreCase:b",
             "requireComplete:b",
         ])
-        .legacy(Get, "/v1/ns/catalog/services", Console, READ)
+        .legacy_route(Get, "/v1/ns/catalog/services", Console, READ)
         .route(Get, "/v3/admin/ns/service/list", READ_ADMIN)
         .route(Get, "/v3/console/ns/service/list", READ_CONSOLE),
-    naming!(catalog::service).takes(&[SERVICE]).legacy(
+    naming!(catalog::get_service).takes(&[SERVICE]).legacy_route(
         Get,
         "/v1/ns/catalog/service",
         Console,
         READ,
     ),
-    naming!(catalog::instances)
+    naming!(catalog::get_instances)
         .target(Target::GroupedService)
         .takes(&[SERVICE, "1/clusterName! clusterName", REQUIRED_PAGES, "healthyOnly:b"])
-        .legacy(Any, "/v1/ns/catalog/instances", Console, READ)
-        .legacy(Any, "/v2/ns/catalog/instances", Console, READ),
-    naming!(catalog::instance_page)
+        .legacy_route(Any, "/v1/ns/catalog/instances", Console, READ)
+        .legacy_route(Any, "/v2/ns/catalog/instances", Console, READ),
+    naming!(catalog::get_instance_page)
         .takes(&[SERVICE, "clusterName healthyOnly:b requireComplete:b", PAGES])
         .route(Any, "/v3/console/ns/instance/list", READ_CONSOLE),
-    // Nacos 1.x only, for nacos-coredns-plugin.
-    naming!(domains::names).takes(&["namespaceId"]).legacy(
+    // This route exists only in Nacos 1.x, and is served for nacos-coredns-plugin.
+    naming!(domains::list_service_names).takes(&["namespaceId"]).legacy_route(
         Get,
         "/v1/ns/api/allDomNames",
         Open,
         NO_PERMISSION,
     ),
-    naming!(domains::instances)
+    naming!(domains::list_instances)
         .target(Target::Domain)
         .point(Point::NamingServiceSubscribe)
         .takes(&["dom! namespaceId clusters healthyOnly:b"])
-        .legacy(Get, "/v1/ns/api/srvIPXT", Open, READ),
+        .legacy_route(Get, "/v1/ns/api/srvIPXT", Open, READ),
     naming!(|api, input| targets::list(api, TargetScope::All, input).await)
         .enabled_if(|facts| facts.discovery)
         .exceeds_target()
@@ -249,7 +245,7 @@ pub static OPERATIONS: &[Operation] = &[
         .enabled_if(|facts| facts.discovery)
         .exceeds_target()
         .route(Get, "/prometheus/namespaceId/{namespaceId}/service/{serviceName}", NO_PERMISSION),
-    naming!(|api, _| node::naming_health(&api.info)).describes_node().public().legacy(
+    naming!(|api, _| node::naming_health(&api.info)).describes_node().public().legacy_route(
         Any,
         "/v1/ns/health/server",
         Admin,
@@ -259,28 +255,28 @@ pub static OPERATIONS: &[Operation] = &[
         .describes_node()
         .public()
         .takes(&["onlyStatus:b"])
-        .legacy(Get, "/v1/ns/operator/metrics", Open, NO_PERMISSION)
-        .legacy(Get, "/v1/ns/ops/metrics", Open, NO_PERMISSION)
-        .legacy(Get, "/v2/ns/operator/metrics", Admin, NO_PERMISSION)
-        .legacy(Get, "/v2/ns/ops/metrics", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v1/ns/operator/metrics", Open, NO_PERMISSION)
+        .legacy_route(Get, "/v1/ns/ops/metrics", Open, NO_PERMISSION)
+        .legacy_route(Get, "/v2/ns/operator/metrics", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v2/ns/ops/metrics", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/ops/metrics", READ_ADMIN),
-    naming!(|api, input| operator::switches(api, input))
+    naming!(|api, input| operator::get_switches(api, input))
         .describes_node()
         .on("naming/switches")
-        .legacy(Get, "/v1/ns/operator/switches", Admin, NO_PERMISSION)
-        .legacy(Get, "/v1/ns/ops/switches", Admin, NO_PERMISSION)
-        .legacy(Get, "/v2/ns/operator/switches", Admin, NO_PERMISSION)
-        .legacy(Get, "/v2/ns/ops/switches", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v1/ns/operator/switches", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v1/ns/ops/switches", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v2/ns/operator/switches", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v2/ns/ops/switches", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/ops/switches", READ_ADMIN)
         .with_resource("/v3/admin/ns/ops"),
     naming!(operator::set_switch)
         .on("naming/switches")
         .v1_format(Format::Text)
         .takes(&["entry! value! debug:b"])
-        .legacy(Put, "/v1/ns/operator/switches", Admin, WRITE)
-        .legacy(Put, "/v1/ns/ops/switches", Admin, WRITE)
-        .legacy(Put, "/v2/ns/operator/switches", Admin, WRITE)
-        .legacy(Put, "/v2/ns/ops/switches", Admin, WRITE)
+        .legacy_route(Put, "/v1/ns/operator/switches", Admin, WRITE)
+        .legacy_route(Put, "/v1/ns/ops/switches", Admin, WRITE)
+        .legacy_route(Put, "/v2/ns/operator/switches", Admin, WRITE)
+        .legacy_route(Put, "/v2/ns/ops/switches", Admin, WRITE)
         .route(Put, "/v3/admin/ns/ops/switches", WRITE_ADMIN)
         .with_resource("/v3/admin/ns/ops"),
 ];

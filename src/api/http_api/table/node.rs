@@ -12,7 +12,7 @@ const INNER_REASON: &str = "this version does not support requests between nodes
 
 pub static OPERATIONS: &[Operation] =
     &[
-        handler!(|api, input| node::metrics(&api.info, input))
+        handler!(|api, input| node::metrics_reply(&api.info, input))
             .public()
             .essential()
             .format(Format::Text)
@@ -23,46 +23,44 @@ pub static OPERATIONS: &[Operation] =
             "/actuator",
             NO_PERMISSION,
         ),
-        handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::Actuator))
+        handler!(|api, _| node::health_reply(&api.info, Liveness, ResponseFormat::Actuator))
             .public()
             .route(Get, "/actuator/health/liveness", NO_PERMISSION),
-        handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::Actuator))
+        handler!(|api, _| node::health_reply(&api.info, Readiness, ResponseFormat::Actuator))
             .public()
             .route(Get, "/actuator/health", NO_PERMISSION)
             .route(Get, "/actuator/health/readiness", NO_PERMISSION),
-        handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::Text))
+        handler!(|api, _| node::health_reply(&api.info, Liveness, ResponseFormat::Text))
             .public()
             .v1_format(Format::Text)
-            .legacy(Get, "/v1/console/health/liveness", Console, NO_PERMISSION),
-        handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::Text))
+            .legacy_route(Get, "/v1/console/health/liveness", Console, NO_PERMISSION),
+        handler!(|api, _| node::health_reply(&api.info, Readiness, ResponseFormat::Text))
             .public()
             .v1_format(Format::Text)
-            .legacy(Get, "/v1/console/health/readiness", Console, NO_PERMISSION),
-        handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::Envelope))
+            .legacy_route(Get, "/v1/console/health/readiness", Console, NO_PERMISSION),
+        handler!(|api, _| node::health_reply(&api.info, Liveness, ResponseFormat::Envelope))
             .public()
-            .legacy(Get, "/v2/console/health/liveness", Console, NO_PERMISSION)
+            .legacy_route(Get, "/v2/console/health/liveness", Console, NO_PERMISSION)
             .route(Get, "/v3/admin/core/state/liveness", NO_PERMISSION),
-        handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::Envelope))
+        handler!(|api, _| node::health_reply(&api.info, Readiness, ResponseFormat::Envelope))
             .public()
-            .legacy(Get, "/v2/console/health/readiness", Console, NO_PERMISSION)
+            .legacy_route(Get, "/v2/console/health/readiness", Console, NO_PERMISSION)
             .route(Get, "/v3/admin/core/state/readiness", NO_PERMISSION)
-            // Not in Nacos, but requested by nacos-maintainer-client 3.1.
+            // Nacos lacks this route, but nacos-maintainer-client 3.1 requests it.
             .route(Get, "/v3/admin/core/ops/readiness", NO_PERMISSION),
-        handler!(|api, _| node::health(&api.info, Liveness, ResponseFormat::StrictEnvelope))
+        handler!(|api, _| node::health_reply(&api.info, Liveness, ResponseFormat::StrictEnvelope))
             .public()
             .route(Get, "/v3/console/health/liveness", NO_PERMISSION),
-        handler!(|api, _| node::health(&api.info, Readiness, ResponseFormat::StrictEnvelope))
+        handler!(|api, _| node::health_reply(&api.info, Readiness, ResponseFormat::StrictEnvelope))
             .public()
             .route(Get, "/v3/console/health/readiness", NO_PERMISSION),
-        handler!(|api, _| response::result(node::state_map(api).as_bytes())).public().route(
-            Get,
-            "/v3/admin/core/state",
-            NO_PERMISSION,
-        ),
-        handler!(|api, _| reply::json(StatusCode::OK, node::state_map(api)))
+        handler!(|api, _| response::result(node::server_state_json(api).as_bytes()))
+            .public()
+            .route(Get, "/v3/admin/core/state", NO_PERMISSION),
+        handler!(|api, _| reply::json(StatusCode::OK, node::server_state_json(api)))
             .public()
             .format(Format::Json)
-            .legacy(Get, "/v1/console/server/state", Console, NO_PERMISSION)
+            .legacy_route(Get, "/v1/console/server/state", Console, NO_PERMISSION)
             .route(Get, "/v3/console/server/state", NO_PERMISSION),
         handler!(|api, _| describe::openapi_response(api)).public().route(
             Get,
@@ -70,12 +68,12 @@ pub static OPERATIONS: &[Operation] =
             NO_PERMISSION,
         ),
         // Server lists are public, for clients that have no token yet.
-        handler!(address::default_list).public().v1_format(Format::Text).route(
+        handler!(address::get_default_server_list).public().v1_format(Format::Text).route(
             Get,
             "/serverlist",
             NO_PERMISSION,
         ),
-        handler!(address::list).public().v1_format(Format::Text).route(
+        handler!(address::get_server_list).public().v1_format(Format::Text).route(
             Any,
             PRODUCT_LIST,
             NO_PERMISSION,
@@ -95,9 +93,9 @@ pub static OPERATIONS: &[Operation] =
             .route(Delete, "/v1/as/nodes", NO_PERMISSION),
         Operation::unsupported(INNER_REASON)
             .config()
-            .legacy(Get, "/v1/cs/communication/configWatchers", Inner, READ_INNER)
-            .legacy(Get, "/v1/cs/communication/watcherConfigs", Inner, READ_INNER),
-        Operation::unsupported(INNER_REASON).legacy(
+            .legacy_route(Get, "/v1/cs/communication/configWatchers", Inner, READ_INNER)
+            .legacy_route(Get, "/v1/cs/communication/watcherConfigs", Inner, READ_INNER),
+        Operation::unsupported(INNER_REASON).legacy_route(
             Post,
             "/v1/core/cluster/report",
             Inner,

@@ -1,5 +1,3 @@
-//! Errors of scheduled backups.
-
 use crate::local_admin::wire::CommandError;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,7 +13,7 @@ pub struct FileError {
 
 impl FileError {
     /// Returns a closure for `map_err`. `action` is a verb such as "create".
-    pub fn at(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
+    pub fn wrapper(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self { action, path, source }
     }

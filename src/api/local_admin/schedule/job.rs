@@ -45,7 +45,7 @@ impl Job<'_> {
             return Ok(delay);
         }
         self.check_space(store.state_bytes)?;
-        let staged = series.staging();
+        let staged = series.staging_path();
         let manifest = self.write_and_verify(&staged)?;
         series.commit(&staged, &manifest)?;
         let pruned = series.prune(settings.keep, || metrics.deleted.inc());
@@ -63,7 +63,7 @@ impl Job<'_> {
         let data = &self.schedule.data;
         let stream = client::connect(data)
             .and_then(|stream| stream.ok_or_else(|| io::ErrorKind::NotConnected.into()))
-            .map_err(FileError::at("connect to", &data.join(socket::FILE)))?;
+            .map_err(FileError::wrapper("connect to", &data.join(socket::FILE)))?;
         Ok(client::call(stream, request, sink)?)
     }
 
@@ -82,13 +82,13 @@ impl Job<'_> {
         let device = |path: &Path| {
             fs::metadata(path)
                 .map(|metadata| metadata.dev())
-                .map_err(FileError::at("inspect", path))
+                .map_err(FileError::wrapper("inspect", path))
         };
         if device(&settings.directory)? != device(data)? {
             return Ok(());
         }
         let system = rustix::fs::statvfs(data).map_err(io::Error::from);
-        let system = system.map_err(FileError::at("inspect", data))?;
+        let system = system.map_err(FileError::wrapper("inspect", data))?;
         let free_bytes = system.f_bavail.saturating_mul(system.f_frsize);
         let needed_bytes = state_bytes.saturating_add(*reserve_bytes);
         if free_bytes < needed_bytes {
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_restart_resumes_the_interval_unless_the_clock_went_back() {
+    fn backup_interval_resumes_after_restart_unless_the_clock_went_back() {
         let minute = Duration::from_secs(60);
         assert_eq!(time_until_due(minute, 100_000, 145_000), Some(Duration::from_secs(15)));
         assert_eq!(time_until_due(minute, 100_000, 160_001), None);

@@ -26,7 +26,6 @@ pub struct Identity {
     node: String,
 }
 
-/// A complete backup that the schedule made.
 #[derive(Debug)]
 pub struct Backup {
     sequence: u64,
@@ -70,11 +69,11 @@ impl Series {
         create_directory(&path)?;
         let lock_path = path.join(LOCK_FILE);
         let lock = File::options().create(true).append(true).open(&lock_path);
-        let lock = lock.map_err(FileError::at("create", &lock_path))?;
-        lock.try_lock().map_err(io::Error::from).map_err(FileError::at("lock", &lock_path))?;
+        let lock = lock.map_err(FileError::wrapper("create", &lock_path))?;
+        lock.try_lock().map_err(io::Error::from).map_err(FileError::wrapper("lock", &lock_path))?;
         let mut series = Self { path, backups: Vec::new(), sequence: 0, lock };
         series.clear_staging()?;
-        series.scan(&identity).map_err(FileError::at("list", &series.path))?;
+        series.scan(&identity).map_err(FileError::wrapper("list", &series.path))?;
         Ok(series)
     }
 
@@ -85,7 +84,7 @@ impl Series {
             let sequence = name.split_once('-').and_then(|(number, _)| number.parse().ok());
             let Some(sequence) = sequence else { continue };
             self.sequence = self.sequence.max(sequence);
-            let backup = read_complete(&entry.path())
+            let backup = read_complete_manifest(&entry.path())
                 .filter(|stored| stored.cluster == identity.cluster && stored.node == identity.node)
                 .map(|manifest| Backup::new(sequence, &manifest));
             self.backups.extend(backup.filter(|backup| backup.name() == name));
@@ -99,7 +98,7 @@ impl Series {
     }
 
     /// The path at which the next backup is written before [`Series::commit`].
-    pub fn staging(&self) -> PathBuf {
+    pub fn staging_path(&self) -> PathBuf {
         self.path.join(STAGING).join("backup")
     }
 
@@ -107,11 +106,11 @@ impl Series {
     pub fn commit(&mut self, staged: &Path, manifest: &Manifest) -> Result<(), FileError> {
         let backup = Backup::new(self.sequence.saturating_add(1), manifest);
         let target = self.path.join(backup.name());
-        fs::rename(staged, &target).map_err(FileError::at("create", &target))?;
+        fs::rename(staged, &target).map_err(FileError::wrapper("create", &target))?;
         // Also syncs the parent, because the series directory may be new.
         for directory in self.path.ancestors().take(2) {
             let synced = File::open(directory).and_then(|directory| directory.sync_all());
-            synced.map_err(FileError::at("sync", directory))?;
+            synced.map_err(FileError::wrapper("sync", directory))?;
         }
         self.sequence = backup.sequence;
         self.backups.push(backup);
@@ -132,7 +131,8 @@ impl Series {
             }
             let path = self.path.join(self.backups[position].name());
             self.clear_staging()?;
-            fs::rename(&path, self.path.join(STAGING)).map_err(FileError::at("delete", &path))?;
+            fs::rename(&path, self.path.join(STAGING))
+                .map_err(FileError::wrapper("delete", &path))?;
             self.backups.remove(position);
             deleted();
         }
@@ -143,7 +143,7 @@ impl Series {
         let staging = self.path.join(STAGING);
         match fs::remove_dir_all(&staging) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => removed.map_err(FileError::at("delete", &staging)),
+            removed => removed.map_err(FileError::wrapper("delete", &staging)),
         }
     }
 }
@@ -159,11 +159,11 @@ impl Drop for Series {
 
 fn create_directory(path: &Path) -> Result<(), FileError> {
     let created = DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path);
-    created.map_err(FileError::at("create", path))
+    created.map_err(FileError::wrapper("create", path))
 }
 
 /// The manifest of a directory that holds only a complete backup. Does not follow symbolic links.
-fn read_complete(path: &Path) -> Option<Manifest> {
+fn read_complete_manifest(path: &Path) -> Option<Manifest> {
     let size = |name| fs::symlink_metadata(path.join(name)).ok().filter(fs::Metadata::is_file);
     let is_backup = fs::symlink_metadata(path).ok()?.is_dir()
         && fs::read_dir(path).ok()?.count() == 2

@@ -22,7 +22,7 @@ const DEPTH_MAX: usize = 16;
 /// The content of `.metadata.yml`. A `metadata` key without a value is an empty list.
 #[derive(Debug, Deserialize)]
 struct Document {
-    #[serde(default, deserialize_with = "list")]
+    #[serde(default, deserialize_with = "deserialize_entry_list")]
     metadata: Option<Vec<MetadataEntry>>,
 }
 
@@ -38,15 +38,16 @@ struct MetadataEntry {
     r#type: Option<String>,
 }
 
-fn list<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Vec<MetadataEntry>>, D::Error> {
+fn deserialize_entry_list<'de, D: Deserializer<'de>>(
+    value: D,
+) -> Result<Option<Vec<MetadataEntry>>, D::Error> {
     Option::deserialize(value).map(|list| Some(list.unwrap_or_default()))
 }
 
-/// Parses `.metadata.yml`.
 pub fn parse(text: &str) -> Result<Vec<Item>, ArchiveError> {
     let invalid = |reason: String| ArchiveError::Metadata(format!("{METADATA}: {reason}"));
     let document: Document =
-        serde_saphyr::from_str_with_options(&escape_unprintable(text), options())
+        serde_saphyr::from_str_with_options(&escape_unprintable(text), parser_options())
             .map_err(|error| invalid(describe_error(&error)))?;
     let list =
         document.metadata.ok_or_else(|| invalid("the list 'metadata' is missing".to_owned()))?;
@@ -71,7 +72,7 @@ pub fn parse(text: &str) -> Result<Vec<Item>, ArchiveError> {
 }
 
 /// Parser options. Servers may write duplicate keys; the last one wins.
-fn options() -> Options {
+fn parser_options() -> Options {
     let nodes = ENTRIES_MAX * NODES_PER_CONFIG_MAX;
     serde_saphyr::options! {
         budget: serde_saphyr::budget! {
@@ -166,7 +167,6 @@ pub fn parse_app_names(text: &str) -> Result<HashMap<&str, &str>, ArchiveError> 
     Ok(lines().map(|(key, name)| (key.trim(), name.trim())).collect())
 }
 
-/// The key of a config in `.meta.yml`.
 pub fn app_name_key(group: &str, data_id: &str) -> String {
     match data_id.rsplit_once('.') {
         Some((before, after)) => format!("{group}.{before}~{after}.app"),

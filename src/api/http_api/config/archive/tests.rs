@@ -3,7 +3,7 @@
 use super::*;
 use proptest::prelude::*;
 
-fn item(data_id: &str, content: &str) -> Item {
+fn archived_config(data_id: &str, content: &str) -> Item {
     Item {
         data_id: data_id.to_owned(),
         group: "G".to_owned(),
@@ -34,7 +34,7 @@ fn large_archive_is_written_in_bounded_chunks() {
         format!("{:08x}", state >> 32)
     };
     let content: String = (0..8_192).map(|_| noise()).collect();
-    let items: Vec<_> = (0..64).map(|n| item(&format!("{n}.yaml"), &content)).collect();
+    let items: Vec<_> = (0..64).map(|n| archived_config(&format!("{n}.yaml"), &content)).collect();
     let mut writer = ArchiveWriter::new(items.iter().cloned(), MetadataFormat::New);
     let (mut packed, mut chunk_count) = (Vec::new(), 0);
     loop {
@@ -52,7 +52,7 @@ fn large_archive_is_written_in_bounded_chunks() {
 
 #[test]
 fn pack_and_unpack_round_trip() {
-    let items = vec![item("a.yaml", "x: 1\n"), item("b", "\u{4f60}")];
+    let items = vec![archived_config("a.yaml", "x: 1\n"), archived_config("b", "\u{4f60}")];
     let packed = pack(items.iter().cloned(), MetadataFormat::New).unwrap();
     let unpacked = unpack(&packed, false).unwrap();
     assert_eq!(unpacked, UnpackedArchive { items: items.clone(), unrecognized: vec![] });
@@ -80,7 +80,7 @@ fn zip_file(entries: &[(&str, &[u8])]) -> Vec<u8> {
 }
 
 /// The configs as `group/dataId type content`, and the names of the other entries.
-fn summary(unpacked: &UnpackedArchive) -> (Vec<String>, Vec<&str>) {
+fn summarize(unpacked: &UnpackedArchive) -> (Vec<String>, Vec<&str>) {
     let describe = |item: &Item| {
         format!("{}/{} {} {}", item.group, item.data_id, item.config_type, item.content)
     };
@@ -127,7 +127,7 @@ fn metadata_accepts_any_yaml_style() {
         let source = String::from_utf8_lossy(&text);
         let unpacked = unpack(&zip_file(&[(METADATA, &text), ("G/a", b"1")]), false);
         let unpacked = unpacked.unwrap_or_else(|bad| panic!("{source}: {bad:?}"));
-        assert_eq!(summary(&unpacked), (vec!["G/a yaml 1".to_owned()], vec![]), "{source}");
+        assert_eq!(summarize(&unpacked), (vec!["G/a yaml 1".to_owned()], vec![]), "{source}");
         assert_eq!(unpacked.items[0].description, "x y", "{source}");
     }
 }
@@ -198,7 +198,7 @@ const SPECIAL_CHARS: &str = "[\\x01-\\xff\u{2028}\u{feff}\u{fffe}\u{ffff}]{0,9}"
 proptest! {
     #[test]
     fn any_description_round_trips(text in "\\PC{0,40}", odd in SPECIAL_CHARS) {
-        let item = Item { description: text + &odd, ..item("a", "") };
+        let item = Item { description: text + &odd, ..archived_config("a", "") };
         let described = format!("metadata:\n{}", metadata::encode_item(&item));
         prop_assert_eq!(metadata::parse(&described), Ok(vec![item]));
     }
@@ -229,7 +229,7 @@ fn non_config_entries_are_reported_and_skipped() {
         ("../../etc", b"x"),
     ];
     let unpacked = unpack(&zip_file(&entries), true).unwrap();
-    let (configs, others) = summary(&unpacked);
+    let (configs, others) = summarize(&unpacked);
     assert_eq!(configs, ["G/a.yaml yaml a: 1"]);
     assert_eq!(others[..4], ["../../etc", ".DS_Store", "G/b.yaml", "G/deeper/c"]);
     assert_eq!(others[4..], ["__MACOSX/._G", "__MACOSX/G/._a.yaml", "notes"]);
@@ -241,7 +241,7 @@ fn non_config_entries_are_reported_and_skipped() {
                    - {group: G/deeper, dataId: c, type: text}\n";
     let entries = [&entries[..], &[(METADATA, listed)]].concat();
     let unpacked = unpack(&zip_file(&entries), false).unwrap();
-    let (configs, others) = summary(&unpacked);
+    let (configs, others) = summarize(&unpacked);
     assert_eq!(configs, ["G/a.yaml yaml a: 1"]);
     assert_eq!(others[..4], ["G/b.yaml", "G/gone", "G/deeper/c", "../../etc"]);
     let actual_reasons = reasons(&unpacked);
@@ -291,8 +291,8 @@ fn entry_paths_are_normalized() {
         ("export/.DS_Store", b"\0"),
         ("__MACOSX/export/._G", APPLE_DOUBLE),
     ];
-    type Case<'a> = (&'a [(&'a str, &'a [u8])], &'a [&'a str]);
-    let cases: [Case<'_>; 3] = [
+    type TestCase<'a> = (&'a [(&'a str, &'a [u8])], &'a [&'a str]);
+    let cases: [TestCase<'_>; 3] = [
         (&[("G\\a", b"x"), (METADATA, listed)], &[]),
         (&[("./G/a", b"x"), ("./.metadata.yml", listed)], &[]),
         // The directory of an unpacked export, repacked.
@@ -301,12 +301,12 @@ fn entry_paths_are_normalized() {
     for (entries, others) in cases {
         for may_be_old in [false, true] {
             let unpacked = unpack(&zip_file(entries), may_be_old).unwrap();
-            assert_eq!(summary(&unpacked), (vec!["G/a text x".to_owned()], others.to_vec()));
+            assert_eq!(summarize(&unpacked), (vec!["G/a text x".to_owned()], others.to_vec()));
         }
     }
     let configs = |names: [&str; 3]| {
         let unpacked = unpack(&zip_file(&names.map(|name| (name, &b"x"[..]))), true).unwrap();
-        summary(&unpacked).0
+        summarize(&unpacked).0
     };
     assert_eq!(configs(["export/G/a", "export/H/b", "export/.x"]), ["G/a text x", "H/b text x"]);
     // Not a common top-level directory: `G` is a group, and `G/H/b` is nested too deeply.

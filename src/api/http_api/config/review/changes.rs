@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     /// The lines of all hunks: kind, numbers and parts.
-    fn lines(changes: &Value) -> Vec<String> {
+    fn flatten_hunks(changes: &Value) -> Vec<String> {
         let hunks = changes["hunks"].as_array().expect("hunks").iter();
         let lines = hunks.flat_map(|hunk| hunk.as_array().expect("lines"));
         let number = |value: &Value| value.as_u64().map_or("·".to_owned(), |n| n.to_string());
@@ -114,7 +114,7 @@ mod tests {
         let after = before.replace("line 10\n", "line ten\n");
         let changes = diff_json(&before, &after);
         assert_eq!((&changes["added"], &changes["cut"]), (&json!(1), &json!(1)));
-        let rendered = lines(&changes);
+        let rendered = flatten_hunks(&changes);
         assert_eq!(rendered.len(), 8);
         assert_eq!(rendered[0], "7 7  line 7");
         assert_eq!(rendered[3..5], ["10 · -line |10", "· 10 +line |ten"]);
@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn line_endings_are_compared() {
         let changes = diff_json("a\r\nb", "a\nb");
-        assert_eq!(lines(&changes)[..2], ["1 · -a\r", "· 1 +a"]);
+        assert_eq!(flatten_hunks(&changes)[..2], ["1 · -a\r", "· 1 +a"]);
         let changes = diff_json("a\nb", "a\nb\n");
         let last = &changes["hunks"][0];
         assert_eq!((&last[1]["isOpen"], &last[2]["isOpen"]), (&json!(true), &json!(false)));
@@ -137,6 +137,9 @@ mod tests {
             (0..60_000).map(|at| format!("{}\n", word(at))).collect::<String>()
         };
         let changes = diff_json(&text(1), &text(3));
-        assert_eq!((&changes["isWhole"], lines(&changes).len()), (&json!(false), DIFF_LINES_MAX));
+        assert_eq!(
+            (&changes["isWhole"], flatten_hunks(&changes).len()),
+            (&json!(false), DIFF_LINES_MAX)
+        );
     }
 }

@@ -15,16 +15,15 @@ use std::net::IpAddr;
 /// A service with more instances is filtered and sorted in a background job, not on the core.
 const INLINE_INSTANCES_MAX: usize = 256;
 
-pub struct Listing {
+pub struct InstancePage {
     pub match_count: usize,
-    /// One page of the matching instances, in Nacos' format.
     pub instances: Vec<Value>,
-    pub counts: Counts,
+    pub counts: InstanceCounts,
 }
 
 /// Counts for the whole service, regardless of the filter.
 #[derive(Serialize)]
-pub struct Counts {
+pub struct InstanceCounts {
     all: usize,
     healthy: usize,
     disabled: usize,
@@ -69,12 +68,12 @@ impl Filter {
 }
 
 /// Up to `items` instances, beginning with match number `start`.
-pub async fn page(
+pub async fn instance_page(
     api: &Api,
     input: &Input<'_>,
     start: usize,
     items: usize,
-) -> Result<Listing, CallError> {
+) -> Result<InstancePage, CallError> {
     let filter = Filter::from_input(input)?;
     let call = Call::Service { name: input.name()?, with_instances: true };
     let service = match api.call_shard(call).await? {
@@ -95,7 +94,7 @@ fn build_listing(
     filter: &Filter,
     start: usize,
     items: usize,
-) -> serde_json::Result<Listing> {
+) -> serde_json::Result<InstancePage> {
     // Overrides apply to an address, so several registrations of one address are one row.
     let mut hosts: Vec<_> = service
         .hosts
@@ -108,7 +107,7 @@ fn build_listing(
     hosts.dedup_by_key(|(address, _)| *address);
     let hosts = || hosts.iter().map(|(_, host)| *host);
     let count = |is_counted: fn(&Host) -> bool| hosts().filter(|host| is_counted(host)).count();
-    let counts = Counts {
+    let counts = InstanceCounts {
         all: hosts().count(),
         healthy: count(Host::healthy),
         disabled: count(|host| !host.enabled()),
@@ -123,7 +122,7 @@ fn build_listing(
         serde_json::from_slice(&out)
     };
     let instances = matches.iter().skip(start).take(items).map(as_json);
-    Ok(Listing {
+    Ok(InstancePage {
         match_count: matches.len(),
         instances: instances.collect::<Result<_, _>>()?,
         counts,

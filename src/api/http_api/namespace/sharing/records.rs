@@ -73,14 +73,14 @@ fn header(api: &Api, input: &Input<'_>, fields: [String; 4]) -> Result<Header, C
 }
 
 pub async fn put_export(api: &Api, input: &Input<'_>) -> JsonResult {
-    let body: ExportBody = input.object()?;
+    let body: ExportBody = input.json_body()?;
     let header = header(api, input, [body.kind, body.group_name, body.pattern, body.comment])?;
     let export = Export { header, consumers: body.consumers.into_iter().collect() };
     commit(api, input, Edit::PutExport { export }).await
 }
 
 pub async fn put_link(api: &Api, input: &Input<'_>) -> JsonResult {
-    let body: LinkBody = input.object()?;
+    let body: LinkBody = input.json_body()?;
     let mode = body.mode.map_or(Some(Mode::Fallback), |mode| Mode::from_name(&mode));
     let sources = body.sources.into_iter().map(|source| Source {
         site: String::new(),
@@ -115,8 +115,8 @@ async fn commit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
         kind: ResourceKind::Config,
         name: "",
     };
-    // A link changes what its namespace serves. An export grants nothing that the policy service
-    // denies, because each read is also checked against its sources.
+    // Only a link needs the policy check, because it changes what its namespace serves. An export
+    // bypasses no policy, because each read is also checked against its sources.
     if edit.target().0 == Side::Link && !input.namespace_access.allows(Action::Write, &all) {
         return Err(identity::denial_rejection(Denial::PolicyDenied));
     }

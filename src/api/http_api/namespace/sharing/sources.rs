@@ -64,7 +64,7 @@ fn linked_names(tables: &Tables, kind: Kind, namespace: &str) -> Vec<[[String; 3
     names
 }
 
-pub async fn linked(api: &Api, input: &Input<'_>, kind: Kind) -> JsonResult {
+pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> JsonResult {
     validate::read::check_ready(&api.tables)?;
     let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
     let (start, items) = Page { page_no, page_size }.range();
@@ -99,7 +99,7 @@ pub async fn linked(api: &Api, input: &Input<'_>, kind: Kind) -> JsonResult {
     Ok(json!({ "totalCount": count, "pageItems": rows }))
 }
 
-pub async fn service(api: &Api, input: &Input<'_>) -> JsonResult {
+pub async fn get_service_sources(api: &Api, input: &Input<'_>) -> JsonResult {
     let key = validate::call::key_of(&input.name()?, api.info.config.param_check)?;
     let (found, rules) = (service_sources(api, key.parts()).await?, api.tables.sharing().rules());
     let hosts = found.selection.included().iter().flat_map(|source| source.hosts());
@@ -143,7 +143,7 @@ fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Valu
     })
 }
 
-pub fn config(api: &Api, input: &Input<'_>) -> JsonResult {
+pub fn get_config_sources(api: &Api, input: &Input<'_>) -> JsonResult {
     let parts = [input.required("dataId")?, input.required("groupName")?, namespace(input)?];
     let name = validate::config::http_name(parts.map(Some), &api.info.config)?;
     validate::read::check_ready(&api.tables)?;

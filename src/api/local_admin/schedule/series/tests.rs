@@ -19,13 +19,13 @@ impl TempBackupDir {
     /// One run of the schedule; returns the path of the new backup.
     fn back_up(&self, node: &str, index: u64, made_ms: u64, keep: usize) -> PathBuf {
         let mut series = self.open(node).unwrap();
-        let staged = series.staging();
+        let staged = series.staging_path();
         series.commit(&staged, &write_backup(&staged, node, index, made_ms)).unwrap();
         series.prune(keep, || ()).unwrap();
         series.path.join(series.backups.last().unwrap().name())
     }
 
-    fn sequences(&self, node: &str) -> Vec<u64> {
+    fn sequence_numbers(&self, node: &str) -> Vec<u64> {
         self.open(node).unwrap().backups().iter().map(|backup| backup.sequence).collect()
     }
 }
@@ -57,12 +57,12 @@ fn backup_directory_names_are_stable() {
 }
 
 #[test]
-fn retention_ignores_the_clock() {
+fn retention_orders_backups_by_sequence_not_time() {
     let root = TempBackupDir::new("clock");
     for (index, made_ms) in (1..).zip([9_000_000_000_000, 1_800_000_000_000, 0, 0]) {
         root.back_up("n", index, made_ms, 2);
     }
-    assert_eq!(root.sequences("n"), [3, 4]);
+    assert_eq!(root.sequence_numbers("n"), [3, 4]);
     assert_eq!(fs::read_dir(root.0.join("c-n")).unwrap().count(), 3, "two backups and the lock");
 }
 
@@ -72,7 +72,7 @@ fn rollback_keeps_backups_with_higher_log_index() {
     for index in [100, 50, 51, 52] {
         root.back_up("n", index, 0, 1);
     }
-    assert_eq!(root.sequences("n"), [1, 4]);
+    assert_eq!(root.sequence_numbers("n"), [1, 4]);
 }
 
 #[test]
@@ -82,14 +82,14 @@ fn stale_backups_do_not_displace_current_ones() {
     root.back_up("n", 2, 0, 2);
     for _ in 0..3 {
         let mut series = root.open("n").unwrap();
-        let staged = series.staging();
+        let staged = series.staging_path();
         let head = json!({"node": "n", "index": 3, "stale": "no quorum"});
         series.commit(&staged, &write_backup_with(&staged, head, 0)).unwrap();
         series.prune(2, || ()).unwrap();
     }
-    assert_eq!(root.sequences("n"), [1, 2, 5]);
+    assert_eq!(root.sequence_numbers("n"), [1, 2, 5]);
     root.back_up("n", 4, 0, 2);
-    assert_eq!(root.sequences("n"), [2, 6]);
+    assert_eq!(root.sequence_numbers("n"), [2, 6]);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn retention_ignores_unrecognized_directories() {
     let other = root.back_up("other", 1, 0, 1);
 
     root.back_up("n", 6, 0, 2);
-    assert_eq!(root.sequences("n"), [1, 7]);
+    assert_eq!(root.sequence_numbers("n"), [1, 7]);
     root.back_up("n", 7, 0, 1);
     assert!(!good.exists());
     for kept in [truncated, corrupt, pinned, linked, manual, misplaced, other] {
@@ -121,7 +121,7 @@ fn retention_ignores_unrecognized_directories() {
 fn interrupted_backup_is_removed_and_older_ones_are_kept() {
     let root = TempBackupDir::new("interrupted");
     root.back_up("n", 1, 0, 1);
-    let staged = root.open("n").unwrap().staging();
+    let staged = root.open("n").unwrap().staging_path();
     write_backup(&staged, "n", 2, 0);
     let series = root.open("n").unwrap();
     assert!(!staged.exists());
@@ -132,7 +132,7 @@ fn interrupted_backup_is_removed_and_older_ones_are_kept() {
 fn series_lock_rejects_second_writer() {
     let root = TempBackupDir::new("locked");
     let first = root.open("n").unwrap();
-    write_backup(&first.staging(), "n", 1, 0);
+    write_backup(&first.staging_path(), "n", 1, 0);
     assert!(root.open("n").unwrap_err().to_string().starts_with("failed to lock"));
-    assert!(first.staging().exists());
+    assert!(first.staging_path().exists());
 }
