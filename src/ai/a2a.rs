@@ -12,7 +12,7 @@ use crate::lifecycle::{ResourceType, Resources};
 use crate::record::{Record, Version};
 use crate::store::{ConfigFile, Key, Store};
 use crate::{Context, Document, Error, Response, Result, Route, Rpc, document, search, work};
-use card::{Content, Registration};
+use card::{CardContent, RegistrationType};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ pub fn rpcs() -> Vec<Rpc> {
             "agentCardDetailInfo",
             query_rpc,
         ),
-        Rpc::new("ReleaseAgentCardRequest", "ReleaseAgentCardResponse", Write, NAME, release),
+        Rpc::new("ReleaseAgentCardRequest", "ReleaseAgentCardResponse", Write, NAME, release_card),
         Rpc::new("AgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::handle_single)
             .ephemeral(),
         Rpc::new("BatchAgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::handle_batch)
@@ -36,22 +36,26 @@ pub fn rpcs() -> Vec<Rpc> {
 
 pub fn routes() -> Vec<Route> {
     let named = [
-        Route::admin(Get, "/a2a", get).parameters("agentName! version registrationType"),
+        Route::admin(Get, "/a2a", get_card).parameters("agentName! version registrationType"),
         Route::admin(Post, "/a2a", create).parameters("&agentCard! agentName registrationType"),
         Route::admin(Put, "/a2a", update)
             .parameters("&agentCard! agentName registrationType setAsLatest:b"),
         Route::admin(Delete, "/a2a", delete).parameters("agentName! version"),
-        Route::admin(Get, "/a2a/version/list", versions).parameters("agentName!"),
+        Route::admin(Get, "/a2a/version/list", list_versions).parameters("agentName!"),
     ];
     let list =
         Route::admin(Get, "/a2a/list", list).parameters("agentName search pageNo:i pageSize:i");
-    named.into_iter().map(|route| route.named("agentName")).chain([list.authenticated()]).collect()
+    named
+        .into_iter()
+        .map(|route| route.name_param("agentName"))
+        .chain([list.login_only()])
+        .collect()
 }
 
 pub(crate) struct Agent;
 
 impl ResourceType for Agent {
-    type Content = Content;
+    type CardContent = CardContent;
     const KIND: &'static str = "agent";
     const PATH: &'static str = "/a2a";
     const NAME_FIELD: &'static str = "agentName";
@@ -59,7 +63,7 @@ impl ResourceType for Agent {
     fn version_files(
         record: &Record,
         version: &Version,
-        content: &Content,
+        content: &CardContent,
     ) -> Result<Vec<ConfigFile>> {
         Ok(vec![layout::card_file(record, version, content)])
     }
@@ -73,7 +77,7 @@ impl ResourceType for Agent {
         vec![layout::index_key(&record.name)]
     }
 
-    fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<ConfigFile>> {
+    fn index_files(record: &Record, latest: Option<&CardContent>) -> Result<Vec<ConfigFile>> {
         Ok(Vec::from_iter(latest.map(|content| layout::index_file(record, content))))
     }
 
@@ -94,7 +98,7 @@ impl ResourceType for Agent {
         layout::read_record(store, namespace, name)
     }
 
-    fn foreign_content(store: &Store, record: &Record, version: &Version) -> Result<Content> {
+    fn foreign_content(store: &Store, record: &Record, version: &Version) -> Result<CardContent> {
         layout::read_content(store, record, version)
     }
 
@@ -108,34 +112,35 @@ fn optional_param<'a>(cx: &'a Context, name: &str) -> Option<&'a str> {
     cx.param(name).filter(|value| *value != "None")
 }
 
-fn registration(cx: &Context) -> Result<Option<Registration>> {
-    optional_param(cx, "registrationType").map(Registration::parse).transpose()
+fn registration_param(cx: &Context) -> Result<Option<RegistrationType>> {
+    optional_param(cx, "registrationType").map(RegistrationType::parse).transpose()
 }
 
 /// Returns the agent card as Nacos' `AgentCardDetailInfo`.
-async fn query(
+async fn query_card(
     cx: &Context,
     requested: Option<&str>,
     registration: Option<&str>,
 ) -> Result<Document> {
     let (name, resources) = (cx.required("agentName")?, Resources::<Agent>::new(cx));
-    let registration = registration.map(Registration::parse).transpose()?;
+    let registration = registration.map(RegistrationType::parse).transpose()?;
     let record = resources.get(name).await?;
     let version = record.resolve(requested, None).ok_or_else(|| {
         let version = requested.unwrap_or("latest");
         Error::not_found(format!("version `{version}` of agent `{name}` not found"))
     })?;
-    let encode = |content: Content| {
-        // Complete the card again: one stored by an older release may lack 0.x or 1.0 fields.
-        let mut card = Content::new(content.card, content.registration)?.into_json();
+    let encode = |content: CardContent| {
+        // Fill in missing fields again: a card stored by an older release may lack 0.x or 1.0
+        // fields.
+        let mut card = CardContent::new(content.card, content.registration)?.into_json();
         let names = endpoints::ADDRESS_MEMBERS.into_iter().chain(["registrationType"]);
         let variable = names.map(|name| (name, document::remove(&mut card, name))).collect();
         Ok(Entry::new(work::encode(b"", &card, b"")?, variable))
     };
     let entry = resources.cached_derivation((&record, version), "card", encode).await?;
     let mut card = entry.copy_tree()?;
-    let stored = || Registration::parse(card["registrationType"].as_str().unwrap_or_default());
-    if registration.map_or_else(stored, Ok)? == Registration::Service {
+    let stored = || RegistrationType::parse(card["registrationType"].as_str().unwrap_or_default());
+    if registration.map_or_else(stored, Ok)? == RegistrationType::Service {
         endpoints::inject_endpoints(cx, name, &version.version, &mut card).await?;
     }
     card["latestVersion"] = record.latest().is_some_and(|it| it.version == version.version).into();
@@ -145,15 +150,15 @@ async fn query(
 async fn query_rpc(cx: &Context) -> Result<Document> {
     let (mut version, mut registration) = (cx.param("version"), cx.param("registrationType"));
     // `get_agent_card` of the Python SDK 3.2.0 swaps these two parameters.
-    let is_registration = |text: &str| Registration::parse(text).is_ok();
+    let is_registration = |text: &str| RegistrationType::parse(text).is_ok();
     if version.is_none_or(is_registration) && !registration.is_some_and(is_registration) {
         (version, registration) = (registration, version);
     }
-    query(cx, version, registration).await
+    query_card(cx, version, registration).await
 }
 
-async fn get(cx: &Context) -> Result<Response> {
-    query(cx, optional_param(cx, "version"), optional_param(cx, "registrationType"))
+async fn get_card(cx: &Context) -> Result<Response> {
+    query_card(cx, optional_param(cx, "version"), optional_param(cx, "registrationType"))
         .await?
         .into_response()
 }
@@ -161,7 +166,7 @@ async fn get(cx: &Context) -> Result<Response> {
 /// Stores a version that does not exist yet. `check` may reject the agent's current state.
 async fn add_version(
     cx: &Context,
-    content: Content,
+    content: CardContent,
     as_latest: bool,
     check: impl Fn(&Record) -> Result<()>,
 ) -> Result<()> {
@@ -179,9 +184,10 @@ async fn add_version(
 
 /// Releases a card. An existing version is not an error, because every replica of an agent releases
 /// its card at startup.
-async fn release(cx: &Context) -> Result<Value> {
+async fn release_card(cx: &Context) -> Result<Value> {
     let content =
-        Content::from_request(cx, registration(cx)?.unwrap_or(Registration::Service)).await?;
+        CardContent::from_request(cx, registration_param(cx)?.unwrap_or(RegistrationType::Service))
+            .await?;
     let (name, version) = (content.name().to_owned(), content.version().to_owned());
     let as_latest = cx.flag("setAsLatest")?.unwrap_or(false);
     match add_version(cx, content, as_latest, |_| Ok(())).await {
@@ -195,7 +201,9 @@ async fn release(cx: &Context) -> Result<Value> {
 }
 
 async fn create(cx: &Context) -> Result<Response> {
-    let content = Content::from_request(cx, registration(cx)?.unwrap_or(Registration::Url)).await?;
+    let content =
+        CardContent::from_request(cx, registration_param(cx)?.unwrap_or(RegistrationType::Url))
+            .await?;
     let check = |record: &Record| match record.is_new() {
         true => Ok(()),
         false => Err(Error::conflict(format!("agent `{}` already exists", record.name))),
@@ -206,7 +214,7 @@ async fn create(cx: &Context) -> Result<Response> {
 
 /// Adds a version, or changes the registration type or the latest mark of one. Cards are immutable.
 async fn update(cx: &Context) -> Result<Response> {
-    let mut content = Content::from_request(cx, Registration::Url).await?;
+    let mut content = CardContent::from_request(cx, RegistrationType::Url).await?;
     let (name, version) = (content.name().to_owned(), content.version().to_owned());
     let as_latest = cx.flag("setAsLatest")?.unwrap_or(false);
     let resources = Resources::<Agent>::new(cx);
@@ -214,12 +222,12 @@ async fn update(cx: &Context) -> Result<Response> {
     let existing = record.version(&version);
     let base = existing.or(record.latest()).ok_or_else(|| Agent::not_found(&name))?;
     let base = resources.content(&record, base).await?;
-    content.registration = registration(cx)?.unwrap_or(base.registration);
+    content.registration = registration_param(cx)?.unwrap_or(base.registration);
     if existing.is_none() {
         add_version(cx, content, as_latest, |_| Ok(())).await?;
         return Ok(Response::ok());
     }
-    if content.card != Content::new(base.card, base.registration)?.card {
+    if content.card != CardContent::new(base.card, base.registration)?.card {
         return Err(Error::conflict(format!(
             "version `{version}` of agent `{name}` has a different card; publish a new version"
         )));
@@ -249,13 +257,13 @@ async fn delete(cx: &Context) -> Result<Response> {
     Ok(Response::ok())
 }
 
-async fn versions(cx: &Context) -> Result<Response> {
+async fn list_versions(cx: &Context) -> Result<Response> {
     let record = Resources::<Agent>::new(cx).get(cx.required("agentName")?).await?;
     Ok(Response::data(layout::version_details(&record)))
 }
 
 async fn list(cx: &Context) -> Result<Response> {
-    let (page, records) = (cx.page(100)?, search::filter::<Agent>(cx).await?);
+    let (page, records) = (cx.page(100)?, search::filter_records::<Agent>(cx).await?);
     let resources = Resources::<Agent>::new(cx);
     let (total, mut items) = (records.len(), Vec::new());
     for record in page.slice(records) {

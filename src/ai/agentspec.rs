@@ -21,14 +21,14 @@ pub struct AgentSpec;
 pub fn routes() -> Vec<Route> {
     let mut routes = vec![
         Route::client(Get, "/agentspecs", get)
-            .named("name")
-            .anonymous()
+            .name_param("name")
+            .allow_anonymous()
             .parameters("name! version label md5"),
         Route::client(Get, "/agentspecs/search", search)
-            .authenticated()
+            .login_only()
             .parameters("keyword tagsAll pageNo:i pageSize:i"),
-        Route::admin(Get, "/agentspecs/version/meta", version_meta)
-            .named("agentSpecName")
+        Route::admin(Get, "/agentspecs/version/meta", get_version_metadata)
+            .name_param("agentSpecName")
             .parameters("agentSpecName! version"),
     ];
     routes.extend(bundle::routes::<AgentSpec>());
@@ -44,11 +44,11 @@ async fn get(cx: &Context) -> Result<Response> {
 }
 
 async fn search(cx: &Context) -> Result<Response> {
-    search::page::<AgentSpec>(cx, "keyword").await
+    search::search_page::<AgentSpec>(cx, "keyword").await
 }
 
 /// Returns a version's card without the content of its resources.
-async fn version_meta(cx: &Context) -> Result<Response> {
+async fn get_version_metadata(cx: &Context) -> Result<Response> {
     let record = Resources::<AgentSpec>::new(cx).get(cx.required("agentSpecName")?).await?;
     read::card::<AgentSpec>(cx, &record, read::select_version(&record, cx.param("version"))?, false)
         .await
@@ -62,7 +62,7 @@ fn resource_data_id(id: &str) -> String {
     layout::data_id(&format!("resource_{id}.json"))
 }
 
-fn main_config(bundle: &Bundle) -> Result<String> {
+fn encode_main_config(bundle: &Bundle) -> Result<String> {
     let reference = |(path, _)| {
         let (directory, name) = layout::split_path(path);
         json!({"name": name, "type": directory})
@@ -96,7 +96,7 @@ impl ResourceType for AgentSpec {
         let manifest =
             json!({"name": Self::MAIN_FILE, "content": bundle.main_text(Self::MAIN_FILE)?});
         let mut files = vec![
-            config(Self::MAIN_FILE, main_config(bundle)?),
+            config(Self::MAIN_FILE, encode_main_config(bundle)?),
             config(MANIFEST_RESOURCE, manifest.to_string()),
         ];
         for (id, (path, file)) in bundle.resources(Self::MAIN_FILE) {
@@ -178,7 +178,7 @@ impl BundleType for AgentSpec {
     fn config_bytes(path: &str, bundle: &Bundle) -> usize {
         match bundle.files.get(path) {
             Some(file) if path != Self::MAIN_FILE => file.to_resource(path).to_string().len(),
-            _ => main_config(bundle).map_or(0, |config| config.len()),
+            _ => encode_main_config(bundle).map_or(0, |config| config.len()),
         }
     }
 }

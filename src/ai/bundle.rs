@@ -59,34 +59,34 @@ pub fn routes<T: BundleType>() -> Vec<Route> {
     let path = |suffix: &str| format!("{}{suffix}", T::PATH);
     let list = format!("{name} search bizTag scope owner pageNo:i pageSize:i");
     let mut routes = vec![
-        Route::admin(Get, &path(""), read::describe::<T>)
-            .named(name)
+        Route::admin(Get, &path(""), read::describe_resource::<T>)
+            .name_param(name)
             .parameters(format!("{name}!").leak()),
         Route::admin(Delete, &path(""), delete::<T>)
-            .named(name)
+            .name_param(name)
             .parameters(format!("{name}!").leak()),
         Route::admin(Get, &path("/list"), read::list::<T>)
-            .authenticated()
-            .anonymous()
+            .login_only()
+            .allow_anonymous()
             .parameters(list.leak()),
-        Route::admin(Get, &path("/version"), read::version::<T>)
-            .named(name)
+        Route::admin(Get, &path("/version"), read::get_version::<T>)
+            .name_param(name)
             .parameters(format!("{name}! version").leak()),
         Route::admin(Get, &path("/version/download"), read::download::<T>)
-            .named(name)
+            .name_param(name)
             .parameters(format!("{name}! version").leak()),
         Route::admin(Post, &path("/draft"), draft::create::<T>)
-            .authenticated()
+            .login_only()
             .large_body()
             .parameters(
                 format!("&{name} &{card} &basedOnVersion &targetVersion &commitMsg").leak(),
             ),
         Route::admin(Put, &path("/draft"), draft::update::<T>)
-            .authenticated()
+            .login_only()
             .large_body()
             .parameters(format!("&{card}! &{name} &version &commitMsg").leak()),
         Route::admin(Post, &path("/upload"), upload::upload_one::<T>)
-            .authenticated()
+            .login_only()
             .body_limit(body_limit::<T>())
             .parameters("%file! overwrite:b targetVersion commitMsg uploadAction"),
     ];

@@ -44,7 +44,7 @@ impl Entry {
         Self::new(Vec::new(), tree)
     }
 
-    /// A copy of the tree, if there is memory to build a response from it.
+    /// Clones the JSON tree, if there is enough memory to build a response from it.
     pub fn copy_tree(&self) -> Result<Value> {
         work::reserve(self.tree_bytes.saturating_mul(work::TREE_COPIES_MAX))
             .map(|_| self.tree.clone())
@@ -130,7 +130,7 @@ pub fn clear() -> bool {
 }
 
 /// Drops unused entries, such as those of deleted resources. Never returns.
-pub async fn expire() {
+pub async fn expire_periodically() {
     loop {
         executor::sleep(ROTATION_INTERVAL).await;
         CACHE.with_borrow_mut(Cache::rotate);

@@ -13,7 +13,7 @@ use nacre_runtime::heap;
 use nacre_shards::auth::resource::{for_ai, for_service};
 use nacre_shards::auth::{Denial, Resource, Subject};
 use nacre_shards::key::PUBLIC;
-use nacre_transport::http1::form::Part;
+use nacre_transport::http1::form::MultipartPart;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::rc::Rc;
@@ -174,7 +174,7 @@ impl Context {
             let (bytes, bytes_max) =
                 (work::tree_bytes(text.as_bytes()), heap::limit() / MEMORY_DIVISOR);
             if bytes as u64 > bytes_max {
-                metrics::limit_reached("parsed_bytes");
+                metrics::count_limit_reached("parsed_bytes");
                 return Err(Error::too_large(format!(
                     "parameter '{name}' has too many elements: it needs {} MiB of memory, and \
                      this node allows {} MiB",
@@ -210,7 +210,7 @@ impl Context {
         Ok(Page { number: positive("pageNo", 1)?, size })
     }
 
-    pub fn file(&self, name: &str) -> Option<&Part> {
+    pub fn file(&self, name: &str) -> Option<&MultipartPart> {
         self.shared.parameters.files.iter().find(|part| part.name == name)
     }
 

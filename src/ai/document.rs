@@ -1,5 +1,5 @@
-//! Users' JSON documents. They are kept as trees, so that unknown members are preserved; the
-//! members that typed clients parse are checked, because one bad document would fail their lists.
+//! Helpers for user-supplied JSON documents. They are kept as trees to preserve unknown fields. The
+//! fields that typed clients parse are validated, because one bad document would break their lists.
 
 use crate::{Context, Error, Result, work};
 use chrono::{DateTime, SecondsFormat};
@@ -21,25 +21,25 @@ impl JsonType {
     pub const STRINGS: Self = Self::List(&Self::Str);
 
     /// Checks `value`, and removes the null members of the objects that this type describes.
-    pub fn conform(self, path: &str, value: &mut Value) -> Result<()> {
+    pub fn validate(self, path: &str, value: &mut Value) -> Result<()> {
         match (self, value) {
             (Self::Str, Value::String(_)) | (Self::Bool, Value::Bool(_)) => Ok(()),
-            // The members of an undescribed object, such as a JSON schema, may need their nulls.
+            // Keep the nulls in an object without a declared type, such as a JSON schema.
             (Self::Object([]), Value::Object(_)) => Ok(()),
             (Self::Object(members), Value::Object(object)) => {
                 object.retain(|_, member| !member.is_null());
                 members.iter().try_for_each(|(name, expected_type)| match object.get_mut(*name) {
-                    Some(member) => expected_type.conform(&format!("{path}.{name}"), member),
+                    Some(member) => expected_type.validate(&format!("{path}.{name}"), member),
                     None => Ok(()),
                 })
             }
             (Self::List(expected_type), Value::Array(items)) => {
                 let path = format!("{path}[]");
-                items.iter_mut().try_for_each(|item| expected_type.conform(&path, item))
+                items.iter_mut().try_for_each(|item| expected_type.validate(&path, item))
             }
             (Self::Map(expected_type), Value::Object(object)) => {
                 let path = format!("{path}.*");
-                object.values_mut().try_for_each(|item| expected_type.conform(&path, item))
+                object.values_mut().try_for_each(|item| expected_type.validate(&path, item))
             }
             (expected_type, _) => {
                 let expected = match expected_type {
@@ -55,7 +55,7 @@ impl JsonType {
 
     pub async fn read(self, cx: &Context, name: &'static str) -> Result<Option<Value>> {
         let Some(mut value) = cx.json::<Value>(name).await? else { return Ok(None) };
-        let conform = move || self.conform(name, &mut value).map(|()| Some(value));
+        let conform = move || self.validate(name, &mut value).map(|()| Some(value));
         work::compute(cx.is_large(), conform).await?
     }
 }
@@ -85,7 +85,7 @@ pub fn without_nulls(members: Value) -> Value {
     object
 }
 
-pub fn pick(object: &Value, names: &[&str]) -> Value {
+pub fn pick_members(object: &Value, names: &[&str]) -> Value {
     without_nulls(names.iter().map(|name| (*name, object[name].clone())).collect())
 }
 

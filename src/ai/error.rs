@@ -76,7 +76,6 @@ impl Error {
         self.reason == ErrorKind::Conflict
     }
 
-    /// Whether a retry may succeed.
     pub fn is_busy(&self) -> bool {
         self.reason == ErrorKind::Busy
     }

@@ -1,4 +1,5 @@
-//! Routes of no resource type: capabilities, review pipelines and (unsupported) agent discovery.
+//! Routes that belong to no resource type: capabilities, review pipelines and agent discovery
+//! (unsupported).
 
 use crate::Verb::{Any, Get};
 use crate::{Context, Error, Response, Result, Route};
@@ -9,11 +10,11 @@ pub const RAD_UNSUPPORTED: &str =
 
 pub fn routes() -> Vec<Route> {
     let mut routes = vec![
-        Route::client(Get, "/capabilities", capabilities).authenticated(),
-        Route::admin(Get, "/pipelines/list", pipelines)
-            .named("resourceName")
+        Route::client(Get, "/capabilities", get_capabilities).login_only(),
+        Route::admin(Get, "/pipelines/list", list_pipelines)
+            .name_param("resourceName")
             .parameters("resourceType! resourceName version pageNo:i pageSize:i"),
-        Route::admin(Get, "/pipelines/detail", pipeline).parameters("pipelineId!"),
+        Route::admin(Get, "/pipelines/detail", get_pipeline).parameters("pipelineId!"),
     ];
     let rad_paths = [
         "/agents",
@@ -24,23 +25,23 @@ pub fn routes() -> Vec<Route> {
     ];
     // Require only authentication, because a 403 would make the client log in again.
     let unsupported = |path| Route::client(Any, path, reject_discovery).action(crate::Action::Read);
-    routes.extend(rad_paths.map(|path| unsupported(path).authenticated()));
+    routes.extend(rad_paths.map(|path| unsupported(path).login_only()));
     routes
 }
 
-async fn capabilities(_: &Context) -> Result<Response> {
+async fn get_capabilities(_: &Context) -> Result<Response> {
     let capabilities =
         json!({ "radV1": false, "mcp": true, "skill": true, "prompt": true, "agentSpec": true });
     Ok(Response::data(json!({ "schemaVersion": 1, "capabilities": capabilities })))
 }
 
 /// There is no review pipeline, so there are no executions.
-async fn pipelines(cx: &Context) -> Result<Response> {
+async fn list_pipelines(cx: &Context) -> Result<Response> {
     cx.required("resourceType")?;
     Ok(Response::page(0, cx.page(100)?, Vec::<Value>::new()))
 }
 
-async fn pipeline(cx: &Context) -> Result<Response> {
+async fn get_pipeline(cx: &Context) -> Result<Response> {
     cx.required("pipelineId")?;
     Err(Error::not_found("pipeline execution not found: this server has no review pipeline"))
 }

@@ -32,7 +32,7 @@ static RPCS: LazyLock<Vec<Rpc>> = LazyLock::new(crate::rpcs);
 
 pub fn serve_grpc(calls: &PayloadCalls, backend: Backend) {
     let load = Rc::default();
-    calls.set_handler(Box::new(move |call| start(&backend, &load, call)));
+    calls.set_handler(Box::new(move |call| spawn_request(&backend, &load, call)));
 }
 
 struct Permit(Rc<Cell<(usize, usize)>>, usize);
@@ -41,7 +41,7 @@ impl Permit {
     fn acquire(load: &Rc<Cell<(usize, usize)>>, bytes: usize) -> Option<Self> {
         let (requests, bytes_in_use) = load.get();
         if requests >= REQUESTS_MAX || requests > 0 && bytes_in_use + bytes > REQUEST_BYTES_MAX {
-            metrics::limit_reached("grpc_requests");
+            metrics::count_limit_reached("grpc_requests");
             return None;
         }
         load.set((requests + 1, bytes_in_use + bytes));
@@ -65,7 +65,7 @@ struct Request {
     connection: Connection,
 }
 
-fn start(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'_>) {
+fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'_>) {
     let PayloadCall { payload, response_kind, peer, connection, stream } = call;
     let Some(rpc) = RPCS.iter().find(|rpc| rpc.request == payload.kind) else {
         let error = Error::unsupported(crate::general::RAD_UNSUPPORTED);

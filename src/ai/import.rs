@@ -20,7 +20,7 @@ pub fn routes() -> Vec<Route> {
         Route::console_only(Get, "/mcp/importToolsFromMcp", import_tools)
             .action(Write)
             .parameters("transportType! baseUrl! endpoint authToken"),
-        Route::admin(Get, "/import/sources", servers::sources).parameters("resourceType"),
+        Route::admin(Get, "/import/sources", servers::list_sources).parameters("resourceType"),
         Route::admin(Post, "/import/search", servers::search)
             .action(Read)
             .parameters("resourceType! sourceId! query cursor limit:i"),
@@ -35,8 +35,8 @@ pub fn routes() -> Vec<Route> {
 
 impl From<FetchError> for Error {
     fn from(error: FetchError) -> Self {
-        if let Some(limit) = error.limit() {
-            crate::metrics::limit_reached(limit);
+        if let Some(limit) = error.limit_label() {
+            crate::metrics::count_limit_reached(limit);
         }
         match error {
             FetchError::Busy | FetchError::Memory => Self::busy(error.to_string()),

@@ -52,14 +52,14 @@ use settings::settings;
 /// created. Only the first call has an effect.
 pub fn install(settings: &Settings) {
     if settings::set(settings) {
-        let (rows, registry_rows) = route::rows(routes());
+        let (rows, registry_rows) = route::build_route_tables(routes());
         extension::install(rows, registry_rows);
     }
 }
 
 /// The routes that [`install`] adds to the main port.
 pub fn rows() -> Vec<nacre_api::http_api::route::Route> {
-    route::rows(routes()).0
+    route::build_route_tables(routes()).0
 }
 
 fn routes() -> Vec<Route> {

@@ -12,7 +12,7 @@ mod routes;
 mod write;
 
 pub use crate::record::Transition;
-pub use routes::{parse_tags, routes, summary};
+pub use routes::{parse_tags, routes, summary_fields};
 
 use crate::cache::{self, Entry};
 use crate::record::{LATEST, Record, Scope, Version};
@@ -45,8 +45,8 @@ pub trait ResourceType: 'static {
     const PATH: &'static str;
     const NAME_FIELD: &'static str;
     const DEFAULT_SCOPE: Scope = Scope::Public;
-    /// True if clients register in services that are named after the resource. These outlive it, so
-    /// the tombstone of a private resource keeps its scope, its owner and its name.
+    /// True if clients register in services named after the resource. Those services outlive it, so
+    /// the tombstone of a private resource keeps its scope, owner and name.
     const HAS_ENDPOINTS: bool = false;
     /// True if contents can be megabytes in size and are typed structures rather than JSON trees.
     const IS_LARGE: bool = false;
@@ -84,7 +84,7 @@ pub trait ResourceType: 'static {
         Ok(Vec::new())
     }
 
-    /// The resources that exist in Nacos' layout, with or without a record.
+    /// The names of the resources stored in Nacos' config layout, with or without a nacre record.
     fn foreign_names(_store: &Store, _namespace: &str) -> Result<BTreeSet<String>> {
         Ok(BTreeSet::new())
     }
@@ -104,7 +104,7 @@ pub trait ResourceType: 'static {
         Ok(None)
     }
 
-    /// The content of a version that has no blob.
+    /// Reads a version that has no blob from its configs in Nacos' layout.
     fn foreign_content(_: &Store, record: &Record, version: &Version) -> Result<Self::Content> {
         let (name, version) = (&record.name, &version.version);
         Err(Error::internal(format!("version {version} of {name} has no content")))
@@ -170,10 +170,10 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         let (mut records, foreign) = (BTreeMap::new(), T::foreign_names(store, namespace)?);
         let keys = store.list_prefix(namespace, AI_RECORD_GROUP, &format!("{}.", T::KIND));
         for (index, key) in keys.iter().enumerate() {
-            // Tombstones are skipped: looking each up in Nacos' layout would scan all of it.
-            if let Some(Snapshot { record, .. }) = unless_damaged(self.read(key))?.flatten()
+            // Skip tombstones, because looking each one up would scan all configs in Nacos' layout.
+            if let Some(Snapshot { record, .. }) = ignore_if_damaged(self.read(key))?.flatten()
                 && !record.is_new()
-                && let Some(record) = unless_damaged(self.merge_foreign(record))?
+                && let Some(record) = ignore_if_damaged(self.merge_foreign(record))?
             {
                 records.insert(record.name.clone(), record);
             }
@@ -181,7 +181,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         }
         for (index, name) in foreign.into_iter().enumerate() {
             if !records.contains_key(&name)
-                && let Some(snapshot) = unless_damaged(self.load(&name))?
+                && let Some(snapshot) = ignore_if_damaged(self.load(&name))?
             {
                 records.insert(name, snapshot.record);
             }
@@ -295,7 +295,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
             });
         }
         // A damaged index is rewritten by the next write, so it must not block that write.
-        let Some(foreign) = unless_damaged(foreign)?.flatten() else { return Ok(record) };
+        let Some(foreign) = ignore_if_damaged(foreign)?.flatten() else { return Ok(record) };
         for version in foreign.versions {
             if record.version(&version.version).is_none() {
                 if foreign.labels.get(LATEST) == Some(&version.version) {
@@ -318,7 +318,7 @@ async fn yield_periodically(index: usize) -> Result<()> {
 }
 
 /// Maps errors from damaged data to `None`, and propagates retryable errors.
-fn unless_damaged<T>(result: Result<T>) -> Result<Option<T>> {
+fn ignore_if_damaged<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(error) if error.is_busy() => Err(error),
         result => Ok(result.ok()),
@@ -358,7 +358,7 @@ fn report_unreadable(namespace: &str, key: &Key, reason: &str) -> Error {
     ))
 }
 
-/// Whether the owner and scope outlast a deletion, and pass to the next resource of that name.
-fn guards_endpoints<T: ResourceType>(record: &Record) -> bool {
+/// Whether the owner and scope survive a deletion and pass to the next resource of that name.
+fn retains_owner<T: ResourceType>(record: &Record) -> bool {
     T::HAS_ENDPOINTS && record.scope == Scope::Private
 }

@@ -57,7 +57,7 @@ impl ResourceType for Mcp {
     }
 
     fn referenced_services(record: &Record, content: &Content) -> Vec<Service> {
-        endpoints::services(&record.namespace, content)
+        endpoints::referenced_services(&record.namespace, content)
     }
 
     /// Always true, because the index is named after the server's unique ID.
@@ -66,7 +66,7 @@ impl ResourceType for Mcp {
     }
 
     fn index_keys(record: &Record) -> Vec<Key> {
-        vec![layout::versions_key(id(record))]
+        vec![layout::versions_key(server_id(record))]
     }
 
     fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<ConfigFile>> {
@@ -88,7 +88,7 @@ impl ResourceType for Mcp {
         name: &str,
         existing: Option<&Record>,
     ) -> Result<Option<Record>> {
-        layout::read_record(store, namespace, name, existing.map(id))
+        layout::read_record(store, namespace, name, existing.map(server_id))
     }
 
     fn foreign_content(store: &Store, record: &Record, version: &Version) -> Result<Content> {
@@ -105,7 +105,7 @@ impl ResourceType for Mcp {
     }
 }
 
-pub(crate) fn id(record: &Record) -> &str {
+pub(crate) fn server_id(record: &Record) -> &str {
     record.extra.get("id").and_then(Value::as_str).unwrap_or_default()
 }
 
@@ -129,7 +129,7 @@ fn version_detail(record: &Record, version: &Version) -> Value {
 }
 
 fn online_versions(record: &Record) -> Value {
-    record.online().map(|version| version_detail(record, version)).collect()
+    record.online_versions().map(|version| version_detail(record, version)).collect()
 }
 
 /// Nacos' `McpServerVersionSummary`.
@@ -152,7 +152,7 @@ fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
     document::merge(&mut detail, version_detail(record, version));
     let members = json!({
         "namespaceId": record.namespace,
-        "id": id(record),
+        "id": server_id(record),
         "name": record.name,
         "version": version.version,
         "versionDetail": detail,
@@ -179,7 +179,7 @@ enum UnsetFields {
 }
 
 /// Nacos' `McpServerDetailInfo`, with the current endpoints.
-async fn detail(
+async fn server_detail(
     cx: &Context,
     record: &Record,
     version: &Version,
@@ -193,7 +193,7 @@ async fn detail(
             }
         }
         if unset == UnsetFields::Null {
-            nulls::add_to_tools(&mut members["toolSpec"]);
+            nulls::add_tool_nulls(&mut members["toolSpec"]);
         }
         Ok(Entry::new(work::encode(b"", &members, b"")?, content.server))
     };
@@ -203,12 +203,12 @@ async fn detail(
     let content = Content::new(entry.copy_tree()?, None, None);
     let mut info = basic_info(record, version, &content);
     if !content.is_local() {
-        let (backend, frontend) = endpoints::list(cx, record, &content).await?;
+        let (backend, frontend) = endpoints::list_endpoints(cx, record, &content).await?;
         (info["backendEndpoints"], info["frontendEndpoints"]) = (backend.into(), frontend.into());
     }
     info["allVersions"] = online_versions(record);
     if unset == UnsetFields::Null {
-        nulls::add_to_detail(&mut info);
+        nulls::add_detail_nulls(&mut info);
     }
     Document::new(&entry.encoded, &info)
 }

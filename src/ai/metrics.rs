@@ -1,5 +1,3 @@
-//! The registry's counters.
-
 use nacre_node::telemetry::shared_counter::{MetricSource, SharedCounter};
 use std::sync::{Arc, LazyLock};
 
@@ -65,7 +63,7 @@ pub fn metric_source() -> Arc<dyn MetricSource> {
     METRICS.clone()
 }
 
-pub(crate) fn limit_reached(limit: &'static str) {
+pub(crate) fn count_limit_reached(limit: &'static str) {
     let index = LIMITS.iter().position(|name| *name == limit);
     debug_assert!(index.is_some(), "{limit} is missing in LIMITS");
     index.inspect(|index| METRICS.limits[*index].inc());

@@ -1,7 +1,7 @@
 //! The parameters of a request, as text. Handlers parse those that are JSON.
 
 use crate::{Error, Result, metrics, work};
-use nacre_transport::http1::form::{PARAMETERS_MAX, Part};
+use nacre_transport::http1::form::{MultipartPart, PARAMETERS_MAX};
 use nacre_transport::http1::header::HeaderMap;
 use serde::Deserializer;
 use serde::de::{Error as _, MapAccess, Visitor};
@@ -15,7 +15,7 @@ pub struct Parameters {
     pub values: Vec<(String, Arc<str>)>,
     /// The non-string members of a gRPC request, as JSON.
     pub structured: Vec<(String, Arc<str>)>,
-    pub files: Vec<Part>,
+    pub files: Vec<MultipartPart>,
     pub headers: HeaderMap,
 }
 
@@ -69,7 +69,7 @@ impl<'de> Visitor<'de> for MembersVisitor {
         while let Some((name, value)) = map.next_entry::<String, &RawValue>()? {
             count += 1;
             if count > PARAMETERS_MAX {
-                metrics::limit_reached("members");
+                metrics::count_limit_reached("members");
                 return Err(A::Error::custom(format!("more than {PARAMETERS_MAX} members")));
             }
             match value.get() {

@@ -5,7 +5,7 @@ mod write;
 
 use crate::Verb::{Delete, Get, Post, Put};
 use crate::bundle::layout;
-use crate::bundle::read::md5;
+use crate::bundle::read::version_md5;
 use crate::lifecycle::{self, ResourceType};
 use crate::record::{Record, Version};
 use crate::store::{ConfigFile, Key};
@@ -39,7 +39,7 @@ impl Content {
             "version": version.version,
             "template": self.template,
             "variables": self.variables,
-            "md5": md5(version),
+            "md5": version_md5(version),
         })
     }
 }
@@ -54,10 +54,10 @@ pub fn routes() -> Vec<Route> {
     let named = [
         Route::client(Get, "/prompt", read::get).parameters("promptKey! version label md5"),
         Route::admin(Delete, "/prompt", write::delete).parameters("promptKey!"),
-        Route::admin(Get, "/prompt/governance", read::describe).parameters("promptKey!"),
-        Route::admin(Get, "/prompt/versions", read::versions)
+        Route::admin(Get, "/prompt/governance", read::describe_prompt).parameters("promptKey!"),
+        Route::admin(Get, "/prompt/versions", read::list_versions)
             .parameters(format!("promptKey! {page}").leak()),
-        Route::admin(Get, "/prompt/version", read::version).parameters("promptKey! version"),
+        Route::admin(Get, "/prompt/version", read::get_version).parameters("promptKey! version"),
         Route::admin(Get, "/prompt/version/download", read::download)
             .parameters("promptKey! version"),
         Route::admin(Post, "/prompt/draft", write::create_draft).large_body().parameters(
@@ -70,10 +70,10 @@ pub fn routes() -> Vec<Route> {
         Route::admin_only(Post, "/prompt", write::publish)
             .large_body()
             .parameters(format!("&promptKey! &version! &template! {content}").leak()),
-        Route::admin_only(Get, "/prompt/metadata", read::describe).parameters("promptKey!"),
+        Route::admin_only(Get, "/prompt/metadata", read::describe_prompt).parameters("promptKey!"),
         Route::admin_only(Put, "/prompt/metadata", write::update_metadata)
             .parameters("promptKey! description bizTags"),
-        Route::admin_only(Get, "/prompt/detail", read::detail)
+        Route::admin_only(Get, "/prompt/detail", read::get_detail)
             .parameters("promptKey! version label"),
         Route::admin_only(Put, "/prompt/label", write::bind_label)
             .parameters("promptKey! label! version!"),
@@ -82,13 +82,13 @@ pub fn routes() -> Vec<Route> {
     ];
     let mut routes = vec![
         Route::client(Get, "/prompt/search", read::search)
-            .authenticated()
+            .login_only()
             .parameters(format!("query tagsAll {page}").leak()),
         Route::admin(Get, "/prompt/list", read::list)
-            .authenticated()
+            .login_only()
             .parameters(format!("promptKey search bizTags {page}").leak()),
     ];
-    routes.extend(named.map(|route| route.named(KEY)));
+    routes.extend(named.map(|route| route.name_param(KEY)));
     routes.extend(lifecycle::routes::<Prompt>());
     routes
 }

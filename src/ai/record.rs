@@ -86,7 +86,7 @@ impl Transition {
         }
     }
 
-    fn states(self) -> (&'static [Status], Status) {
+    fn allowed_and_target_states(self) -> (&'static [Status], Status) {
         use Status::{Draft, Offline, Online, Reviewed, Reviewing};
         match self {
             Self::Submit | Self::ForcePublish => (&[Draft, Reviewing, Reviewed], Online),
@@ -119,7 +119,6 @@ pub struct Version {
     pub update_time: u64,
     /// The time at which the version first went online, or 0.
     pub publish_time: u64,
-    /// Data specific to the resource type.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub extra: Map<String, Value>,
     /// `None` if the content exists only in Nacos' layout.
@@ -199,7 +198,6 @@ pub struct Record {
     pub labels: BTreeMap<String, String>,
     /// Oldest first. A record without versions is the tombstone of a deleted resource.
     pub versions: Vec<Version>,
-    /// Data specific to the resource type.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub extra: Map<String, Value>,
     pub create_time: u64,
@@ -230,9 +228,9 @@ impl Record {
         }
     }
 
-    /// A copy with the longest encoding that disabling, hiding or taking versions offline can
-    /// produce, without pending work.
-    pub fn largest_variant(&self) -> Self {
+    /// A copy without pending work, in the state with the longest encoding that disabling, hiding
+    /// or taking versions offline can produce.
+    pub fn with_largest_encoding(&self) -> Self {
         let mut widest = self.clone();
         (widest.revision, widest.enabled, widest.scope) = (u64::MAX, false, Scope::Private);
         widest.pending = None;
@@ -268,7 +266,7 @@ impl Record {
         self.versions.iter().find(|it| it.status == Status::Draft)
     }
 
-    pub fn reviewing(&self) -> Option<&Version> {
+    pub fn reviewing_version(&self) -> Option<&Version> {
         self.versions.iter().find(|it| matches!(it.status, Status::Reviewing | Status::Reviewed))
     }
 
@@ -277,7 +275,7 @@ impl Record {
         self.versions.iter().find(|it| !it.status.is_published())
     }
 
-    pub fn online(&self) -> impl Iterator<Item = &Version> {
+    pub fn online_versions(&self) -> impl Iterator<Item = &Version> {
         self.versions.iter().filter(|it| it.status == Status::Online)
     }
 
@@ -303,7 +301,7 @@ impl Record {
             return Err(Error::conflict(message));
         }
         if self.versions.len() >= VERSIONS_MAX {
-            metrics::limit_reached("versions");
+            metrics::count_limit_reached("versions");
             let message = format!("{} has {VERSIONS_MAX} versions, the maximum", self.name);
             return Err(Error::invalid(message));
         }
@@ -365,7 +363,7 @@ impl Record {
         if self.latest().is_some_and(|latest| latest.status == Status::Online) {
             return;
         }
-        let online = self.online().map(|it| it.version.as_str());
+        let online = self.online_versions().map(|it| it.version.as_str());
         match online.max_by(|left, right| version::compare(left, right)).map(str::to_owned) {
             Some(greatest) => self.labels.insert(LATEST.to_owned(), greatest),
             None => self.labels.remove(LATEST),
@@ -376,7 +374,7 @@ impl Record {
     pub fn set_labels(&mut self, mut labels: BTreeMap<String, String>) -> Result<()> {
         labels.remove(LATEST);
         if labels.len() > LABELS_MAX {
-            metrics::limit_reached("labels");
+            metrics::count_limit_reached("labels");
             return Err(Error::invalid(format!("a resource has at most {LABELS_MAX} labels")));
         }
         for (label, version) in &labels {
@@ -401,7 +399,7 @@ impl Record {
                 .ok_or_else(|| Error::not_found(format!("{} has no draft", self.name)))?,
         };
         let (version, status) = (entry.version.clone(), entry.status);
-        let (sources, target) = transition.states();
+        let (sources, target) = transition.allowed_and_target_states();
         if status != target && !sources.contains(&status) {
             return Err(Error::invalid(format!(
                 "{} is not possible for version {version}, which is {}",

@@ -35,8 +35,8 @@ pub fn routes() -> Vec<Route> {
     let routes = |(prefix, api): (&str, Api)| {
         let path = |rest: &str| format!("{prefix}/servers{rest}");
         let list = async move |cx: &Context| list(cx, api).await;
-        let versions = async move |cx: &Context| versions(cx, api).await;
-        let version = async move |cx: &Context| version(cx, api).await;
+        let versions = async move |cx: &Context| list_versions(cx, api).await;
+        let version = async move |cx: &Context| get_version(cx, api).await;
         [
             Route::registry(Get, &path(""), list),
             Route::registry(Get, &path("/{name}/versions"), versions),
@@ -47,7 +47,7 @@ pub fn routes() -> Vec<Route> {
 }
 
 /// The requested namespace, or all that have published servers, `public` first.
-fn namespaces(cx: &Context) -> Vec<String> {
+fn requested_namespaces(cx: &Context) -> Vec<String> {
     if cx.param("namespaceId").is_some() {
         return vec![cx.namespace().to_owned()];
     }
@@ -61,7 +61,7 @@ fn is_served(record: &Record) -> bool {
 }
 
 /// Encodes a version as a registry entry. `None` if it is deleted and those are not requested.
-async fn entry(
+async fn encode_entry(
     cx: &Context,
     api: Api,
     record: &Record,
@@ -75,25 +75,25 @@ async fn entry(
     if content.server["status"] == server_json::DELETED && !has_deleted {
         return Ok(None);
     }
-    let (backend, frontend) = mcp::endpoints::list(cx, record, &content).await?;
-    let mut entry = server_json::entry(record, version, &content, &backend, &frontend);
+    let (backend, frontend) = mcp::endpoints::list_endpoints(cx, record, &content).await?;
+    let mut entry = server_json::registry_entry(record, version, &content, &backend, &frontend);
     if api == Api::Official {
         schema::apply_schema_limits(&mut entry["server"]);
     }
     work::to_raw_json(&entry).map(Some)
 }
 
-async fn records(cx: &Context, name_filter: impl Fn(&str) -> bool) -> Result<Vec<Record>> {
+async fn served_records(cx: &Context, name_filter: impl Fn(&str) -> bool) -> Result<Vec<Record>> {
     let mut records = Vec::new();
-    for namespace in namespaces(cx) {
+    for namespace in requested_namespaces(cx) {
         let listed = Resources::<Mcp>::new(&cx.in_namespace(&namespace)).list().await?;
         records.extend(listed.into_iter().filter(|it| is_served(it) && name_filter(&it.name)));
     }
     Ok(records)
 }
 
-fn newest_first(record: &Record) -> Vec<&Version> {
-    let mut versions: Vec<_> = record.online().collect();
+fn versions_newest_first(record: &Record) -> Vec<&Version> {
+    let mut versions: Vec<_> = record.online_versions().collect();
     versions.reverse();
     versions.sort_by_key(|version| Reverse(version.publish_time));
     versions
@@ -127,19 +127,20 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
     let name_matches = |name: &str| {
         has_text(name) || api == Api::Official && has_text(&schema::qualified_name(name))
     };
-    let (mut records, mut names) = (records(cx, name_matches).await?, HashSet::new());
+    let (mut records, mut names) = (served_records(cx, name_matches).await?, HashSet::new());
     // Keep the first server of each name, which is the one that lookups by name find.
     records.retain(|record| match api {
         Api::Nacos => names.insert(record.name.clone()),
         Api::Official => names.insert(schema::qualified_name(&record.name)),
     });
-    let versions = |record| newest_first(record).into_iter().map(move |version| (record, version));
+    let versions =
+        |record| versions_newest_first(record).into_iter().map(move |version| (record, version));
     let matched: Vec<_> = records.iter().flat_map(versions).filter(matches).collect();
     let (mut servers, mut offset) = (Vec::new(), cursor_index(cx.param("cursor"), &matched)?);
     while servers.len() < limit.min(LIMIT_MAX) as usize
         && let Some((record, version)) = matched.get(offset)
     {
-        servers.extend(entry(cx, api, record, version).await?);
+        servers.extend(encode_entry(cx, api, record, version).await?);
         offset += 1;
     }
     let mut metadata = json!({"count": servers.len()});
@@ -147,7 +148,7 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
         let key = json!([record.namespace, record.name, version.version]);
         metadata["nextCursor"] = hex::encode(key.to_string()).into();
     }
-    Ok(page(servers, metadata))
+    Ok(page_response(servers, metadata))
 }
 
 /// The index at which to resume listing. A cursor names the next entry, so earlier insertions and
@@ -167,7 +168,7 @@ fn cursor_index(cursor: Option<&str>, entries: &[(&Record, &Version)]) -> Result
     Ok(first + versions.position(|(_, it)| it.version == version).unwrap_or(0))
 }
 
-fn page(servers: Vec<Box<RawValue>>, metadata: Value) -> Response {
+fn page_response(servers: Vec<Box<RawValue>>, metadata: Value) -> Response {
     #[derive(Serialize)]
     struct Page {
         metadata: Value,
@@ -182,7 +183,7 @@ fn not_found() -> Error {
 
 async fn find(cx: &Context) -> Result<Record> {
     let name = cx.required("name")?;
-    for namespace in namespaces(cx) {
+    for namespace in requested_namespaces(cx) {
         let record = Resources::<Mcp>::new(&cx.in_namespace(&namespace)).find(name).await?;
         if let Some(record) = record.filter(is_served) {
             return Ok(record);
@@ -191,22 +192,22 @@ async fn find(cx: &Context) -> Result<Record> {
     if !name.starts_with(schema::LOCAL_PREFIX) {
         return Err(not_found());
     }
-    let candidates = records(cx, |stored| schema::qualified_name(stored) == name).await?;
+    let candidates = served_records(cx, |stored| schema::qualified_name(stored) == name).await?;
     candidates.into_iter().next().ok_or_else(not_found)
 }
 
-async fn versions(cx: &Context, api: Api) -> Result<Response> {
+async fn list_versions(cx: &Context, api: Api) -> Result<Response> {
     let (record, mut servers) = (find(cx).await?, Vec::new());
-    for version in newest_first(&record) {
-        servers.extend(entry(cx, api, &record, version).await?);
+    for version in versions_newest_first(&record) {
+        servers.extend(encode_entry(cx, api, &record, version).await?);
     }
     let metadata = json!({"count": servers.len()});
-    if servers.is_empty() { Err(not_found()) } else { Ok(page(servers, metadata)) }
+    if servers.is_empty() { Err(not_found()) } else { Ok(page_response(servers, metadata)) }
 }
 
-async fn version(cx: &Context, api: Api) -> Result<Response> {
+async fn get_version(cx: &Context, api: Api) -> Result<Response> {
     let record = find(cx).await?;
     let requested = cx.param("version").filter(|version| *version != "latest");
     let version = record.resolve(requested, None).ok_or_else(not_found)?;
-    entry(cx, api, &record, version).await?.map(Response::json).ok_or_else(not_found)
+    encode_entry(cx, api, &record, version).await?.map(Response::json).ok_or_else(not_found)
 }

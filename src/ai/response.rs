@@ -1,5 +1,3 @@
-//! Responses of the registry's handlers.
-
 use crate::cache::{self, Entry};
 use crate::context::Page;
 use crate::{Error, Result, naming, work};
@@ -8,7 +6,7 @@ use nacre_api::http_api::extension;
 use nacre_shards::message::body::{InlineBytes, Json};
 use nacre_transport::http1::header::{HeaderMap, HeaderName, HeaderValue};
 use nacre_transport::http1::limits::GZIP_BYTES_MIN;
-use nacre_transport::http1::reply::{self, Content, Reply};
+use nacre_transport::http1::reply::{self, Reply, ResponseBody};
 use nacre_transport::http1::{StatusCode, gzip};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -24,7 +22,7 @@ pub struct Document {
 }
 
 impl Document {
-    /// Joins two objects that have no member in common. `uncached` is not empty.
+    /// Joins two JSON objects that have no field in common. `uncached` must not be empty.
     pub fn new(cached: &Bytes, uncached: &Value) -> Result<Self> {
         let mut uncached = work::encode(b"", uncached, b"")?;
         if cached.len() <= "{}".len() {
@@ -70,7 +68,6 @@ impl Response {
         Self::data("ok")
     }
 
-    /// JSON without an envelope.
     pub fn json(value: impl Serialize) -> Self {
         Self::from_encoded(work::encode(b"", &value, b""))
     }
@@ -96,17 +93,17 @@ impl Response {
     }
 
     pub fn error(error: &Error) -> Self {
-        if status(error) == StatusCode::NOT_MODIFIED {
+        if status_code(error) == StatusCode::NOT_MODIFIED {
             return Self::not_modified();
         }
-        let reply = extension::failure(status(error), error.code, Some(&error.message));
+        let reply = extension::error_envelope(status_code(error), error.code, Some(&error.message));
         let body = Bytes::copy_from_slice(reply.body().bytes());
         Self::new(reply, body)
     }
 
     pub fn registry_error(error: &Error) -> Self {
         let body = json!({ "error": error.message }).to_string();
-        Self { status: status(error), ..Self::bytes(JSON, body) }
+        Self { status: status_code(error), ..Self::bytes(JSON, body) }
     }
 
     /// Compresses the body if `accepted` allows it, so that the core does not have to.
@@ -119,7 +116,7 @@ impl Response {
             let _reservation = work::reserve(body.len() * work::TREE_COPIES_MAX)?;
             Ok(Entry::from_bytes(gzip::compress(&body)))
         };
-        let entry = cache::get_or_compute(key, async { work::job(compress).await? }).await?;
+        let entry = cache::get_or_compute(key, async { work::run_job(compress).await? }).await?;
         self.body = entry.encoded.clone();
         let response = self.header("content-length", &entry.encoded.len().to_string());
         Ok(response.header("content-encoding", "gzip").header("vary", "accept-encoding"))
@@ -155,12 +152,12 @@ impl Response {
         if self.has_failed {
             nacre_node::audit::mark_failed();
         }
-        let mut reply = Reply::new(Content::new(self.body));
+        let mut reply = Reply::new(ResponseBody::new(self.body));
         (*reply.status_mut(), *reply.headers_mut()) = (self.status, self.headers);
         reply
     }
 }
 
-fn status(error: &Error) -> StatusCode {
+fn status_code(error: &Error) -> StatusCode {
     StatusCode::from_u16(error.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
 }

@@ -94,8 +94,9 @@ impl Route {
         Self { requirement: Requirement::Nothing, ..route }
     }
 
-    /// The parameter that names the resource. Without it, permission for all names is required.
-    pub fn named(self, name_field: &'static str) -> Self {
+    /// Sets the parameter that names the resource. If it is absent, permission for all names is
+    /// required.
+    pub fn name_param(self, name_field: &'static str) -> Self {
         Self { name_field, ..self }
     }
 
@@ -108,13 +109,13 @@ impl Route {
     }
 
     /// Needs no credentials if anonymous access is enabled.
-    pub fn anonymous(self) -> Self {
+    pub fn allow_anonymous(self) -> Self {
         Self { allows_anonymous: settings().anonymous, ..self }
     }
 
     /// Requires only authentication. Suits handlers that expose no resource, or that access
     /// resources only through `Resources`, which authorizes each name.
-    pub fn authenticated(self) -> Self {
+    pub fn login_only(self) -> Self {
         Self { requirement: Requirement::Authentication, ..self }
     }
 
@@ -127,7 +128,7 @@ impl Route {
         Self { is_ephemeral: true, ..self }
     }
 
-    /// Accepts a form as large as that of a config.
+    /// Raises the body size limit to that of a config publish.
     pub fn large_body(self) -> Self {
         self.body_limit(extension::CONTENT_BYTES_MAX)
     }
@@ -200,7 +201,7 @@ impl Route {
             Box::pin(self.serve(surface, self.authorized_request(surface, request)))
         });
         Operation::new(handler)
-            .anonymous(self.allows_anonymous)
+            .allow_anonymous(self.allows_anonymous)
             .requires(self.requirement)
             .target(self.resource.map_or(Target::Ai(self.name_field), Target::Named))
             .body_limit(self.body_bytes_max)
@@ -228,7 +229,7 @@ fn wildcard_parameters(pattern: &str, path: &str) -> Result<Vec<(String, Arc<str
 }
 
 /// Builds and leaks two route tables: for the main and console ports, and the registry port.
-pub fn rows(routes: Vec<Route>) -> (Vec<http::Route>, Vec<http::Route>) {
+pub fn build_route_tables(routes: Vec<Route>) -> (Vec<http::Route>, Vec<http::Route>) {
     let (mut rows, mut registry_rows) = (Vec::new(), Vec::new());
     let routes: &'static [Route] = routes.leak();
     for route in routes {

@@ -16,7 +16,11 @@ const RESULTS_MAX: i64 = 100;
 
 pub fn routes() -> Vec<Route> {
     let parameters = "query resourceTypes tagsAll capabilitiesAny cursor limit:i";
-    vec![Route::client(Get, "/resources/search", resources).authenticated().parameters(parameters)]
+    vec![
+        Route::client(Get, "/resources/search", search_resources)
+            .login_only()
+            .parameters(parameters),
+    ]
 }
 
 fn query_param<'a>(cx: &'a Context, name: &str) -> Result<&'a str> {
@@ -35,7 +39,7 @@ fn contains_pattern(text: &str, pattern: &str) -> bool {
     parts.try_fold(text.as_str(), |rest, part| Some(rest.split_once(part)?.1)).is_some()
 }
 
-pub async fn filter<T: ResourceType>(cx: &Context) -> Result<Vec<Record>> {
+pub async fn filter_records<T: ResourceType>(cx: &Context) -> Result<Vec<Record>> {
     let name = query_param(cx, T::NAME_FIELD)?;
     let is_exact = match cx.param("search").map(str::to_ascii_lowercase).as_deref() {
         Some("accurate") => !name.is_empty(),
@@ -62,14 +66,14 @@ pub async fn filter<T: ResourceType>(cx: &Context) -> Result<Vec<Record>> {
 }
 
 /// The latest version's description, for clients. The record's own may come from a draft.
-pub fn description(record: &Record) -> &str {
+pub fn client_description(record: &Record) -> &str {
     let published = record.latest().and_then(|version| version.extra.get("description"));
     published.and_then(Value::as_str).unwrap_or(&record.description)
 }
 
 /// The visible, enabled records with an online version that have all `tagsAll`, and each word of
 /// the parameter `query_name` in their name, description or tags.
-pub async fn online<T: ResourceType>(cx: &Context, query_name: &str) -> Result<Vec<Record>> {
+pub async fn search_online<T: ResourceType>(cx: &Context, query_name: &str) -> Result<Vec<Record>> {
     let (query, tags) = (query_param(cx, query_name)?, cx.params("tagsAll"));
     if tags.len() > TAGS_MAX {
         return Err(Error::invalid(format!("tagsAll has more than {TAGS_MAX} values")));
@@ -77,7 +81,8 @@ pub async fn online<T: ResourceType>(cx: &Context, query_name: &str) -> Result<V
     let query = query.to_lowercase();
     let mut records = Resources::<T>::new(cx).list().await?;
     records.retain(|record| {
-        let text = format!("{} {} {}", record.name, description(record), record.biz_tags.join(" "));
+        let text =
+            format!("{} {} {}", record.name, client_description(record), record.biz_tags.join(" "));
         let text = text.to_lowercase();
         record.resolve(None, None).is_some()
             && tags.iter().all(|tag| record.biz_tags.iter().any(|biz_tag| biz_tag == tag))
@@ -86,14 +91,14 @@ pub async fn online<T: ResourceType>(cx: &Context, query_name: &str) -> Result<V
     Ok(records)
 }
 
-pub async fn page<T: ResourceType>(cx: &Context, query_name: &str) -> Result<Response> {
-    let (page, records) = (cx.page(100)?, online::<T>(cx, query_name).await?);
+pub async fn search_page<T: ResourceType>(cx: &Context, query_name: &str) -> Result<Response> {
+    let (page, records) = (cx.page(100)?, search_online::<T>(cx, query_name).await?);
     let total = records.len();
     let item = |record: &Record| {
         json!({
             "namespaceId": record.namespace,
             "name": record.name,
-            "description": description(record),
+            "description": client_description(record),
             "updateTime": record.update_time,
         })
     };
@@ -103,25 +108,25 @@ pub async fn page<T: ResourceType>(cx: &Context, query_name: &str) -> Result<Res
 
 async fn search_kind(cx: &Context, kind: &str) -> Result<Vec<Record>> {
     match kind {
-        "agent" => online::<crate::a2a::Agent>(cx, "query").await,
-        "agentspec" => online::<AgentSpec>(cx, "query").await,
-        "mcp" => online::<crate::mcp::Mcp>(cx, "query").await,
-        "prompt" => online::<Prompt>(cx, "query").await,
-        "skill" => online::<Skill>(cx, "query").await,
+        "agent" => search_online::<crate::a2a::Agent>(cx, "query").await,
+        "agentspec" => search_online::<AgentSpec>(cx, "query").await,
+        "mcp" => search_online::<crate::mcp::Mcp>(cx, "query").await,
+        "prompt" => search_online::<Prompt>(cx, "query").await,
+        "skill" => search_online::<Skill>(cx, "query").await,
         _ => Err(Error::invalid(format!(
             "invalid resource type {kind:?}: expected agent, agentspec, mcp, prompt or skill"
         ))),
     }
 }
 
-fn item(kind: &str, record: &Record) -> Value {
+fn result_item(kind: &str, record: &Record) -> Value {
     json!({
         "namespaceId": record.namespace,
         "resourceType": kind,
         "resourceName": record.name,
         "resourceVersion": record.latest().map(|latest| &latest.version),
         "displayName": record.name,
-        "description": description(record),
+        "description": client_description(record),
         "tags": record.biz_tags,
         "createTime": record.create_time,
         "updateTime": record.update_time,
@@ -129,7 +134,7 @@ fn item(kind: &str, record: &Record) -> Value {
 }
 
 /// Searches all types, ordered by type and name. The cursor is the last `type/name` returned.
-async fn resources(cx: &Context) -> Result<Response> {
+async fn search_resources(cx: &Context) -> Result<Response> {
     if cx.param("capabilitiesAny").is_some() {
         return Err(Error::unsupported("capabilitiesAny is not supported in resource searches"));
     }
@@ -159,6 +164,6 @@ async fn resources(cx: &Context) -> Result<Response> {
     results.truncate(limit as usize);
     let last = results.last().filter(|_| has_more);
     let cursor = last.map(|(kind, record)| format!("{kind}/{}", record.name));
-    let items: Vec<_> = results.iter().map(|(kind, record)| item(kind, record)).collect();
+    let items: Vec<_> = results.iter().map(|(kind, record)| result_item(kind, record)).collect();
     Ok(Response::data(json!({"items": items, "nextCursor": cursor})))
 }

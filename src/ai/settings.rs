@@ -11,9 +11,7 @@ pub struct Settings {
     pub anonymous: bool,
     pub skill_upload_bytes: usize,
     pub agentspec_upload_bytes: usize,
-    /// The registry port serves MCP servers.
     pub mcp_registry: bool,
-    /// The registry port serves skills.
     pub skill_registry: bool,
     pub registry_port: u16,
     /// The console may fetch tools from a running MCP server.

@@ -28,18 +28,18 @@ pub fn routes() -> Vec<Route> {
     let limit = bundle::body_limit::<Skill>();
     let mut routes = vec![
         Route::client(Get, "/skills", download)
-            .named("name")
-            .anonymous()
+            .name_param("name")
+            .allow_anonymous()
             .parameters("name! version label md5"),
         Route::client(Get, "/skills/search", search)
-            .authenticated()
+            .login_only()
             .parameters("query tagsAll pageNo:i pageSize:i"),
         Route::admin(Post, "/skills/upload/precheck", bundle::precheck::<Skill>)
-            .authenticated()
+            .login_only()
             .body_limit(limit)
             .parameters("%file!"),
         Route::admin(Post, "/skills/upload/batch", bundle::upload_batch::<Skill>)
-            .authenticated()
+            .login_only()
             .body_limit(limit)
             .parameters("%file! overwrite:b commitMsg"),
     ];
@@ -56,7 +56,7 @@ async fn download(cx: &Context) -> Result<Response> {
 }
 
 async fn search(cx: &Context) -> Result<Response> {
-    search::page::<Skill>(cx, "query").await
+    search::search_page::<Skill>(cx, "query").await
 }
 
 fn index_key(record: &Record) -> Key {
@@ -89,7 +89,7 @@ impl ResourceType for Skill {
 
     fn index_files(record: &Record, _: Option<&Bundle>) -> Result<Vec<ConfigFile>> {
         let mut versions = Map::new();
-        for version in record.online() {
+        for version in record.online_versions() {
             versions.insert(
                 version.version.clone(),
                 VersionSummary::from_version(version)?.files.into(),

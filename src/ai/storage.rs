@@ -29,7 +29,7 @@ pub fn routes() -> Vec<Route> {
     routes.map(|route| route.resource(RESOURCE.to_owned())).into()
 }
 
-fn key(cx: &Context) -> Result<Key> {
+fn key_from_params(cx: &Context) -> Result<Key> {
     let key = Key::new(cx.required("groupName")?, cx.required("dataId")?);
     let class = match cx.store().entry(cx.namespace(), &key) {
         Some(entry) => entry.class(),
@@ -43,7 +43,7 @@ fn key(cx: &Context) -> Result<Key> {
     Ok(key)
 }
 
-fn describe(entry: &Entry, with_content: bool) -> Option<Value> {
+fn describe_entry(entry: &Entry, with_content: bool) -> Option<Value> {
     let (name, formal) = (entry.key.name(), entry.formal.as_ref()?);
     Some(json!({
         "id": formal.id.to_string(),
@@ -67,7 +67,7 @@ async fn list(cx: &Context) -> Result<Response> {
     let (store, namespace) = (cx.store(), cx.namespace());
     let mut keys = store.list(namespace, group);
     if group == AI_RECORD_GROUP && cx.param("excludeDeleted") == Some("true") {
-        // Search the text first, to avoid parsing large records that have versions.
+        // Search the text first, to avoid parsing large records that cannot be tombstones.
         let is_tombstone = |record: &str| {
             record.contains(r#""versions":[]"#) && Record::parse(record).is_ok_and(|it| it.is_new())
         };
@@ -75,21 +75,21 @@ async fn list(cx: &Context) -> Result<Response> {
     }
     let total = keys.len();
     let entries = page.slice(keys).into_iter().filter_map(|key| store.entry(namespace, &key));
-    let items: Vec<_> = entries.filter_map(|entry| describe(&entry, false)).collect();
+    let items: Vec<_> = entries.filter_map(|entry| describe_entry(&entry, false)).collect();
     Ok(Response::page(total, page, items))
 }
 
 /// Returns a stored config, or `null` if it is missing: a 404 means that this route is missing.
 async fn get(cx: &Context) -> Result<Response> {
-    let entry = cx.store().entry(cx.namespace(), &key(cx)?);
-    Ok(Response::data(entry.and_then(|entry| describe(&entry, true))))
+    let entry = cx.store().entry(cx.namespace(), &key_from_params(cx)?);
+    Ok(Response::data(entry.and_then(|entry| describe_entry(&entry, true))))
 }
 
 /// Replaces an existing config only if `casMd5` is its MD5.
 async fn put(cx: &Context) -> Result<Response> {
     let text = |name| cx.param(name).unwrap_or_default().to_owned();
     let file = ConfigFile {
-        key: key(cx)?,
+        key: key_from_params(cx)?,
         content: cx.required("content")?.to_owned(),
         config_type: TYPES.into_iter().find(|it| Some(*it) == cx.param("type")).unwrap_or("text"),
         tags: text("configTags"),
@@ -100,6 +100,6 @@ async fn put(cx: &Context) -> Result<Response> {
 }
 
 async fn remove(cx: &Context) -> Result<Response> {
-    cx.store().remove(cx.namespace(), &key(cx)?).await?;
+    cx.store().remove(cx.namespace(), &key_from_params(cx)?).await?;
     Ok(Response::data(true))
 }

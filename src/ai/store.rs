@@ -173,7 +173,7 @@ impl Store {
     pub fn get(&self, namespace: &str, key: &Key) -> Option<StoredConfig> {
         self.read(namespace, key, |formal| StoredConfig {
             content: formal.content().into_owned(),
-            md5: md5_of(formal),
+            md5: variant_md5(formal),
         })
     }
 
@@ -182,8 +182,8 @@ impl Store {
         self.read(namespace, key, parse).transpose()
     }
 
-    /// The members of a JSON config that describe a resource in Nacos' layout. Every read needs
-    /// them, so they are cached.
+    /// The fields of a JSON config that describe a resource in Nacos' layout. Cached, because every
+    /// read needs them.
     pub fn outline(&self, namespace: &str, key: &Key) -> Result<Option<Value>> {
         const MEMBERS: &[&str] = &[
             "name",
@@ -196,22 +196,22 @@ impl Store {
             "resourceDescriptionRef",
         ];
         let outline = |formal: &Variant| {
-            let key = format!("outline {namespace} {key:?} {}", md5_of(formal));
+            let key = format!("outline {namespace} {key:?} {}", variant_md5(formal));
             if let Some(entry) = cache::get(&key) {
                 return entry.copy_tree();
             }
-            let outline = document::pick(&parse(formal)?, MEMBERS);
+            let outline = document::pick_members(&parse(formal)?, MEMBERS);
             cache::put(key, cache::Entry::from_tree(outline)).copy_tree()
         };
         self.read(namespace, key, outline).transpose()
     }
 
-    pub fn times_ms(&self, namespace: &str, key: &Key) -> Option<(u64, u64)> {
+    pub fn created_and_modified_ms(&self, namespace: &str, key: &Key) -> Option<(u64, u64)> {
         self.read(namespace, key, |formal| (formal.created_ms, formal.modified_ms))
     }
 
     pub fn md5(&self, namespace: &str, key: &Key) -> Option<String> {
-        self.read(namespace, key, md5_of)
+        self.read(namespace, key, variant_md5)
     }
 
     pub fn tags(&self, namespace: &str, key: &Key) -> Option<String> {
@@ -265,7 +265,7 @@ impl Store {
     pub fn validate(&self, namespace: &str, file: &ConfigFile) -> Result<()> {
         let (name, bytes_max) = (&file.key.data_id, self.content_bytes_max(namespace));
         if file.content.len() > bytes_max {
-            metrics::limit_reached("content_bytes");
+            metrics::count_limit_reached("content_bytes");
             let message = format!("{name} exceeds the config size limit of {bytes_max} bytes");
             return Err(Error::too_large(message));
         }
@@ -371,7 +371,7 @@ fn parse(formal: &Variant) -> Result<Value> {
     Ok(work::parse(formal.content().as_bytes())?.unwrap_or_default())
 }
 
-fn md5_of(formal: &Variant) -> String {
+fn variant_md5(formal: &Variant) -> String {
     String::from_utf8_lossy(&formal.md5.hex()).into_owned()
 }
 

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Rank<'a> {
+enum VersionRank<'a> {
     Text,
     /// A numbered version such as `v7`.
     Numbered(u64),
@@ -17,25 +17,28 @@ enum Identifier<'a> {
     Text(&'a str),
 }
 
-fn number(text: &str) -> Option<u64> {
+fn parse_number(text: &str) -> Option<u64> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
 
 /// The numbers of `x.y.z`, with or without a pre-release or build suffix.
 pub fn semver_core(version: &str) -> Option<[u64; 3]> {
     let numbers: Option<Vec<u64>> =
-        version.split(['-', '+']).next()?.split('.').map(number).collect();
+        version.split(['-', '+']).next()?.split('.').map(parse_number).collect();
     numbers?.try_into().ok()
 }
 
-fn rank(version: &str) -> Rank<'_> {
+fn rank(version: &str) -> VersionRank<'_> {
     let Some(core) = semver_core(version) else {
-        return version.strip_prefix('v').and_then(number).map_or(Rank::Text, Rank::Numbered);
+        return version
+            .strip_prefix('v')
+            .and_then(parse_number)
+            .map_or(VersionRank::Text, VersionRank::Numbered);
     };
     let pre_release = version.split('+').next().and_then(|rest| rest.split_once('-'));
     let identifiers = pre_release.into_iter().flat_map(|(_, suffix)| suffix.split('.'));
-    let identifier = |text| number(text).map_or(Identifier::Text(text), Identifier::Numeric);
-    Rank::Semantic(core, pre_release.is_none(), identifiers.map(identifier).collect())
+    let identifier = |text| parse_number(text).map_or(Identifier::Text(text), Identifier::Numeric);
+    VersionRank::Semantic(core, pre_release.is_none(), identifiers.map(identifier).collect())
 }
 
 /// Semantic versions are greater than `vN`, and those are greater than any other string.

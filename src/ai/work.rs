@@ -52,10 +52,10 @@ thread_local! {
 }
 
 /// Runs a job. A tenant's jobs wait here, so that a burst of its replicas cannot fill the queue.
-pub async fn job<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Result<R> {
+pub async fn run_job<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Result<R> {
     let lock = TENANT_LOCKS.with(|locks| locks.get(&format!("{:?}", Tenant::current())));
     let _turn = with_timeout(QUEUE_TIMEOUT, lock.lock()).await.ok_or_else(|| {
-        metrics::limit_reached("job_wait");
+        metrics::count_limit_reached("job_wait");
         JobError::WaitTimeout
     })?;
     Ok(jobs::run("ai", work).await?)
@@ -65,13 +65,13 @@ pub async fn compute<R: Send + 'static>(
     is_large: bool,
     work: impl FnOnce() -> R + Send + 'static,
 ) -> Result<R> {
-    if is_large { job(work).await } else { Ok(work()) }
+    if is_large { run_job(work).await } else { Ok(work()) }
 }
 
 pub fn reserve(bytes: usize) -> Result<Reservation> {
     let retry = || cache::clear().then(|| heap::reserve(bytes))?;
     heap::reserve(bytes).or_else(retry).ok_or_else(|| {
-        metrics::limit_reached("memory");
+        metrics::count_limit_reached("memory");
         Error::busy("not enough memory for this AI registry request; retry later")
     })
 }

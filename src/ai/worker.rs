@@ -35,7 +35,7 @@ pub struct Session {
     pub source: IpAddr,
     /// `None` for HTTP.
     pub connection: Option<Connection>,
-    /// The request is a client's read, so it must not see instance lists that are wrong.
+    /// True for a client's read, which must fail if the instance lists are incomplete.
     pub is_client_read: bool,
 }
 
@@ -91,7 +91,7 @@ pub async fn run<T: Send + 'static>(
         };
         executor::spawn(task).detach();
     };
-    thread().await?.send(Box::new(start)).await.map_err(|_| cancelled_error())?;
+    worker_queue().await?.send(Box::new(start)).await.map_err(|_| cancelled_error())?;
     let session = Rc::new(session);
     // The stream ends with the handler's task.
     let calls = stream::poll_fn(|context| received.poll_recv(context));
@@ -100,14 +100,14 @@ pub async fn run<T: Send + 'static>(
 }
 
 /// Returns the queue of the `ai` thread, and starts the thread on first use.
-async fn thread() -> Result<&'static mpsc::Sender<StartHandler>> {
+async fn worker_queue() -> Result<&'static mpsc::Sender<StartHandler>> {
     if let Some(thread) = THREAD.get() {
         return Ok(thread);
     }
     let ((starts, mut received), (confirm, confirmed)) =
         (mpsc::channel::<StartHandler>(QUEUED_MAX), oneshot::channel());
     let serve = move || async move {
-        let _expiry = executor::spawn(cache::expire());
+        let _expiry = executor::spawn(cache::expire_periodically());
         _ = confirm.send(());
         while let Some(start) = received.recv().await {
             start();
@@ -118,6 +118,6 @@ async fn thread() -> Result<&'static mpsc::Sender<StartHandler>> {
     if !executor::run_blocking(spawn).await || confirmed.await.is_err() {
         return Err(Error::busy("cannot start the AI registry's thread: no memory or descriptors"));
     }
-    // If another request started its thread first, this one exits when its queue is dropped.
+    // If another request has started a thread first, this one exits when its queue is dropped.
     Ok(THREAD.get_or_init(|| starts))
 }

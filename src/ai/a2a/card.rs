@@ -62,14 +62,14 @@ const CARD: JsonType = Object(&[
 /// Where the addresses of a served card come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
-pub enum Registration {
+pub enum RegistrationType {
     /// The addresses in the published card.
     Url,
     /// The live endpoints registered for the card's version.
     Service,
 }
 
-impl Registration {
+impl RegistrationType {
     pub fn parse(text: &str) -> Result<Self> {
         match text.to_ascii_uppercase().as_str() {
             "URL" => Ok(Self::Url),
@@ -80,14 +80,14 @@ impl Registration {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Content {
+pub struct CardContent {
     /// Always an object.
     pub card: Value,
-    pub registration: Registration,
+    pub registration: RegistrationType,
 }
 
-impl Content {
-    pub async fn from_request(cx: &Context, registration: Registration) -> Result<Self> {
+impl CardContent {
+    pub async fn from_request(cx: &Context, registration: RegistrationType) -> Result<Self> {
         let card = CARD.read(cx, "agentCard").await?.ok_or_else(|| Error::missing("agentCard"))?;
         let name = text(&card["name"]).ok_or_else(|| Error::missing("agentCard.name"))?;
         let version = text(&card["version"]).ok_or_else(|| Error::missing("agentCard.version"))?;
@@ -96,7 +96,8 @@ impl Content {
         if cx.param("agentName").is_some_and(|param| param != name) {
             return Err(Error::invalid("`agentName` differs from `agentCard.name`"));
         }
-        // Completion duplicates the interfaces and security schemes, so reserve extra memory.
+        // Filling in both A2A formats duplicates the interfaces and security schemes, so reserve
+        // extra memory.
         let complete = move || {
             let bytes = work::tree_bytes(card.to_string().as_bytes());
             let _reservation = work::reserve(bytes.saturating_mul(2 * work::TREE_COPIES_MAX))?;
@@ -105,8 +106,8 @@ impl Content {
         work::compute(cx.is_large(), complete).await?
     }
 
-    pub fn new(mut card: Value, registration: Registration) -> Result<Self> {
-        CARD.conform("agentCard", &mut card)?;
+    pub fn new(mut card: Value, registration: RegistrationType) -> Result<Self> {
+        CARD.validate("agentCard", &mut card)?;
         document::remove(&mut card, "registrationType");
         document::remove(&mut card, "latestVersion");
         complete_interfaces(&mut card)?;
@@ -127,7 +128,7 @@ impl Content {
             set_if_empty(skill, "description", json!(""));
             set_if_empty(skill, "tags", json!([]));
         }
-        security::complete(&mut card);
+        security::complete_security(&mut card);
         let old = card["supportsAuthenticatedExtendedCard"].clone();
         set_if_empty(&mut card["capabilities"], "extendedAgentCard", old);
         let new = card["capabilities"]["extendedAgentCard"].clone();
@@ -207,7 +208,7 @@ fn complete_interfaces(card: &mut Value) -> Result<()> {
     set_if_empty(card, "url", main["url"].clone());
     set_if_empty(card, "preferredTransport", main["protocolBinding"].clone());
     set_if_empty(card, "protocolVersion", main["protocolVersion"].clone());
-    // Apply the new defaults here too, so that completion is idempotent.
+    // Apply the new defaults here too, so that filling in a card twice changes nothing.
     card["additionalInterfaces"] =
         additional.iter().map(|interface| complete_interface(interface, card)).collect();
     card["supportedInterfaces"] = supported.into();

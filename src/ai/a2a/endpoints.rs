@@ -31,7 +31,7 @@ fn metadata_key(member: &str) -> String {
     format!("__nacos.agent.endpoint.{member}__")
 }
 
-fn service(cx: &Context, name: &str, version: &str) -> Service {
+fn version_service(cx: &Context, name: &str, version: &str) -> Service {
     let name = format!("{}::{version}", layout::encode_name(name));
     Service::new(cx.namespace(), "agent-endpoints", name)
 }
@@ -42,7 +42,7 @@ fn endpoint_service(cx: &Context, endpoint: &Value) -> Result<Service> {
     let version = text(&endpoint["version"]).ok_or_else(|| Error::missing("endpoint.version"))?;
     card::check_name(name)?;
     document::check_version(version)?;
-    Ok(service(cx, name, version))
+    Ok(version_service(cx, name, version))
 }
 
 fn parse_instance(endpoint: &Value) -> Result<Instance> {
@@ -83,7 +83,7 @@ pub async fn handle_batch(cx: &Context) -> Result<Value> {
     let endpoints = items(&endpoints);
     let first = endpoints.first().ok_or_else(|| Error::missing("endpoints"))?;
     if endpoints.len() > BATCH_MAX {
-        crate::metrics::limit_reached("agent_endpoints");
+        crate::metrics::count_limit_reached("agent_endpoints");
         return Err(Error::invalid(format!("a batch can have {BATCH_MAX} endpoints")));
     }
     if endpoints.iter().any(|endpoint| endpoint["version"] != first["version"]) {
@@ -126,7 +126,7 @@ pub async fn inject_endpoints(
     version: &str,
     card: &mut Value,
 ) -> Result<()> {
-    let instances = cx.store().instances(&service(cx, name, version)).await?;
+    let instances = cx.store().instances(&version_service(cx, name, version)).await?;
     let healthy = instances.iter().filter(|instance| instance.healthy);
     let _reservation = work::reserve(instances.len() * INSTANCE_BYTES)?;
     let mut interfaces: Vec<_> = healthy.map(|instance| to_interface(instance, card)).collect();

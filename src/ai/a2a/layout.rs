@@ -1,6 +1,6 @@
 //! The configs in which Nacos 3.1 and 3.2 store agent cards.
 
-use super::card::{Content, Registration};
+use super::card::{CardContent, RegistrationType};
 use crate::document::{self, format_date, items, parse_date, text};
 use crate::record::{Record, Version};
 use crate::store::{ConfigFile, Key, Store};
@@ -40,19 +40,19 @@ fn config_file(record: &Record, key: Key, content: &Value) -> ConfigFile {
     ConfigFile { tags, app_name: record.name.clone(), ..ConfigFile::json(key, content.to_string()) }
 }
 
-pub fn card_file(record: &Record, version: &Version, content: &Content) -> ConfigFile {
+pub fn card_file(record: &Record, version: &Version, content: &CardContent) -> ConfigFile {
     config_file(record, card_key(&record.name, &version.version), &content.clone().into_json())
 }
 
-pub fn index_file(record: &Record, latest: &Content) -> ConfigFile {
+pub fn index_file(record: &Record, latest: &CardContent) -> ConfigFile {
     config_file(record, index_key(&record.name), &summary(record, latest))
 }
 
 /// Nacos' `AgentCardVersionInfo`.
-pub fn summary(record: &Record, latest: &Content) -> Value {
+pub fn summary(record: &Record, latest: &CardContent) -> Value {
     const SUMMARY_FIELDS: &[&str] =
         &["protocolVersion", "name", "description", "version", "iconUrl", "capabilities", "skills"];
-    let mut summary = document::pick(&latest.card, SUMMARY_FIELDS);
+    let mut summary = document::pick_members(&latest.card, SUMMARY_FIELDS);
     summary["latestPublishedVersion"] = latest.version().into();
     summary["versionDetails"] = version_details(record);
     summary["registrationType"] = json!(latest.registration);
@@ -71,7 +71,7 @@ pub fn version_details(record: &Record) -> Value {
             "isLatest": is_latest,
         })
     };
-    record.online().map(detail).collect()
+    record.online_versions().map(detail).collect()
 }
 
 /// Checks that a version's configs would not overwrite unrelated configs. Applications may use the
@@ -121,11 +121,12 @@ pub fn read_record(store: &Store, namespace: &str, name: &str) -> Result<Option<
     Ok((!record.versions.is_empty()).then_some(record))
 }
 
-pub fn read_content(store: &Store, record: &Record, version: &Version) -> Result<Content> {
+pub fn read_content(store: &Store, record: &Record, version: &Version) -> Result<CardContent> {
     let key = card_key(&record.name, &version.version);
     let card = store.json(&record.namespace, &key)?.unwrap_or_default();
-    let registration = text(&card["registrationType"]).and_then(|it| Registration::parse(it).ok());
-    Content::new(card, registration.unwrap_or(Registration::Url)).map_err(|error| {
+    let registration =
+        text(&card["registrationType"]).and_then(|it| RegistrationType::parse(it).ok());
+    CardContent::new(card, registration.unwrap_or(RegistrationType::Url)).map_err(|error| {
         let (id, reason) = (&key.data_id, error.message);
         Error::internal(format!(
             "config {id} in group {CARD_GROUP} is missing or invalid: {reason}"

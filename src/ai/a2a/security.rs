@@ -1,7 +1,7 @@
-//! Gives security schemes and requirements the members of both A2A 0.3 and 1.0.
+//! Adds the fields of both A2A 0.3 and 1.0 to security schemes and requirements.
 //!
-//! A scheme of 0.3 is a flat object with a `type`; one of 1.0 has a single member that is named
-//! after the type. Clients ignore the members of the other form.
+//! A 0.3 scheme is a flat object with a `type`; a 1.0 scheme has a single field named after the
+//! type. Clients ignore the fields of the other version.
 
 use crate::document::{self, items, items_mut, set_if_empty};
 use serde_json::{Map, Value, json};
@@ -19,14 +19,14 @@ const SCHEMES: [(&str, &str); 5] = [
 const FLOWS: [&str; 5] =
     ["authorizationCode", "clientCredentials", "deviceCode", "implicit", "password"];
 
-pub fn complete(card: &mut Value) {
+pub fn complete_security(card: &mut Value) {
     let schemes = card.get_mut("securitySchemes").and_then(Value::as_object_mut);
     schemes.into_iter().flat_map(Map::values_mut).for_each(complete_scheme);
     complete_requirements(card);
     items_mut(card, "skills").iter_mut().for_each(complete_requirements);
 }
 
-fn rename(object: &mut Value, from: &str, to: &str) {
+fn rename_member(object: &mut Value, from: &str, to: &str) {
     let value = document::remove(object, from);
     set_if_empty(object, to, value);
 }
@@ -34,7 +34,7 @@ fn rename(object: &mut Value, from: &str, to: &str) {
 fn complete_scheme(scheme: &mut Value) {
     if let Some((kind, member)) = SCHEMES.into_iter().find(|(_, it)| scheme[it].is_object()) {
         let mut old = scheme[member].clone();
-        rename(&mut old, "location", "in");
+        rename_member(&mut old, "location", "in");
         old["type"] = kind.into();
         if let Value::Object(members) = old {
             members.into_iter().for_each(|(name, value)| set_if_empty(scheme, &name, value));
@@ -42,9 +42,9 @@ fn complete_scheme(scheme: &mut Value) {
     } else if let Some((_, member)) = SCHEMES.into_iter().find(|(it, _)| scheme["type"] == *it) {
         let mut new = scheme.clone();
         document::remove(&mut new, "type");
-        rename(&mut new, "in", "location");
+        rename_member(&mut new, "in", "location");
         if let Some(flow) = FLOWS.into_iter().find(|flow| new["flows"][flow].is_object()) {
-            new["flows"] = document::pick(&new["flows"], &[flow]);
+            new["flows"] = document::pick_members(&new["flows"], &[flow]);
         }
         scheme[member] = new;
     }
@@ -57,15 +57,16 @@ fn complete_scheme(scheme: &mut Value) {
 }
 
 /// The scopes of each scheme in a security requirement, in A2A 0.3 or 1.0 format.
-fn scopes(requirement: &Value) -> impl Iterator<Item = (&String, &[Value])> {
+fn required_scopes(requirement: &Value) -> impl Iterator<Item = (&String, &[Value])> {
     let schemes = requirement["schemes"].as_object().or(requirement.as_object());
     schemes.into_iter().flatten().map(|(name, it)| (name, items(it.get("list").unwrap_or(it))))
 }
 
 fn complete_requirements(owner: &mut Value) {
-    let to_old = |requirement: &Value| -> Value { scopes(requirement).collect() };
+    let to_old = |requirement: &Value| -> Value { required_scopes(requirement).collect() };
     let to_new = |requirement: &Value| {
-        let schemes = scopes(requirement).map(|(name, list)| (name, json!({"list": list})));
+        let schemes =
+            required_scopes(requirement).map(|(name, list)| (name, json!({"list": list})));
         json!({"schemes": schemes.collect::<Value>()})
     };
     // Drafts of 1.0 used the 1.0 form under the 0.3 name, which no client can read.

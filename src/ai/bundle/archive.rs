@@ -4,7 +4,7 @@
 //! only if every path stays inside its directory and names one regular file.
 
 use crate::Error;
-use crate::metrics::limit_reached;
+use crate::metrics::count_limit_reached;
 use nacre_runtime::heap;
 use std::collections::BTreeMap;
 use std::io::{Cursor, Read, Write};
@@ -63,7 +63,7 @@ impl From<ArchiveError> for Error {
             ArchiveError::TooManyEntries
             | ArchiveError::TooManyArchives
             | ArchiveError::TooLarge => {
-                limit_reached("archive");
+                count_limit_reached("archive");
                 Self::invalid(message)
             }
             _ => Self::invalid(message),
@@ -165,7 +165,7 @@ fn open(bytes: &[u8]) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
     Ok(archive)
 }
 
-/// Reads all files of an archive. CPU-heavy: call it through `work::job`.
+/// Reads all files of an archive. CPU-heavy: call it through `work::run_job`.
 pub fn unpack(bytes: &[u8]) -> Result<Files, ArchiveError> {
     let mut archive = open(bytes)?;
     let mut files = Files::new();
@@ -204,7 +204,7 @@ pub fn unpack(bytes: &[u8]) -> Result<Files, ArchiveError> {
     Ok(files)
 }
 
-/// Writes an archive whose paths start with `prefix`. CPU-heavy: call it through `work::job`.
+/// Writes an archive whose paths start with `prefix`. CPU-heavy: call it through `work::run_job`.
 pub fn pack(prefix: &str, files: &Files, method: CompressionMethod) -> Result<Vec<u8>, ZipError> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (path, file) in files {

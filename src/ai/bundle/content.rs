@@ -2,7 +2,7 @@
 
 use super::archive::{self, File, Files, entry_error};
 use super::{BundleType, Manifest, layout};
-use crate::metrics::limit_reached;
+use crate::metrics::count_limit_reached;
 use crate::naming::{md5_hex, sha256_hex};
 use crate::record::Version;
 use crate::{Error, Result};
@@ -29,7 +29,7 @@ pub struct Bundle {
     pub files: BTreeMap<String, EncodedFile>,
 }
 
-/// A file as text that a config can hold.
+/// A file encoded as text, so that it can be stored as a config.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EncodedFile {
@@ -123,8 +123,8 @@ impl Bundle {
 }
 
 fn decode_text(path: &str, bytes: &[u8]) -> Result<String> {
-    let text =
-        extension::text(bytes).map_err(|error| Error::invalid(format!("{path}: {error}")))?;
+    let text = extension::decode_text(bytes)
+        .map_err(|error| Error::invalid(format!("{path}: {error}")))?;
     Ok(text.into_owned())
 }
 
@@ -132,7 +132,7 @@ fn decode_text(path: &str, bytes: &[u8]) -> Result<String> {
 pub fn read_manifest<T: BundleType>(files: &Files) -> Result<Manifest> {
     let bytes = files.get(T::MAIN_FILE).map_or(&[][..], |file| &file.bytes);
     if bytes.len() > MAIN_BYTES_MAX {
-        limit_reached("content_bytes");
+        count_limit_reached("content_bytes");
         let problem = format!("is larger than {MAIN_BYTES_MAX} bytes");
         return Err(entry_error(T::MAIN_FILE, problem).into());
     }
@@ -189,7 +189,7 @@ pub struct Package {
 }
 
 impl Package {
-    /// Checks the limits and encodes the files. CPU-heavy: call it through `work::job`.
+    /// Checks the limits and encodes the files. CPU-heavy: call it through `work::run_job`.
     pub fn new<T: BundleType>(
         manifest: Manifest,
         files: Files,
@@ -205,7 +205,7 @@ impl Package {
             return Err(Error::invalid(message));
         }
         if files.len() > FILES_MAX {
-            limit_reached("files");
+            count_limit_reached("files");
             let message = format!("{name} has {} files; the limit is {FILES_MAX}", files.len());
             return Err(Error::invalid(message));
         }
@@ -220,7 +220,7 @@ impl Package {
         for path in bundle.files.keys() {
             let bytes = T::config_bytes(path, &bundle);
             if bytes > config_bytes_max {
-                limit_reached("content_bytes");
+                count_limit_reached("content_bytes");
                 let problem =
                     format!("needs {bytes} bytes as a config; the limit is {config_bytes_max}");
                 return Err(entry_error(path, problem).into());

@@ -20,7 +20,6 @@ struct Card {
     biz_tags: Option<String>,
     /// The main file of an agent spec.
     content: Option<String>,
-    /// The main file of a skill.
     skill_md: Option<String>,
     resource: Option<BTreeMap<String, Resource>>,
 }
@@ -89,24 +88,24 @@ fn parse_card<T: BundleType>(json: &str, name: Option<String>, limit: usize) -> 
     Package::new::<T>(manifest, files, limit)
 }
 
-async fn from_card<T: BundleType>(cx: &Context, json: &str) -> Result<Package> {
+async fn package_from_card<T: BundleType>(cx: &Context, json: &str) -> Result<Package> {
     match cx.param(T::NAME_FIELD) {
         Some(name) => cx.authorize(Action::Write, name).await?,
         None => cx.authorize_any_write()?,
     }
     let (json, name) = (json.to_owned(), cx.param(T::NAME_FIELD).map(str::to_owned));
     let limit = cx.store().content_bytes_max(cx.namespace());
-    work::job(move || parse_card::<T>(&json, name, limit)).await?
+    work::run_job(move || parse_card::<T>(&json, name, limit)).await?
 }
 
 /// Copies `basedOnVersion` or the latest version. A new resource starts with an empty card.
-async fn from_base<T: BundleType>(cx: &Context) -> Result<Package> {
+async fn package_from_base<T: BundleType>(cx: &Context) -> Result<Package> {
     let (resources, name) = (Resources::<T>::new(cx), cx.required(T::NAME_FIELD)?);
     let base = cx.param("basedOnVersion");
     let record = match resources.find(name).await? {
         Some(record) => record,
         None if base.is_some() => return Err(T::not_found(name)),
-        None => return from_card::<T>(cx, "{}").await,
+        None => return package_from_card::<T>(cx, "{}").await,
     };
     let version = read::select_version(&record, base)?;
     let (bundle, summary) =
@@ -146,8 +145,8 @@ pub async fn create<T: BundleType>(cx: &Context) -> Result<Response> {
             let message = format!("expected either {} or basedOnVersion", T::CARD_FIELD);
             return Err(Error::invalid(message));
         }
-        (Some(json), None) => from_card::<T>(cx, json).await?,
-        (None, _) => from_base::<T>(cx).await?,
+        (Some(json), None) => package_from_card::<T>(cx, json).await?,
+        (None, _) => package_from_base::<T>(cx).await?,
     };
     let choose = |record: &mut Record| {
         let target = cx.param("targetVersion").map_or_else(|| record.next_version(), str::to_owned);
@@ -158,7 +157,7 @@ pub async fn create<T: BundleType>(cx: &Context) -> Result<Response> {
 }
 
 pub async fn update<T: BundleType>(cx: &Context) -> Result<Response> {
-    let package = from_card::<T>(cx, cx.required(T::CARD_FIELD)?).await?;
+    let package = package_from_card::<T>(cx, cx.required(T::CARD_FIELD)?).await?;
     let choose = |record: &mut Record| {
         if record.is_new() {
             return Err(T::not_found(&record.name));

@@ -37,13 +37,13 @@ pub fn resolve_version<'a>(cx: &Context, record: &'a Record) -> Result<&'a Versi
 
 /// The MD5 that clients use to detect changes. It also changes when a label moves to another
 /// version with equal content.
-pub fn md5(version: &Version) -> String {
+pub fn version_md5(version: &Version) -> String {
     let digest = version.extra.get("digest").and_then(Value::as_str).unwrap_or_default();
     md5_hex(format!("{}\n{digest}", version.version).as_bytes())
 }
 
 /// A `Content-Disposition` value (RFC 6266) that is safe for any file name.
-pub fn attachment(file_name: &str) -> String {
+pub fn attachment_header(file_name: &str) -> String {
     let is_safe = |character: char| character.is_ascii_alphanumeric() || "._-".contains(character);
     let ascii = file_name.replace(|character: char| !is_safe(character), "_");
     let encoded = utf8_percent_encode(file_name, RESERVED);
@@ -58,7 +58,7 @@ pub async fn respond_if_changed(
     [md5_header, version_header]: [&'static str; 2],
     body: impl Future<Output = Result<Response>>,
 ) -> Result<Response> {
-    let md5 = md5(version);
+    let md5 = version_md5(version);
     let etag = format!("\"{md5}\"");
     let mut tags = cx.header("if-none-match").unwrap_or_default().split(',');
     let is_unchanged = cx.param("md5") == Some(md5.as_str())
@@ -84,7 +84,7 @@ pub async fn zip<T: BundleType>(
     };
     let archive = Resources::<T>::new(cx).cached_derivation((record, version), "zip", pack).await?;
     let response = Response::bytes("application/zip", archive.encoded.clone());
-    Ok(response.header("content-disposition", &attachment(&format!("{}.zip", record.name))))
+    Ok(response.header("content-disposition", &attachment_header(&format!("{}.zip", record.name))))
 }
 
 pub async fn card<T: BundleType>(
@@ -105,7 +105,7 @@ pub async fn card<T: BundleType>(
     Ok(Response::bytes("application/json", card.encoded.clone()))
 }
 
-pub async fn version<T: BundleType>(cx: &Context) -> Result<Response> {
+pub async fn get_version<T: BundleType>(cx: &Context) -> Result<Response> {
     let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
     card::<T>(cx, &record, select_version(&record, cx.param("version"))?, true).await
 }
@@ -116,7 +116,7 @@ pub async fn download<T: BundleType>(cx: &Context) -> Result<Response> {
 }
 
 /// The resource with its versions, newest first.
-pub async fn describe<T: BundleType>(cx: &Context) -> Result<Response> {
+pub async fn describe_resource<T: BundleType>(cx: &Context) -> Result<Response> {
     let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
     let describe = |version: &Version| -> Result<Value> {
         Ok(json!({
@@ -131,15 +131,15 @@ pub async fn describe<T: BundleType>(cx: &Context) -> Result<Response> {
         }))
     };
     let versions = record.versions.iter().rev().map(describe).collect::<Result<Vec<_>>>()?;
-    let mut meta = lifecycle::summary(cx, &record);
+    let mut meta = lifecycle::summary_fields(cx, &record);
     meta.insert("versions".into(), versions.into());
     Ok(Response::data(meta))
 }
 
 pub async fn list<T: BundleType>(cx: &Context) -> Result<Response> {
-    let (page, records) = (cx.page(100)?, search::filter::<T>(cx).await?);
+    let (page, records) = (cx.page(100)?, search::filter_records::<T>(cx).await?);
     let total = records.len();
     let items: Vec<_> =
-        page.slice(records).iter().map(|each| lifecycle::summary(cx, each)).collect();
+        page.slice(records).iter().map(|each| lifecycle::summary_fields(cx, each)).collect();
     Ok(Response::page(total, page, items))
 }

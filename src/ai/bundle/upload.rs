@@ -5,7 +5,7 @@ use super::draft;
 use super::split::SplitArchive;
 use super::{BundleType, archive};
 use crate::lifecycle::Resources;
-use crate::metrics::limit_reached;
+use crate::metrics::count_limit_reached;
 use crate::record::Record;
 use crate::{Context, Error, Response, Result, version, work};
 use bytes::Bytes;
@@ -22,7 +22,7 @@ fn archive_bytes<T: BundleType>(cx: &Context) -> Result<Bytes> {
     let bytes = cx.file("file").ok_or_else(|| Error::missing("file"))?.content.clone();
     let limit = T::upload_bytes_max();
     if bytes.len() > limit {
-        limit_reached("upload_bytes");
+        count_limit_reached("upload_bytes");
         let message = format!("the archive has {} bytes; the limit is {limit}", bytes.len());
         return Err(Error::too_large(message));
     }
@@ -114,7 +114,7 @@ pub async fn upload_one<T: BundleType>(cx: &Context) -> Result<Response> {
             SplitArchive::new(archive::unpack(&bytes)?, T::MAIN_FILE).into_single(T::MAIN_FILE)?;
         Package::new::<T>(content::read_manifest::<T>(&files)?, files, config_bytes_max)
     };
-    let mut package = work::job(unpack).await??;
+    let mut package = work::run_job(unpack).await??;
     package.versions.extend(target.map(str::to_owned));
     let name = package.bundle.name.clone();
     save::<T>(cx, package, overwrite).await?;
@@ -135,21 +135,21 @@ impl From<Error> for EntryError {
     }
 }
 
-type Entries = Vec<(String, std::result::Result<Package, EntryError>)>;
+type BatchEntries = Vec<(String, std::result::Result<Package, EntryError>)>;
 
-async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<Entries> {
+async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<BatchEntries> {
     let (bytes, config_bytes_max) =
         (archive_bytes::<T>(cx)?, cx.store().content_bytes_max(cx.namespace()));
-    let unpack = move || -> Result<Entries> {
+    let unpack = move || -> Result<BatchEntries> {
         let split = SplitArchive::new(archive::unpack(&bytes)?, T::MAIN_FILE);
         split.require_main_file(T::MAIN_FILE)?;
         let count = split.bundles.len();
         if count > BATCH_MAX {
-            limit_reached("batch");
+            count_limit_reached("batch");
             let message = format!("the archive has {count} skills; the limit is {BATCH_MAX}");
             return Err(Error::invalid(message));
         }
-        let mut entries = Entries::new();
+        let mut entries = BatchEntries::new();
         for directory in split.other_directories() {
             let message = format!("the directory has no {}", T::MAIN_FILE);
             entries.push((directory, Err(EntryError { code: "NOT_A_SKILL", message })));
@@ -169,7 +169,7 @@ async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<Entries> {
         }
         Ok(entries)
     };
-    work::job(unpack).await?
+    work::run_job(unpack).await?
 }
 
 /// Saves each valid bundle of the archive, and reports the others.
@@ -231,7 +231,7 @@ async fn precheck_package<T: BundleType>(cx: &Context, package: &Package) -> Res
     let exists = record.is_some();
     let record = record.unwrap_or_else(|| Record::new(name));
     let target = target_version(&record, &package.versions);
-    let code = match (record.reviewing(), record.draft(), parsed) {
+    let code = match (record.reviewing_version(), record.draft(), parsed) {
         (Some(_), _, _) => "REVIEWING_EXISTS",
         (_, Some(_), _) => "DRAFT_EXISTS",
         (_, _, Some(parsed)) if *parsed != target => "VERSION_ADJUSTED",
@@ -248,6 +248,6 @@ async fn precheck_package<T: BundleType>(cx: &Context, package: &Package) -> Res
         "maxPublishedVersion":
             published.map(|each| &each.version).max_by(|a, b| version::compare(a, b)),
         "editingVersion": record.draft().map(|each| &each.version),
-        "reviewingVersion": record.reviewing().map(|each| &each.version),
+        "reviewingVersion": record.reviewing_version().map(|each| &each.version),
     }))
 }

@@ -61,8 +61,7 @@ pub enum FetchError {
 }
 
 impl FetchError {
-    /// The limit that caused the error, as a label of the limit counter.
-    pub fn limit(&self) -> Option<&'static str> {
+    pub fn limit_label(&self) -> Option<&'static str> {
         match self {
             Self::Busy => Some("imports"),
             Self::PrivateAddress => Some("import_address"),
@@ -163,7 +162,7 @@ impl Client {
         }
         let private = self.private.clone();
         let is_allowed = move |ip| private.as_ref().is_none_or(|it| address::is_allowed(ip, it));
-        Ok(http::single_use_restricted(self.trust.as_ref(), IO_TIMEOUT, left, is_allowed))
+        Ok(http::restricted_single_use_agent(self.trust.as_ref(), IO_TIMEOUT, left, is_allowed))
     }
 
     pub fn body(&self, response: Response<Body>) -> Result<impl Read + use<>, FetchError> {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 const ITEMS_MAX: usize = 500;
 
-pub async fn sources(cx: &Context) -> Result<Response> {
+pub async fn list_sources(cx: &Context) -> Result<Response> {
     let is_mcp = cx.param("resourceType").is_none_or(|kind| kind == "mcp");
     let configured = &crate::settings().import_endpoints;
     let enabled = SOURCES.iter().filter(|(id, _)| is_mcp && configured.contains_key(*id));
@@ -38,15 +38,15 @@ pub async fn search(cx: &Context) -> Result<Response> {
     query.extend(cx.param("cursor").map(|cursor| ("cursor", cursor.to_owned())));
     let page = source.search(query).await?;
     let describe = |entry: &Value| {
-        let server = source::server(entry);
-        let mut item = document::pick(server, &["name", "version", "description"]);
+        let server = source::entry_server_json(entry);
+        let mut item = document::pick_members(server, &["name", "version", "description"]);
         item["externalId"] = text(&server["name"])?.into();
         item["metadata"] =
             without_nulls(json!({"repository": server["repository"]["url"].as_str()}));
         Some(item)
     };
     let entries = items(&page["servers"]);
-    let available = entries.iter().filter(|entry| source::status(entry) != DELETED);
+    let available = entries.iter().filter(|entry| source::entry_status(entry) != DELETED);
     let servers: Vec<_> = available.filter_map(describe).collect();
     // Nacos' registry also sends a cursor with its last page.
     let cursor = text(&page["metadata"]["nextCursor"]).filter(|_| !entries.is_empty());
@@ -61,7 +61,7 @@ enum ImportAction {
     Invalid(Error),
 }
 
-struct Plan {
+struct ImportPlan {
     /// Each server's name and version, and the planned action.
     items: Vec<(Value, ImportAction)>,
     /// A digest of the source's response.
@@ -71,7 +71,7 @@ struct Plan {
 async fn selected_servers(cx: &Context) -> Result<Vec<(String, String)>> {
     let selected: Vec<Value> = cx.required_json("selectedItems").await?;
     if selected.len() > ITEMS_MAX {
-        crate::metrics::limit_reached("import_items");
+        crate::metrics::count_limit_reached("import_items");
         return Err(Error::invalid(format!("an import can have {ITEMS_MAX} items")));
     }
     let address = |item: &Value| {
@@ -87,7 +87,7 @@ async fn selected_servers(cx: &Context) -> Result<Vec<(String, String)>> {
     selected.iter().map(address).collect()
 }
 
-async fn plan(cx: &Context) -> Result<Plan> {
+async fn plan_import(cx: &Context) -> Result<ImportPlan> {
     let (source, requested) = (Source::from_request(cx)?, selected_servers(cx).await?);
     let overwrite = cx.flag("overwriteExisting")?.unwrap_or(false);
     let servers = source.read(requested.clone()).await?;
@@ -97,7 +97,7 @@ async fn plan(cx: &Context) -> Result<Plan> {
         let mut item = json!({"externalId": name, "name": name, "version": version});
         let server = server.filter(|server| server["name"] == name.as_str());
         let server = server.ok_or_else(|| Error::not_found("the source has no such server"));
-        let action = match server.and_then(|it| server_json::specification(cx.namespace(), it)) {
+        let action = match server.and_then(|it| server_json::to_specification(cx.namespace(), it)) {
             Err(error) => ImportAction::Invalid(error),
             Ok(spec) => {
                 item["version"] = spec.version.as_str().into();
@@ -114,13 +114,13 @@ async fn plan(cx: &Context) -> Result<Plan> {
         };
         items.push((item, action));
     }
-    Ok(Plan { items, token })
+    Ok(ImportPlan { items, token })
 }
 
 const VERSION_EXISTS: &str = "this version exists";
 
 pub async fn validate(cx: &Context) -> Result<Response> {
-    let Plan { items, token } = plan(cx).await?;
+    let ImportPlan { items, token } = plan_import(cx).await?;
     let describe = |(mut item, action): (Value, ImportAction)| {
         let members = match action {
             ImportAction::Add(_) => json!({"status": "VALID"}),
@@ -137,7 +137,7 @@ pub async fn validate(cx: &Context) -> Result<Response> {
 
 pub async fn execute(cx: &Context) -> Result<Response> {
     let skip_invalid = cx.flag("skipInvalid")?.unwrap_or(false);
-    let Plan { items, token } = plan(cx).await?;
+    let ImportPlan { items, token } = plan_import(cx).await?;
     if cx.param("validationToken").is_some_and(|param| param != token) {
         return Err(Error::conflict("the selected servers have changed; validate them again"));
     }

@@ -61,17 +61,17 @@ impl Source {
 }
 
 /// The `server.json` of an entry. Early registries do not wrap it.
-pub fn server(entry: &Value) -> &Value {
+pub fn entry_server_json(entry: &Value) -> &Value {
     entry.get("server").unwrap_or(entry)
 }
 
 /// The status of an entry. Early registries have it in the `server.json`.
-pub fn status(entry: &Value) -> &Value {
-    entry["_meta"][OFFICIAL_META_KEY].get("status").unwrap_or(&server(entry)["status"])
+pub fn entry_status(entry: &Value) -> &Value {
+    entry["_meta"][OFFICIAL_META_KEY].get("status").unwrap_or(&entry_server_json(entry)["status"])
 }
 
 fn into_server(mut entry: Value) -> Value {
-    let status = status(&entry).clone();
+    let status = entry_status(&entry).clone();
     let mut server = entry.get_mut("server").map(Value::take).unwrap_or(entry);
     document::merge(&mut server, serde_json::json!({"status": status}));
     server

@@ -32,7 +32,7 @@ pub fn list(
     if transport == Transport::Sse {
         session.open_stream()?;
     }
-    let tools = session.initialize().and_then(|()| session.tools());
+    let tools = session.initialize().and_then(|()| session.list_tools());
     session.close();
     tools
 }
@@ -62,7 +62,8 @@ impl Session<'_> {
         let url = base.and_then(|base| {
             base.join(endpoint.trim()).ok().filter(|url| url.origin() == base.origin())
         });
-        let url = url.ok_or_else(|| unexpected("the message endpoint is on another server"))?;
+        let url =
+            url.ok_or_else(|| unexpected_response("the message endpoint is on another server"))?;
         self.url = self.client.url(&url[url::Position::BeforePath..url::Position::AfterQuery]);
         self.events = Some(events);
         Ok(())
@@ -80,12 +81,12 @@ impl Session<'_> {
     }
 
     /// Fetches all pages of the tool list. The import's deadline bounds endless pagination.
-    fn tools(&mut self) -> Result<Vec<Value>, FetchError> {
+    fn list_tools(&mut self) -> Result<Vec<Value>, FetchError> {
         let (mut tools, mut params) = (Vec::new(), json!({}));
         loop {
             let mut result = self.call("tools/list", &params)?;
             let Some(Value::Array(page)) = result.get_mut("tools").map(Value::take) else {
-                return Err(unexpected("the result of tools/list has no tools"));
+                return Err(unexpected_response("the result of tools/list has no tools"));
             };
             tools.extend(page);
             if tools.len() > TOOLS_MAX {
@@ -94,7 +95,7 @@ impl Session<'_> {
             match result["nextCursor"].as_str().filter(|cursor| !cursor.is_empty()) {
                 None => return Ok(tools),
                 Some(cursor) if params["cursor"] == cursor => {
-                    return Err(unexpected("tools/list repeats its cursor"));
+                    return Err(unexpected_response("tools/list repeats its cursor"));
                 }
                 Some(cursor) => params = json!({"cursor": cursor}),
             }
@@ -142,7 +143,7 @@ impl Session<'_> {
     }
 }
 
-fn unexpected(reason: &str) -> FetchError {
+fn unexpected_response(reason: &str) -> FetchError {
     FetchError::Protocol(reason.to_owned())
 }
 

@@ -51,7 +51,7 @@ impl<T: ResourceType> Resources<'_, T> {
         }
         if successors.is_empty() {
             if pass.references.is_none() {
-                pass.references = Some(self.references(&pass.snapshot.record).await?);
+                pass.references = Some(self.referenced_services(&pass.snapshot.record).await?);
             }
             if pass.references.as_ref().is_some_and(|all| all.contains(&service)) {
                 return Ok(());
@@ -68,7 +68,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// The services that any version in the namespace refers to, drafts included.
-    async fn references(&self, current: &Record) -> Result<Vec<Service>> {
+    async fn referenced_services(&self, current: &Record) -> Result<Vec<Service>> {
         let mut records = self.all_records().await?;
         records.insert(current.name.clone(), current.clone());
         let versions: Vec<_> = records

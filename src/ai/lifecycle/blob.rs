@@ -64,7 +64,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// The parts of blobs that interrupted writes have left behind.
-    pub(super) fn orphans(&self, record: &Record, retired: &[RetiredVersion]) -> Vec<Key> {
+    pub(super) fn orphaned_parts(&self, record: &Record, retired: &[RetiredVersion]) -> Vec<Key> {
         let prefix = key_prefix::<T>(&record.name);
         let mut keys = self.cx.store().list_prefix(&record.namespace, AI_CONTENT_GROUP, &prefix);
         let versions = || record.versions.iter().chain(retired.iter().map(|it| &it.version));

@@ -38,7 +38,7 @@ impl<T: ResourceType> Resources<'_, T> {
 
     /// Checks the versions that an update publishes, and the index that it creates.
     pub(super) async fn check_update(&self, old: &Snapshot, new: &Record) -> Result<()> {
-        for version in new.online().filter(|it| !is_published(&old.record, &it.version)) {
+        for version in new.online_versions().filter(|it| !is_published(&old.record, &it.version)) {
             let content = self.content(new, version).await?;
             let keys = self.check_publishable(new, &version.version, content).await?;
             self.check_version_keys(old, &version.version, &keys)?;
@@ -70,8 +70,8 @@ impl<T: ResourceType> Resources<'_, T> {
             self.cx.store().entry(&record.namespace, key).is_some()
                 && !record.pending.iter().any(|pending| pending.stale.contains(key))
         };
-        // If the record has changed, the config may belong to its new state. Let the commit fail
-        // its CAS instead.
+        // If the record has changed, the config may belong to its new state, so let the commit's
+        // CAS fail instead.
         let Some(Key { group, data_id }) =
             keys.iter().find(is_taken).filter(|_| self.is_current(old))
         else {

@@ -63,7 +63,7 @@ impl<'a> ReconcilePass<'a> {
 impl<T: ResourceType> Resources<'_, T> {
     /// Completes the pending work of a record, and returns the record. A version that cannot be
     /// written stays pending, and fails the request only if `is_requested` returns true for it.
-    pub(super) async fn complete(
+    pub(super) async fn complete_pending_work(
         &self,
         mut snapshot: Snapshot,
         is_requested: &dyn Fn(&str) -> bool,
@@ -100,7 +100,7 @@ impl<T: ResourceType> Resources<'_, T> {
             return Ok(self.is_current(snapshot));
         }
         let mut record = Record { pending, ..snapshot.record.clone() };
-        if record.is_new() && record.pending.is_none() && !super::guards_endpoints::<T>(&record) {
+        if record.is_new() && record.pending.is_none() && !super::retains_owner::<T>(&record) {
             (record.owner, record.scope) = Default::default();
         }
         Ok(self.replace(snapshot, record).await?.is_some())
@@ -135,7 +135,7 @@ impl<T: ResourceType> Resources<'_, T> {
                 false
             }
         };
-        let mut stale = self.orphans(record, &pass.work.retired);
+        let mut stale = self.orphaned_parts(record, &pass.work.retired);
         stale.extend(pass.work.stale.iter().cloned());
         self.remove_files(pass, stale).await?;
         for service in pass.work.stale_services.clone() {
@@ -144,7 +144,7 @@ impl<T: ResourceType> Resources<'_, T> {
         for retired in pass.work.retired.clone() {
             self.remove_retired(pass, retired).await?;
         }
-        // The removals may have freed the quota that the index lacked.
+        // Retry the index, because the removals may have freed the quota that it needed.
         if is_indexed { Ok(()) } else { self.write_index(pass).await }
     }
 
@@ -162,7 +162,7 @@ impl<T: ResourceType> Resources<'_, T> {
             self.write_service(pass, &version.version, service).await?;
         }
         pass.desired.extend(files.iter().map(|(file, _)| file.key.clone()));
-        // A version without a blob exists only in its configs, so they are not rewritten.
+        // A version without a blob exists only in its configs, so do not rewrite them.
         if version.content.is_none() {
             return Ok(());
         }

@@ -13,7 +13,9 @@ const TAGS_MAX: usize = 1_024;
 pub fn routes<T: ResourceType>() -> Vec<Route> {
     let path = |operation: &str| format!("{}/{operation}", T::PATH);
     let named = |route: Route, parameters: &str| {
-        route.named(T::NAME_FIELD).parameters(format!("{}! {parameters}", T::NAME_FIELD).leak())
+        route
+            .name_param(T::NAME_FIELD)
+            .parameters(format!("{}! {parameters}", T::NAME_FIELD).leak())
     };
     let transition = |transition: Transition| {
         let handler = async move |cx: &Context| apply_transition::<T>(cx, transition).await;
@@ -126,7 +128,7 @@ async fn set_description<T: ResourceType>(cx: &Context) -> Result<Response> {
 
 pub fn parse_tags(text: &str) -> Result<Vec<String>> {
     if text.matches(',').count() >= TAGS_MAX {
-        crate::metrics::limit_reached("tags");
+        crate::metrics::count_limit_reached("tags");
         return Err(Error::invalid(format!("a resource has at most {TAGS_MAX} tags")));
     }
     let tags: Vec<String> = match text.trim_start().starts_with('[') {
@@ -138,7 +140,7 @@ pub fn parse_tags(text: &str) -> Result<Vec<String>> {
 }
 
 /// The members that the summaries of skills and agent specs have in common.
-pub fn summary(cx: &Context, record: &Record) -> Map<String, Value> {
+pub fn summary_fields(cx: &Context, record: &Record) -> Map<String, Value> {
     let members = [
         ("namespaceId", json!(record.namespace)),
         ("name", json!(record.name)),
@@ -151,8 +153,8 @@ pub fn summary(cx: &Context, record: &Record) -> Map<String, Value> {
         ("scope", json!(record.scope.as_str())),
         ("labels", json!(record.labels)),
         ("editingVersion", json!(record.draft().map(|it| &it.version))),
-        ("reviewingVersion", json!(record.reviewing().map(|it| &it.version))),
-        ("onlineCnt", json!(record.online().count())),
+        ("reviewingVersion", json!(record.reviewing_version().map(|it| &it.version))),
+        ("onlineCnt", json!(record.online_versions().count())),
         ("downloadCount", json!(0)),
         ("writable", json!(cx.is_writable(record))),
     ];

@@ -1,7 +1,7 @@
 //! Commits changes to a record by CAS.
 
 use super::{
-    ResourceType, Resources, Snapshot, check_name, guards_endpoints, record_key, unless_damaged,
+    ResourceType, Resources, Snapshot, check_name, ignore_if_damaged, record_key, retains_owner,
 };
 use crate::record::{
     Blob, LATEST, PendingWork, Record, RetiredVersion, ServiceRef, Status, Version,
@@ -26,7 +26,7 @@ const PENDING_BYTES: usize = 512;
 const PENDING_VERSION_BYTES: usize = 128;
 const PENDING_FOREIGN_BYTES: usize = 1024;
 
-/// A change to a record. It is not generic, so that each write is compiled once per resource type.
+/// A change to a record. Type-erased, so that each write is compiled once per resource type.
 type Edit<'a, R> = &'a dyn Fn(&mut Record) -> Result<R>;
 
 impl<T: ResourceType> Resources<'_, T> {
@@ -96,7 +96,7 @@ impl<T: ResourceType> Resources<'_, T> {
             }
             match self.commit(&old, new).await {
                 Ok(Some(new)) => {
-                    let record = self.complete(new, &|it| it == version).await?;
+                    let record = self.complete_pending_work(new, &|it| it == version).await?;
                     return Ok((record, version));
                 }
                 Ok(None) => {}
@@ -113,7 +113,7 @@ impl<T: ResourceType> Resources<'_, T> {
         }
         let (snapshot, version) =
             outcome.map_err(|error| error.unwrap_or_else(contention_error))?;
-        let record = self.complete(snapshot, &|it| it == version).await?;
+        let record = self.complete_pending_work(snapshot, &|it| it == version).await?;
         Ok((record, version))
     }
 
@@ -124,7 +124,7 @@ impl<T: ResourceType> Resources<'_, T> {
         edit: Edit<'_, String>,
     ) -> Result<(Record, String)> {
         let mut new = old.clone();
-        if old.is_new() && !guards_endpoints::<T>(old) {
+        if old.is_new() && !retains_owner::<T>(old) {
             new.owner = self.cx.user().to_owned();
             new.scope = T::DEFAULT_SCOPE;
         }
@@ -159,15 +159,18 @@ impl<T: ResourceType> Resources<'_, T> {
             let edited = if new.is_new() { Err(T::not_found(name)) } else { edit(&mut new) };
             if edited.is_err() || new == old.record && !self.cx.store().may_lag() {
                 // The request may be the retry of one that was interrupted after its commit.
-                let record = self.complete(old, &|_| edited.is_ok()).await?;
+                let record = self.complete_pending_work(old, &|_| edited.is_ok()).await?;
                 return edited.map(|()| record);
             }
             self.update_timestamps(&old.record, &mut new);
             self.check_update(&old, &new).await?;
-            let changed = new.online().filter(|it| old.record.version(&it.version) != Some(it));
+            let changed =
+                new.online_versions().filter(|it| old.record.version(&it.version) != Some(it));
             let changed: Vec<_> = changed.map(|it| it.version.clone()).collect();
             if let Some(new) = self.commit(&old, new).await? {
-                return self.complete(new, &|version| changed.iter().any(|it| it == version)).await;
+                return self
+                    .complete_pending_work(new, &|version| changed.iter().any(|it| it == version))
+                    .await;
             }
         }
         Err(contention_error())
@@ -218,7 +221,7 @@ impl<T: ResourceType> Resources<'_, T> {
     /// Replaces `old` by `new`. Returns `None` if another write came first.
     async fn commit(&self, old: &Snapshot, mut new: Record) -> Result<Option<Snapshot>> {
         if new.is_new() {
-            // A config cannot be removed by CAS, so a tombstone stays. Its scope protects the
+            // A config cannot be removed by CAS, so keep a tombstone. Its scope protects the
             // configs that are still to be removed.
             let Record { namespace, name, owner, scope, .. } = new;
             new = Record { namespace, owner, scope, ..Record::new(name) };
@@ -232,7 +235,7 @@ impl<T: ResourceType> Resources<'_, T> {
         new.pending = None;
         let bytes = encode(&new)?.len();
         if bytes > RECORD_BYTES_MAX && bytes > encode(&old.record)?.len() {
-            metrics::limit_reached("record_bytes");
+            metrics::count_limit_reached("record_bytes");
             let message = format!("the metadata of {} exceeds {RECORD_BYTES_MAX} bytes", new.name);
             return Err(Error::too_large(message));
         }
@@ -279,7 +282,7 @@ impl<T: ResourceType> Resources<'_, T> {
             }
             // This version's content is in the configs to be removed, so collect their keys now. A
             // damaged version can still be deleted, but its configs are left behind.
-            let content = unless_damaged(T::foreign_content(self.cx.store(), old, version))?;
+            let content = ignore_if_damaged(T::foreign_content(self.cx.store(), old, version))?;
             if let Some(content) = content {
                 let files = T::version_files(old, version, &content).unwrap_or_default();
                 pending.stale.extend(files.into_iter().map(|file| file.key));
@@ -336,7 +339,8 @@ fn encode_padded(record: &Record, bytes_max: usize) -> Result<String> {
         PENDING_VERSION_BYTES + version.version.len() + foreign
     };
     let pending = PENDING_BYTES + record.versions.iter().map(pending_bytes).sum::<usize>();
-    let padding = (size(&encode(&record.largest_variant())?) + pending).saturating_sub(size(&json));
+    let padding =
+        (size(&encode(&record.with_largest_encoding())?) + pending).saturating_sub(size(&json));
     let padding = padding.min(bytes_max.saturating_sub(json.len()));
     json.insert_str(json.len() - 1, &" ".repeat(padding));
     Ok(json)
@@ -347,6 +351,6 @@ fn encoding_error(error: serde_json::Error) -> Error {
 }
 
 pub fn contention_error() -> Error {
-    metrics::limit_reached("write_conflicts");
+    metrics::count_limit_reached("write_conflicts");
     Error::busy("too many concurrent writes to this resource; retry")
 }

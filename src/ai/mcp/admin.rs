@@ -2,7 +2,9 @@
 
 use super::spec::Specification;
 use super::write::{self, Mode};
-use super::{Mcp, UnsetFields, basic_info, detail, endpoints, id, layout, nulls, outline};
+use super::{
+    Mcp, UnsetFields, basic_info, endpoints, layout, nulls, outline, server_detail, server_id,
+};
 use super::{version_not_found, version_summary};
 use crate::Verb::{Delete, Get, Post, Put};
 use crate::document;
@@ -22,15 +24,15 @@ pub fn routes() -> Vec<Route> {
         Route::admin(Post, "/mcp", create).parameters(CONTENT),
         Route::admin(Put, "/mcp", update).parameters(UPDATE),
         Route::admin(Delete, "/mcp", delete).parameters(SERVER),
-        Route::admin(Get, "/mcp/versions", versions)
+        Route::admin(Get, "/mcp/versions", list_versions)
             .parameters("mcpName! status pageNo:i pageSize:i"),
-        Route::admin(Get, "/mcp/version", version).parameters("mcpName! version!"),
+        Route::admin(Get, "/mcp/version", get_version).parameters("mcpName! version!"),
         Route::admin(Post, "/mcp/draft", create_draft).parameters(CONTENT),
         Route::admin(Put, "/mcp/draft", update_draft).parameters(CONTENT),
     ];
     let list = Route::admin(Get, "/mcp/list", list)
         .parameters("mcpName search scope owner pageNo:i pageSize:i");
-    named.into_iter().map(|route| route.named("mcpName")).chain([list.authenticated()]).collect()
+    named.into_iter().map(|route| route.name_param("mcpName")).chain([list.login_only()]).collect()
 }
 
 /// The server that `mcpName` or `mcpId` names. If both are given, they must agree.
@@ -41,11 +43,11 @@ async fn find_server(cx: &Context) -> Result<Record> {
         (Some(name), _) => resources.find(name).await?,
         (None, Some(mcp_id)) => match layout::name_by_id(cx.store(), cx.namespace(), mcp_id)? {
             Some(name) => resources.find(&name).await?,
-            None => resources.list().await?.into_iter().find(|record| id(record) == mcp_id),
+            None => resources.list().await?.into_iter().find(|record| server_id(record) == mcp_id),
         },
         (None, None) => return Err(Error::missing("mcpName")),
     };
-    let record = record.filter(|record| mcp_id.is_none_or(|mcp_id| mcp_id == id(record)));
+    let record = record.filter(|record| mcp_id.is_none_or(|mcp_id| mcp_id == server_id(record)));
     record.ok_or_else(|| Mcp::not_found(mcp_id.or(name).unwrap_or_default()))
 }
 
@@ -58,28 +60,28 @@ async fn get(cx: &Context) -> Result<Response> {
     let (record, requested) = (find_server(cx).await?, cx.param("version"));
     let version = requested.map_or(default_version(&record), |version| record.version(version));
     let version = version.ok_or_else(|| version_not_found(&record, requested))?;
-    detail(cx, &record, version, UnsetFields::Null).await?.into_response()
+    server_detail(cx, &record, version, UnsetFields::Null).await?.into_response()
 }
 
 async fn list(cx: &Context) -> Result<Response> {
-    let (page, records) = (cx.page(100)?, search::filter::<Mcp>(cx).await?);
+    let (page, records) = (cx.page(100)?, search::filter_records::<Mcp>(cx).await?);
     let (total, mut items) = (records.len(), Vec::new());
     for record in page.slice(records) {
-        let mut item = Value::Object(lifecycle::summary(cx, &record));
+        let mut item = Value::Object(lifecycle::summary_fields(cx, &record));
         if let Some(summary) = layout::published_summary(cx.store(), &record)? {
             document::merge(&mut item, summary);
         } else if let Some(version) = default_version(&record) {
             let content = outline(cx, &record, version).await?;
             document::merge(&mut item, basic_info(&record, version, &content));
         }
-        nulls::add_to_server(&mut item);
+        nulls::add_server_nulls(&mut item);
         items.push(crate::work::to_raw_json(&item)?);
     }
     Ok(Response::page(total, page, items))
 }
 
 /// Parses a request that publishes without a draft. A remote server must have an endpoint.
-async fn direct_specification(cx: &Context) -> Result<Specification> {
+async fn parse_direct_publish(cx: &Context) -> Result<Specification> {
     let spec = Specification::from_request(cx).await?;
     match spec.has_endpoint || spec.content.is_local() {
         true => Ok(spec),
@@ -88,12 +90,14 @@ async fn direct_specification(cx: &Context) -> Result<Specification> {
 }
 
 async fn create(cx: &Context) -> Result<Response> {
-    Ok(Response::data(id(&write::save(cx, direct_specification(cx).await?, Mode::Create).await?)))
+    Ok(Response::data(server_id(
+        &write::save(cx, parse_direct_publish(cx).await?, Mode::Create).await?,
+    )))
 }
 
 async fn update(cx: &Context) -> Result<Response> {
     let mode = Mode::Update { as_latest: cx.flag("latest")?.unwrap_or(true) };
-    write::save(cx, direct_specification(cx).await?, mode).await?;
+    write::save(cx, parse_direct_publish(cx).await?, mode).await?;
     Ok(Response::ok())
 }
 
@@ -111,7 +115,7 @@ async fn delete(cx: &Context) -> Result<Response> {
     Ok(Response::ok())
 }
 
-async fn versions(cx: &Context) -> Result<Response> {
+async fn list_versions(cx: &Context) -> Result<Response> {
     let (name, page, status) = (cx.required("mcpName")?, cx.page(100)?, cx.param("status"));
     let record = Resources::<Mcp>::new(cx).get(name).await?;
     let matches = |version: &&Version| {
@@ -124,7 +128,7 @@ async fn versions(cx: &Context) -> Result<Response> {
     Ok(Response::page(total, page, items))
 }
 
-async fn version(cx: &Context) -> Result<Response> {
+async fn get_version(cx: &Context) -> Result<Response> {
     let (name, version) = (cx.required("mcpName")?, cx.required("version")?);
     version_response(cx, &Resources::<Mcp>::new(cx).get(name).await?, version).await
 }
@@ -154,14 +158,14 @@ async fn version_response(cx: &Context, record: &Record, name: &str) -> Result<R
         "serverSpecification": basic_info(record, version, &content),
         "toolSpecification": content.tools,
         "resourceSpecification": content.resources,
-        "endpointSpecification": endpoints::specification(&content),
+        "endpointSpecification": endpoints::endpoint_specification(&content),
         "resourceStatus": if record.enabled { "enable" } else { "disable" },
         "owner": record.owner,
         "scope": record.scope.as_str(),
         "labels": record.labels,
         "editingVersion": record.draft().map(|version| &version.version),
-        "reviewingVersion": record.reviewing().map(|version| &version.version),
-        "onlineCount": record.online().count(),
+        "reviewingVersion": record.reviewing_version().map(|version| &version.version),
+        "onlineCount": record.online_versions().count(),
         "writable": cx.is_writable(record),
     });
     document::merge(&mut detail, members);

@@ -3,7 +3,8 @@
 use super::spec::Specification;
 use super::write::{self, Mode};
 use super::{
-    Mcp, UnsetFields, detail, endpoints, id, nulls, outline, published_summary, version_not_found,
+    Mcp, UnsetFields, endpoints, nulls, outline, published_summary, server_detail, server_id,
+    version_not_found,
 };
 use crate::Action::Write;
 use crate::Verb::{Get, Post};
@@ -45,13 +46,13 @@ pub fn rpcs() -> Vec<Rpc> {
 
 pub fn routes() -> Vec<Route> {
     vec![
-        Route::client(Get, "/mcp", query_http).named("mcpName").parameters("mcpName! version"),
-        Route::client(Post, "/mcp", release_http).named("mcpName").parameters(
+        Route::client(Get, "/mcp", query_http).name_param("mcpName").parameters("mcpName! version"),
+        Route::client(Post, "/mcp", release_http).name_param("mcpName").parameters(
             "&serverSpecification! mcpName &toolSpecification &resourceSpecification \
              &endpointSpecification createDraft:b",
         ),
         Route::client(Get, "/mcp/search", search_servers)
-            .authenticated()
+            .login_only()
             .parameters("query tagsAll protocolsAny capabilitiesAny pageNo:i pageSize:i"),
     ]
 }
@@ -61,7 +62,7 @@ async fn query(cx: &Context, unset: UnsetFields) -> Result<Document> {
     let requested = cx.param("version");
     let version =
         record.resolve(requested, None).ok_or_else(|| version_not_found(&record, requested))?;
-    detail(cx, &record, version, unset).await
+    server_detail(cx, &record, version, unset).await
 }
 
 async fn query_rpc(cx: &Context) -> Result<Document> {
@@ -85,14 +86,14 @@ async fn release(cx: &Context) -> Result<Record> {
 }
 
 async fn release_rpc(cx: &Context) -> Result<Value> {
-    Ok(json!({"mcpId": id(&release(cx).await?)}))
+    Ok(json!({"mcpId": server_id(&release(cx).await?)}))
 }
 
 async fn release_http(cx: &Context) -> Result<Response> {
-    Ok(Response::data(id(&release(cx).await?)))
+    Ok(Response::data(server_id(&release(cx).await?)))
 }
 
-pub(super) async fn endpoint_request(cx: &Context) -> Result<(Record, Instance)> {
+pub(super) async fn parse_endpoint_request(cx: &Context) -> Result<(Record, Instance)> {
     let name = cx.required("mcpName")?;
     let host = document::parse_host("address", &cx.param("address").into())?;
     let port = document::parse_port("port", &cx.integer("port")?.into())?;
@@ -101,7 +102,7 @@ pub(super) async fn endpoint_request(cx: &Context) -> Result<(Record, Instance)>
 
 async fn endpoint_rpc(cx: &Context) -> Result<Value> {
     let kind = cx.required("type")?;
-    let (record, mut instance) = endpoint_request(cx).await?;
+    let (record, mut instance) = parse_endpoint_request(cx).await?;
     match kind {
         "registerEndpoint" => {
             let service = prepare_registration(cx, &record, &mut instance).await?;
@@ -169,7 +170,7 @@ pub(super) async fn registered_services(
             listing.push(service.clone());
         }
     }
-    // Fall back to the last service, because a disabled instance is not listed.
+    // A disabled instance is not listed in any service, so fall back to the last one.
     if listing.is_empty() {
         listing.extend(services.pop());
     }
@@ -194,7 +195,7 @@ async fn search_servers(cx: &Context) -> Result<Response> {
         has_any(&protocols, &[summary["protocol"].clone(), summary["frontProtocol"].clone()])
             && has_any(&capabilities, items(&summary["capabilities"]))
     };
-    let records = search::online::<Mcp>(cx, "query").await?;
+    let records = search::search_online::<Mcp>(cx, "query").await?;
     let mut results = Vec::new();
     for record in &records {
         let is_unfiltered = protocols.is_empty() && capabilities.is_empty();
@@ -205,7 +206,7 @@ async fn search_servers(cx: &Context) -> Result<Response> {
     let (total, mut summaries) = (results.len(), Vec::new());
     for record in page.slice(results) {
         if let Some(mut summary) = published_summary(cx.store(), record)? {
-            nulls::add_to_server(&mut summary);
+            nulls::add_server_nulls(&mut summary);
             summaries.push(crate::work::to_raw_json(&summary)?);
         }
     }

@@ -24,7 +24,7 @@ fn referenced_service(namespace: &str, reference: &Value) -> Option<Service> {
 }
 
 /// Applies an endpoint specification. Without one, a remote server gets its own service.
-pub(super) fn attach(
+pub(super) fn attach_endpoint(
     namespace: &str,
     name: &str,
     version: &str,
@@ -47,11 +47,12 @@ pub(super) fn attach(
             content.address = Some((host, port));
             dedicated_service(namespace, name, version)
         }
-        // As in Nacos, the given namespace is ignored.
-        Some("REF") => {
-            referenced_service(namespace, &document::pick(data, &["groupName", "serviceName"]))
-                .ok_or_else(|| Error::missing("endpointSpecification.data.serviceName"))?
-        }
+        // As in Nacos, the namespace in the service reference is ignored.
+        Some("REF") => referenced_service(
+            namespace,
+            &document::pick_members(data, &["groupName", "serviceName"]),
+        )
+        .ok_or_else(|| Error::missing("endpointSpecification.data.serviceName"))?,
         Some(_) => {
             return Err(Error::invalid("`endpointSpecification.type` must be `REF` or `DIRECT`"));
         }
@@ -107,7 +108,7 @@ fn front_services<'a>(namespace: &'a str, content: &'a Content) -> impl Iterator
     })
 }
 
-pub(super) fn services(namespace: &str, content: &Content) -> Vec<Service> {
+pub(super) fn referenced_services(namespace: &str, content: &Content) -> Vec<Service> {
     front_services(namespace, content)
         .chain(referenced_service(namespace, content.service_ref()))
         .collect()
@@ -133,7 +134,7 @@ pub(super) async fn authorize_references(
     name: &str,
     content: &Content,
 ) -> Result<()> {
-    for service in services(cx.namespace(), content) {
+    for service in referenced_services(cx.namespace(), content) {
         authorize(cx, Action::Read, name, &service).await?;
     }
     Ok(())
@@ -165,7 +166,7 @@ pub(super) fn fixed_service(
     })
 }
 
-pub(super) fn specification(content: &Content) -> Value {
+pub(super) fn endpoint_specification(content: &Content) -> Value {
     match (&content.address, content.service_ref()) {
         (_, Value::Null) => Value::Null,
         (None, reference) => json!({"type": "REF", "data": reference}),
@@ -189,7 +190,7 @@ async fn healthy_addresses(cx: &Context, service: &Service) -> Result<Vec<(Strin
 }
 
 /// The backend and the frontend endpoints, each as Nacos' `McpEndpointInfo`.
-pub(crate) async fn list(
+pub(crate) async fn list_endpoints(
     cx: &Context,
     record: &Record,
     content: &Content,
@@ -214,7 +215,7 @@ pub(crate) async fn list(
     let backend = describe(addresses.clone(), defaults.clone())?;
     let mut frontend = Vec::new();
     for config in content.front_endpoints() {
-        let common = document::pick(config, &["type", "protocol", "path", "headers"]);
+        let common = document::pick_members(config, &["type", "protocol", "path", "headers"]);
         frontend.extend(match FrontendSource::new(&record.namespace, config) {
             Ok(FrontendSource::Service(service)) => {
                 describe(healthy_addresses(cx, &service).await?, common)?

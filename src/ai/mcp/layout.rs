@@ -1,7 +1,7 @@
 //! The configs in which Nacos stores MCP servers, and which gateways read.
 
 use super::spec::Content;
-use super::{basic_info, id, online_versions};
+use super::{basic_info, online_versions, server_id};
 use crate::cache::{self, Entry};
 use crate::document::{self, items, text};
 use crate::record::{Record, Version};
@@ -28,7 +28,7 @@ pub fn versions_key(id: &str) -> Key {
 }
 
 fn version_key(group: &str, record: &Record, version: &Version) -> Key {
-    Key::new(group, format!("{}-{}-{group}.json", id(record), version.version))
+    Key::new(group, format!("{}-{}-{group}.json", server_id(record), version.version))
 }
 
 fn config_file(record: &Record, key: Key, content: &Value) -> ConfigFile {
@@ -62,7 +62,7 @@ pub fn versions_file(record: &Record, latest: &Version, content: &Content) -> Co
     let mut info = basic_info(record, latest, content);
     info["latestPublishedVersion"] = latest.version.as_str().into();
     info["versionDetails"] = online_versions(record);
-    let file = config_file(record, versions_key(id(record)), &info);
+    let file = config_file(record, versions_key(server_id(record)), &info);
     if NAME_TAG.len() + record.name.len() > TAG_CHARS_MAX {
         return file;
     }
@@ -128,11 +128,11 @@ pub fn published_namespaces(store: &Store) -> Vec<String> {
 
 /// The basic information of the latest version, which is cheaper to read than its content.
 pub fn published_summary(store: &Store, record: &Record) -> Result<Option<Value>> {
-    let summary = read_object(store, &record.namespace, &versions_key(id(record)))?;
+    let summary = read_object(store, &record.namespace, &versions_key(server_id(record)))?;
     let (Some(latest), Some(mut summary)) = (record.latest(), summary) else { return Ok(None) };
     let members = json!({
         "namespaceId": record.namespace,
-        "id": id(record),
+        "id": server_id(record),
         "name": record.name,
         "enabled": record.enabled,
         "version": latest.version,
@@ -154,7 +154,8 @@ pub fn read_record(
     let Some(id) = id else { return Ok(None) };
     let key = versions_key(&id);
     let Some(info) = store.outline(namespace, &key)? else { return Ok(None) };
-    let (created_ms, modified_ms) = store.times_ms(namespace, &key).unwrap_or_default();
+    let (created_ms, modified_ms) =
+        store.created_and_modified_ms(namespace, &key).unwrap_or_default();
     let mut record = Record::new(name);
     namespace.clone_into(&mut record.namespace);
     record.extra.insert("id".to_owned(), id.into());

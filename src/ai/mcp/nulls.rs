@@ -10,7 +10,7 @@ fn add_nulls(object: &mut Value, names: &str) {
     }
 }
 
-pub fn add_to_server(server: &mut Value) {
+pub fn add_server_nulls(server: &mut Value) {
     add_nulls(server, "protocol frontProtocol description repository packages icons websiteUrl");
     add_nulls(server, "remoteServerConfig localServerConfig status capabilities");
     add_nulls(&mut server["versionDetail"], "release_date");
@@ -24,15 +24,15 @@ pub fn add_to_server(server: &mut Value) {
 }
 
 /// Completes a `McpServerDetailInfo`, apart from its tools and resources.
-pub fn add_to_detail(server: &mut Value) {
-    add_to_server(server);
+pub fn add_detail_nulls(server: &mut Value) {
+    add_server_nulls(server);
     for name in ["backendEndpoints", "frontendEndpoints"] {
         add_nulls(server, name);
         items_mut(server, name).iter_mut().for_each(|it| add_nulls(it, "protocol path headers"));
     }
 }
 
-pub fn add_to_tools(tools: &mut Value) {
+pub fn add_tool_nulls(tools: &mut Value) {
     items_mut(tools, "tools")
         .iter_mut()
         .for_each(|it| add_nulls(it, "name description inputSchema"));

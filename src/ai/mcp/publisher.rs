@@ -8,7 +8,7 @@
 //! and the instance is removed with the last lease. The quota of the endpoint's namespace limits
 //! the leases too.
 
-use super::client::{endpoint_request, prepare_registration, registered_services};
+use super::client::{parse_endpoint_request, prepare_registration, registered_services};
 use crate::Action::{Read, Write};
 use crate::Verb::{Delete, Post, Put};
 use crate::store::{Instance, Service};
@@ -23,7 +23,7 @@ const ENDPOINTS_MAX: usize = 100;
 
 pub fn routes() -> Vec<Route> {
     const ENDPOINT: &str = "mcpName! address! port!:i version @X-Nacos-Client-Id!";
-    let endpoint = |route: Route| route.ephemeral().named("mcpName").parameters(ENDPOINT);
+    let endpoint = |route: Route| route.ephemeral().name_param("mcpName").parameters(ENDPOINT);
     vec![
         endpoint(Route::client(Post, "/mcp/endpoints", register)),
         endpoint(Route::client(Delete, "/mcp/endpoints", deregister)),
@@ -31,7 +31,7 @@ pub fn routes() -> Vec<Route> {
         // write permission per endpoint.
         Route::client(Put, "/mcp/endpoints/heartbeat", heartbeat)
             .action(Read)
-            .authenticated()
+            .login_only()
             .parameters("@X-Nacos-Client-Id!"),
     ]
 }
@@ -88,62 +88,66 @@ fn liveness_response() -> Response {
 
 /// Replaces the client's endpoint in the version's service.
 async fn register(cx: &Context) -> Result<Response> {
-    let (index, (record, mut endpoint)) = (index_service(cx)?, endpoint_request(cx).await?);
+    let (index, (record, mut endpoint)) = (index_service(cx)?, parse_endpoint_request(cx).await?);
     let service = prepare_registration(cx, &record, &mut endpoint).await?;
     let entry = index_entry(&record.name, &service, &endpoint);
     let (replaced, others): (Vec<_>, Vec<_>) =
         cx.store().instances(&index).await?.into_iter().partition(|it| it.cluster == entry.cluster);
     if others.len() >= ENDPOINTS_MAX {
-        crate::metrics::limit_reached("mcp_client_endpoints");
+        crate::metrics::count_limit_reached("mcp_client_endpoints");
         return Err(Error::invalid(format!("a client can have {ENDPOINTS_MAX} endpoints")));
     }
     let (leases, mut lease) = (lease_service(&service, &endpoint), lease_instance(&index, &entry));
     lease.metadata.clone_from(&endpoint.metadata);
-    // Lease first: a concurrent `release` then sees it or ends before the endpoint is added.
-    add(cx, &leases, &lease).await?;
-    if let Err(error) = add(cx, &service, &endpoint).await {
+    // Take the lease first: a concurrent release then either sees it, or ends before the endpoint
+    // is added.
+    register_instance(cx, &leases, &lease).await?;
+    if let Err(error) = register_instance(cx, &service, &endpoint).await {
         if replaced.iter().all(|old| (&old.ip, old.port) != (&entry.ip, entry.port)) {
-            remove(cx, &leases, &lease).await?;
+            deregister_instance(cx, &leases, &lease).await?;
         }
         return Err(error);
     }
-    add(cx, &index, &entry).await?;
+    register_instance(cx, &index, &entry).await?;
     for old in replaced.iter().filter(|old| (&old.ip, old.port) != (&entry.ip, entry.port)) {
-        release(cx, &index, old).await?;
+        release_lease(cx, &index, old).await?;
     }
     Ok(liveness_response())
 }
 
 async fn deregister(cx: &Context) -> Result<Response> {
-    let (index, (record, endpoint)) = (index_service(cx)?, endpoint_request(cx).await?);
+    let (index, (record, endpoint)) = (index_service(cx)?, parse_endpoint_request(cx).await?);
     for service in registered_services(cx, &record, &endpoint).await? {
         super::endpoints::authorize(cx, Write, &record.name, &service).await?;
-        release(cx, &index, &index_entry(&record.name, &service, &endpoint)).await?;
+        release_lease(cx, &index, &index_entry(&record.name, &service, &endpoint)).await?;
     }
     Ok(Response::data(()))
 }
 
 /// Ends the client's registration, if it has one. The endpoint stays while others have a lease.
-async fn release(cx: &Context, index: &Service, entry: &Instance) -> Result<()> {
-    remove(cx, index, entry).await?;
+async fn release_lease(cx: &Context, index: &Service, entry: &Instance) -> Result<()> {
+    deregister_instance(cx, index, entry).await?;
     let Some((_, service, endpoint)) = parse_index_entry(entry) else { return Ok(()) };
     let (leases, local_lease) = (lease_service(&service, &endpoint), lease_instance(index, entry));
     if !renew(cx, &leases, &local_lease).await? {
         return Ok(());
     }
-    remove(cx, &leases, &local_lease).await?;
-    if other_lease(cx, &leases, &local_lease).await?.is_some() {
+    deregister_instance(cx, &leases, &local_lease).await?;
+    if find_other_lease(cx, &leases, &local_lease).await?.is_some() {
         return Ok(());
     }
-    remove(cx, &service, &endpoint).await?;
+    deregister_instance(cx, &service, &endpoint).await?;
     // Another client may have registered the address since the check.
-    match other_lease(cx, &leases, &local_lease).await? {
-        Some(other) => add(cx, &service, &Instance { metadata: other.metadata, ..endpoint }).await,
+    match find_other_lease(cx, &leases, &local_lease).await? {
+        Some(other) => {
+            register_instance(cx, &service, &Instance { metadata: other.metadata, ..endpoint })
+                .await
+        }
         None => Ok(()),
     }
 }
 
-async fn other_lease(
+async fn find_other_lease(
     cx: &Context,
     leases: &Service,
     local_lease: &Instance,
@@ -168,8 +172,8 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
             && renew(cx, &service, &endpoint).await?
             && renew(cx, &index, entry).await?;
         if !is_renewed {
-            remove(cx, &index, entry).await?;
-            remove(cx, &leases, &lease).await?;
+            deregister_instance(cx, &index, entry).await?;
+            deregister_instance(cx, &leases, &lease).await?;
             is_complete = false;
         }
     }
@@ -187,12 +191,12 @@ async fn renew(cx: &Context, service: &Service, instance: &Instance) -> Result<b
     Ok(!matches!(cx.store().call_shard(call).await?, CallResult::UnknownInstance))
 }
 
-async fn add(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
+async fn register_instance(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
     let call = Call::Register { name: service_name(service), instance: instance.to_wire(true) };
     cx.store().call_shard(call).await.map(drop)
 }
 
-async fn remove(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
+async fn deregister_instance(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
     let call = Call::Deregister {
         name: service_name(service),
         address: address(instance),

@@ -68,7 +68,7 @@ const RESOURCES: JsonType =
 const ENDPOINT: JsonType =
     Object(&[("type", Str), ("data", Object(&[("transportProtocol", Str)]))]);
 
-/// Specification fields that the registry computes, but that clients may send back.
+/// Specification fields that the registry computes, and ignores if a client sends them back.
 const COMPUTED_FIELDS: &[&str] = &[
     "namespaceId",
     "id",
@@ -126,7 +126,6 @@ impl Content {
 pub struct Specification {
     pub name: String,
     pub version: String,
-    /// The ID that the client proposes.
     pub id: Option<String>,
     pub enabled: Option<bool>,
     pub content: Content,
@@ -163,7 +162,7 @@ impl Specification {
         resources: Option<Value>,
         endpoint: &Value,
     ) -> Result<Self> {
-        SERVER.conform("serverSpecification", &mut server)?;
+        SERVER.validate("serverSpecification", &mut server)?;
         let member = |name| text(&server[name]).map(str::to_owned);
         let name = member("name").ok_or_else(|| Error::missing("serverSpecification.name"))?;
         let version = member("version")
@@ -188,11 +187,11 @@ impl Specification {
 
         let mut content = Content::new(server, tools, resources);
         if content.front_endpoints().len() > FRONT_ENDPOINTS_MAX {
-            crate::metrics::limit_reached("mcp_front_endpoints");
+            crate::metrics::count_limit_reached("mcp_front_endpoints");
             let reason = format!("a version can have {FRONT_ENDPOINTS_MAX} frontend endpoints");
             return Err(Error::invalid(reason));
         }
-        endpoints::attach(namespace, &name, &version, endpoint, &mut content)?;
+        endpoints::attach_endpoint(namespace, &name, &version, endpoint, &mut content)?;
         let has_endpoint = text(&endpoint["type"]).is_some();
         Ok(Self { name, version, id, enabled, content, has_endpoint })
     }

@@ -1,7 +1,7 @@
 //! Stores a version of an MCP server.
 
 use super::spec::{Content, Specification};
-use super::{Mcp, endpoints, id, layout};
+use super::{Mcp, endpoints, layout, server_id};
 use crate::document::items;
 use crate::lifecycle::{ResourceType, Resources};
 use crate::record::{Record, Status};
@@ -80,7 +80,7 @@ pub async fn save(cx: &Context, mut spec: Specification, mode: Mode) -> Result<R
     let change = |record: &mut Record| {
         let is_new = record.is_new();
         add_version(record, &version, mode)?;
-        if id(record).is_empty() {
+        if server_id(record).is_empty() {
             record.extra.insert("id".to_owned(), new_id.as_str().into());
         }
         if let Some(saved) = record.version_mut(&version) {

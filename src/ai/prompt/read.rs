@@ -1,7 +1,5 @@
-//! Prompt queries of the client and admin APIs.
-
 use super::{Content, KEY, Prompt};
-use crate::bundle::read::{attachment, md5, resolve_version, select_version};
+use crate::bundle::read::{attachment_header, resolve_version, select_version, version_md5};
 use crate::cache::Entry;
 use crate::lifecycle::{self, Resources};
 use crate::record::{Record, Version};
@@ -12,7 +10,7 @@ async fn requested_record(cx: &Context) -> Result<Record> {
     Resources::<Prompt>::new(cx).get(cx.required(KEY)?).await
 }
 
-async fn document(
+async fn prompt_document(
     cx: &Context,
     record: &Record,
     version: &Version,
@@ -21,7 +19,7 @@ async fn document(
     let encode = |content: Content| work::encode(b"", &content, b"").map(Entry::from_bytes);
     let content =
         Resources::<Prompt>::new(cx).cached_derivation((record, version), "json", encode).await?;
-    members["md5"] = md5(version).into();
+    members["md5"] = version_md5(version).into();
     Document::new(&content.encoded, &members)
 }
 
@@ -29,18 +27,19 @@ async fn document(
 pub async fn query(cx: &Context) -> Result<Document> {
     let record = requested_record(cx).await?;
     let version = resolve_version(cx, &record)?;
-    if cx.param("md5") == Some(md5(version).as_str()) {
+    if cx.param("md5") == Some(version_md5(version).as_str()) {
         return Err(Error::not_modified());
     }
-    document(cx, &record, version, json!({KEY: record.name, "version": version.version})).await
+    prompt_document(cx, &record, version, json!({KEY: record.name, "version": version.version}))
+        .await
 }
 
 pub async fn get(cx: &Context) -> Result<Response> {
     query(cx).await?.into_response()
 }
 
-fn summary(cx: &Context, record: &Record) -> Value {
-    let mut summary = Value::Object(lifecycle::summary(cx, record));
+fn summary_json(cx: &Context, record: &Record) -> Value {
+    let mut summary = Value::Object(lifecycle::summary_fields(cx, record));
     summary["schemaVersion"] = 1.into();
     summary[KEY] = json!(record.name);
     summary["bizTagsStr"] = summary["bizTags"].take();
@@ -69,27 +68,27 @@ fn version_summaries(record: &Record) -> Vec<Value> {
 
 fn page_response(cx: &Context, records: Vec<Record>) -> Result<Response> {
     let (page, total) = (cx.page(100)?, records.len());
-    let items: Vec<_> = page.slice(records).iter().map(|record| summary(cx, record)).collect();
+    let items: Vec<_> = page.slice(records).iter().map(|record| summary_json(cx, record)).collect();
     Ok(Response::page(total, page, items))
 }
 
 pub async fn list(cx: &Context) -> Result<Response> {
-    page_response(cx, search::filter::<Prompt>(cx).await?)
+    page_response(cx, search::filter_records::<Prompt>(cx).await?)
 }
 
 pub async fn search(cx: &Context) -> Result<Response> {
-    page_response(cx, search::online::<Prompt>(cx, "query").await?)
+    page_response(cx, search::search_online::<Prompt>(cx, "query").await?)
 }
 
-pub async fn describe(cx: &Context) -> Result<Response> {
+pub async fn describe_prompt(cx: &Context) -> Result<Response> {
     let record = requested_record(cx).await?;
-    let mut meta = summary(cx, &record);
+    let mut meta = summary_json(cx, &record);
     meta["versions"] = record.versions.iter().rev().map(|each| each.version.as_str()).collect();
     meta["versionDetails"] = version_summaries(&record).into();
     Ok(Response::data(meta))
 }
 
-pub async fn versions(cx: &Context) -> Result<Response> {
+pub async fn list_versions(cx: &Context) -> Result<Response> {
     let (record, page) = (requested_record(cx).await?, cx.page(100)?);
     let items = page.slice(version_summaries(&record));
     Ok(Response::page(record.versions.len(), page, items))
@@ -100,21 +99,21 @@ async fn version_detail(cx: &Context, record: &Record, version: &Version) -> Res
     let mut detail = version_summary(record, version);
     detail["template"] = content.template.into();
     detail["variables"] = json!(content.variables);
-    detail["md5"] = md5(version).into();
+    detail["md5"] = version_md5(version).into();
     Ok(detail)
 }
 
 async fn detail_response(cx: &Context, record: &Record, version: &Version) -> Result<Response> {
-    document(cx, record, version, version_summary(record, version)).await?.into_response()
+    prompt_document(cx, record, version, version_summary(record, version)).await?.into_response()
 }
 
-pub async fn version(cx: &Context) -> Result<Response> {
+pub async fn get_version(cx: &Context) -> Result<Response> {
     let record = requested_record(cx).await?;
     let version = select_version(&record, cx.param("version"))?;
     detail_response(cx, &record, version).await
 }
 
-pub async fn detail(cx: &Context) -> Result<Response> {
+pub async fn get_detail(cx: &Context) -> Result<Response> {
     let record = requested_record(cx).await?;
     let version = resolve_version(cx, &record)?;
     detail_response(cx, &record, version).await
@@ -137,5 +136,5 @@ pub async fn download(cx: &Context) -> Result<Response> {
         "---\n{front}---\n\n# {name} @ {version}\n\n## Template\n\n{fence}\n{template}{end}{fence}\n"
     );
     let response = Response::bytes("text/markdown;charset=UTF-8", markdown);
-    Ok(response.header("content-disposition", &attachment(&format!("{name}_{version}.md"))))
+    Ok(response.header("content-disposition", &attachment_header(&format!("{name}_{version}.md"))))
 }

@@ -3,13 +3,13 @@
 use super::{Content, KEY, Prompt, Variable};
 use crate::bundle::read::select_version;
 use crate::lifecycle::{ResourceType, Resources, parse_tags};
-use crate::metrics::limit_reached;
+use crate::metrics::count_limit_reached;
 use crate::naming::sha256_hex;
 use crate::record::Record;
 use crate::{Context, Error, Response, Result};
 use serde_json::json;
 
-/// Space in a prompt's config for its key, version and MD5.
+/// Bytes reserved in a prompt's config for its key, version and MD5.
 const ENVELOPE_BYTES: usize = 2_048;
 
 async fn from_request(cx: &Context) -> Result<Content> {
@@ -40,7 +40,7 @@ async fn save(
     let json = json!(content).to_string();
     let limit = cx.store().content_bytes_max(cx.namespace()).saturating_sub(ENVELOPE_BYTES);
     if json.len() > limit {
-        limit_reached("content_bytes");
+        count_limit_reached("content_bytes");
         let message = format!("the prompt has {} bytes; the limit is {limit}", json.len());
         return Err(Error::too_large(message));
     }

@@ -13,7 +13,7 @@ const TEXT_CHARS_MAX: usize = 100;
 /// The namespace prefix for server names that lack one.
 pub const LOCAL_PREFIX: &str = "local/";
 
-/// Members of the schema's drafts, and their current names.
+/// Field names used by drafts of the schema, and their current names.
 const RENAMED: [(&str, &str); 16] = [
     ("registry_name", "registryType"),
     ("registry_type", "registryType"),
@@ -62,7 +62,7 @@ pub fn rename_old_members(value: &mut Value) {
 }
 
 /// Adds required members, and removes the optional parts that are invalid.
-pub fn conform(server: &mut Value) {
+pub fn conform_to_schema(server: &mut Value) {
     set_if_empty(server, "$schema", SCHEMA.into());
     set_if_empty(server, "description", server["name"].clone());
     let url = |value: &Value| Url::parse(value.as_str()?).ok();
@@ -77,7 +77,7 @@ pub fn conform(server: &mut Value) {
             host.unwrap_or_default().trim_end_matches(".com").into(),
         );
     }
-    retain(server, "icons", |icon| url(&icon["src"]).is_some());
+    retain_items(server, "icons", |icon| url(&icon["src"]).is_some());
     for icon in items_mut(server, "icons") {
         const TYPES: [&str; 5] =
             ["image/png", "image/jpeg", "image/jpg", "image/svg+xml", "image/webp"];
@@ -89,7 +89,7 @@ pub fn conform(server: &mut Value) {
         let is_reachable = it["transport"]["type"] == "stdio" || it["transport"]["url"].is_string();
         is_reachable && text(&it["registryType"]).and(text(&it["identifier"])).is_some()
     };
-    retain(server, "packages", is_complete);
+    retain_items(server, "packages", is_complete);
     items_mut(server, "remotes").iter_mut().for_each(|remote| conform_inputs(remote, "headers"));
 }
 
@@ -124,7 +124,7 @@ fn conform_package(package: &mut Value) {
 }
 
 fn conform_inputs(object: &mut Value, list: &str) {
-    retain(object, list, has_name);
+    retain_items(object, list, has_name);
     items_mut(object, list).iter_mut().for_each(conform_input);
 }
 
@@ -154,7 +154,7 @@ fn keep_if(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> bool) {
     }
 }
 
-fn retain(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> bool) {
+fn retain_items(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> bool) {
     if let Some(Value::Array(items)) = object.get_mut(name) {
         items.retain(is_valid);
     }

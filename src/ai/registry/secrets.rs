@@ -2,22 +2,22 @@
 
 use serde_json::Value;
 
-/// Words that may precede a placeholder in a header.
+/// Authentication schemes that may precede a placeholder in a header value.
 const SCHEMES: [&str; 7] = ["bearer", "basic", "token", "key", "apikey", "api-key", "bot"];
 
 /// Removes the values of inputs that are marked as secret. Templates without literal text are kept.
-pub fn remove(server: &mut Value) {
-    visit(server, false);
+pub fn remove_secrets(server: &mut Value) {
+    remove_recursively(server, false);
 }
 
 /// Removes secrets recursively. A secret input's variables inherit `is_secret`.
-fn visit(value: &mut Value, is_secret: bool) {
+fn remove_recursively(value: &mut Value, is_secret: bool) {
     let is_secret = is_secret || value["isSecret"] == true || value["isSecret"] == "true";
     let is_secret = is_secret || value["is_secret"] == true;
     let keeps_value =
         value["value"].as_str().is_some_and(|it| is_template(it, &value["variables"]));
     match value {
-        Value::Array(items) => items.iter_mut().for_each(|item| visit(item, false)),
+        Value::Array(items) => items.iter_mut().for_each(|item| remove_recursively(item, false)),
         Value::Object(members) => {
             members.retain(|name, _| match name.as_str() {
                 "value" => !is_secret || keeps_value,
@@ -26,9 +26,9 @@ fn visit(value: &mut Value, is_secret: bool) {
             for (name, member) in members {
                 match (name.as_str(), member) {
                     ("variables", Value::Object(variables)) => {
-                        variables.values_mut().for_each(|it| visit(it, is_secret));
+                        variables.values_mut().for_each(|it| remove_recursively(it, is_secret));
                     }
-                    (_, member) => visit(member, false),
+                    (_, member) => remove_recursively(member, false),
                 }
             }
         }
@@ -67,7 +67,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn only_a_value_without_literal_text_is_a_template() {
+    fn only_placeholder_values_count_as_templates() {
         let variables = json!({"user-1": {}});
         for value in ["{user-1}", "Bearer {api_key}", "GITHUB_TOKEN={token}", "{user-1}:{PASS}"] {
             assert!(is_template(value, &variables), "{value}");

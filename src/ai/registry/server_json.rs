@@ -18,7 +18,7 @@ const COMMON_MEMBERS: &[&str] =
 
 const TRANSPORTS: [(&str, &str); 2] = [("mcp-sse", "sse"), ("mcp-streamable", "streamable-http")];
 
-fn transport(name: &Value) -> Option<(&'static str, &'static str)> {
+fn find_transport(name: &Value) -> Option<(&'static str, &'static str)> {
     TRANSPORTS.into_iter().find(|(nacos, community)| name == nacos || name == community)
 }
 
@@ -27,7 +27,7 @@ pub fn updated_ms(record: &Record, version: &Version) -> u64 {
     version.update_time.max(record.update_time)
 }
 
-pub fn entry(
+pub fn registry_entry(
     record: &Record,
     version: &Version,
     content: &Content,
@@ -35,17 +35,17 @@ pub fn entry(
     frontend: &[Value],
 ) -> Value {
     let mut server = json!({"name": record.name, "version": version.version, "description": ""});
-    document::merge(&mut server, document::pick(&content.server, COMMON_MEMBERS));
-    let native = transport(&content.server["protocol"]);
+    document::merge(&mut server, document::pick_members(&content.server, COMMON_MEMBERS));
+    let native = find_transport(&content.server["protocol"]);
     // Prefer frontend endpoints: the backend behind a translating gateway does not speak MCP.
     let (endpoints, default) = match frontend.is_empty() {
         true => (backend, native),
-        false => (frontend, transport(&content.server["frontProtocol"]).or(native)),
+        false => (frontend, find_transport(&content.server["frontProtocol"]).or(native)),
     };
     let remote = |endpoint: &Value| {
-        let (_, kind) = transport(&endpoint["type"]).or(default)?;
+        let (_, kind) = find_transport(&endpoint["type"]).or(default)?;
         Some(without_nulls(
-            json!({"type": kind, "url": url(endpoint)?, "headers": endpoint["headers"]}),
+            json!({"type": kind, "url": endpoint_url(endpoint)?, "headers": endpoint["headers"]}),
         ))
     };
     let remotes: Vec<_> = endpoints.iter().filter_map(remote).collect();
@@ -53,8 +53,8 @@ pub fn entry(
         server["remotes"] = remotes.into();
     }
     schema::rename_old_members(&mut server);
-    secrets::remove(&mut server);
-    schema::conform(&mut server);
+    secrets::remove_secrets(&mut server);
+    schema::conform_to_schema(&mut server);
     let status = text(&content.server["status"]).filter(|it| ["deprecated", DELETED].contains(it));
     let official = json!({
         "status": status.unwrap_or("active"),
@@ -65,7 +65,7 @@ pub fn entry(
     json!({"server": server, "_meta": {OFFICIAL_META_KEY: official}})
 }
 
-fn url(endpoint: &Value) -> Option<String> {
+fn endpoint_url(endpoint: &Value) -> Option<String> {
     let port = u16::try_from(endpoint["port"].as_u64()?).ok()?;
     let scheme = match text(&endpoint["protocol"]) {
         Some(scheme @ ("http" | "https")) => scheme,
@@ -82,7 +82,7 @@ fn default_port(scheme: &str) -> u16 {
 }
 
 /// The specification of a `server.json`. Its first remote becomes the fixed address.
-pub fn specification(namespace: &str, mut server: Value) -> Result<Specification> {
+pub fn to_specification(namespace: &str, mut server: Value) -> Result<Specification> {
     if !server.is_object() {
         return Err(Error::invalid("the source's entry is not a JSON object"));
     }
@@ -124,7 +124,7 @@ impl<'a> Remote<'a> {
     fn new(remote: &'a Value) -> Option<Self> {
         let url = text(&remote["url"]).filter(|url| !url.contains('{'))?;
         let url = Endpoint::parse(url).ok().filter(Endpoint::is_http)?;
-        Some(Self { transport: transport(&remote["type"])?, url, headers: &remote["headers"] })
+        Some(Self { transport: find_transport(&remote["type"])?, url, headers: &remote["headers"] })
     }
 
     fn port(&self) -> u16 {

@@ -1,5 +1,3 @@
-//! The YAML front matter of `SKILL.md`.
-
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -54,7 +52,8 @@ pub fn parse(markdown: &str) -> Result<FrontMatter, FrontMatterError> {
             return Err(FrontMatterError::TooLong);
         }
     }
-    from_yaml(&lines.join("\n")).or_else(|error| from_yaml(&quote(&lines)).map_err(|_| error))
+    from_yaml(&lines.join("\n"))
+        .or_else(|error| from_yaml(&quote_plain_values(&lines)).map_err(|_| error))
 }
 
 fn from_yaml(yaml: &str) -> Result<FrontMatter, FrontMatterError> {
@@ -74,7 +73,7 @@ fn from_yaml(yaml: &str) -> Result<FrontMatter, FrontMatterError> {
 
 /// Quotes the top-level values that are unquoted. Lines such as `description: Use when: asked` and
 /// `argument-hint: [file] [mode]` are invalid YAML, but agents and Nacos accept them.
-fn quote(lines: &[&str]) -> String {
+fn quote_plain_values(lines: &[&str]) -> String {
     let quote_line = |line: &&str| match line.split_once(": ") {
         Some((key, value))
             if !key.starts_with([' ', '\t', '#', '-'])

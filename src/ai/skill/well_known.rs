@@ -4,7 +4,7 @@
 use super::Skill;
 use crate::Verb::Get;
 use crate::bundle::content::{VersionSummary, registry_archive};
-use crate::bundle::read::{RESERVED, attachment};
+use crate::bundle::read::{RESERVED, attachment_header};
 use crate::bundle::{Bundle, BundleType};
 use crate::cache::Entry;
 use crate::lifecycle::{ResourceType, Resources};
@@ -24,10 +24,10 @@ pub fn routes() -> Vec<Route> {
         return Vec::new();
     }
     vec![
-        Route::registry(Get, "/registry/{ns}/.well-known/agent-skills/index.json", index),
-        Route::registry(Get, "/registry/{ns}/.well-known/agent-skills/{*path}", file),
-        Route::registry(Get, "/registry/{ns}/.well-known/skills/index.json", legacy_index),
-        Route::registry(Get, "/registry/{ns}/.well-known/skills/{*path}", file),
+        Route::registry(Get, "/registry/{ns}/.well-known/agent-skills/index.json", get_index),
+        Route::registry(Get, "/registry/{ns}/.well-known/agent-skills/{*path}", get_file),
+        Route::registry(Get, "/registry/{ns}/.well-known/skills/index.json", get_legacy_index),
+        Route::registry(Get, "/registry/{ns}/.well-known/skills/{*path}", get_file),
         Route::registry(Get, "/registry/{ns}/api/search", search),
     ]
 }
@@ -38,7 +38,7 @@ fn served_version(record: &Record) -> Option<&Version> {
     record.resolve(None, None).filter(|_| record.scope == Scope::Public && is_valid)
 }
 
-async fn entries(
+async fn index_entries(
     cx: &Context,
     entry: fn(&str, &Version, VersionSummary) -> Value,
 ) -> Result<Vec<Value>> {
@@ -54,7 +54,7 @@ async fn entries(
     Ok(entries)
 }
 
-async fn index(cx: &Context) -> Result<Response> {
+async fn get_index(cx: &Context) -> Result<Response> {
     let entry = |name: &str, version: &Version, summary: VersionSummary| {
         let (kind, url, digest) = match summary.files.len() {
             1 => ("skill-md", format!("{name}/{}", Skill::MAIN_FILE), summary.main_digest),
@@ -69,16 +69,16 @@ async fn index(cx: &Context) -> Result<Response> {
             "digest": format!("sha256:{digest}"),
         })
     };
-    Ok(Response::json(json!({"$schema": SCHEMA, "skills": entries(cx, entry).await?})))
+    Ok(Response::json(json!({"$schema": SCHEMA, "skills": index_entries(cx, entry).await?})))
 }
 
-async fn legacy_index(cx: &Context) -> Result<Response> {
+async fn get_legacy_index(cx: &Context) -> Result<Response> {
     let entry = |name: &str, _: &Version, summary: VersionSummary| json!({"name": name, "description": summary.description, "files": summary.files});
-    Ok(Response::json(json!({"skills": entries(cx, entry).await?})))
+    Ok(Response::json(json!({"skills": index_entries(cx, entry).await?})))
 }
 
 /// Serves `NAME.zip` and `NAME/PATH`.
-async fn file(cx: &Context) -> Result<Response> {
+async fn get_file(cx: &Context) -> Result<Response> {
     let requested = cx.required("path")?;
     let missing = || Error::not_found(format!("file not found: {requested}"));
     let (name, path) = match requested.split_once('/') {
@@ -93,7 +93,7 @@ async fn file(cx: &Context) -> Result<Response> {
         let pack = |bundle: Bundle| registry_archive(&bundle.decode()?).map(Entry::from_bytes);
         let archive = resources.cached_derivation((&record, version), "archive", pack).await?;
         let response = Response::bytes("application/zip", archive.encoded.clone());
-        return Ok(response.header("content-disposition", &attachment(requested)));
+        return Ok(response.header("content-disposition", &attachment_header(requested)));
     };
     if !VersionSummary::from_version(version)?.files.iter().any(|file| file == path) {
         return Err(missing());
@@ -120,7 +120,7 @@ async fn search(cx: &Context) -> Result<Response> {
     let scheme = if cx.header("x-forwarded-proto") == Some("https") { "https" } else { "http" };
     let host = cx.header("host").unwrap_or("localhost");
     let source = format!("{scheme}://{host}/registry/{}", utf8_percent_encode(namespace, RESERVED));
-    let records = search::online::<Skill>(&cx.in_namespace(namespace), "q").await?;
+    let records = search::search_online::<Skill>(&cx.in_namespace(namespace), "q").await?;
     let records =
         records.iter().filter(|record| served_version(record).is_some()).take(limit as usize);
     let item = |record: &Record| json!({"id": record.name, "name": record.name, "installs": 0, "source": source});

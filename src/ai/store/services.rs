@@ -109,7 +109,7 @@ impl Store {
     /// The enabled instances of a service, healthy or not.
     pub async fn instances(&self, service: &Service) -> Result<Vec<Instance>> {
         #[derive(Deserialize)]
-        struct List {
+        struct InstanceList {
             hosts: Vec<Instance>,
         }
         let call = Call::List {
@@ -123,7 +123,7 @@ impl Store {
             return Err(unexpected_response());
         };
         let _reservation = work::reserve(view.bytes() * work::TREE_COPIES_MAX)?;
-        let list: List = work::parse(&view.body(&filter))?
+        let list: InstanceList = work::parse(&view.body(&filter))?
             .map_err(|error| Error::internal(format!("invalid instance list: {error}")))?;
         Ok(list.hosts)
     }
