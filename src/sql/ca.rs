@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// Reads a CA file. A corrupt file is an error, not an empty list.
-pub fn read(path: &Path) -> Result<Vec<CertificateDer<'static>>, SqlError> {
+pub fn read_ca_file(path: &Path) -> Result<Vec<CertificateDer<'static>>, SqlError> {
     let setup_error = |reason: String| SqlError::Setup(format!("{}: {reason}", path.display()));
     let bytes = std::fs::read(path).map_err(|error| setup_error(error.to_string()))?;
     tls::certificates(&bytes).map_err(|reason| {
@@ -25,7 +25,7 @@ pub fn client_config(target: &Target) -> Result<Arc<ClientConfig>, SqlError> {
         return tls::unverified_config().map_err(setup);
     };
     let roots = match &target.ca_file {
-        Some(path) => read(path)?,
+        Some(path) => read_ca_file(path)?,
         None => outbound::system_roots(),
     };
     tls::verified_config(verification, roots).map_err(setup)

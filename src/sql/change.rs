@@ -6,9 +6,9 @@ mod batch;
 mod configs;
 mod legacy_grays;
 
-use super::entry::Entry;
+use super::entry::ConfigRows;
 use super::limits::{ATTEMPTS_MAX, SWEPT_ROWS};
-use super::rows::Tenants;
+use super::rows::TenantMapping;
 use super::session::{Row, Session, SqlError, Statement};
 use super::statements as sql;
 pub use accounts::read as read_accounts;
@@ -23,7 +23,7 @@ pub struct TransactionResult {
     /// The changed rows of namespaces, quotas, users and roles.
     pub rows: Vec<StoredRow>,
     /// The command's configs as they are now, even if the command was rejected.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<ConfigRows>,
     pub history: Vec<u64>,
 }
 
@@ -50,13 +50,13 @@ impl From<SqlError> for WriteError {
 pub fn run(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
-    tenants: Tenants,
+    tenants: TenantMapping,
     command: &Command<'_>,
 ) -> Result<TransactionResult, WriteError> {
-    transaction(session, |session| execute_command(session, scratch, tenants, command))
+    with_transaction(session, |session| execute_command(session, scratch, tenants, command))
 }
 
-fn transaction<T>(
+fn with_transaction<T>(
     session: &mut dyn Session,
     mut body: impl FnMut(&mut dyn Session) -> Result<T, SqlError>,
 ) -> Result<T, WriteError> {
@@ -87,20 +87,20 @@ fn transaction<T>(
 fn execute_command(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
-    tenants: Tenants,
+    tenants: TenantMapping,
     command: &Command<'_>,
 ) -> Result<TransactionResult, SqlError> {
     match command {
         Command::Publish(_) | Command::Remove(_) => {
-            configs::change(session, scratch, tenants, command)
+            configs::change_config(session, scratch, tenants, command)
         }
-        Command::Batch(batch) => batch::change(session, scratch, tenants, batch),
+        Command::Batch(batch) => batch::execute_batch(session, scratch, tenants, batch),
         Command::CreateNamespace(draft) | Command::UpdateNamespace(draft) => {
             change_namespace(session, scratch, command, draft.id)
         }
         Command::DeleteNamespace { id } => change_namespace(session, scratch, command, id),
         Command::SetCapacity(draft) => set_capacity(session, scratch, command, draft),
-        Command::Identity(change) => accounts::change(session, scratch, tenants, *change),
+        Command::Identity(change) => accounts::change_accounts(session, scratch, tenants, *change),
         _ => Err(SqlError::Rejected("this data is not stored in the database".to_owned())),
     }
 }
@@ -157,7 +157,10 @@ fn change_namespace(
     Ok(TransactionResult::new(evaluation.reply, evaluation.rows))
 }
 
-pub fn capacities(session: &mut dyn Session, tenants: Tenants) -> Result<Vec<StoredRow>, SqlError> {
+pub fn read_capacities(
+    session: &mut dyn Session,
+    tenants: TenantMapping,
+) -> Result<Vec<StoredRow>, SqlError> {
     let mut all = Vec::new();
     let tables =
         [(Scope::Namespace, sql::TENANT_CAPACITIES), (Scope::Group, sql::GROUP_CAPACITIES)];
@@ -191,7 +194,7 @@ fn set_capacity(
     draft: &CapacityDraft<'_>,
 ) -> Result<TransactionResult, SqlError> {
     // Nacos stores the default namespace's quota under whichever name the request used.
-    let existing = capacities(session, Tenants { both: false })?;
+    let existing = read_capacities(session, TenantMapping { both: false })?;
     let is_target = |row: &StoredRow| {
         matches!(row, StoredRow::Capacity { scope, id, .. }
             if (*scope, &**id) == (draft.scope, draft.id))

@@ -113,12 +113,12 @@ impl Database {
             waiters: RefCell::default(),
             counters: Counters::default(),
         });
-        executor::spawn(database.clone().listen()).detach();
+        executor::spawn(database.clone().process_reports()).detach();
         Ok(database)
     }
 
     /// Processes reports as long as the node runs.
-    async fn listen(self: Rc<Self>) {
+    async fn process_reports(self: Rc<Self>) {
         loop {
             if self.drain_reports() > 0 {
                 executor::yield_now().await;
@@ -256,7 +256,7 @@ impl Database {
     }
 
     /// Waits for the initial load. Returns false if the node stops first.
-    pub async fn ready(&self, timeout: Duration) -> Result<bool, ReadyError> {
+    pub async fn wait_until_loaded(&self, timeout: Duration) -> Result<bool, ReadyError> {
         let decided = poll_fn(|cx| {
             if self.is_loaded.get() {
                 return Poll::Ready(Ok(true));
@@ -288,7 +288,7 @@ impl Database {
         Ok(is_loaded)
     }
 
-    /// Makes [`Database::ready`] return, because the node is stopping.
+    /// Makes [`Database::wait_until_loaded`] return, because the node is stopping.
     pub fn stop(&self) {
         self.is_stopping.set(true);
         self.waiters.borrow_mut().wake();
@@ -337,7 +337,6 @@ impl Database {
         then(Err(reason));
     }
 
-    /// Executes a query, from memory or from the database.
     pub fn query(&self, query: &StateQuery, then: impl FnOnce(StateReply) + 'static) {
         if let StateQuery::Namespaces | StateQuery::Capacity { .. } = query
             && let Lookup::StateReply(reply) = self.state.borrow().lookup(query)

@@ -1,6 +1,6 @@
 //! The active connection, and failover to the writable server.
 
-use super::isolated::{IsolatedSession, isolate};
+use super::isolated::{IsolatedSession, catch_client_panic};
 use super::legacy_schema;
 use super::session::{Session, SqlError};
 use super::target::Target;
@@ -36,7 +36,7 @@ fn open_session(_: &Target) -> Result<(i32, Box<dyn Session>), SqlError> {
 fn open(target: &Target) -> Result<Connection, SqlError> {
     let (zone_lead_s, mut session) = open_session(target)?;
     let is_writable = session.is_writable()?;
-    let (session, unsupported) = legacy_schema::adapt(session)?;
+    let (session, unsupported) = legacy_schema::adapt_session(session)?;
     let session = Box::new(IsolatedSession::new(session));
     Ok(Connection { session, is_writable, target: target.to_string(), unsupported, zone_lead_s })
 }
@@ -47,7 +47,7 @@ pub fn connect(targets: &[Target]) -> Result<Connection, SqlError> {
     let mut readable = None;
     let (mut failures, mut is_setup) = (Vec::new(), true);
     for target in targets {
-        match isolate(|| open(target)) {
+        match catch_client_panic(|| open(target)) {
             Ok(connection) if connection.is_writable => return Ok(connection),
             Ok(connection) => _ = readable.get_or_insert(connection),
             Err(failure) => {

@@ -10,7 +10,7 @@ use super::statements as sql;
 use nacre_shards::durable::stored::StoredRow;
 use std::time::Instant;
 
-/// Records which account tables have rows, and whether an administrator exists.
+/// Whether each account table has rows, and whether an administrator exists.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AccountTableUsage {
     users: bool,
@@ -45,7 +45,7 @@ impl AccountTableUsage {
 
 /// Tracks the grace period during which the rows of emptied account tables are still served.
 #[derive(Debug, Default)]
-pub struct EmptiedTables {
+pub struct RestoreDetector {
     /// The incarnations (IDs that change when a table is recreated) of the tables being served, and
     /// when they were read.
     incarnations: Option<(Vec<u64>, Instant)>,
@@ -53,15 +53,15 @@ pub struct EmptiedTables {
     suspected_restore: Option<(AccountTableUsage, Instant)>,
 }
 
-impl EmptiedTables {
+impl RestoreDetector {
     /// Returns true while vanished rows are still served because a restore is suspected.
     pub fn awaits_restore(&self) -> bool {
         self.suspected_restore.is_some()
     }
 
     /// Reads the incarnations if that is due. Call it before reading the rows, and pass the result
-    /// to [`EmptiedTables::keeps_rows`].
-    pub fn probe(
+    /// to [`RestoreDetector::keeps_rows`].
+    pub fn probe_incarnations(
         &self,
         session: &mut dyn Session,
         now: Instant,
@@ -70,8 +70,8 @@ impl EmptiedTables {
         is_due.then(|| read_table_incarnations(session)).transpose()
     }
 
-    /// Returns true if the old rows should still be served although the tables now have the
-    /// occupancy `current`. `may_restore` is true if there is other evidence of a restore.
+    /// Returns true if the old rows should still be served although the account tables are now in
+    /// the state `current`. `may_restore` is true if there is other evidence of a restore.
     pub fn keeps_rows(
         &mut self,
         session: &mut dyn Session,

@@ -7,8 +7,8 @@
 use super::leftover::{self, HistoryChange};
 use super::limits::CONFIGS_PER_BATCH;
 use super::rows::{
-    self, ConfigRow, NAMESPACE_COPY_AUTHOR, Origin, RowFingerprint, Tenants, baseline,
-    describe_config,
+    self, ConfigRow, NAMESPACE_COPY_AUTHOR, Origin, RowFingerprint, TenantMapping, describe_config,
+    encode_baseline,
 };
 use super::session::{Row, Session, SqlError, Value};
 use super::statements as sql;
@@ -20,14 +20,14 @@ use std::collections::BTreeSet;
 /// Tolerance for comparing times, because this server rounds them up to the next second.
 const ROUNDING_MS: u64 = 1_000;
 
-/// The rows of one config, under all names of its namespace.
-pub struct Entry {
+/// The rows of one config, under every `tenant_id` of its namespace.
+pub struct ConfigRows {
     pub key: ConfigKey,
     pub formal_rows: Vec<ConfigRow<Variant>>,
     pub grays: Vec<ConfigRow<Gray>>,
     /// Gray variants that cannot be served.
     pub invalid_grays: Vec<RowFingerprint>,
-    /// The namespace name under which a user last changed the formal config. Read only if the rows
+    /// The `tenant_id` under which a user last changed the formal config. Read only if the rows
     /// differ.
     last_tenant: Option<String>,
     /// The rows that are not served; see [`leftover`].
@@ -42,23 +42,23 @@ pub struct RowId {
     pub id: u64,
 }
 
-/// Returns the statement parameters that select a config under both names of its namespace.
-pub fn key_values(tenants: Tenants, key: &ConfigKey) -> [Value; 4] {
+/// The statement parameters that select a config under both `tenant_id` values of its namespace.
+pub fn key_values(tenants: TenantMapping, key: &ConfigKey) -> [Value; 4] {
     let name = key.name();
-    let [one, other] = tenants.names(name.namespace);
+    let [one, other] = tenants.tenant_ids(name.namespace);
     [name.data_id, name.group, one, other].map(Value::from)
 }
 
 /// The values that select up to [`CONFIGS_PER_BATCH`] configs. Keys are repeated, so that one
 /// prepared statement serves batches of any size.
-pub fn batch_key_values(tenants: Tenants, keys: &[ConfigKey]) -> Vec<Value> {
+pub fn batch_key_values(tenants: TenantMapping, keys: &[ConfigKey]) -> Vec<Value> {
     keys.iter().cycle().take(CONFIGS_PER_BATCH).flat_map(|key| key_values(tenants, key)).collect()
 }
 
 /// The last changes of a config and its gray variants, newest first.
 fn last_changes(
     session: &mut dyn Session,
-    tenants: Tenants,
+    tenants: TenantMapping,
     key: &ConfigKey,
 ) -> Result<Vec<HistoryChange>, SqlError> {
     let read = |mut row: Row| {
@@ -71,7 +71,7 @@ fn last_changes(
     Ok(session.read(sql::LAST_CHANGES, &key_values(tenants, key))?.into_iter().map(read).collect())
 }
 
-impl Entry {
+impl ConfigRows {
     pub fn new(key: ConfigKey) -> Self {
         let (formal_rows, grays, invalid_grays, leftovers) = Default::default();
         Self { key, formal_rows, grays, invalid_grays, last_tenant: None, leftovers }
@@ -80,7 +80,7 @@ impl Entry {
     /// Reads the rows. With `locked`, they stay locked until the transaction ends.
     pub fn read(
         session: &mut dyn Session,
-        tenants: Tenants,
+        tenants: TenantMapping,
         key: &ConfigKey,
         locked: bool,
     ) -> Result<Self, SqlError> {
@@ -115,7 +115,7 @@ impl Entry {
     /// Reads up to [`CONFIGS_PER_BATCH`] configs with two statements, without consulting history.
     pub fn read_batch(
         session: &mut dyn Session,
-        tenants: Tenants,
+        tenants: TenantMapping,
         keys: &[ConfigKey],
     ) -> Result<Vec<Self>, SqlError> {
         let values = batch_key_values(tenants, keys);
@@ -175,8 +175,8 @@ impl Entry {
         self.variants().map(|(slot, ..)| slot).collect()
     }
 
-    /// The possibly obsolete rows: those that exist under only one name of the default namespace.
-    fn leftover_candidates(&self, tenants: Tenants) -> Vec<(RowId, &Origin)> {
+    /// The possibly obsolete rows: those that exist under only one of `''` and `public`.
+    fn leftover_candidates(&self, tenants: TenantMapping) -> Vec<(RowId, &Origin)> {
         let slots = self.row_ids();
         let is_alone = |slot: &RowId| slots.iter().filter(|it| it.gray == slot.gray).count() == 1;
         let origins = self.formal_rows.iter().map(|row| &row.origin);
@@ -189,7 +189,7 @@ impl Entry {
     }
 
     /// Returns true if a row may be a leftover, which only history can decide.
-    pub fn may_have_leftovers(&self, tenants: Tenants) -> bool {
+    pub fn may_have_leftovers(&self, tenants: TenantMapping) -> bool {
         !self.leftover_candidates(tenants).is_empty()
     }
 
@@ -197,7 +197,6 @@ impl Entry {
         self.leftovers.iter().any(|slot| slot.gray.as_deref() == gray)
     }
 
-    /// The row that is served to readers.
     pub fn row(&self) -> StoredRow {
         let names: BTreeSet<&str> = self.grays.iter().map(|row| &*row.value.name).collect();
         let gray =
@@ -266,18 +265,20 @@ fn compare_rows(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (b
     let differ = named.md5 != empty.md5;
     let is_edited = |row: &Origin| row.stored_md5.is_some_and(|stored| stored != row.md5);
     if named.is_copy == empty.is_copy {
-        // This server always writes the `''` row as a copy. If it is not a copy, Nacos 2 has
-        // written it since.
+        // nacre always marks the `''` row as a copy. If it is unmarked, Nacos 2 has written it
+        // since.
         let by_time = named.modified_ms > empty.modified_ms + ROUNDING_MS;
         let is_named = last_tenant.map_or(by_time, |tenant| !tenant.is_empty());
         return (is_named, differ && is_edited(if is_named { empty } else { named }));
     }
     let (original, copy) = if empty.is_copy { (named, empty) } else { (empty, named) };
-    // A three-way comparison with the content that was copied.
+    // Compare both rows with the baseline, the content at the time of the copy.
     let copied =
-        copy.baseline.clone().or(copy.stored_md5.filter(|_| is_edited(copy)).map(baseline));
+        copy.baseline.clone().or(copy.stored_md5.filter(|_| is_edited(copy)).map(encode_baseline));
     let (copy_changed, original_changed) = match copied {
-        Some(copied) => (baseline(copy.md5) != copied, baseline(original.md5) != copied),
+        Some(copied) => {
+            (encode_baseline(copy.md5) != copied, encode_baseline(original.md5) != copied)
+        }
         // Without a baseline, compare times: a `''` copy is written together with its original.
         None => {
             let is_later = copy.modified_ms > original.modified_ms + ROUNDING_MS;
@@ -309,7 +310,7 @@ mod tests {
     fn baseline_identifies_the_edited_row_regardless_of_times() {
         for time in [0, 5_000, 9_000] {
             let copy_of_a = |content| Origin {
-                baseline: Some(baseline(Md5::digest("a"))),
+                baseline: Some(encode_baseline(Md5::digest("a"))),
                 ..copy(content, time)
             };
             assert_eq!(compare_rows(&row("a", 5_000), &copy_of_a("a"), None), PUBLIC_WINS);
@@ -321,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_without_a_baseline_are_served_only_if_edited() {
+    fn copied_rows_without_a_baseline_are_served_only_if_edited() {
         let edited = Origin { md5: Md5::digest("b"), ..copy("a", 5_000) };
         assert_eq!(compare_rows(&row("a", 5_000), &edited, None), EMPTY_WINS);
         assert_eq!(compare_rows(&edited, &row("a", 5_000), None), PUBLIC_WINS);
@@ -333,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn history_orders_the_changes_of_two_servers() {
+    fn history_decides_which_edit_wins() {
         assert_eq!(compare_rows(&row("a", 9_000), &row("b", 1_000), Some("")), EMPTY_WINS);
         assert_eq!(compare_rows(&row("a", 1_000), &row("b", 9_000), Some("public")), PUBLIC_WINS);
         assert_eq!(compare_rows(&row("a", 9_000), &row("b", 8_000), None), EMPTY_WINS);

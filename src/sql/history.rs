@@ -2,7 +2,7 @@
 
 use super::entry;
 use super::limits::HISTORY_SEARCHED_MAX;
-use super::rows::{NAMESPACE_COPY_AUTHOR, Tenants, read_comment, read_extras};
+use super::rows::{NAMESPACE_COPY_AUTHOR, TenantMapping, read_comment, read_extras};
 use super::session::{Row, Session, SqlError};
 use super::statements as sql;
 use nacre_runtime::heap;
@@ -13,7 +13,7 @@ use nacre_shards::durable::query::{HistoryGray, HistoryRow, OlderRows, StateQuer
 
 pub fn execute(
     session: &mut dyn Session,
-    tenants: Tenants,
+    tenants: TenantMapping,
     query: &StateQuery,
 ) -> Result<StateReply, SqlError> {
     let named = |key| entry::key_values(tenants, key).to_vec();
@@ -26,12 +26,12 @@ pub fn execute(
             let skipped = number.saturating_sub(1).saturating_mul(*size);
             values.extend([(*size as u64).into(), (skipped as u64).into()]);
             let rows = session.read(sql::HISTORY_PAGE, &values)?;
-            StateReply::Page { total, rows: read_all(rows, tenants, false) }
+            StateReply::Page { total, rows: parse_rows(rows, tenants, false) }
         }
         StateQuery::Recent { namespace, deleted, before, size } => {
             let mut last = session.read(sql::LAST_HISTORY, &[])?;
             let last = last.first_mut().map_or(0, Row::number);
-            let [one, other] = tenants.names(namespace);
+            let [one, other] = tenants.tenant_ids(namespace);
             let values = [
                 last.saturating_sub(HISTORY_SEARCHED_MAX).into(),
                 (*before).min(last + 1).into(),
@@ -42,7 +42,7 @@ pub fn execute(
             ];
             let statement = if *deleted { sql::HISTORY_DELETED } else { sql::HISTORY_RECENT };
             let rows = session.read(statement, &values)?;
-            let (count, rows) = (rows.len(), read_all(rows, tenants, false));
+            let (count, rows) = (rows.len(), parse_rows(rows, tenants, false));
             let rest = match rows.last() {
                 Some(row) if count == *size => OlderRows::Before(row.number),
                 _ if count == *size || last > HISTORY_SEARCHED_MAX => OlderRows::Unsearched,
@@ -52,7 +52,7 @@ pub fn execute(
         }
         StateQuery::Row { key, number } => {
             let rows = session.read(sql::HISTORY_ROW, &[(*number).into()])?;
-            let row = read_all(rows, tenants, true).pop().filter(|row| row.key == *key);
+            let row = parse_rows(rows, tenants, true).pop().filter(|row| row.key == *key);
             row_reply(row)
         }
         StateQuery::Previous { key, id } => {
@@ -62,7 +62,7 @@ pub fn execute(
             if rows.is_empty() {
                 rows = session.read(sql::HISTORY_BEFORE, &values)?;
             }
-            row_reply(read_all(rows, tenants, true).pop())
+            row_reply(parse_rows(rows, tenants, true).pop())
         }
         StateQuery::Namespaces
         | StateQuery::Baselines { .. }
@@ -84,11 +84,11 @@ fn row_reply(row: Option<HistoryRow>) -> StateReply {
     }
 }
 
-fn read_all(rows: Vec<Row>, tenants: Tenants, with_content: bool) -> Vec<HistoryRow> {
-    rows.into_iter().filter_map(|row| read(row, tenants, with_content)).collect()
+fn parse_rows(rows: Vec<Row>, tenants: TenantMapping, with_content: bool) -> Vec<HistoryRow> {
+    rows.into_iter().filter_map(|row| parse_row(row, tenants, with_content)).collect()
 }
 
-fn read(mut row: Row, tenants: Tenants, with_content: bool) -> Option<HistoryRow> {
+fn parse_row(mut row: Row, tenants: TenantMapping, with_content: bool) -> Option<HistoryRow> {
     let (number, id) = (row.number(), row.number());
     let [data_id, group, tenant] = [row.text(), row.text(), row.text()];
     let operation = match row.text().trim_end() {

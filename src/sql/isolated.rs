@@ -4,7 +4,7 @@ use super::session::{Row, Session, SqlError, Value};
 use nacre_runtime::panic;
 
 /// Calls the database client. A panic fails only this call, with [`SqlError::ConnectionLost`].
-pub fn isolate<T>(call: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
+pub fn catch_client_panic<T>(call: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
     panic::isolate("database", call)
         .map_err(|panicked| SqlError::ConnectionLost(panicked.to_string()))?
 }
@@ -23,7 +23,7 @@ impl IsolatedSession {
     ) -> Result<T, SqlError> {
         let closed = || SqlError::ConnectionLost("the connection is closed".to_owned());
         let session = self.0.as_deref_mut().ok_or_else(closed)?;
-        let result = isolate(|| call(session));
+        let result = catch_client_panic(|| call(session));
         if matches!(result, Err(SqlError::ConnectionLost(_))) {
             let session = self.0.take();
             // Ignore a panic in the drop: the panic hook logs it, and the call has already failed.

@@ -1,6 +1,6 @@
 //! The TLS options of a JDBC URL. Up to four parameters together determine the mode.
 
-use super::target::{Encryption, Platform, UrlError, unknown_value};
+use super::target::{Encryption, Platform, UrlError, unknown_value_error};
 use nacre_transport::tls::VerifyMode;
 use std::path::PathBuf;
 
@@ -23,7 +23,7 @@ impl JdbcOptions {
         let flag = || match &*value.to_ascii_lowercase() {
             "true" | "yes" => Ok(true),
             "false" | "no" => Ok(false),
-            _ => Err(unknown_value(name, value, "true or false")),
+            _ => Err(unknown_value_error(name, value, "true or false")),
         };
         match (platform, &*name.to_ascii_lowercase()) {
             (_, "sslmode") => {
@@ -36,7 +36,7 @@ impl JdbcOptions {
                             "disable, allow, prefer, require, verify-ca or verify-full"
                         }
                     };
-                    unknown_value(name, value, allowed)
+                    unknown_value_error(name, value, allowed)
                 })?;
                 self.mode = Some(parsed);
             }
@@ -61,7 +61,7 @@ impl JdbcOptions {
                     _ => {
                         let allowed = "one of org.postgresql.ssl: NonValidatingFactory, \
                                        DefaultJavaSSLFactory or LibPQFactory";
-                        return Err(unknown_value(name, value, allowed));
+                        return Err(unknown_value_error(name, value, allowed));
                     }
                 });
             }
@@ -112,7 +112,7 @@ fn parse_ssl_mode(value: &str) -> Option<Encryption> {
 mod tests {
     use super::*;
 
-    fn encryption(platform: Platform, parameters: &str) -> Encryption {
+    fn encryption_for(platform: Platform, parameters: &str) -> Encryption {
         let mut options = JdbcOptions::default();
         for parameter in parameters.split('&').filter(|it| !it.is_empty()) {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
@@ -142,7 +142,7 @@ mod tests {
             ("sslMode=VERIFY_CA&useSSL=false", Encryption::Verified(VerifyMode::Ca)),
             ("sslMode=verify-full", Encryption::Verified(VerifyMode::Full)),
         ] {
-            assert_eq!(encryption(Platform::MySql, parameters), expected, "{parameters}");
+            assert_eq!(encryption_for(Platform::MySql, parameters), expected, "{parameters}");
         }
     }
 
@@ -159,7 +159,7 @@ mod tests {
             ("sslmode=verify-ca", Encryption::Verified(VerifyMode::Ca)),
             ("ssl=true&sslmode=verify-full", Encryption::Verified(VerifyMode::Full)),
         ] {
-            assert_eq!(encryption(Platform::PostgreSql, parameters), expected, "{parameters}");
+            assert_eq!(encryption_for(Platform::PostgreSql, parameters), expected, "{parameters}");
         }
     }
 

@@ -18,15 +18,14 @@ pub struct HistoryChange {
     pub is_copy: bool,
 }
 
-/// Returns true if a row without a counterpart must be checked with [`is_leftover`]. Rows written
-/// by Nacos 2 are exempt, because it serves them, and so are rows edited in SQL, which are
-/// evidently in use.
+/// Returns true if a row that exists under only one `tenant_id` must be checked with
+/// [`is_leftover`]. Rows written by Nacos 2, which serves them, and rows edited in SQL are exempt.
 pub fn is_candidate(row: &Origin) -> bool {
     (row.is_copy || !row.tenant.is_empty()) && row.stored_md5 == Some(row.md5)
 }
 
-/// Returns true if the last change by a user deleted the row's counterpart, and the row already
-/// existed then. `changes` are those of the same variant, newest first.
+/// Returns true if the last user change deleted the config under its other `tenant_id`, and this
+/// row already existed then. `changes` are those of the same variant, newest first.
 pub fn is_leftover<'a>(
     row: &Origin,
     mut changes: impl Iterator<Item = &'a HistoryChange> + Clone,
@@ -36,7 +35,7 @@ pub fn is_leftover<'a>(
         return false;
     };
     match changes.find(|change| change.tenant == row.tenant) {
-        // A row that exists after its own deletion was restored.
+        // If the row exists after its own deletion, it was restored and is not a leftover.
         Some(own) => !own.is_deletion,
         // A row without history is a leftover if it is a copy or its history has expired. Otherwise
         // it was inserted in SQL.
@@ -63,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_row_that_predates_the_deletion_is_hidden() {
+    fn leftover_is_hidden_only_if_it_predates_the_deletion() {
         assert!(is_hidden(NOW_MS, &[("", true), ("", false), ("public", false)]));
         assert!(is_hidden(0, &[("", true)]), "its own history has expired");
         assert!(!is_hidden(NOW_MS, &[("", true)]), "inserted in SQL");

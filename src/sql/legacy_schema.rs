@@ -20,7 +20,7 @@ struct SchemaAddition {
     is_optional: bool,
 }
 
-const fn addition(
+const fn schema_addition(
     table: &'static str,
     column: &'static str,
     feature: &'static str,
@@ -33,22 +33,22 @@ const HISTORY_FEATURE: &str = "types, tags and descriptions in the history (Naco
 const COMMENTS_FEATURE: &str = "comments on publishes (Nacos 2.5)";
 
 const ADDITIONS: &[SchemaAddition] = &[
-    addition("permissions", "", "permissions of roles (Nacos 1.2)"),
-    addition("config_info", "encrypted_data_key", KEYS_FEATURE),
-    addition("his_config_info", "encrypted_data_key", KEYS_FEATURE),
-    addition("config_info_beta", "encrypted_data_key", KEYS_FEATURE),
-    addition("config_info_gray", "", "new gray releases (Nacos 2.5)"),
+    schema_addition("permissions", "", "permissions of roles (Nacos 1.2)"),
+    schema_addition("config_info", "encrypted_data_key", KEYS_FEATURE),
+    schema_addition("his_config_info", "encrypted_data_key", KEYS_FEATURE),
+    schema_addition("config_info_beta", "encrypted_data_key", KEYS_FEATURE),
+    schema_addition("config_info_gray", "", "new gray releases (Nacos 2.5)"),
     SchemaAddition {
         is_optional: true,
-        ..addition("his_config_info", "publish_type", HISTORY_FEATURE)
+        ..schema_addition("his_config_info", "publish_type", HISTORY_FEATURE)
     },
     SchemaAddition {
         is_optional: true,
-        ..addition("his_config_info", "gray_name", HISTORY_FEATURE)
+        ..schema_addition("his_config_info", "gray_name", HISTORY_FEATURE)
     },
     SchemaAddition {
         is_optional: true,
-        ..addition("his_config_info", "ext_info", HISTORY_FEATURE)
+        ..schema_addition("his_config_info", "ext_info", HISTORY_FEATURE)
     },
 ];
 
@@ -83,9 +83,9 @@ const GRAY_COLUMNS: [&str; 11] = [
 
 /// The columns of each existing table.
 #[derive(Debug, Default)]
-pub struct Tables(BTreeMap<String, BTreeSet<String>>);
+pub struct TableSchemas(BTreeMap<String, BTreeSet<String>>);
 
-impl Tables {
+impl TableSchemas {
     pub fn read(session: &mut dyn Session) -> Result<Self, SqlError> {
         let mut tables = Self::default();
         for mut row in session.read(sql::COLUMNS, &[])? {
@@ -126,23 +126,23 @@ enum AdaptedStatement {
     MissingTable(&'static str),
     Rewritten {
         text: String,
-        /// The indices of the omitted values, in order. A value that must be empty comes with the
-        /// feature to name in the error.
+        /// The indices of the omitted values, in order. A value that must be empty is paired with
+        /// the name of the unsupported feature, for the error message.
         omitted: Vec<(usize, Option<&'static str>)>,
     },
 }
 
 pub struct LegacySession {
     inner: Box<dyn Session>,
-    tables: Tables,
+    tables: TableSchemas,
     adapted: HashMap<String, AdaptedStatement>,
 }
 
 /// Wraps the session if the schema is an older one. Also returns the features that it cannot store.
-pub fn adapt(
+pub fn adapt_session(
     mut session: Box<dyn Session>,
 ) -> Result<(Box<dyn Session>, Option<String>), SqlError> {
-    let tables = Tables::read(&mut *session)?;
+    let tables = TableSchemas::read(&mut *session)?;
     let Some(features) = tables.unsupported_features() else { return Ok((session, None)) };
     Ok((
         Box::new(LegacySession { inner: session, tables, adapted: HashMap::new() }),
@@ -152,7 +152,7 @@ pub fn adapt(
 
 /// Re-reads the schema, which an upgrade or restore may change, and returns what it cannot store.
 pub fn unsupported_features(session: &mut dyn Session) -> Result<Option<String>, SqlError> {
-    Ok(Tables::read(session)?.unsupported_features())
+    Ok(TableSchemas::read(session)?.unsupported_features())
 }
 
 impl LegacySession {
@@ -198,7 +198,7 @@ impl Session for LegacySession {
             if let Some(feature) = feature.filter(|_| !is_empty) {
                 return reject(feature);
             }
-            // `ext_info` may be omitted, unless it has a comment.
+            // Dropping `ext_info` is allowed, unless it contains a comment.
             if matches!(&value, Value::Text(text) if !read_comment(text).is_empty()) {
                 return reject(COMMENTS_FEATURE);
             }
@@ -223,7 +223,7 @@ impl Session for LegacySession {
     }
 }
 
-fn adapt_statement(statement: &str, tables: &Tables) -> AdaptedStatement {
+fn adapt_statement(statement: &str, tables: &TableSchemas) -> AdaptedStatement {
     let table = ["FROM ", "INTO ", "UPDATE "].iter().find_map(|word| {
         let (_, rest) = statement.split_once(word)?;
         rest.split(' ').next()
@@ -264,7 +264,7 @@ const GRAY_TABLE: &str = "config_info_gray";
 
 /// Builds a subquery that presents the legacy tables as `config_info_gray`, with the columns that
 /// `statement` uses; `None` if they do not exist either.
-fn legacy_gray_subquery(statement: &str, tables: &Tables) -> Option<String> {
+fn legacy_gray_subquery(statement: &str, tables: &TableSchemas) -> Option<String> {
     let existing =
         LEGACY_GRAY_TABLES.iter().enumerate().filter(|(_, (table, ..))| tables.has(table, ""));
     let selects = existing.map(|(at, (table, name, rule))| {
@@ -314,16 +314,16 @@ mod tests {
     use super::*;
 
     /// The tables of Nacos 1.4, as far as statements depend on them.
-    fn tables() -> Tables {
+    fn tables() -> TableSchemas {
         let columns = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         let old = &GRAY_COLUMNS[..10];
         let tables = ["config_info", "his_config_info", "config_info_beta", "config_info_tag"];
         let with = tables.map(|name| (name.to_owned(), columns(old)));
         let others = ["permissions", "users"].map(|name| (name.to_owned(), columns(&["role"])));
-        Tables(with.into_iter().chain(others).collect())
+        TableSchemas(with.into_iter().chain(others).collect())
     }
 
-    fn rewrite(statement: &str) -> (String, Vec<(usize, Option<&'static str>)>) {
+    fn adapt_for_nacos_1_4(statement: &str) -> (String, Vec<(usize, Option<&'static str>)>) {
         match adapt_statement(statement, &tables()) {
             AdaptedStatement::Rewritten { text, omitted } => (text, omitted),
             other => panic!("{other:?}"),
@@ -332,18 +332,18 @@ mod tests {
 
     #[test]
     fn missing_columns_are_omitted_from_statements() {
-        let (text, omitted) = rewrite(sql::SET_CONFIG);
+        let (text, omitted) = adapt_for_nacos_1_4(sql::SET_CONFIG);
         assert!(!text.contains("encrypted_data_key"), "{text}");
         assert!(text.ends_with("c_schema = ? WHERE id = ?"), "{text}");
         assert_eq!(omitted, [(10, Some(KEYS_FEATURE))]);
-        let (text, omitted) = rewrite(sql::ADD_HISTORY);
+        let (text, omitted) = adapt_for_nacos_1_4(sql::ADD_HISTORY);
         let expected = "gmt_modified, op_type) VALUES \
                         (?, ?, ?, ?, ?, ?, ?, ?, ?, SOON(), SOON(), ?) RETURNING nid";
         assert!(text.ends_with(expected), "{text}");
         assert_eq!(omitted, [(13, Some(KEYS_FEATURE)), (10, None), (10, None), (10, None)]);
-        let (text, _) = rewrite(sql::LAST_CHANGES);
+        let (text, _) = adapt_for_nacos_1_4(sql::LAST_CHANGES);
         assert!(text.contains("tenant_id, '', '', op_type"), "{text}");
-        assert_eq!(rewrite(sql::USERS), (sql::USERS.to_owned(), Vec::new()));
+        assert_eq!(adapt_for_nacos_1_4(sql::USERS), (sql::USERS.to_owned(), Vec::new()));
     }
 
     #[test]
@@ -393,10 +393,10 @@ mod tests {
 
     #[test]
     fn gray_releases_are_read_from_legacy_tables() {
-        let (text, _) = rewrite(sql::GRAY_FINGERPRINTS);
+        let (text, _) = adapt_for_nacos_1_4(sql::GRAY_FINGERPRINTS);
         assert!(text.contains("UNION ALL SELECT id * 2 + 1 AS id, data_id"), "{text}");
         assert!(!text.contains("config_info_gray"), "{text}");
-        let (text, _) = rewrite(sql::GRAYS_LOCKED);
+        let (text, _) = adapt_for_nacos_1_4(sql::GRAYS_LOCKED);
         assert!(text.contains("'' AS encrypted_data_key, 'beta' AS gray_name"), "{text}");
         assert!(!text.contains("FOR UPDATE"), "{text}");
         for statement in [sql::ADD_GRAY, sql::SET_GRAY, sql::DROP_GRAY] {

@@ -36,5 +36,5 @@ mod watcher;
 mod zone;
 
 pub use client::{Database, ReadyError};
-pub use rows::Tenants;
+pub use rows::TenantMapping;
 pub use thread::{DatabaseChannels, Health, start};

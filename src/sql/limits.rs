@@ -1,5 +1,3 @@
-//! Limits of this crate.
-
 use std::time::Duration;
 
 /// Maximum queued commands and queries. Further ones are rejected as busy.
@@ -64,8 +62,8 @@ pub const HISTORY_OVERLAP: u64 = 100;
 /// If history grows by more rows between two polls, the tables are compared instead.
 pub const HISTORY_BACKLOG_MAX: u64 = 10_000;
 
-/// Total history rows searched at startup for configs that were deleted under only one of two
-/// names, in pages of `REMOVALS_PER_PAGE`.
+/// Total history rows searched at startup for configs that were deleted under only one of `''` and
+/// `public`, in pages of `REMOVALS_PER_PAGE`.
 pub const DELETION_SEARCH_ROWS: u64 = 1_000_000;
 pub const REMOVALS_PER_PAGE: usize = 10_000;
 

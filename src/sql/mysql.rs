@@ -2,7 +2,7 @@
 
 use super::ca;
 use super::session::{Row, Session, SqlError, Value};
-use super::statements::{with_tags, with_times};
+use super::statements::{expand_tags, expand_time_columns};
 use super::target::{Encryption, Target};
 use super::zone::Zone;
 use mysql::consts::CapabilityFlags;
@@ -29,7 +29,7 @@ const PACKET_OVERHEAD_BYTES: usize = 512;
 const SESSION_SETUP: [&str; 4] = [
     // The shortest possible lock timeout lets other jobs run before the statement is retried.
     "SET SESSION innodb_lock_wait_timeout = 1, lock_wait_timeout = 1",
-    // With this level, two nodes that insert different configs do not block each other.
+    // With READ COMMITTED, two nodes that insert different configs do not block each other.
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
     // A value that does not fit is rejected, never truncated.
     "SET SESSION sql_mode = CONCAT(@@sql_mode, ',STRICT_ALL_TABLES')",
@@ -62,7 +62,8 @@ impl MySql {
         }
         let (zone, translations) = (target.zone, HashMap::new());
         let mut session = Self { conn, translations, packet_bytes: 0, zone, offset_s: None };
-        session.packet_bytes = session.scalar("SELECT @@max_allowed_packet")?.number() as usize;
+        session.packet_bytes =
+            session.query_one_row("SELECT @@max_allowed_packet")?.number() as usize;
         Ok(session)
     }
 
@@ -70,11 +71,12 @@ impl MySql {
     /// statement, while the session is still in the server's zone.
     pub fn zone_lead_s(&mut self) -> Result<i32, SqlError> {
         let Some(zone) = self.zone else { return Ok(0) };
-        let own = self.scalar("SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())")?.text();
+        let own =
+            self.query_one_row("SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())")?.text();
         Ok(own.parse().map_or(0, |own: i32| zone.offset_s() - own))
     }
 
-    fn scalar(&mut self, query: &str) -> Result<Row, SqlError> {
+    fn query_one_row(&mut self, query: &str) -> Result<Row, SqlError> {
         let first: Option<mysql::Value> = self.conn.query_first(query).map_err(classify_error)?;
         Ok(Row::new(first.into_iter().map(from_mysql_value).collect()))
     }
@@ -154,7 +156,7 @@ impl Session for MySql {
 
     fn is_writable(&mut self) -> Result<bool, SqlError> {
         // `read_only` is a number up to MariaDB 11, and `ON` or `OFF` from MariaDB 12.
-        let read_only = self.scalar("SELECT @@global.read_only")?.text();
+        let read_only = self.query_one_row("SELECT @@global.read_only")?.text();
         Ok(read_only == "0" || read_only.eq_ignore_ascii_case("OFF"))
     }
 }
@@ -210,7 +212,7 @@ fn tls_options(target: &Target) -> Result<Option<SslOpts>, SqlError> {
         Encryption::Verified(VerifyMode::Full) => SslOpts::default(),
     };
     if let Some(path) = &target.ca_file {
-        ca::read(path)?;
+        ca::read_ca_file(path)?;
     }
     Ok(Some(tls.with_root_cert_path(target.ca_file.clone())))
 }
@@ -254,9 +256,10 @@ fn translate(statement: &str) -> TranslatedStatement {
     let text = text.replace("DIGEST()", "CRC32(content)");
     let text = text.replace("INCARNATION()", "MS(create_time)");
     let text = text.replace("HERE()", "table_schema = DATABASE()");
-    let text = with_tags(&text, "GROUP_CONCAT(tag_name ORDER BY nid SEPARATOR ',')");
-    let text =
-        with_times(&text, |column| format!("CAST(UNIX_TIMESTAMP({column}) * 1000 AS SIGNED)"));
+    let text = expand_tags(&text, "GROUP_CONCAT(tag_name ORDER BY nid SEPARATOR ',')");
+    let text = expand_time_columns(&text, |column| {
+        format!("CAST(UNIX_TIMESTAMP({column}) * 1000 AS SIGNED)")
+    });
     let mut translated = TranslatedStatement { text: String::new(), order: Vec::new() };
     for (at, part) in text.split_inclusive('?').enumerate() {
         let Some(head) = part.strip_suffix(" == ?") else {
@@ -340,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn exact_comparisons_send_their_value_twice() {
+    fn exact_comparison_binds_its_value_twice() {
         let TranslatedStatement { text, order } =
             translate("UPDATE t SET a = ? WHERE (b == ?) LIMIT ?");
         let exact = "(b = ? AND CAST(CONVERT(b USING utf8mb4) AS BINARY) = CAST(? AS BINARY))";

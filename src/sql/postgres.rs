@@ -8,7 +8,7 @@ mod tls;
 
 use super::ca;
 use super::session::{Row, Session, SqlError, Value};
-use super::statements::{with_tags, with_times};
+use super::statements::{expand_tags, expand_time_columns};
 use super::target::{Encryption, Target};
 use bytes::BytesMut;
 use futures_lite::StreamExt;
@@ -17,7 +17,7 @@ use std::error::Error;
 use std::io;
 use std::pin::{Pin, pin};
 use std::time::Duration;
-use tls::Tls;
+use tls::RustlsConnector;
 use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::types::{Format, FromSql, IsNull, ToSql, Type};
@@ -113,7 +113,7 @@ impl Postgres {
             Encryption::Preferred => SslMode::Prefer,
             Encryption::Unverified | Encryption::Verified(_) => SslMode::Require,
         });
-        let tls = Tls(ca::client_config(target)?);
+        let tls = RustlsConnector(ca::client_config(target)?);
         let driver = Driver::new(target.response_timeout)?;
         let connect = async {
             let mut connected = config.connect(tls.clone()).await;
@@ -129,11 +129,11 @@ impl Postgres {
         let client =
             driver.with_timeout(target.connect_timeout + target.response_timeout, connect)??;
         let mut zone = setup::zone_name();
-        match driver.call(client.batch_execute(&setup::statements(target, &zone))) {
+        match driver.call(client.batch_execute(&setup::setup_statements(target, &zone))) {
             Err(SqlError::Rejected(_)) => zone = setup::zone_offset(),
             accepted => accepted?,
         }
-        let begin = format!("BEGIN; {}", setup::statements(target, &zone));
+        let begin = format!("BEGIN; {}", setup::setup_statements(target, &zone));
         Ok(Self { client, driver, begin_sql: begin, is_in_transaction: false })
     }
 
@@ -216,8 +216,8 @@ fn translate(statement: &str) -> String {
     let file = "CAST(pg_relation_filenode(to_regclass(CAST(table_name AS text))) AS bigint)";
     let text = text.replace("INCARNATION()", file);
     let text = text.replace("HERE()", "table_schema = ANY(current_schemas(false))");
-    let text = with_tags(&text, "string_agg(tag_name, ',' ORDER BY nid)");
-    let text = with_times(&text, |column| {
+    let text = expand_tags(&text, "string_agg(tag_name, ',' ORDER BY nid)");
+    let text = expand_time_columns(&text, |column| {
         // The column has no time zone. Its values are in the session's zone, as `NOW()` wrote them.
         let ms =
             format!("CAST(EXTRACT(EPOCH FROM CAST({column} AS timestamptz)) * 1000 AS bigint)");

@@ -102,7 +102,7 @@ impl Queue {
 mod tests {
     use super::*;
 
-    fn ticket(job: &Job) -> u64 {
+    fn job_ticket(job: &Job) -> u64 {
         let (Job::Change { ticket, .. } | Job::Query { ticket, .. }) = job;
         *ticket
     }
@@ -119,12 +119,12 @@ mod tests {
         queue.push(Job::Query { ticket: 3, query: StateQuery::Namespaces }, at(1));
         let first = queue.pop(at(1)).unwrap();
         assert!(queue.defer(first, at(2), timeout).is_empty());
-        assert_eq!(ticket(&queue.pop(at(1)).unwrap().job), 3);
+        assert_eq!(job_ticket(&queue.pop(at(1)).unwrap().job), 3);
         assert!(queue.pop(at(1)).is_none());
         assert_eq!(queue.ready_at(at(1)), Some(at(2)));
         let again = queue.pop(at(2)).unwrap();
         assert_eq!(queue.defer(again, at(4), timeout).iter().map(ticket).collect::<Vec<_>>(), [1]);
-        assert_eq!(ticket(&queue.pop(at(4)).unwrap().job), 2);
+        assert_eq!(job_ticket(&queue.pop(at(4)).unwrap().job), 2);
         assert_eq!(queue.ready_at(at(4)), None);
     }
 }

@@ -9,19 +9,19 @@ use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
 use serde_json::{Map, Value as Json};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// The author by which Nacos marks a config's copy under the default namespace's other name.
+/// The author with which Nacos marks the copy of a config under the other of `''` and `public`.
 pub const NAMESPACE_COPY_AUTHOR: &str = "nacos_namespace_migrate";
 
 /// Maps namespaces to `tenant_id` values. The default namespace is `''` in Nacos 2 and `public` in
 /// Nacos 3; if `both` is set, its configs are stored under both.
 #[derive(Debug, Clone, Copy)]
-pub struct Tenants {
+pub struct TenantMapping {
     pub both: bool,
 }
 
-impl Tenants {
+impl TenantMapping {
     /// Both `tenant_id` values of a namespace. If it has only one, that one is repeated.
-    pub fn names<'a>(&self, namespace: &'a str) -> [&'a str; 2] {
+    pub fn tenant_ids<'a>(&self, namespace: &'a str) -> [&'a str; 2] {
         [namespace, if self.both && namespace == PUBLIC { "" } else { namespace }]
     }
 
@@ -47,7 +47,7 @@ impl Tenants {
 
 /// The author to store for a client's change. Rows by [`NAMESPACE_COPY_AUTHOR`] are hidden from
 /// history and overwritten or deleted by Nacos 3, so no client may write under that name.
-pub fn author(user: &str) -> &str {
+pub fn stored_author(user: &str) -> &str {
     if user == NAMESPACE_COPY_AUTHOR { "nacos_namespace_migrate (client)" } else { user }
 }
 
@@ -56,7 +56,7 @@ const BASELINE_PREFIX: &str = "md5:";
 
 /// Returns the `src_ip` of a copy: a prefix of the MD5 that both rows had when they were written,
 /// which later shows which row was edited. Its 20 characters fit the column in Nacos 1.
-pub fn baseline(md5: Md5) -> String {
+pub fn encode_baseline(md5: Md5) -> String {
     format!("{BASELINE_PREFIX}{}", &md5.to_hex()[..16])
 }
 
@@ -74,7 +74,7 @@ pub struct RowFingerprint {
 
 impl RowFingerprint {
     /// Reads the first columns of a row, and also returns its tenant.
-    pub fn read(row: &mut Row, tenants: Tenants) -> (Self, String) {
+    pub fn read(row: &mut Row, tenants: TenantMapping) -> (Self, String) {
         let columns = row.remaining();
         let mut hasher = DefaultHasher::new();
         columns.split_last().map(|(_content, others)| others).hash(&mut hasher);
@@ -114,7 +114,7 @@ pub struct Origin {
     pub md5: Md5,
     /// The column `md5`, which is outdated after an SQL edit of the content alone.
     pub stored_md5: Option<Md5>,
-    /// The content that this row was copied from; see [`baseline`].
+    /// The content that this row was copied from; see [`encode_baseline`].
     pub baseline: Option<String>,
 }
 
@@ -139,7 +139,7 @@ struct CommonColumns {
 
 impl CommonColumns {
     /// Reads the common columns, and also returns the `N` columns specific to the table.
-    fn read<const N: usize>(mut row: Row, tenants: Tenants) -> (Self, [String; N]) {
+    fn read<const N: usize>(mut row: Row, tenants: TenantMapping) -> (Self, [String; N]) {
         let (mark, tenant) = RowFingerprint::read(&mut row, tenants);
         let (stored_md5, created_ms, modified_ms) = (row.text(), row.number(), row.number());
         let [app_name, user, mut ip, data_key] = [(); 4].map(|()| row.text());
@@ -179,7 +179,7 @@ impl CommonColumns {
     }
 }
 
-pub fn parse_config(row: Row, tenants: Tenants) -> ConfigRow<Variant> {
+pub fn parse_config(row: Row, tenants: TenantMapping) -> ConfigRow<Variant> {
     let (common, [description, usage, effect, config_type, schema, tags]) =
         CommonColumns::read(row, tenants);
     let details = Details {
@@ -199,7 +199,7 @@ pub fn parse_config(row: Row, tenants: Tenants) -> ConfigRow<Variant> {
 ///
 /// # Errors
 /// The rule is invalid or unsupported; returns the row's mark with the problem set.
-pub fn parse_gray(row: Row, tenants: Tenants) -> Result<ConfigRow<Gray>, RowFingerprint> {
+pub fn parse_gray(row: Row, tenants: TenantMapping) -> Result<ConfigRow<Gray>, RowFingerprint> {
     let (common, [name, rule]) = CommonColumns::read(row, tenants);
     let rule = serde_json::from_str(&rule).ok().as_ref().and_then(read_rule);
     let Some((kind, expression, priority)) = rule else {
@@ -320,7 +320,7 @@ mod tests {
 
     #[test]
     fn default_namespace_has_two_names_in_compatible_mode() {
-        let (both, one) = (Tenants { both: true }, Tenants { both: false });
+        let (both, one) = (TenantMapping { both: true }, TenantMapping { both: false });
         assert_eq!(
             (both.names("public"), one.names("public")),
             (["public", ""], ["public", "public"])

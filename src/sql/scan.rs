@@ -4,7 +4,7 @@ use super::limits::{
     CONFIGS_PER_PAGE, FINGERPRINTS_PER_PAGE, HASHED_BYTES_PER_PAGE, MASS_DELETION_ROWS,
     RESTORE_GRACE,
 };
-use super::rows::{RowFingerprint, Tenants};
+use super::rows::{RowFingerprint, TenantMapping};
 use super::session::{Session, SqlError, Statement};
 use nacre_shards::key::ConfigKey;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -20,7 +20,7 @@ struct RecordedRow {
 
 /// A paged scan of one table, with each row as last read.
 #[derive(Debug)]
-pub struct Scan {
+pub struct TableScan {
     table: &'static str,
     statement: Statement,
     recorded: BTreeMap<u64, RecordedRow>,
@@ -33,7 +33,7 @@ pub struct Scan {
     is_urgent: bool,
 }
 
-impl Scan {
+impl TableScan {
     pub fn new(table: &'static str, statement: Statement) -> Self {
         let (known, problems, missing) = Default::default();
         Self { table, statement, recorded: known, problems, missing, cursor: 0, is_urgent: false }
@@ -84,8 +84,8 @@ impl Scan {
         self.recorded.insert(*id, row)?.key.filter(|old| Some(old) != key.as_ref())
     }
 
-    /// Forgets a row of a config, unless its id belongs to another config by now.
-    pub fn forget(&mut self, id: u64, key: &ConfigKey) {
+    /// Removes the recorded row with this id, unless the id now belongs to another config.
+    pub fn remove_row(&mut self, id: u64, key: &ConfigKey) {
         if self.recorded.get(&id).is_some_and(|row| row.key.as_ref() == Some(key)) {
             self.remove(id);
         }
@@ -114,7 +114,7 @@ impl Scan {
     pub fn compare(
         &mut self,
         session: &mut dyn Session,
-        tenants: Tenants,
+        tenants: TenantMapping,
         (now, may_restore): (Instant, bool),
         changed: &mut HashSet<ConfigKey>,
     ) -> Result<(), SqlError> {
@@ -159,13 +159,13 @@ mod tests {
     #[test]
     #[allow(clippy::disallowed_methods)] // Any instant will do.
     fn rows_that_vanish_without_history_expire_after_the_grace_period() {
-        let (start, mut scan) = (Instant::now(), Scan::new("config_info", ""));
+        let (start, mut scan) = (Instant::now(), TableScan::new("config_info", ""));
         let mut changed_at = |elapsed: Duration, rows: usize| {
             let row = |id: u64| -> Vec<Value> {
                 vec![id.into(), format!("c{id}").as_str().into(), "g".into(), "dev".into()]
             };
             let mut session = FakeSession((1..=rows as u64).map(row).collect());
-            let (tenants, mut changed) = (Tenants { both: true }, HashSet::new());
+            let (tenants, mut changed) = (TenantMapping { both: true }, HashSet::new());
             scan.compare(&mut session, tenants, (start + elapsed, false), &mut changed).unwrap();
             (changed.len(), scan.awaits_restore())
         };

@@ -72,11 +72,9 @@ pub enum SqlError {
     Conflict(String),
     /// A row or table stayed locked for the lock timeout. The connection is still usable.
     Locked(String),
-    /// The server is read-only, for example a replica.
     ReadOnly(String),
     /// A permanent error, such as a wrong password or a missing table.
     Setup(String),
-    /// The database rejects these values.
     Rejected(String),
 }
 

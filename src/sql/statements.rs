@@ -7,7 +7,7 @@
 use super::session::Statement;
 
 /// Replaces each `MS(column)` with the dialect's expression for the column in Unix milliseconds.
-pub fn with_times(statement: &str, time: impl Fn(&str) -> String) -> String {
+pub fn expand_time_columns(statement: &str, time: impl Fn(&str) -> String) -> String {
     let mut parts = statement.split("MS(");
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
@@ -19,7 +19,7 @@ pub fn with_times(statement: &str, time: impl Fn(&str) -> String) -> String {
 }
 
 /// Replaces `TAGS()` by the tags of a row of `config_info`, joined by this expression.
-pub fn with_tags(statement: &str, joined: &str) -> String {
+pub fn expand_tags(statement: &str, joined: &str) -> String {
     let tags = format!(
         "(SELECT {joined} FROM config_tags_relation WHERE config_tags_relation.id = config_info.id)"
     );
@@ -35,7 +35,7 @@ pub const ACCOUNT_TABLES: Statement = "SELECT INCARNATION() FROM information_sch
 
 pub const CLOCK: Statement = "SELECT CLOCK()";
 
-/// The SQL condition that matches one config under both names of its namespace.
+/// The SQL condition that matches one config under both `tenant_id` values of its namespace.
 macro_rules! named {
     () => {
         "data_id == ? AND group_id == ? AND (tenant_id == ? OR tenant_id == ?)"
@@ -57,7 +57,6 @@ macro_rules! config {
     };
 }
 
-/// The rows of one config.
 pub const CONFIG: Statement = config!("content FROM config_info WHERE ", named!());
 
 /// The rows of one config, locked until the transaction ends.

@@ -246,14 +246,15 @@ impl Target {
                 self.zone = match value {
                     "" | "SERVER" => None,
                     _ => Some(
-                        Zone::parse(value).ok_or_else(|| unknown_value(name, value, allowed))?,
+                        Zone::parse(value)
+                            .ok_or_else(|| unknown_value_error(name, value, allowed))?,
                     ),
                 };
             }
             Platform::PostgreSql if is("currentSchema") => {
                 let plain = |c: char| c.is_alphanumeric() || matches!(c, '_' | ',' | '$');
                 if value.is_empty() || !value.chars().all(plain) {
-                    return Err(unknown_value(name, value, "the name of a schema"));
+                    return Err(unknown_value_error(name, value, "the name of a schema"));
                 }
                 self.schema = Some(value.to_owned());
             }
@@ -271,7 +272,7 @@ impl Target {
     }
 }
 
-pub(super) fn unknown_value(name: &str, value: &str, expected: &'static str) -> UrlError {
+pub(super) fn unknown_value_error(name: &str, value: &str, expected: &'static str) -> UrlError {
     UrlError::Value { name: name.to_owned(), value: value.to_owned(), expected }
 }
 
@@ -282,8 +283,9 @@ fn set_timeout(
     name: &str,
     value: &str,
 ) -> Result<(), UrlError> {
-    let number =
-        value.parse::<u32>().map_err(|_| unknown_value(name, value, "a non-negative integer"))?;
+    let number = value
+        .parse::<u32>()
+        .map_err(|_| unknown_value_error(name, value, "a non-negative integer"))?;
     if number > 0 {
         *time = match platform {
             Platform::MySql => Duration::from_millis(number.into()),
@@ -304,7 +306,7 @@ fn split_hosts(hosts: &str) -> impl Iterator<Item = &str> {
 
 /// Converts `(host=h)(port=1)` or `(host=h,port=1)` to `h:1`. `None` if it has an unknown property,
 /// which may affect security.
-fn authority_of_properties(properties: &str) -> Option<String> {
+fn host_properties_to_authority(properties: &str) -> Option<String> {
     let (mut host, mut port) = (None, None);
     for property in properties.split(['(', ')', ',']).filter(|part| !part.trim().is_empty()) {
         let (name, value) = property.split_once('=')?;
@@ -321,7 +323,7 @@ fn authority_of_properties(properties: &str) -> Option<String> {
 fn host_and_port(text: &str) -> Option<(String, Option<u16>)> {
     let properties = text.strip_prefix("address=").unwrap_or(text);
     let text = match properties.starts_with('(') {
-        true => &authority_of_properties(properties)?,
+        true => &host_properties_to_authority(properties)?,
         false => text,
     };
     let endpoint = nacre_transport::outbound::Endpoint::parse(&format!("jdbc://{text}")).ok()?;

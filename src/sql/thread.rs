@@ -11,7 +11,7 @@ use super::limits::{
     REPORTS_MAX, SWEEPS_MAX,
 };
 use super::queue::{Job, Queue, QueuedJob};
-use super::rows::Tenants;
+use super::rows::TenantMapping;
 use super::session::{Row, SqlError};
 use super::statements as sql;
 use super::target::Target;
@@ -94,7 +94,7 @@ pub struct DatabaseChannels {
 /// affinity of its creator. It ends when the core drops its channels.
 pub fn start(
     targets: Vec<Target>,
-    tenants: Tenants,
+    tenants: TenantMapping,
     reads_configs: bool,
 ) -> io::Result<DatabaseChannels> {
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?));
@@ -130,7 +130,7 @@ struct LockError(String);
 
 struct Worker {
     targets: Vec<Target>,
-    tenants: Tenants,
+    tenants: TenantMapping,
     connection: Option<Connection>,
     is_loaded: bool,
     /// [`Connection::unsupported`] and [`Connection::zone_lead_s`], as last logged.
@@ -157,7 +157,7 @@ struct Worker {
 impl Worker {
     fn new(
         targets: Vec<Target>,
-        tenants: Tenants,
+        tenants: TenantMapping,
         reads_configs: bool,
         outlet: ReportSender,
     ) -> Self {
@@ -234,7 +234,7 @@ impl Worker {
                     let reason = format!("{}: {reason}", connection.target);
                     return self.disconnect(SqlError::ConnectionLost(reason));
                 }
-                // The error is a lock or a missing table, which the next poll reports.
+                // Ignore a lock timeout or a missing table here; the next poll reports it.
                 Err(_) => return,
             }
         }
@@ -414,7 +414,7 @@ impl Worker {
     fn execute(&mut self, pending: QueuedJob) {
         let started_at = now();
         if started_at - pending.received > QUEUE_TIMEOUT {
-            return self.time_out(&pending.job, "timed out in the request queue");
+            return self.reject_timed_out(&pending.job, "timed out in the request queue");
         }
         let (ticket, command) = match &pending.job {
             Job::Change { ticket, command } => (*ticket, command),
@@ -423,27 +423,28 @@ impl Worker {
                 return self.verify(self.syncs.len() - 1);
             }
             Job::Query { ticket, query: state_query } => {
-                let reply = self.query(state_query);
+                let reply = self.run_query(state_query);
                 return self.reports.send(Report::QueryReply { ticket: *ticket, reply });
             }
         };
-        let outcome = match Command::decode(command).map(|command| self.change(&command)) {
+        let outcome = match Command::decode(command).map(|command| self.run_command(&command)) {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(LockError(reason))) => {
-                // Back off as long as the attempt took, so a lock costs at most half the time.
+                // Back off for as long as the attempt took, so that locked rows use at most half of
+                // the thread's time.
                 let retry_at = now() + started_at.elapsed();
                 for expired in self.queue.defer(pending, retry_at, self.lock_timeout) {
-                    self.time_out(&expired, &reason);
+                    self.reject_timed_out(&expired, &reason);
                 }
                 return;
             }
-            Err(error) => Ok(rejection(error.to_owned())),
+            Err(error) => Ok(rejection_reply(error.to_owned())),
         };
         self.reports.send(Report::Changed { ticket, outcome });
     }
 
     /// Rejects a job that has timed out. Nothing has been written for it.
-    fn time_out(&mut self, job: &Job, reason: &str) {
+    fn reject_timed_out(&mut self, job: &Job, reason: &str) {
         tracing::warn!(
             target: "nacre::external_store::thread",
             config = job.config(),
@@ -461,7 +462,7 @@ impl Worker {
         });
     }
 
-    fn query(&mut self, query: &StateQuery) -> StateReply {
+    fn run_query(&mut self, query: &StateQuery) -> StateReply {
         let reply = match &mut self.connection {
             Some(connection) => history::execute(&mut *connection.session, self.tenants, query),
             None => Err(SqlError::ConnectionLost("the database does not respond".to_owned())),
@@ -476,7 +477,7 @@ impl Worker {
     }
 
     /// Runs a command's transaction. The resulting rows are reported before this returns.
-    fn change(
+    fn run_command(
         &mut self,
         command: &Command<'_>,
     ) -> Result<Result<CommandReply, CommitError>, LockError> {
@@ -510,7 +511,7 @@ impl Worker {
                 SqlError::ConnectionLost(_) => CommitError::Database,
                 SqlError::ReadOnly(_) => CommitError::DatabaseReadOnly,
                 SqlError::Locked(reason) => return Err(LockError(reason)),
-                failure => return Ok(Ok(rejection(failure.to_string()))),
+                failure => return Ok(Ok(rejection_reply(failure.to_string()))),
             };
             self.disconnect(failure);
             if is_last {
@@ -524,7 +525,7 @@ impl Worker {
 
     fn sweep_history(&mut self, before_ms: u64) -> Result<CommandReply, CommitError> {
         if let Some(problem) = &self.clock_problem {
-            return Ok(rejection(problem.clone()));
+            return Ok(rejection_reply(problem.clone()));
         }
         let Some(connection) = self.connection.as_mut().filter(|it| it.is_writable) else {
             return Err(CommitError::Database);
@@ -537,7 +538,7 @@ impl Worker {
                     self.disconnect(SqlError::ConnectionLost(reason));
                     return Err(CommitError::Database);
                 }
-                Err(failure) => return Ok(rejection(failure.to_string())),
+                Err(failure) => return Ok(rejection_reply(failure.to_string())),
             }
         }
         Ok(CommandReply::Done { revision: 0 })
@@ -545,7 +546,7 @@ impl Worker {
 }
 
 /// The rejection of a command whose values the database does not accept.
-fn rejection(reason: String) -> CommandReply {
+fn rejection_reply(reason: String) -> CommandReply {
     let text = format!("The database rejected the write: {reason}");
     CommandReply::Rejected(CommandRejection { code: Code::ServerError, text: text.into() })
 }
@@ -555,11 +556,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_that_has_waited_too_long_is_rejected_without_running() {
+    fn expired_queued_write_is_rejected_without_running() {
         let (sender, reports) = sync_channel(1);
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
         let outlet = ReportSender { sender, core_waker, is_closed: false };
-        let mut worker = Worker::new(Vec::new(), Tenants { both: true }, true, outlet);
+        let mut worker = Worker::new(Vec::new(), TenantMapping { both: true }, true, outlet);
         // A write that does run fails with `Database`, because there is no connection.
         for (waited_s, expected) in [(0, CommitError::Database), (16, CommitError::Full)] {
             let job = Job::Change { ticket: 1, command: Command::CheckState.encode() };

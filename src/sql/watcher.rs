@@ -9,14 +9,14 @@
 mod verify;
 
 use super::change;
-use super::emptied::{AccountTableUsage, EmptiedTables};
-use super::entry::{Entry, RowId};
+use super::emptied::{AccountTableUsage, RestoreDetector};
+use super::entry::{ConfigRows, RowId};
 use super::limits::{
     CONFIGS_PER_BATCH, CONFIGS_PER_PAGE, DELETION_SEARCH_ROWS, FINGERPRINTS_PER_PAGE,
     HISTORY_BACKLOG_MAX, HISTORY_OVERLAP, READ_TIME_PER_POLL, REMOVALS_PER_PAGE, RESTORE_GRACE,
 };
-use super::rows::{self, Tenants, describe_config};
-use super::scan::Scan;
+use super::rows::{self, TenantMapping, describe_config};
+use super::scan::TableScan;
 use super::session::{Row, Session, SqlError};
 use super::statements as sql;
 use nacre_shards::durable::stored::StoredRow;
@@ -39,11 +39,11 @@ type SmallTableRows = BTreeMap<(u8, Box<str>), StoredRow>;
 
 #[derive(Debug)]
 pub struct TableWatcher {
-    tenants: Tenants,
+    tenants: TenantMapping,
     /// False without the config module: only the small tables are read.
     reads_configs: bool,
-    configs: Scan,
-    grays: Scan,
+    configs: TableScan,
+    grays: TableScan,
     tail: HistoryTail,
     /// The rows of each config, as they are served.
     slots: HashMap<ConfigKey, Vec<RowId>>,
@@ -52,29 +52,28 @@ pub struct TableWatcher {
     /// Changed configs whose read failed. They are read last, so that they do not block the others.
     retries: HashSet<ConfigKey>,
     small_table_rows: SmallTableRows,
-    emptied: EmptiedTables,
+    emptied: RestoreDetector,
     config_problems: BTreeMap<ConfigKey, String>,
     account_problems: Vec<String>,
     /// The time until which empty tables are attributed to a restore.
     restore_until: Option<Instant>,
 }
 
-/// Receives changed rows.
-pub type Sink<'a> = &'a mut dyn FnMut(Vec<StoredRow>);
+pub type RowSink<'a> = &'a mut dyn FnMut(Vec<StoredRow>);
 
 impl TableWatcher {
-    pub fn new(tenants: Tenants, reads_configs: bool) -> Self {
+    pub fn new(tenants: TenantMapping, reads_configs: bool) -> Self {
         Self {
             tenants,
             reads_configs,
-            configs: Scan::new("config_info", sql::CONFIG_FINGERPRINTS),
-            grays: Scan::new("config_info_gray", sql::GRAY_FINGERPRINTS),
+            configs: TableScan::new("config_info", sql::CONFIG_FINGERPRINTS),
+            grays: TableScan::new("config_info_gray", sql::GRAY_FINGERPRINTS),
             tail: HistoryTail::default(),
             slots: HashMap::new(),
             changed: HashSet::new(),
             retries: HashSet::new(),
             small_table_rows: BTreeMap::new(),
-            emptied: EmptiedTables::default(),
+            emptied: RestoreDetector::default(),
             config_problems: BTreeMap::new(),
             account_problems: Vec::new(),
             restore_until: None,
@@ -85,7 +84,7 @@ impl TableWatcher {
         &mut self,
         session: &mut dyn Session,
         now: Instant,
-        sink: Sink<'_>,
+        sink: RowSink<'_>,
     ) -> Result<(), SqlError> {
         *self = Self::new(self.tenants, self.reads_configs);
         if !self.reads_configs {
@@ -111,10 +110,10 @@ impl TableWatcher {
         &mut self,
         session: &mut dyn Session,
         separate: &mut HashSet<ConfigKey>,
-        sink: Sink<'_>,
+        sink: RowSink<'_>,
     ) -> Result<(), SqlError> {
         // Configs of the default namespace may have two rows, on different pages.
-        let mut unpaired: HashMap<ConfigKey, Entry> = HashMap::new();
+        let mut unpaired: HashMap<ConfigKey, ConfigRows> = HashMap::new();
         let (mut after, mut count) = (0, CONFIGS_PER_PAGE);
         while count == CONFIGS_PER_PAGE {
             count = 0;
@@ -129,7 +128,8 @@ impl TableWatcher {
                 else {
                     return;
                 };
-                let mut entry = unpaired.remove(&key).unwrap_or_else(|| Entry::new(key.clone()));
+                let mut entry =
+                    unpaired.remove(&key).unwrap_or_else(|| ConfigRows::new(key.clone()));
                 entry.formal_rows.push(config);
                 if entry.needs_history() || self.slots.contains_key(&key) {
                     separate.insert(key);
@@ -138,7 +138,7 @@ impl TableWatcher {
                 {
                     unpaired.insert(key, entry);
                 } else {
-                    ready.push(self.observe(&entry));
+                    ready.push(self.record_entry(&entry));
                 }
             })?;
             sink(ready);
@@ -146,13 +146,13 @@ impl TableWatcher {
         let tenants = self.tenants;
         if unpaired.values().any(|entry| entry.may_have_leftovers(tenants)) {
             let deleted = self.deleted_by_nacos_2(session)?;
-            let needs_history = |key: &ConfigKey, entry: &mut Entry| {
+            let needs_history = |key: &ConfigKey, entry: &mut ConfigRows| {
                 let is_copy = entry.formal_rows.iter().any(|row| row.origin.is_copy);
                 entry.may_have_leftovers(tenants) && (is_copy || deleted.contains(key))
             };
             separate.extend(unpaired.extract_if(needs_history).map(|(key, _)| key));
         }
-        sink(unpaired.values().map(|entry| self.observe(entry)).collect());
+        sink(unpaired.values().map(|entry| self.record_entry(entry)).collect());
         Ok(())
     }
 
@@ -209,7 +209,7 @@ impl TableWatcher {
         &mut self,
         session: &mut dyn Session,
         now: Instant,
-        sink: Sink<'_>,
+        sink: RowSink<'_>,
     ) -> Result<(), SqlError> {
         let mut lock = None;
         let mut despite_lock = |result| match result {
@@ -244,7 +244,7 @@ impl TableWatcher {
         &mut self,
         session: &mut dyn Session,
         poll_start: Instant,
-        sink: Sink<'_>,
+        sink: RowSink<'_>,
     ) -> Result<(), SqlError> {
         let deadline = poll_start.elapsed() + READ_TIME_PER_POLL;
         while poll_start.elapsed() < deadline {
@@ -277,9 +277,9 @@ impl TableWatcher {
         &mut self,
         session: &mut dyn Session,
         keys: Vec<ConfigKey>,
-        sink: Sink<'_>,
+        sink: RowSink<'_>,
     ) -> Result<Vec<ConfigKey>, SqlError> {
-        let entries = match Entry::read_batch(session, self.tenants, &keys) {
+        let entries = match ConfigRows::read_batch(session, self.tenants, &keys) {
             Err(SqlError::Rejected(_)) => return Ok(keys),
             entries => entries?,
         };
@@ -292,7 +292,7 @@ impl TableWatcher {
                 singles.push(entry.key);
             } else {
                 self.changed.remove(&entry.key);
-                rows.push(self.observe(&entry));
+                rows.push(self.record_entry(&entry));
             }
         }
         sink(rows);
@@ -304,9 +304,9 @@ impl TableWatcher {
         &mut self,
         session: &mut dyn Session,
         key: &ConfigKey,
-        sink: Sink<'_>,
+        sink: RowSink<'_>,
     ) -> Result<(), SqlError> {
-        let entry = match Entry::read(session, self.tenants, key, false) {
+        let entry = match ConfigRows::read(session, self.tenants, key, false) {
             Err(SqlError::Rejected(reason)) => {
                 let problem = format!("{} cannot be read: {reason}", describe_config(key));
                 self.config_problems.insert(key.clone(), problem);
@@ -314,12 +314,12 @@ impl TableWatcher {
             }
             entry => entry?,
         };
-        sink(vec![self.observe(&entry)]);
+        sink(vec![self.record_entry(&entry)]);
         Ok(())
     }
 
     /// Records the rows of a config, and returns the row to serve.
-    fn observe(&mut self, entry: &Entry) -> StoredRow {
+    fn record_entry(&mut self, entry: &ConfigRows) -> StoredRow {
         let key = &entry.key;
         for slot in self.slots.remove(key).unwrap_or_default() {
             let table = if slot.gray.is_some() { &mut self.grays } else { &mut self.configs };
@@ -346,7 +346,7 @@ impl TableWatcher {
     pub fn record_write(
         &mut self,
         mut rows: Vec<StoredRow>,
-        entries: &[Entry],
+        entries: &[ConfigRows],
         history: &[u64],
     ) -> Vec<StoredRow> {
         self.tail.seen.extend(history);
@@ -357,7 +357,7 @@ impl TableWatcher {
                 None => {}
             }
         }
-        rows.extend(entries.iter().map(|entry| self.observe(entry)));
+        rows.extend(entries.iter().map(|entry| self.record_entry(entry)));
         rows
     }
 
@@ -393,11 +393,11 @@ impl TableWatcher {
         &mut self,
         session: &mut dyn Session,
         (poll_start, may_restore): (Instant, bool),
-        sink: Sink<'_>,
+        sink: RowSink<'_>,
     ) -> Result<(), SqlError> {
-        let probed = self.emptied.probe(session, poll_start)?;
+        let probed = self.emptied.probe_incarnations(session, poll_start)?;
         let mut rows = change::read_namespaces(session)?;
-        rows.extend(change::capacities(session, self.tenants)?);
+        rows.extend(change::read_capacities(session, self.tenants)?);
         let accounts = change::read_accounts(session)?;
         rows.extend(accounts.rows());
         self.account_problems = accounts.problems;

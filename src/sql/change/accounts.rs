@@ -1,7 +1,5 @@
-//! Users, roles and permissions.
-
 use super::{TransactionResult, evaluate};
-use crate::rows::Tenants;
+use crate::rows::TenantMapping;
 use crate::session::{Session, SqlError};
 use crate::statements as sql;
 use nacre_shards::auth::identities::{Permission, User};
@@ -50,7 +48,7 @@ pub fn read(session: &mut dyn Session) -> Result<Accounts, SqlError> {
         }
     }
     for rows in accounts.permissions.values_mut() {
-        rows.sort_by(|a, b| columns(a).cmp(&columns(b)));
+        rows.sort_by(|a, b| permission_columns(a).cmp(&permission_columns(b)));
         rows.dedup();
     }
     Ok(accounts)
@@ -69,7 +67,7 @@ impl Accounts {
     }
 }
 
-fn columns(permission: &Permission) -> (&str, &'static str) {
+fn permission_columns(permission: &Permission) -> (&str, &'static str) {
     (permission.pattern.stored(), permission.action.text())
 }
 
@@ -81,10 +79,10 @@ fn without_default_namespace(resource: &str) -> Option<&str> {
 
 /// Executes a change of users, roles or permissions. A permission is stored as a single row, so
 /// that revoking it on any server revokes it on all.
-pub fn change(
+pub fn change_accounts(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
-    tenants: Tenants,
+    tenants: TenantMapping,
     change: IdentityChange<'_>,
 ) -> Result<TransactionResult, SqlError> {
     match change {
@@ -170,7 +168,7 @@ fn write_permissions(
     new: &[Permission],
 ) -> Result<(), SqlError> {
     let values = |row: &Permission| {
-        let (resource, action) = columns(row);
+        let (resource, action) = permission_columns(row);
         [role.into(), resource.into(), action.into()]
     };
     for row in old.iter().filter(|row| !new.contains(row)) {

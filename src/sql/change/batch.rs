@@ -1,8 +1,8 @@
 //! An atomic batch as one transaction.
 
 use super::{TransactionResult, configs, evaluate};
-use crate::entry::Entry;
-use crate::rows::Tenants;
+use crate::entry::ConfigRows;
+use crate::rows::TenantMapping;
 use crate::session::{Session, SqlError};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::answer::CommandReply;
@@ -12,23 +12,23 @@ use nacre_shards::durable::stored::{QuotaUsage, ScratchState};
 use nacre_shards::key::ConfigKey;
 
 /// Locks all configs and evaluates the whole batch, then performs its writes one by one.
-pub fn change(
+pub fn execute_batch(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
-    tenants: Tenants,
+    tenants: TenantMapping,
     batch: &Batch<'_>,
 ) -> Result<TransactionResult, SqlError> {
     let keys: Result<Vec<_>, _> = batch.items().map(|item| ConfigKey::new(item.name())).collect();
     let mut keys = keys.map_err(|error| SqlError::Rejected(error.to_string()))?;
     // All servers lock in the same order, so batches do not deadlock.
     keys.sort();
-    let entries = keys.iter().map(|key| Entry::read(session, tenants, key, true));
+    let entries = keys.iter().map(|key| ConfigRows::read(session, tenants, key, true));
     let entries = entries.collect::<Result<Vec<_>, _>>()?;
-    let mut rows: Vec<_> = entries.iter().map(Entry::row).collect();
+    let mut rows: Vec<_> = entries.iter().map(ConfigRows::row).collect();
     let mut usage = QuotaUsage::default();
     let has_quotas = |it| matches!(it, Command::Publish(it) if it.limits.quotas.is_some());
     if batch.commands().any(has_quotas) {
-        rows.extend(super::capacities(session, tenants)?);
+        rows.extend(super::read_capacities(session, tenants)?);
         usage = configs::quota_usage(session, tenants, batch.namespace)?;
     }
     let evaluation = evaluate(scratch, &Command::Batch(*batch), rows, usage)?;
@@ -49,7 +49,7 @@ pub fn change(
             (_, Some(command)) => command,
             (_, None) => continue,
         };
-        let written = configs::change(session, scratch, tenants, &command)?;
+        let written = configs::change_config(session, scratch, tenants, &command)?;
         if let CommandReply::Rejected(rejection) = written.reply {
             return Err(SqlError::Conflict(rejection.text.into_owned()));
         }

@@ -1,11 +1,9 @@
-//! Configs and their gray variants.
-
 use super::{TransactionResult, evaluate, legacy_grays};
-use crate::entry::Entry;
-use crate::legacy_schema::Tables;
+use crate::entry::ConfigRows;
+use crate::legacy_schema::TableSchemas;
 use crate::rows::{
-    ConfigRow, NAMESPACE_COPY_AUTHOR, Tenants, author, baseline, encode_extras, null_if_empty,
-    rule_text,
+    ConfigRow, NAMESPACE_COPY_AUTHOR, TenantMapping, encode_baseline, encode_extras, null_if_empty,
+    rule_text, stored_author,
 };
 use crate::session::{Session, SqlError, Value};
 use crate::statements as sql;
@@ -20,10 +18,10 @@ use nacre_shards::durable::query::HistoryRow;
 use nacre_shards::durable::stored::{QuotaUsage, ScratchState, StoredRow};
 use nacre_shards::key::{ConfigKey, ConfigName};
 
-pub fn change(
+pub fn change_config(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
-    tenants: Tenants,
+    tenants: TenantMapping,
     command: &Command<'_>,
 ) -> Result<TransactionResult, SqlError> {
     let (name, gray, quotas) = match command {
@@ -34,19 +32,19 @@ pub fn change(
         _ => return Err(SqlError::Rejected("not a config command".to_owned())),
     };
     let key = ConfigKey::new(name).map_err(|error| SqlError::Rejected(error.to_string()))?;
-    let mut existing = Entry::read(session, tenants, &key, true)?;
+    let mut existing = ConfigRows::read(session, tenants, &key, true)?;
     let mut stored = vec![existing.row()];
     let mut usage = QuotaUsage::default();
     if quotas.is_some() {
-        stored.extend(super::capacities(session, tenants)?);
+        stored.extend(super::read_capacities(session, tenants)?);
         usage = quota_usage(session, tenants, name.namespace)?;
     }
     let mut evaluation = evaluate(scratch, command, stored, usage)?;
     let is_accepted = !matches!(evaluation.reply, CommandReply::Rejected(_));
-    let mut writer = Writer { session, tenants, name, history: Vec::new(), tables: None };
+    let mut writer = ConfigWriter { session, tenants, name, history: Vec::new(), tables: None };
     if is_accepted && !existing.leftovers.is_empty() {
         writer.drop_leftovers(&existing)?;
-        existing = Entry::read(writer.session, tenants, &key, true)?;
+        existing = ConfigRows::read(writer.session, tenants, &key, true)?;
     }
     if let Command::Remove(remove) = command
         && is_accepted
@@ -62,7 +60,8 @@ pub fn change(
         return Ok(TransactionResult { entries: vec![existing], ..done });
     };
     if !command.keeps_history() {
-        // Other servers find changes by their history rows, so only the contents are omitted.
+        // Other servers detect changes by history rows, so write the rows and omit only their
+        // contents.
         evaluation.history.iter_mut().for_each(|row| row.content = None);
     }
     writer.write_history(&evaluation.history, &existing)?;
@@ -84,53 +83,57 @@ pub fn change(
     }
     done.history = writer.history;
     // Readers get the rows as the database has stored them, with its ids and times.
-    Ok(TransactionResult { entries: vec![Entry::read(session, tenants, &key, false)?], ..done })
+    Ok(TransactionResult {
+        entries: vec![ConfigRows::read(session, tenants, &key, false)?],
+        ..done
+    })
 }
 
 pub fn quota_usage(
     session: &mut dyn Session,
-    tenants: Tenants,
+    tenants: TenantMapping,
     namespace: &str,
 ) -> Result<QuotaUsage, SqlError> {
     let mut rows = session.read(sql::CONFIG_COUNTS, &[namespace.into()])?;
     let Some(row) = rows.first_mut() else { return Ok(QuotaUsage::default()) };
     let [all, own, empty] = [row.number(), row.number(), row.number()].map(|n| n as usize);
-    // If the default namespace has two names, most of its configs have two rows.
+    // If the default namespace is stored under both `''` and `public`, most configs have two rows.
     let total = if tenants.both { all - empty.min(all) } else { all };
     Ok(QuotaUsage { total, in_namespace: own })
 }
 
-struct Writer<'a> {
+struct ConfigWriter<'a> {
     session: &'a mut dyn Session,
-    tenants: Tenants,
+    tenants: TenantMapping,
     name: ConfigName<'a>,
     history: Vec<u64>,
-    tables: Option<Tables>,
+    tables: Option<TableSchemas>,
 }
 
-impl<'a> Writer<'a> {
+impl<'a> ConfigWriter<'a> {
     /// Returns the session and the current schema, which is read once per transaction. Only gray
     /// releases need it, because their legacy tables may be dropped at any time.
-    fn with_tables(&mut self) -> Result<(&mut dyn Session, &Tables), SqlError> {
-        let tables = self.tables.take().map_or_else(|| Tables::read(self.session), Ok)?;
+    fn with_tables(&mut self) -> Result<(&mut dyn Session, &TableSchemas), SqlError> {
+        let tables = self.tables.take().map_or_else(|| TableSchemas::read(self.session), Ok)?;
         Ok((self.session, self.tables.insert(tables)))
     }
 
-    /// Each distinct name of the namespace, with the `src_ip` and `src_user` of its row.
+    /// Each `tenant_id` under which the namespace is stored, with the `src_ip` and `src_user` of
+    /// its row.
     fn tenant_rows(&self, variant: &Variant) -> Vec<(&'a str, [Value; 2])> {
-        let [one, other] = self.tenants.names(self.name.namespace);
+        let [one, other] = self.tenants.tenant_ids(self.name.namespace);
         let Details { source_ip, source_user, .. } = variant.details();
-        let mut all = vec![(one, [source_ip.into(), author(source_user).into()])];
+        let mut all = vec![(one, [source_ip.into(), stored_author(source_user).into()])];
         if other != one {
             all.push((
                 other,
-                [baseline(variant.md5).as_str().into(), NAMESPACE_COPY_AUTHOR.into()],
+                [encode_baseline(variant.md5).as_str().into(), NAMESPACE_COPY_AUTHOR.into()],
             ));
         }
         all
     }
 
-    fn put_config(&mut self, formal: &Variant, existing: &Entry) -> Result<(), SqlError> {
+    fn put_config(&mut self, formal: &Variant, existing: &ConfigRows) -> Result<(), SqlError> {
         let details = formal.details();
         let content_values: [Value; 3] = [
             details.app_name.into(),
@@ -194,11 +197,11 @@ impl<'a> Writer<'a> {
     }
 
     /// Deletes the rows that another server's deletion left behind, and keeps them in history.
-    fn drop_leftovers(&mut self, existing: &Entry) -> Result<(), SqlError> {
+    fn drop_leftovers(&mut self, existing: &ConfigRows) -> Result<(), SqlError> {
         for (slot, old, gray) in
             existing.variants().filter(|(it, ..)| existing.leftovers.contains(it))
         {
-            self.archive(&slot.tenant, old, gray, Operation::Delete, "")?;
+            self.archive_row(&slot.tenant, old, gray, Operation::Delete, "")?;
             match gray {
                 None => self.drop_config(slot.id)?,
                 Some(gray) => self.drop_gray(slot.id, &gray.name)?,
@@ -217,14 +220,14 @@ impl<'a> Writer<'a> {
     }
 
     fn drop_legacy_gray(&mut self, gray: &str) -> Result<(), SqlError> {
-        let (name, tenants) = (self.name, self.tenants.names(self.name.namespace));
+        let (name, tenants) = (self.name, self.tenants.tenant_ids(self.name.namespace));
         let (session, tables) = self.with_tables()?;
         tenants.into_iter().try_for_each(|namespace| {
             legacy_grays::remove(session, tables, ConfigName { namespace, ..name }, gray)
         })
     }
 
-    fn put_gray(&mut self, gray: &Gray, existing: &Entry) -> Result<(), SqlError> {
+    fn put_gray(&mut self, gray: &Gray, existing: &ConfigRows) -> Result<(), SqlError> {
         let variant = &gray.variant;
         let details = variant.details();
         for (tenant, author_values) in self.tenant_rows(variant) {
@@ -257,11 +260,15 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Writes the history rows, which hold the replaced content. Servers list history and detect
-    /// deletions only under the namespace name that they use, so the other name gets a copy.
-    /// Replaced rows with a different content are archived too.
-    fn write_history(&mut self, rows: &[HistoryRow], existing: &Entry) -> Result<(), SqlError> {
-        let [tenant, other] = self.tenants.names(self.name.namespace);
+    /// Writes the history rows, which hold the replaced content. Servers read history only under
+    /// the `tenant_id` that they use, so the namespace's other `tenant_id` gets a copy. Replaced
+    /// rows with a different content are archived too.
+    fn write_history(
+        &mut self,
+        rows: &[HistoryRow],
+        existing: &ConfigRows,
+    ) -> Result<(), SqlError> {
+        let [tenant, other] = self.tenants.tenant_ids(self.name.namespace);
         for row in rows {
             let gray = row.gray.as_ref().map(|gray| {
                 let (kind, expression) = (gray.kind, &*gray.expression);
@@ -273,7 +280,7 @@ impl<'a> Writer<'a> {
                 content: row.content.as_deref().unwrap_or_default(),
                 md5: row.md5,
                 details: row.details.get(),
-                source: [&row.source_ip, author(&row.source_user)],
+                source: [&row.source_ip, stored_author(&row.source_user)],
                 comment: &row.comment,
                 operation: row.operation,
                 gray,
@@ -287,7 +294,7 @@ impl<'a> Writer<'a> {
                     copy_id = (old.md5 == row.md5).then_some(slot.id);
                 }
                 if old.md5 != row.md5 {
-                    self.archive(&slot.tenant, old, gray, row.operation, &row.source_ip)?;
+                    self.archive_row(&slot.tenant, old, gray, row.operation, &row.source_ip)?;
                 }
             }
             if let Some(id) = copy_id.filter(|_| other != tenant) {
@@ -305,7 +312,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Saves a row's content in history, with [`NAMESPACE_COPY_AUTHOR`] as the author.
-    fn archive(
+    fn archive_row(
         &mut self,
         tenant: &str,
         old: &Variant,

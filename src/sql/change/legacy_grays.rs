@@ -4,7 +4,7 @@
 //! as well, and at startup copy every row into `config_info_gray` that is missing or older there. A
 //! row that outlives its release would therefore start the release again.
 
-use crate::legacy_schema::Tables;
+use crate::legacy_schema::TableSchemas;
 use crate::session::{Session, SqlError, Value};
 use crate::statements as sql;
 use nacre_shards::config::entry::Gray;
@@ -18,7 +18,7 @@ enum LegacyRow<'a> {
 
 impl<'a> LegacyRow<'a> {
     /// Returns `None` if the database has no legacy table for a variant of this name.
-    fn new(tables: &Tables, gray: &'a str) -> Option<Self> {
+    fn new(tables: &TableSchemas, gray: &'a str) -> Option<Self> {
         let (row, table) = match gray {
             BETA => (Self::Beta, "config_info_beta"),
             _ => (Self::Tag(gray.strip_prefix(TAG_PREFIX)?), "config_info_tag"),
@@ -39,7 +39,7 @@ impl<'a> LegacyRow<'a> {
 /// Call it before writing `config_info_gray`, whose row must not be older.
 pub fn put(
     session: &mut dyn Session,
-    tables: &Tables,
+    tables: &TableSchemas,
     name: ConfigName<'_>,
     gray: &Gray,
     source: &[Value; 2],
@@ -74,7 +74,7 @@ pub fn put(
 /// Deletes a gray variant under the tenant `name.namespace`, if it has a row.
 pub fn remove(
     session: &mut dyn Session,
-    tables: &Tables,
+    tables: &TableSchemas,
     name: ConfigName<'_>,
     gray: &str,
 ) -> Result<(), SqlError> {

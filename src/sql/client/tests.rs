@@ -37,11 +37,11 @@ impl MockDatabase {
 
     async fn make_ready(&self) {
         self.report(vec![Report::Health(Health::Writable("h".to_owned())), Report::Loaded]);
-        assert_eq!(self.database.ready(TIMEOUT).await, Ok(true));
+        assert_eq!(self.database.wait_until_loaded(TIMEOUT).await, Ok(true));
     }
 }
 
-fn row() -> StoredRow {
+fn sample_row() -> StoredRow {
     let (md5, details) = (Md5::digest("one"), Details::default());
     let draft = VariantDraft { content: "one", md5, id: 1, created_ms: 1, modified_ms: 1, details };
     let formal = Some(Variant::new(&draft, None));
@@ -60,7 +60,7 @@ fn rows_are_visible_before_the_writer_gets_its_reply() {
         });
         let Ok(Job::Change { ticket, .. }) = mock.inbox.try_recv() else { panic!("a job") };
         let outcome = Ok(CommandReply::Done { revision: 1 });
-        mock.report(vec![Report::Rows(vec![row()]), Report::Changed { ticket, outcome }]);
+        mock.report(vec![Report::Rows(vec![sample_row()]), Report::Changed { ticket, outcome }]);
         assert_eq!(replied.await, Ok((Ok(CommandReply::Done { revision: 1 }), true)));
     })
     .unwrap();
@@ -90,19 +90,24 @@ fn queue_overflow_is_rejected_immediately_and_counted() {
 }
 
 #[test]
-fn ready_reports_timeout_error_and_stop() {
+fn initial_load_wait_ends_on_timeout_error_or_stop() {
     executor::run(async {
         let mock = MockDatabase::new(1);
         let reason = || "no such table".to_owned();
         mock.report(vec![Report::Health(Health::Unavailable(reason()))]);
-        let late = mock.database.ready(Duration::from_millis(1)).await.unwrap_err().to_string();
+        let late = mock
+            .database
+            .wait_until_loaded(Duration::from_millis(1))
+            .await
+            .unwrap_err()
+            .to_string();
         assert!(late.contains("within 0 s"), "{late}");
         mock.report(vec![Report::Health(Health::Unusable(reason()))]);
-        let unusable = mock.database.ready(TIMEOUT).await.unwrap_err().to_string();
+        let unusable = mock.database.wait_until_loaded(TIMEOUT).await.unwrap_err().to_string();
         assert!(unusable.contains("is unusable: no such table"), "{unusable}");
         let stopped = MockDatabase::new(1);
         stopped.database.stop();
-        assert_eq!(stopped.database.ready(TIMEOUT).await, Ok(false));
+        assert_eq!(stopped.database.wait_until_loaded(TIMEOUT).await, Ok(false));
     })
     .unwrap();
 }

@@ -3,7 +3,7 @@
 use crate::target::Target;
 use crate::zone::Zone;
 
-pub fn statements(target: &Target, zone: &str) -> String {
+pub fn setup_statements(target: &Target, zone: &str) -> String {
     let set = |name: &str, value: &str| {
         let value = value.replace('\\', "\\\\").replace('\'', "''");
         format!("set_config('{name}', E'{value}', true)")

@@ -13,7 +13,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client;
 
 #[derive(Clone)]
-pub struct Tls(pub Arc<ClientConfig>);
+pub struct RustlsConnector(pub Arc<ClientConfig>);
 
 pub struct Handshake {
     config: Arc<ClientConfig>,
@@ -22,7 +22,7 @@ pub struct Handshake {
 
 pub struct RustlsStream<S>(client::TlsStream<S>);
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for Tls {
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for RustlsConnector {
     type Stream = RustlsStream<S>;
     type TlsConnect = Handshake;
     type Error = io::Error;

@@ -1,9 +1,9 @@
-//! Brings the configs of a verification round up to date.
+//! Brings specific configs up to date on request.
 //!
-//! A poll compares one page, so it proves nothing about a config on another. A round therefore
-//! compares the rows of its own configs, which also makes it independent of the other tables.
+//! A poll compares only one page, so it proves nothing about configs on other pages. A verification
+//! therefore compares the rows of its own configs, and is independent of the other tables.
 
-use super::{Sink, TableWatcher};
+use super::{RowSink, TableWatcher};
 use crate::entry::{RowId, batch_key_values};
 use crate::limits::{CONFIGS_PER_BATCH, READ_TIME_PER_POLL};
 use crate::rows::RowFingerprint;
@@ -37,7 +37,7 @@ impl TableWatcher {
         session: &mut dyn Session,
         verification: &mut Verification,
         now: Instant,
-        sink: Sink<'_>,
+        sink: RowSink<'_>,
     ) -> Result<bool, SqlError> {
         let keys = match verification {
             _ if !self.reads_configs => return Ok(true),
@@ -47,7 +47,7 @@ impl TableWatcher {
                 return Ok(!self.is_behind() && self.retries.is_empty() && !awaits_restore);
             }
         };
-        // The keys from `end` on were already compared in this call, without a conclusive result.
+        // The keys from `end` on were already compared in this call, but inconclusively.
         let mut end = keys.len();
         while end > 0 && now.elapsed() < READ_TIME_PER_POLL {
             let start = end.saturating_sub(CONFIGS_PER_BATCH);
@@ -64,11 +64,11 @@ impl TableWatcher {
         &mut self,
         session: &mut dyn Session,
         keys: &[ConfigKey],
-        sink: Sink<'_>,
+        sink: RowSink<'_>,
     ) -> Result<Vec<ConfigKey>, SqlError> {
         let mut undecided = Vec::new();
         let [formal_rows, grays] = match self.read_fingerprints(session, keys) {
-            // The database may reject a client's name, which it cannot store either. Retry singly.
+            // The database may reject a name that a client chose, so retry the configs one by one.
             Err(SqlError::Rejected(_)) => {
                 for key in keys.chunks(1).filter(|_| keys.len() > 1) {
                     undecided.extend(self.verify_batch(session, key, sink)?);
