@@ -1,5 +1,3 @@
-//! Runs `nacre agent` and `nacre lock`.
-
 use crate::cli::command::Command;
 use nacre_agent::{Error, LogWriter, Options, lock};
 use nacre_node::telemetry::log;
@@ -69,7 +67,7 @@ pub fn run(
     exit_code(nacre_agent::run(options.clone()))
 }
 
-pub fn lock(
+pub fn run_lock(
     options: &lock::Options,
     command: &Command,
     environment: &Environment,

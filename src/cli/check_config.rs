@@ -18,7 +18,7 @@ pub fn run(
     as_json: bool,
     all: bool,
 ) -> Result<String, FatalError> {
-    let settings = load::settings_to_serve(command, environment).inspect_err(|failure| {
+    let settings = load::load_settings_for_node(command, environment).inspect_err(|failure| {
         if as_json {
             let errors: Vec<_> = failure.text.lines().collect();
             println!("{:#}", json!({ "valid": false, "errors": errors }));
@@ -31,8 +31,7 @@ pub fn run(
     })
 }
 
-/// Values derived from several keys.
-fn summary(settings: &Settings) -> [(&'static str, String); 9] {
+fn derived_values(settings: &Settings) -> [(&'static str, String); 9] {
     let listener = |addresses: &[SocketAddr], has_tls: bool| {
         let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
         format!("{} ({})", addresses.join(", "), if has_tls { "TLS" } else { "plaintext" })
@@ -65,7 +64,7 @@ fn summary(settings: &Settings) -> [(&'static str, String); 9] {
 
 fn text_report(settings: &Settings, all: bool) -> String {
     let inventory = &settings.inventory;
-    let summary = summary(settings).map(|(name, value)| format!("{name:<15} {value}"));
+    let summary = derived_values(settings).map(|(name, value)| format!("{name:<15} {value}"));
     let effective = inventory.effective.iter().filter(|it| all || it.origin != Origin::Default);
     let effective = effective
         .map(|EffectiveSetting { key, value, origin }| format!("{key} = {value}  [{origin}]"));
@@ -88,7 +87,8 @@ fn text_report(settings: &Settings, all: bool) -> String {
 }
 
 fn json_report(settings: &Settings) -> Value {
-    let node = summary(settings).into_iter().map(|(name, value)| (name.to_owned(), value.into()));
+    let node =
+        derived_values(settings).into_iter().map(|(name, value)| (name.to_owned(), value.into()));
     let effective = settings.inventory.effective.iter();
     let effective = effective.map(|EffectiveSetting { key, value, origin }| {
         json!({ "key": key, "value": value, "source": origin.to_string() })

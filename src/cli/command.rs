@@ -8,12 +8,12 @@ use nacre_api::local_admin::wire::ROWS_DEFAULT;
 use nacre_remote::args::{Connection, Remote};
 use std::path::PathBuf;
 
-/// The parsed command line. See [`crate::cli::load::settings`] for how it is used.
+/// The parsed command line. See [`crate::cli::load::load_settings`] for how it is used.
 #[derive(Debug, Parser)]
 #[command(
     name = "nacre",
     version,
-    long_version = version::long(),
+    long_version = version::long_version(),
     about = "A Nacos-compatible service registry and configuration centre.",
     long_about = "A Nacos-compatible service registry and configuration centre.\n\n\
         Without arguments, runs a standalone node on all CPUs, with HTTP on 127.0.0.1:8848, gRPC \
@@ -395,7 +395,7 @@ impl Command {
     }
 }
 
-fn key_value(text: &str) -> Result<(String, String), String> {
+fn parse_key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => {
             Ok((key.trim().to_owned(), value.to_owned()))
@@ -488,26 +488,26 @@ mod tests {
     use super::*;
     use clap::CommandFactory;
 
-    fn flags(arguments: &[&str]) -> Vec<(String, String, String)> {
+    fn parse_flags(arguments: &[&str]) -> Vec<(String, String, String)> {
         let all = std::iter::once(&"nacre").chain(arguments);
         Command::try_parse_from(all).unwrap().flags()
     }
 
-    fn flag(key: &str, value: &str, text: &str) -> (String, String, String) {
+    fn flag_tuple(key: &str, value: &str, text: &str) -> (String, String, String) {
         (key.to_owned(), value.to_owned(), text.to_owned())
     }
 
     #[test]
     fn flags_map_to_setting_keys() {
-        assert_eq!(flags(&[]), []);
+        assert_eq!(parse_flags(&[]), []);
         assert_eq!(
-            flags(&["--port", "1", "-D", "a=b=c", "-Dx=", "--host", "::1", "--cores", "0,1"]),
+            parse_flags(&["--port", "1", "-D", "a=b=c", "-Dx=", "--host", "::1", "--cores", "0,1"]),
             [
-                flag("a", "b=c", "-D a"),
-                flag("x", "", "-D x"),
-                flag("server.address", "::1", "--host"),
-                flag("nacos.server.main.port", "1", "--port"),
-                flag("nacre.cores", "0,1", "--cores"),
+                flag_tuple("a", "b=c", "-D a"),
+                flag_tuple("x", "", "-D x"),
+                flag_tuple("server.address", "::1", "--host"),
+                flag_tuple("nacos.server.main.port", "1", "--port"),
+                flag_tuple("nacre.cores", "0,1", "--cores"),
             ]
         );
     }

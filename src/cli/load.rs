@@ -20,27 +20,28 @@ const DEFAULT_FILE: &str = "application.properties";
 /// Nacos' list of members, which is in the same directory as its properties file.
 const MEMBERS_FILE: &str = "cluster.conf";
 
-pub fn settings(
+pub fn load_settings(
     command: &Command,
     environment: Vec<(String, String)>,
 ) -> Result<Settings, FatalError> {
     Ok(read(command, environment)?.1)
 }
 
-/// Like [`settings()`], for a starting node: also fetches the members from an address server.
-pub fn settings_to_serve(
+/// Like [`load_settings()`], for a starting node: also fetches the members from an address server.
+pub fn load_settings_for_node(
     command: &Command,
     environment: Vec<(String, String)>,
 ) -> Result<Settings, FatalError> {
     let (mut sources, settings) = read(command, environment)?;
     let Some(server) = &settings.address_server else { return Ok(settings) };
     let url = server.url();
-    let (list, is_cached) = address_server::members(server, &settings.data).map_err(|error| {
-        let text = format!(
-            "failed to fetch the member list from {url}: {error}; set nacos.member.list instead"
-        );
-        FatalError::new(exit::SETTINGS, text)
-    })?;
+    let (list, is_cached) =
+        address_server::fetch_members(server, &settings.data).map_err(|error| {
+            let text = format!(
+                "failed to fetch the member list from {url}: {error}; set nacos.member.list instead"
+            );
+            FatalError::new(exit::SETTINGS, text)
+        })?;
     let files =
         std::mem::replace(&mut sources.member_files, vec![(url.clone().into(), list.clone())]);
     let mut settings = Settings::read(&sources).map_err(settings_error)?;
@@ -65,7 +66,7 @@ fn read(
     sources.cpu_limit = nacre_runtime::process::cores::cpu_limit();
     let data = Settings::data_directory(&sources).map_err(settings_error)?;
     let mut directories = vec![data.join("conf")];
-    directories.extend(image::conf(&sources.environment));
+    directories.extend(image::conf_directory(&sources.environment));
     let file = match &command.server().config {
         Some(given_path) => Some(given_path.clone()),
         None => directories.iter().map(|conf| conf.join(DEFAULT_FILE)).find(|path| path.exists()),
@@ -81,7 +82,7 @@ fn read(
     // Without a settings file, search `./conf` too: this may be a Nacos installation.
     let working = file.is_none().then(|| PathBuf::from("conf"));
     let searched: Vec<_> = directories.iter().cloned().chain(working).collect();
-    sources.unread_files = unread::files(&searched, file);
+    sources.unread_files = unread::find_ignored_files(&searched, file);
     let unread = match member_files(directories) {
         Ok(files) => {
             sources.member_files = files;
@@ -169,7 +170,7 @@ mod tests {
             let data = self.0.path().join("data");
             let all = ["nacre", "--data", data.to_str().unwrap()];
             let all = all.iter().chain(arguments);
-            settings(&Command::try_parse_from(all).unwrap(), Vec::new())
+            load_settings(&Command::try_parse_from(all).unwrap(), Vec::new())
         }
     }
 
@@ -220,6 +221,6 @@ mod tests {
         assert!(scratch.read(&[]).is_ok());
         let path = scratch.0.path().join("data/conf/application.properties");
         let named = Command::try_parse_from(["nacre", "--config", path.to_str().unwrap()]).unwrap();
-        assert_eq!(settings(&named, Vec::new()).unwrap().data, PathBuf::from("/elsewhere"));
+        assert_eq!(load_settings(&named, Vec::new()).unwrap().data, PathBuf::from("/elsewhere"));
     }
 }

@@ -38,14 +38,14 @@ fn write_pages(command: &clap::Command, directory: &Path) -> io::Result<()> {
         page.render_subcommands_section(&mut file)?;
     }
     if let Some(help) = command.get_after_long_help() {
-        sections(&help.to_string()).to_writer(&mut file)?;
+        format_help_sections(&help.to_string()).to_writer(&mut file)?;
     }
     file.flush()
 }
 
 /// Formats the trailing part of the long help, keeping its line breaks. A line that ends with a
 /// colon and follows an empty line is a heading.
-fn sections(help: &str) -> Roff {
+fn format_help_sections(help: &str) -> Roff {
     let mut page = Roff::new();
     let mut is_first = true;
     let mut was_empty = true;
@@ -73,7 +73,9 @@ mod tests {
 
     #[test]
     fn help_headings_become_sections() {
-        let page = sections("Examples:\n  nacre\n\nKeys (later wins):\n  .a = 1\n\nMore text.\n");
+        let page = format_help_sections(
+            "Examples:\n  nacre\n\nKeys (later wins):\n  .a = 1\n\nMore text.\n",
+        );
         let page = page.to_roff();
         let expected = ".SH EXAMPLES\n.nf\n  nacre\n\n.fi\n.SH \"KEYS (LATER WINS)\"\n.nf\n  .a = 1\n\n\
                         More text.\n.fi\n";

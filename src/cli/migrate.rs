@@ -52,7 +52,7 @@ fn jobs_parser() -> clap::builder::RangedI64ValueParser<u16> {
     clap::value_parser!(u16).range(1..=JOBS_MAX as i64)
 }
 
-fn config_name(text: &str) -> Result<Name, &'static str> {
+fn parse_config_name(text: &str) -> Result<Name, &'static str> {
     let parts: Vec<_> = text.split('/').map(str::to_owned).collect();
     match <[String; 3]>::try_from(parts) {
         Ok(parts) if !parts.iter().any(String::is_empty) => {
@@ -186,7 +186,7 @@ impl From<Error> for CommandError {
 
 type Environment = [(String, String)];
 
-/// Runs a tool. `data` is the data directory of a node on this machine, if there is one.
+/// Runs a migration tool. `data` is the data directory of a local node, if there is one.
 pub fn run(
     migration: &Migration,
     data: &Path,
@@ -220,11 +220,11 @@ fn import(
     let source = match Path::new(&command.source).is_file() {
         true => Source::File(read_archive(Path::new(&command.source), &options.namespaces)?),
         false => {
-            let login = command.servers.old_login(environment)?;
+            let login = command.servers.source_login(environment)?;
             Source::Server(Server::connect(HttpClient::new(&command.source, login, limits, clock))?)
         }
     };
-    let login = command.servers.new_login(environment)?;
+    let login = command.servers.target_login(environment)?;
     let target = Server::connect(HttpClient::new(&command.servers.to, login, limits, clock))?;
     let node = TargetNode::find(data, target.http.base());
     let from = source.server().map_or("file", |side| side.http.base());
@@ -307,12 +307,12 @@ impl Servers {
         existing.or_else(created).map_or_else(|| create(below(data)), Ok)
     }
 
-    fn old_login(&self, environment: &Environment) -> Result<Login, Error> {
+    fn source_login(&self, environment: &Environment) -> Result<Login, Error> {
         let files = (self.password_file.as_deref(), self.token_file.as_deref());
         login(self.user.as_deref(), files, "NACRE_FROM_PASSWORD", "the old server", environment)
     }
 
-    fn new_login(&self, environment: &Environment) -> Result<Login, Error> {
+    fn target_login(&self, environment: &Environment) -> Result<Login, Error> {
         let files = (self.to_password_file.as_deref(), self.to_token_file.as_deref());
         login(self.to_user.as_deref(), files, "NACRE_TO_PASSWORD", "the new server", environment)
     }
@@ -334,7 +334,7 @@ fn login(
         (Some(file), _) => read_secret(file)?,
         (None, Some((_, password))) => password.clone(),
         (None, None) => {
-            prompt::existing_password(&format!("{user} on {server}")).map_err(|error| {
+            prompt::prompt_existing_password(&format!("{user} on {server}")).map_err(|error| {
                 Error::cannot_run(format!("failed to read the password of {user}: {error}"))
             })?
         }
@@ -343,5 +343,5 @@ fn login(
 }
 
 fn read_secret(path: &Path) -> Result<String, Error> {
-    prompt::secret_file(path).map_err(Error::cannot_run)
+    prompt::read_secret_file(path).map_err(Error::cannot_run)
 }

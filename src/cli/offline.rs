@@ -44,12 +44,12 @@ pub fn run(
         #[cfg(feature = "agent")]
         Tool::Agent(options) => return super::agent::run(options, command, &environment),
         #[cfg(feature = "agent")]
-        Tool::Lock(options) => return super::agent::lock(options, command, &environment),
+        Tool::Lock(options) => return super::agent::run_lock(options, command, &environment),
         Tool::Remote(tool) => return remote::run(tool, command, &environment),
         Tool::Node(NodeCommand::Status { connection, json })
             if remote::is_selected(connection, command, &environment) =>
         {
-            return remote::status(connection, *json, command, &environment);
+            return remote::run_status(connection, *json, command, &environment);
         }
         Tool::CheckConfig { all, json, .. } => {
             Ok((check_config::run(command, environment, *json, *all)?, EXIT_OK))
@@ -73,7 +73,7 @@ pub fn run(
             }
         },
         Tool::Restore { directory, replace, plaintext, .. } => {
-            let settings = load::settings(command, environment)?;
+            let settings = load::load_settings(command, environment)?;
             let options = restore::RestoreOptions {
                 address: settings.grpc.first().map(ToString::to_string).unwrap_or_default(),
                 kms: settings.kms.as_ref(),
@@ -85,7 +85,7 @@ pub fn run(
         }
         Tool::Node(tool) => {
             let path = load::data_directory(command, environment.clone())?;
-            let kms = || load::settings(command, environment).map(|settings| settings.kms);
+            let kms = || load::load_settings(command, environment).map(|settings| settings.kms);
             silence_check_panics();
             run_node_command(tool, &path, kms)
         }
@@ -187,15 +187,15 @@ fn run_node_command(
         NodeCommand::Status { json, .. } => {
             let (_, status) = collect_response(path, &Request::Status)?;
             let exit = if status["fine"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
-            Ok((render(*json, &status, || status::text(&status)), exit))
+            Ok((render(*json, &status, || status::format_text(&status)), exit))
         }
         NodeCommand::Inspect { action: None, json } => show_store(path, *json),
         NodeCommand::Inspect { action: Some(action), json } => show_list(path, action, *json),
         NodeCommand::Trace { action, json } => {
             let (parts, head) = collect_response(path, &Request::Trace(trace_target(action)))?;
             let exit = if head["exists"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
-            let output = trace::json(&parts, &head);
-            Ok((render(*json, &output, || trace::text(&parts, &head)), exit))
+            let output = trace::format_json(&parts, &head);
+            Ok((render(*json, &output, || trace::format_text(&parts, &head)), exit))
         }
         NodeCommand::Events { namespaces, kinds, after, json } => {
             let (namespaces, kinds) = (split_lists(namespaces), kinds.clone());
@@ -228,7 +228,7 @@ fn run_cluster_command(
     let change = match action.clone() {
         Cluster::Status => {
             let (_, status) = collect_response(path, &Request::Status)?;
-            return Ok((status::members(&status), EXIT_OK));
+            return Ok((status::format_members(&status), EXIT_OK));
         }
         Cluster::Add { address } => MemberChange::Add { address, replaces: None },
         Cluster::Replace { member, address } => {
@@ -302,7 +302,7 @@ fn show_store(path: &Path, as_json: bool) -> ToolResult {
         return Ok(inspect::inspect(&data.path().join(DIR), as_json));
     };
     let store = client::call(stream, &Request::Store, &mut Vec::new())?;
-    Ok((render(as_json, &store, || inspect::plain(&store)), EXIT_OK))
+    Ok((render(as_json, &store, || inspect::to_text(&store)), EXIT_OK))
 }
 
 fn show_list(path: &Path, action: &Inspect, as_json: bool) -> ToolResult {
@@ -313,17 +313,17 @@ fn show_list(path: &Path, action: &Inspect, as_json: bool) -> ToolResult {
         Inspect::Backups { directory } => {
             let rows = backup::list(directory)?;
             let all = serde_json::json!({ "backups": rows });
-            return Ok((render(as_json, &all, || backup::table(&rows)), EXIT_OK));
+            return Ok((render(as_json, &all, || backup::format_table(&rows)), EXIT_OK));
         }
     };
     let (parts, done) = collect_response(path, &request)?;
     let text = match as_json {
-        true => format!("{:#}\n", lists::json(name, parts, &done)),
+        true => format!("{:#}\n", lists::format_json(name, parts, &done)),
         false if parts.is_empty() && rows.namespace.is_some() => {
-            lists::text(name, &parts, &done)
+            lists::format_text(name, &parts, &done)
                 + "--namespace takes an ID; see `nacre namespace list`\n"
         }
-        false => lists::text(name, &parts, &done),
+        false => lists::format_text(name, &parts, &done),
     };
     Ok((text, EXIT_OK))
 }
@@ -391,7 +391,7 @@ fn obtain_password(source: PasswordSource) -> Result<(Hash, Option<Password>), C
     };
     let password = match source.generate {
         true => password::random(),
-        false => Password(prompt::new_password().map_err(read_error)?),
+        false => Password(prompt::prompt_new_password().map_err(read_error)?),
     };
     password::check(&password.0).map_err(|error| CommandError::rejected(error.to_string()))?;
     let hash = password::hash(&password.0)
@@ -404,7 +404,10 @@ fn run_backup(path: &Path, directory: &Path, as_json: bool) -> ToolResult {
     let done = send_request(path, &Request::Backup, &mut writer)?;
     let manifest = writer.finish(&done, clock::wall_ms(), database_marker::read(path))?;
     let value = serde_json::to_value(&manifest).unwrap_or_default();
-    Ok((render(as_json, &value, || backup::text(&manifest, directory)), manifest.exit_code()))
+    Ok((
+        render(as_json, &value, || backup::summary_text(&manifest, directory)),
+        manifest.exit_code(),
+    ))
 }
 
 fn run_restore(backup: &Path, path: &Path, options: restore::RestoreOptions<'_>) -> ToolResult {

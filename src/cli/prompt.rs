@@ -12,7 +12,7 @@ const LINE_BYTES_MAX: u64 = 1_024;
 const INTERRUPT: char = '\u{3}';
 
 /// Reads a new password. At a terminal it must be entered twice.
-pub fn new_password() -> io::Result<String> {
+pub fn prompt_new_password() -> io::Result<String> {
     let input = io::stdin();
     if !input.is_terminal() {
         return read_line();
@@ -25,7 +25,7 @@ pub fn new_password() -> io::Result<String> {
 }
 
 /// Reads an existing password, so it is typed only once. `account` is shown in the prompt.
-pub fn existing_password(account: &str) -> io::Result<String> {
+pub fn prompt_existing_password(account: &str) -> io::Result<String> {
     if !io::stdin().is_terminal() {
         return read_line();
     }
@@ -36,7 +36,7 @@ pub fn existing_password(account: &str) -> io::Result<String> {
 ///
 /// # Errors
 /// The file cannot be read or does not have exactly one line. The message names the file.
-pub fn secret_file(path: &Path) -> Result<String, String> {
+pub fn read_secret_file(path: &Path) -> Result<String, String> {
     let named = |reason: String| format!("{}: {reason}", path.display());
     let bytes = text::read_bounded(path).map_err(|error| named(error.to_string()))?;
     let text = text::decode(&bytes).map_err(named)?.text;

@@ -22,7 +22,7 @@ pub fn run(
     environment: &Environment,
 ) -> Result<ExitCode, FatalError> {
     let needs_password = matches!(tool, Remote::Login { .. });
-    let context = context(tool.connection(), needs_password, command, environment);
+    let context = build_context(tool.connection(), needs_password, command, environment);
     exit_code(context.and_then(|context| nacre_remote::run(tool, &context)))
 }
 
@@ -33,13 +33,13 @@ pub fn is_selected(connection: &Connection, command: &Command, environment: &Env
     *connection != Connection::default() || is_set(variable::SERVER) && !is_local
 }
 
-pub fn status(
+pub fn run_status(
     connection: &Connection,
     json: bool,
     command: &Command,
     environment: &Environment,
 ) -> Result<ExitCode, FatalError> {
-    let context = context(connection, false, command, environment);
+    let context = build_context(connection, false, command, environment);
     exit_code(context.and_then(|context| nacre_remote::status(connection, json, &context)))
 }
 
@@ -52,7 +52,7 @@ fn exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
     }
 }
 
-fn context<'a>(
+fn build_context<'a>(
     connection: &Connection,
     needs_password: bool,
     command: &Command,
@@ -77,7 +77,7 @@ fn login(
     environment: &Environment,
 ) -> Result<Login, Error> {
     let get = |name| variable::get(environment, name).map(str::to_owned);
-    let read = |path: &Path| prompt::secret_file(path).map_err(Error::Input);
+    let read = |path: &Path| prompt::read_secret_file(path).map_err(Error::Input);
     if let Some(path) = &connection.token_file {
         return Ok(Login::Token(read(path)?));
     }
@@ -90,7 +90,7 @@ fn login(
         (_, _, Some(token)) => Ok(Login::Token(token)),
         // Prompt only at a terminal: piped standard input may be the content of a config.
         (Some(user), None, None) if io::stdin().is_terminal() => {
-            let password = prompt::existing_password(&user)
+            let password = prompt::prompt_existing_password(&user)
                 .map_err(|error| Error::Input(format!("failed to read the password: {error}")))?;
             Ok(Login::Password { user, password })
         }

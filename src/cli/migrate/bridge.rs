@@ -207,8 +207,8 @@ fn connect(
             }
         }
     };
-    let login = command.servers.old_login(environment)?;
-    let (new_id, new) = wait_for(&command.servers.to, &command.servers.new_login(environment)?)?;
+    let login = command.servers.source_login(environment)?;
+    let (new_id, new) = wait_for(&command.servers.to, &command.servers.target_login(environment)?)?;
     let is_new = |id| new_id.is_some() && id == new_id;
     // Probe without credentials: if the name points to the new server, it may reject the old user.
     if !is_new(wait_for(&command.source, &Login::None)?.0) {
