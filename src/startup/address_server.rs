@@ -39,7 +39,7 @@ pub enum FetchError {
 ///
 /// # Errors
 /// The error of the last attempt, if no list is saved.
-pub fn members(server: &AddressServer, data: &Path) -> Result<(String, bool), FetchError> {
+pub fn fetch_members(server: &AddressServer, data: &Path) -> Result<(String, bool), FetchError> {
     let mut result = fetch(server);
     for _ in 1..server.tries {
         if result.is_ok() {
@@ -85,7 +85,7 @@ mod tests {
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
 
-    fn respond_once(response: impl Into<String>) -> AddressServer {
+    fn serve_one_response(response: impl Into<String>) -> AddressServer {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (port, response) = (listener.local_addr().unwrap().port(), response.into());
         thread::spawn(move || {
@@ -105,13 +105,13 @@ mod tests {
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n9\r\n10.0.0.1\n\r\n";
 
     #[test]
-    fn a_complete_list_is_accepted() {
+    fn complete_member_list_is_accepted() {
         for response in [
             "HTTP/1.0 200 OK\r\n\r\n10.0.0.1\n",
             "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n10.0.0.1\n",
             &format!("{CHUNKED}0\r\n\r\n"),
         ] {
-            assert_eq!(fetch(&respond_once(response)).unwrap(), "10.0.0.1\n", "{response}");
+            assert_eq!(fetch(&serve_one_response(response)).unwrap(), "10.0.0.1\n", "{response}");
         }
     }
 
@@ -124,14 +124,14 @@ mod tests {
             &format!("{CHUNKED}9\r\n10.0"),
             &format!("HTTP/1.1 200 OK\r\n\r\n{}", "10.0.0.1\n".repeat(30_000)),
         ] {
-            let result = fetch(&respond_once(response));
+            let result = fetch(&serve_one_response(response));
             assert!(matches!(result, Err(FetchError::Body(_))), "{response:.80}: {result:?}");
         }
     }
 
     #[test]
     fn error_status_and_empty_or_malformed_responses_are_rejected() {
-        let error = |response| fetch(&respond_once(response)).unwrap_err();
+        let error = |response| fetch(&serve_one_response(response)).unwrap_err();
         assert!(matches!(error("HTTP/1.1 404 Not Found\r\n\r\nno"), FetchError::Status(404)));
         assert!(matches!(error("HTTP/1.1 302 X\r\nLocation: /a\r\n\r\n"), FetchError::Status(302)));
         assert!(matches!(error("HTTP/1.0 200 OK\r\n\r\n"), FetchError::Empty));
@@ -144,12 +144,12 @@ mod tests {
     fn cached_member_list_is_used_when_address_server_is_down() {
         let data = std::env::temp_dir().join(format!("nacre-address-{}", std::process::id()));
         fs::create_dir_all(&data).unwrap();
-        let server = respond_once("HTTP/1.1 200 OK\r\n\r\n10.0.0.1\n10.0.0.2\n");
-        let (list, is_cached) = members(&server, &data).unwrap();
+        let server = serve_one_response("HTTP/1.1 200 OK\r\n\r\n10.0.0.1\n10.0.0.2\n");
+        let (list, is_cached) = fetch_members(&server, &data).unwrap();
         assert_eq!((list.as_str(), is_cached), ("10.0.0.1\n10.0.0.2\n", false));
-        assert!(members(&server, &data).is_err(), "nothing is kept yet");
+        assert!(fetch_members(&server, &data).is_err(), "nothing is kept yet");
         save(&list, &data).unwrap();
-        assert_eq!(members(&server, &data).unwrap(), (list, true));
+        assert_eq!(fetch_members(&server, &data).unwrap(), (list, true));
         fs::remove_dir_all(&data).unwrap();
     }
 }

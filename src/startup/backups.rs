@@ -1,5 +1,3 @@
-//! Starts scheduled backups.
-
 use crate::settings::Settings;
 use nacre_api::local_admin::schedule::{BackupMetrics, Schedule};
 use nacre_node::telemetry::health::Readiness;

@@ -15,7 +15,7 @@ use tracing::Level;
 pub(super) fn announce(shared: &NodeContext, data: &Path, has_console_port: bool) {
     let settings = &shared.settings;
     let console_urls = console_urls(settings, has_console_port);
-    log(settings, has_console_port, console_urls.first());
+    log_ready(settings, has_console_port, console_urls.first());
     // Container runtimes merge both streams, and a JSON log must stay parseable.
     if settings.log.json || !tracing::enabled!(target: "nacre::start", Level::INFO) {
         return;
@@ -48,7 +48,7 @@ pub(super) fn announce(shared: &NodeContext, data: &Path, has_console_port: bool
     drop(thread::Builder::new().name("summary".to_owned()).spawn(print));
 }
 
-fn log(settings: &Settings, has_console_port: bool, console_url: Option<&String>) {
+fn log_ready(settings: &Settings, has_console_port: bool, console_url: Option<&String>) {
     let list = |addresses: &[SocketAddr]| match addresses {
         [] => "none".to_owned(),
         _ => addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(","),
@@ -58,7 +58,7 @@ fn log(settings: &Settings, has_console_port: bool, console_url: Option<&String>
         target: "nacre::start",
         version = env!("CARGO_PKG_VERSION"),
         build = version::BUILD,
-        store = version::Formats.to_string(),
+        store = version::StoreFormats.to_string(),
         http = %list(&settings.http),
         grpc = %list(&settings.grpc),
         console = %list(console.map_or(&[], |console| &console.addresses)),

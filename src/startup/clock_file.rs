@@ -26,10 +26,11 @@ const FILE_BYTES: usize = 255;
 /// Interval of checking the system clock, and so the delay before a correction takes effect.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Offset added to the stored revision. Older releases use the sum as their revision floor.
+/// Offset added to the stored revision, because older releases use the stored value as their
+/// revision floor.
 const REVISION_MARGIN: u64 = 240_000;
 
-/// Interval of writing the file. It bounds what a reboot can add to revisions.
+/// Interval of writing the file. It bounds how far revisions can jump ahead after a reboot.
 const WRITE_EVERY_MS: u64 = 10_000;
 
 /// The file is rewritten if time or revisions have moved ahead of it by more than this.
@@ -58,7 +59,7 @@ impl ClockRecord {
 
     /// The highest time and revision that the last run may have served. If the machine has not
     /// rebooted since, its uptime gives the age of the file.
-    fn earlier_runs(&self, now: &Uptime) -> EarlierRuns {
+    fn bounds_of_earlier_runs(&self, now: &Uptime) -> EarlierRuns {
         let is_same = !now.boot_id.is_empty() && now.boot_id == self.machine_start;
         let passed_ms = now.ms.checked_sub(self.uptime_ms).filter(|_| is_same);
         let passed_ms = passed_ms.map(|passed_ms| passed_ms + UPTIME_STEP_MS);
@@ -132,11 +133,12 @@ pub fn start(data: &Path) -> ClockThread {
         );
         None
     });
-    let epoch =
-        Epoch::after(record.map(|saved| saved.earlier_runs(&Uptime::now())).unwrap_or_default());
+    let epoch = Epoch::after(
+        record.map(|saved| saved.bounds_of_earlier_runs(&Uptime::now())).unwrap_or_default(),
+    );
     let mut clock_sync = ClockSync::new(epoch);
     let mut file = ClockFile::new(path, epoch);
-    // Write the file before any time is shown to clients.
+    // Write the file before any timestamp is served to clients.
     check_clock(&mut clock_sync, &mut file);
     let (stop_sender, stop_receiver) = sync_channel(0);
     let body = move || {
@@ -287,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn revision_floor_covers_the_longest_possible_last_run() {
+    fn revision_floor_covers_what_the_previous_run_could_have_issued() {
         // A record written by releases 0.1.0b and 0.1.0c.
         let text =
             r#"{"unix_ms":1000000,"revisions_to":1740000,"machine_start":"one","uptime_ms":500}"#;
@@ -303,13 +305,13 @@ mod tests {
         ] {
             let now = Uptime { boot_id: boot.to_owned(), ms };
             assert_eq!(
-                record.earlier_runs(&now),
+                record.bounds_of_earlier_runs(&now),
                 EarlierRuns { unix_ms, revision },
                 "{record:?} {now:?}"
             );
         }
         let unknown = ClockRecord { machine_start: String::new(), uptime_ms: 0, ..new };
-        assert_eq!(unknown.earlier_runs(&Uptime::default()).revision, 1_512_000);
+        assert_eq!(unknown.bounds_of_earlier_runs(&Uptime::default()).revision, 1_512_000);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Connects a node with the other members of its cluster, on the Raft core.
 
 use crate::settings::ClusterSettings;
-use crate::startup::consistency::Halt;
+use crate::startup::consistency::HaltSignal;
 use crate::startup::saved_instances::REDO_WINDOW;
 use crate::startup::secret_file::SecretFile;
 use bytes::{Buf, Bytes};
@@ -41,7 +41,7 @@ const SECRET_RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 pub struct ClusterContext {
     pub stop: Stop,
-    pub halt: Halt,
+    pub halt: HaltSignal,
     pub readiness: Readiness,
     pub members: Members,
     pub transfers: TransferSlot,
@@ -52,7 +52,7 @@ pub struct ClusterContext {
     pub core_links: CoreLinks,
 }
 
-/// This node's connections to the others, and the state of its membership.
+/// This node's connections to its peers, and the state of its membership.
 pub struct Node {
     pub settings: ClusterSettings,
     pub shared: ClusterContext,
@@ -63,24 +63,25 @@ pub struct Node {
     pub distro: Rc<Distro>,
     /// True once this node is a voter and has caught up.
     pub is_member: Cell<bool>,
-    /// True while this node serves its last run's instances and waits for their clients to return.
+    /// True while this node serves the instances saved by its previous run, until their clients
+    /// re-register.
     pub awaits_clients: Cell<bool>,
     pub join_error: RefCell<Option<JoinError>>,
     /// The latest assessment of the cluster, updated by the monitor.
     pub assessment: RefCell<Rc<Assessment>>,
-    dispatcher: Rc<Dispatcher>,
+    dispatcher: Rc<PeerDispatcher>,
     listeners: Cell<Vec<TcpListener>>,
 }
 
 pub type ConsoleHandler = Rc<dyn Fn(Bytes) -> ResponseFuture>;
 
-struct Dispatcher {
+struct PeerDispatcher {
     group: OnceCell<Group<Replica>>,
     distro: Rc<Distro>,
     console: ConsoleHandler,
 }
 
-impl Handler for Dispatcher {
+impl Handler for PeerDispatcher {
     fn handle(
         &self,
         from: &Rc<InboundPeer>,
@@ -141,7 +142,7 @@ impl Node {
         let (shard_client, core_links) = (shared.shard_client.clone(), shared.core_links.clone());
         let distro = Distro::new(shard_client, map, links.clone(), core_links, retention_ms);
         let dispatcher =
-            Rc::new(Dispatcher { group: OnceCell::new(), distro: distro.clone(), console });
+            Rc::new(PeerDispatcher { group: OnceCell::new(), distro: distro.clone(), console });
         let mut secret_file = SecretFile::new(settings.secret_file.clone(), secret.clone());
         spawn(async move {
             loop {

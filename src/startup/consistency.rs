@@ -18,9 +18,9 @@ const HALT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why the node must not continue with its data. Set on the Raft core, read by the main thread.
 #[derive(Debug, Clone, Default)]
-pub struct Halt(Arc<OnceLock<String>>);
+pub struct HaltSignal(Arc<OnceLock<String>>);
 
-impl Halt {
+impl HaltSignal {
     /// Stops the node when it meets a command or snapshot that needs a newer binary.
     pub async fn watch(self, replica: Rc<ReplicaHandle>, stop: Stop) {
         loop {

@@ -4,7 +4,7 @@ use crate::settings::Settings;
 use nacre_auth::{Authenticator, Policy, worker};
 use nacre_node::probe::Prober;
 use nacre_node::reactor::core_state::{CoreHandles, CoreState};
-use nacre_node::reactor::datagram::Datagrams;
+use nacre_node::reactor::datagram::DatagramSocket;
 use nacre_node::reactor::deferred::DeferredCalls;
 use nacre_node::reactor::limits::PUSH_BURST_MAX;
 use nacre_node::reactor::locks::LockService;
@@ -47,7 +47,7 @@ const HEALTH_PATHS: [&str; 2] = ["/health", "/"];
 const EXTRA_SLOTS: u32 = 64;
 
 /// Creates the message queues between all cores. They must exist before any listener does.
-pub fn channels(cores: usize) -> io::Result<Vec<ChannelPort>> {
+pub fn create_channels(cores: usize) -> io::Result<Vec<ChannelPort>> {
     let limits = QueueLimits::for_cores(cores);
     let sizes = ChannelSizes {
         requests_max: limits.request_capacity(),
@@ -61,7 +61,6 @@ pub fn channels(cores: usize) -> io::Result<Vec<ChannelPort>> {
 
 pub struct CoreParts {
     pub core: usize,
-    /// The configs and other replicated data, as all cores read them.
     pub tables: Arc<Tables>,
     pub port: ChannelPort,
     pub node: Arc<Node>,
@@ -112,7 +111,7 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
         metrics,
         node,
     );
-    core_state.datagrams = settings.http.first().and_then(|at| Datagrams::open(at.ip()).ok());
+    core_state.datagrams = settings.http.first().and_then(|at| DatagramSocket::open(at.ip()).ok());
     let drain_ms = u64::from(settings.drain_ms);
     let (epoch, metrics) = (core_state.clock.epoch(), core_state.metrics.clone());
     let locks = replica.clone().map(|replica| LockService::new(replica, epoch, metrics));
@@ -137,8 +136,8 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
 }
 
 fn engine_config(settings: &Settings) -> Config {
-    // The kernel distributes connections by a hash, which is uneven. So each core has slots for all
-    // of them and a few more: then the node's limit is always reached before that of a core.
+    // The kernel distributes connections unevenly, by a hash. So each core has slots for the node's
+    // whole limit plus a margin, and the node's limit is always reached first.
     let connections_max = settings.transport.connections_max.saturating_add(EXTRA_SLOTS);
     Config { kind: settings.engine.kind, connections_max, ..Config::default() }
 }

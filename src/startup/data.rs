@@ -32,23 +32,23 @@ pub struct DataDirError(pub String);
 
 /// The kind of process that opens the directory; it determines the remedy for a permission error.
 #[derive(Clone, Copy)]
-enum Opener {
+enum OpenerKind {
     Node,
     /// A command-line tool. Its errors must not suggest a `chown` away from the node's user.
     Tool,
 }
 
 impl DataDirError {
-    fn new(opener: Opener, path: &Path, what: &str, error: &io::Error) -> Self {
+    fn new(opener: OpenerKind, path: &Path, what: &str, error: &io::Error) -> Self {
         let dir = path.display();
         let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
         let remedy = match (error.kind(), opener) {
-            (io::ErrorKind::PermissionDenied, Opener::Node) => format!(
+            (io::ErrorKind::PermissionDenied, OpenerKind::Node) => format!(
                 "this process runs as uid {uid}: run `mkdir -p {dir} && chown -R {uid}:{gid} \
                  {dir}` as root (for a bind mount, on the host directory), set \
                  securityContext.fsGroup: {gid} in Kubernetes, or "
             ),
-            (io::ErrorKind::PermissionDenied, Opener::Tool) => {
+            (io::ErrorKind::PermissionDenied, OpenerKind::Tool) => {
                 "run the command as the node's user, or ".to_owned()
             }
             (io::ErrorKind::ReadOnlyFilesystem, _) => "mount a writable volume, or ".to_owned(),
@@ -66,17 +66,17 @@ impl DataDirectory {
     /// # Errors
     /// It cannot be created or written, or another process holds the lock; the error names its id.
     pub fn open(path: &Path) -> Result<DataDirectory, DataDirError> {
-        Self::open_as(Opener::Tool, path)
+        Self::open_as(OpenerKind::Tool, path)
     }
 
     /// Like [`DataDirectory::open`], but also checks that the store's files are writable.
     pub fn open_to_serve(path: &Path) -> Result<DataDirectory, DataDirError> {
-        let data = Self::open_as(Opener::Node, path)?;
+        let data = Self::open_as(OpenerKind::Node, path)?;
         data.check_writable()?;
         Ok(data)
     }
 
-    fn open_as(opener: Opener, path: &Path) -> Result<DataDirectory, DataDirError> {
+    fn open_as(opener: OpenerKind, path: &Path) -> Result<DataDirectory, DataDirError> {
         let unusable = |what: &str, error: io::Error| DataDirError::new(opener, path, what, &error);
         DirBuilder::new()
             .recursive(true)
@@ -100,7 +100,7 @@ impl DataDirectory {
             Err(error) => return Err(unusable("cannot be locked", error)),
         }
         let was_killed = holder_pid(&lock).is_some();
-        write_holder(&lock, &std::process::id().to_string())
+        write_holder_pid(&lock, &std::process::id().to_string())
             .map_err(|error| unusable("cannot be written", error))?;
         Ok(DataDirectory { path, lock, was_killed })
     }
@@ -114,7 +114,7 @@ impl DataDirectory {
             let checked = rustix::fs::accessat(CWD, &path, access, AtFlags::EACCESS);
             if let Err(errno @ (Errno::ACCESS | Errno::ROFS)) = checked {
                 let what = format!("{} cannot be written", path.display());
-                return Err(DataDirError::new(Opener::Node, &self.path, &what, &errno.into()));
+                return Err(DataDirError::new(OpenerKind::Node, &self.path, &what, &errno.into()));
             }
         }
         Ok(())
@@ -132,8 +132,9 @@ impl DataDirectory {
 
 impl Drop for DataDirectory {
     fn drop(&mut self) {
-        // If this fails, the next start only waits longer than necessary for its addresses.
-        let _ = write_holder(&self.lock, "");
+        // If this fails, the next start merely assumes a crash and may wait longer for its
+        // addresses.
+        let _ = write_holder_pid(&self.lock, "");
     }
 }
 
@@ -146,7 +147,7 @@ fn take_lock(file: &File) -> io::Result<()> {
 /// Overwrites the file with text of a fixed width. Truncating it first could free its space on a
 /// full disk, and then the node could not start. If there is no space for the id, the lock is still
 /// valid.
-fn write_holder(lock: &File, name: &str) -> io::Result<()> {
+fn write_holder_pid(lock: &File, name: &str) -> io::Result<()> {
     let holder = format!("{name:<HOLDER_WIDTH$}\n");
     match lock.write_all_at(holder.as_bytes(), 0) {
         Err(error) if error.kind() == io::ErrorKind::StorageFull => return Ok(()),
@@ -216,7 +217,7 @@ mod tests {
     fn a_permission_error_names_the_user_and_the_remedy() {
         let error = io::ErrorKind::PermissionDenied.into();
         let DataDirError(text) =
-            DataDirError::new(Opener::Node, Path::new("/d"), "cannot be written", &error);
+            DataDirError::new(OpenerKind::Node, Path::new("/d"), "cannot be written", &error);
         let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
         for part in [format!("chown -R {uid}:{gid} /d"), format!("fsGroup: {gid}")] {
             assert!(text.contains(&part), "{text}");

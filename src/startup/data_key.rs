@@ -91,10 +91,11 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
         (Some(envelope), kms) => {
             // Prefer the configured socket, because it may have changed since the last start.
             let kms = kms.clone().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
-            retry(signals, || kms.open_key(envelope.clone())).map_err(failed)?
+            retry_while_unreachable(signals, || kms.open_key(envelope.clone())).map_err(failed)?
         }
         (None, Some(kms)) => {
-            let key_store = retry(signals, || kms.create_key()).map_err(failed)?;
+            let key_store =
+                retry_while_unreachable(signals, || kms.create_key()).map_err(failed)?;
             enable_encryption(&dir, &key_store).map_err(failed)?;
             key_store
         }
@@ -109,7 +110,7 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
     Ok(DataKey(Some((key_store, running, checks))))
 }
 
-fn retry(
+fn retry_while_unreachable(
     signals: &Signals,
     call: impl Fn() -> io::Result<DataKeyStore>,
 ) -> io::Result<DataKeyStore> {
@@ -194,7 +195,7 @@ struct KeyWatcher {
 
 impl KeyWatcher {
     fn check(&mut self) {
-        match self.renew() {
+        match self.rewrap_if_rotated() {
             Ok(is_new) => {
                 if self.last_error.take().is_some() {
                     tracing::warn!(target: "nacre::start", "the key service is available again");
@@ -218,7 +219,7 @@ impl KeyWatcher {
     }
 
     /// Re-encrypts the data key if the service's key has changed. Returns whether it has.
-    fn renew(&mut self) -> io::Result<bool> {
+    fn rewrap_if_rotated(&mut self) -> io::Result<bool> {
         let key_id = self.kms.key_id()?;
         if key_id == self.key_store.envelope.key_id {
             return Ok(false);

@@ -12,7 +12,7 @@ impl DnsSockets {
     pub fn check_udp_free(settings: &Settings) -> Result<(), FatalError> {
         settings.dns_addresses().iter().try_for_each(|&address| {
             let checked = nacre_dns::sockets::check_udp_free(address);
-            checked.map_err(|error| crate::startup::ports::DNS.failure(address, &error))
+            checked.map_err(|error| crate::startup::ports::DNS.listen_error(address, &error))
         })
     }
 

@@ -3,7 +3,7 @@
 use crate::settings::{DatabaseSettings, Settings};
 use crate::startup::cluster::Node;
 use crate::startup::data_key::DataKey;
-use crate::startup::join::{self, unless_stopped};
+use crate::startup::join::{self, run_unless_stopped};
 use crate::startup::saved_instances::SavedInstances;
 use nacre_api::local_admin::reset;
 use nacre_api::local_admin::{database_marker, restore};
@@ -38,7 +38,8 @@ const INDEX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const DAY_MS: u64 = 86_400_000;
 
-/// The error for a cluster member that lists no others; alone it would serve incomplete lists.
+/// The error for a cluster member without configured peers, which would serve incomplete instance
+/// lists.
 const NO_PEERS_LISTED: &str = "the data directory belongs to a cluster, but no other member is listed; \
                         list all members in nacos.member.list or conf/cluster.conf, or use an \
                         empty data directory to run a standalone node";
@@ -49,9 +50,7 @@ const KEY_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// The threads of a node's stores.
 pub struct Stores {
     disk: Disk,
-    /// The channels to the external database's thread, if there is one.
     database: Option<nacre_sql::DatabaseChannels>,
-    /// The cipher for small files of the data directory.
     pub cipher: SmallFileCipher,
 }
 
@@ -82,7 +81,7 @@ pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
         settings.database.as_ref().and_then(|database_ref| database_ref.targets.first());
     database_marker::write(&settings.data, database_ref.map(ToString::to_string).as_deref())?;
     let start = |database_ref: &DatabaseSettings| {
-        let tenants = nacre_sql::Tenants { both: database_ref.both_names };
+        let tenants = nacre_sql::TenantMapping { both: database_ref.both_names };
         nacre_sql::start(database_ref.targets.clone(), tenants, database_ref.reads_configs)
     };
     let database = settings.database.as_ref().map(start).transpose()?;
@@ -117,7 +116,7 @@ pub async fn open(
         let is_new = raft::is_new(&dir);
         node.listen(!is_new);
         if is_new {
-            let discovered = unless_stopped(stop, join::discover(node, &dir)).await;
+            let discovered = run_unless_stopped(stop, join::discover_cluster(node, &dir)).await;
             let Some(discovered) = discovered else { return Ok(()) };
             store.init_mode =
                 discovered.map_err(|error| StoreError::Rejected(error.to_string()))?;
@@ -132,7 +131,7 @@ pub async fn open(
         return Err(StoreError::Rejected(NO_PEERS_LISTED.to_owned()));
     }
     // These steps send requests to the other cores, which exit when the node is stopped.
-    let loaded = unless_stopped(stop, async {
+    let loaded = run_unless_stopped(stop, async {
         let mut has_restored = saved.load().await;
         if let Some(node) = &cluster
             && join::join(node, &group, has_restored).await? == InstanceSync::Complete
@@ -150,7 +149,7 @@ pub async fn open(
     ensure_signing_key(replica, policy).await;
     if let (Some(database), Some(config)) = (database, &settings.database)
         && !database
-            .ready(config.startup_timeout)
+            .wait_until_loaded(config.startup_timeout)
             .await
             .map_err(|error| StoreError::Rejected(error.to_string()))?
     {
@@ -244,7 +243,7 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
 }
 
 /// On the leader, deletes the oldest history while its index exceeds its share of the memory limit.
-pub async fn bound_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::Core) {
+pub async fn limit_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::Core) {
     while durable.database().is_none() {
         executor::sleep(INDEX_CHECK_INTERVAL).await;
         let Some(group) = durable.group() else { continue };

@@ -35,11 +35,11 @@ impl Host {
             ring: probe_ring(),
             io_uring_disabled: first_line("/proc/sys/kernel/io_uring_disabled").parse().ok(),
             seccomp: status_field(&status, "Seccomp:").is_some_and(|mode| mode != "0"),
-            memlock_bytes: limit(Resource::Memlock).0,
+            memlock_bytes: get_limits(Resource::Memlock).0,
             ipc_lock: status_field(&status, "CapEff:")
                 .and_then(|bits| u64::from_str_radix(bits, 16).ok())
                 .is_some_and(|bits| bits & (1 << CAP_IPC_LOCK) != 0),
-            nofile: limit(Resource::Nofile).0,
+            nofile: get_limits(Resource::Nofile).0,
         }
     }
 }
@@ -101,7 +101,7 @@ fn probe_ring() -> Result<(), i32> {
 }
 
 /// Returns the soft and the hard limit; `u64::MAX` means unlimited.
-fn limit(resource: Resource) -> (u64, u64) {
+fn get_limits(resource: Resource) -> (u64, u64) {
     let limit = getrlimit(resource);
     (limit.current.unwrap_or(u64::MAX), limit.maximum.unwrap_or(u64::MAX))
 }
@@ -132,7 +132,7 @@ mod tests {
         let host = Host::detect();
         assert!(host.kernel.starts_with(|first: char| first.is_ascii_digit()), "{host:?}");
         assert!(host.nofile > 0 && host.memlock_bytes > 0, "{host:?}");
-        let (soft, hard) = limit(Resource::Nofile);
+        let (soft, hard) = get_limits(Resource::Nofile);
         assert_eq!(soft, hard);
     }
 

@@ -107,7 +107,7 @@ fn socket_leak_warning(host: &Host) -> Option<String> {
     })
 }
 
-fn problem(description: impl Into<String>, remedy: impl Into<String>) -> HostProblem {
+fn new_problem(description: impl Into<String>, remedy: impl Into<String>) -> HostProblem {
     HostProblem { description: description.into(), remedy: remedy.into() }
 }
 
@@ -116,7 +116,7 @@ fn check_kernel(host: &Host) -> Option<HostProblem> {
     let current = kernel_version(&host.kernel)?;
     let (major, minor) = KERNEL_MIN;
     (current < KERNEL_MIN).then(|| {
-        problem(
+        new_problem(
             format!(
                 "Linux {} is too old: io_uring with deferred completions requires {major}.{minor}",
                 host.kernel
@@ -138,38 +138,38 @@ fn check_ring(host: &Host) -> Option<HostProblem> {
     let errno = host.ring.err()?;
     let disabled = host.io_uring_disabled.unwrap_or(0);
     Some(match errno {
-        libc::EPERM | libc::EACCES if disabled > 0 => problem(
+        libc::EPERM | libc::EACCES if disabled > 0 => new_problem(
             format!("io_uring is disabled on this host: kernel.io_uring_disabled = {disabled}"),
             "run sysctl -w kernel.io_uring_disabled=0, and persist the setting in /etc/sysctl.d/",
         ),
-        libc::EPERM | libc::EACCES | libc::ENOSYS if host.seccomp => problem(
+        libc::EPERM | libc::EACCES | libc::ENOSYS if host.seccomp => new_problem(
             "io_uring is blocked by a seccomp profile, as container engines do by default",
             "allow io_uring_setup, io_uring_enter and io_uring_register: with Docker or Podman \
              --security-opt seccomp=PROFILE.json (or seccomp=unconfined to try it), in Kubernetes \
              securityContext.seccompProfile {type: Localhost, localhostProfile: PROFILE.json}",
         ),
-        libc::EPERM | libc::EACCES => problem(
+        libc::EPERM | libc::EACCES => new_problem(
             "io_uring is denied to this process by a security module or host policy",
             "allow io_uring to this user (SELinux: its io_uring class; see dmesg and audit log)",
         ),
-        libc::ENOSYS => problem(
+        libc::ENOSYS => new_problem(
             "this kernel has no io_uring: built without CONFIG_IO_URING, or emulated as by gVisor",
             "run on a kernel with CONFIG_IO_URING=y; gVisor and WSL 1 do not support io_uring",
         ),
-        libc::EINVAL => problem(
+        libc::EINVAL => new_problem(
             format!("io_uring on kernel {} does not support deferred completions", host.kernel),
             format!("run on Linux {}.{} or newer", KERNEL_MIN.0, KERNEL_MIN.1),
         ),
-        libc::ENOMEM => problem(
+        libc::ENOMEM => new_problem(
             "failed to allocate memory for an io_uring",
             "raise the locked-memory limit (ulimit -l unlimited; LimitMEMLOCK=infinity in systemd; \
              --ulimit memlock=-1 with Docker) or the container's memory limit",
         ),
-        libc::EMFILE | libc::ENFILE => problem(
+        libc::EMFILE | libc::ENFILE => new_problem(
             "no file descriptor is available for an io_uring",
             "raise the open-files limit: ulimit -n 1048576, or LimitNOFILE=1048576 in systemd",
         ),
-        other => problem(
+        other => new_problem(
             format!("io_uring_setup failed: {}", std::io::Error::from_raw_os_error(other)),
             "see dmesg; io_uring must be usable by this process",
         ),
@@ -180,7 +180,7 @@ fn check_memlock(host: &Host, cores: usize) -> Option<HostProblem> {
     let needed = if host.ipc_lock { 0 } else { MEMLOCK_BYTES_PER_CORE * cores as u64 };
     (host.memlock_bytes < needed).then(|| {
         let kib = needed / 1024;
-        problem(
+        new_problem(
             format!(
                 "the locked-memory limit is {} KiB, but io_uring needs {kib} KiB for this number \
                  of cores ({cores})",
@@ -196,7 +196,7 @@ fn check_memlock(host: &Host, cores: usize) -> Option<HostProblem> {
 
 fn check_nofile(host: &Host) -> Option<HostProblem> {
     (host.nofile < NOFILE_MIN).then(|| {
-        problem(
+        new_problem(
             format!(
                 "the open-files limit is {}, but at least {NOFILE_MIN} are needed",
                 host.nofile
@@ -242,11 +242,11 @@ mod tests {
     }
 
     /// A change to the host, and a substring of the expected reason for not using io_uring.
-    type Case = (fn(&mut Host), &'static str);
+    type TestCase = (fn(&mut Host), &'static str);
 
     #[test]
     fn falls_back_to_epoll_with_reason() {
-        let cases: [Case; 6] = [
+        let cases: [TestCase; 6] = [
             (|host| host.kernel = "5.15.0-100-generic".into(), "too old"),
             (|host| host.kernel = "6.1.0-28-amd64".into(), "fixed in 6.13"),
             (|host| host.kernel = "6.12.9".into(), "fixed in 6.13"),

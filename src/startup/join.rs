@@ -44,12 +44,12 @@ const JOIN_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Durati
 const FIRST_WARNING_DELAY: Duration = Duration::from_secs(5);
 
 /// Reports what startup is waiting for, in `nacre status` and periodically in the log.
-struct Progress<'a> {
+struct StartupProgress<'a> {
     node: &'a Node,
     warn_at: Instant,
 }
 
-impl<'a> Progress<'a> {
+impl<'a> StartupProgress<'a> {
     fn new(node: &'a Node) -> Self {
         Self { node, warn_at: now() + FIRST_WARNING_DELAY }
     }
@@ -64,14 +64,14 @@ impl<'a> Progress<'a> {
     }
 }
 
-impl Drop for Progress<'_> {
+impl Drop for StartupProgress<'_> {
     fn drop(&mut self) {
         self.node.shared.members.set_alert("startup", None);
     }
 }
 
 /// Runs a step of startup. `None` if the node is stopped first.
-pub async fn unless_stopped<T>(stop: &Stop, step: impl Future<Output = T>) -> Option<T> {
+pub async fn run_unless_stopped<T>(stop: &Stop, step: impl Future<Output = T>) -> Option<T> {
     let stopped = async {
         while stop.phase() == Phase::Running {
             sleep(POLL_INTERVAL).await;
@@ -85,11 +85,11 @@ pub async fn unless_stopped<T>(stop: &Stop, step: impl Future<Output = T>) -> Op
 ///
 /// # Errors
 /// The joining marker cannot be written, or the system has no random numbers.
-pub async fn discover(node: &Node, dir: &Path) -> io::Result<InitMode> {
+pub async fn discover_cluster(node: &Node, dir: &Path) -> io::Result<InitMode> {
     let listed = &node.settings.members;
     let members = listed.join(",");
     tracing::info!(target: "nacre::start", members, "looking for the other members");
-    let mut progress = Progress::new(node);
+    let mut progress = StartupProgress::new(node);
     let mut is_joining = Marker::Joining.is_set(dir);
     let mut nominated_since = None;
     loop {
@@ -139,7 +139,7 @@ pub async fn join(
     node.serve_raft(group);
     spawn(Monitor::new(node.clone(), group.clone()).run());
     spawn(maintain_membership(node.clone(), group.clone()));
-    spawn(step_down_at_stop(node.clone(), group.clone()));
+    spawn(step_down_on_shutdown(node.clone(), group.clone()));
     catch_up(node, group).await?;
     node.distro.start(group.identity().node, node.shared.stop.clone());
     let others = node.peer_addresses(&group.status());
@@ -167,14 +167,14 @@ pub async fn join(
 }
 
 /// Transfers leadership as soon as a stop is requested, while clients are still being drained.
-async fn step_down_at_stop(node: Rc<Node>, group: Group<Replica>) {
+async fn step_down_on_shutdown(node: Rc<Node>, group: Group<Replica>) {
     if node.shared.stop.requested(usize::from(node.shared.cores) - 1).await.is_ok() {
         group.step_down("the node is stopping").await;
     }
 }
 
-/// Fails if a listed node has a newer history. A single voter elects itself, so it must pass this
-/// check before it exchanges Raft messages.
+/// Fails if a listed node has a newer cluster history. A single voter elects itself, so it must
+/// pass this check before it exchanges Raft messages.
 async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), StoreError> {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
@@ -231,7 +231,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
 /// # Errors
 /// The node must not be a member of this cluster, or a marker file cannot be removed.
 async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError> {
-    let (started_at, mut progress) = (now(), Progress::new(node));
+    let (started_at, mut progress) = (now(), StartupProgress::new(node));
     let mut target = None;
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
@@ -266,7 +266,8 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
     }
 }
 
-/// Why a voter may not serve yet, if so. `target` is the commit index when it first had a leader.
+/// The reason why a voter may not serve yet, if any. `target` is the commit index at the time when
+/// it first saw a leader.
 fn not_ready_reason(
     node: &Node,
     cluster: &ClusterSurvey<'_>,
@@ -303,7 +304,7 @@ fn not_ready_reason(
 
 /// Waits for the other members' ephemeral instances, without which clients get incomplete lists.
 async fn await_instances(node: &Node) -> InstanceSync {
-    let (started_at, mut progress) = (now(), Progress::new(node));
+    let (started_at, mut progress) = (now(), StartupProgress::new(node));
     let instances = loop {
         // After a restart of all nodes, the instances of the last run are not replicated. A node
         // without its own copy waits until their clients have registered with the others.
@@ -326,7 +327,7 @@ async fn await_instances(node: &Node) -> InstanceSync {
     }
     node.distro.set_serving(instances);
     node.local_node.is_serving.set(true);
-    // The next assessment decides whether this node is ready.
+    // Wait for the next cluster health assessment, which decides whether this node is ready.
     let previous = node.assessment();
     while Rc::ptr_eq(&previous, &node.assessment()) {
         sleep(POLL_INTERVAL).await;

@@ -1,7 +1,7 @@
 //! Starts the authentication threads. They start before the cores and exit after them.
 
 use crate::startup::token_key::{CHECK_INTERVAL, KeyFiles};
-use nacre_auth::known_passwords::Checker;
+use nacre_auth::known_passwords::KnownPasswordChecker;
 use nacre_auth::ldap::Directory;
 use nacre_auth::oidc::client::Client;
 use nacre_auth::throttle::Throttle;
@@ -39,7 +39,7 @@ pub fn start(
     })?;
     let (policy, tables) = (Arc::downgrade(policy), tables.clone());
     spawn("known-passwords", move || {
-        let mut checker = Checker::default();
+        let mut checker = KnownPasswordChecker::default();
         while let Some(policy) = policy.upgrade() {
             checker.check(&tables.identities().load_full(), &policy);
             thread::sleep(CHECK_INTERVAL);
@@ -57,7 +57,7 @@ pub fn maintain_baselines(authenticator: &Authenticator, replica: Option<&Rc<Rep
             executor::sleep(READY_POLL).await;
         }
         let propose = async |command| replica.put(command).await.map(drop);
-        baselines::maintain(&authenticator, &replica.tables, propose).await;
+        baselines::maintain_baselines(&authenticator, &replica.tables, propose).await;
     })
     .detach();
 }

@@ -20,31 +20,33 @@ const DEFAULT_CONSOLE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The purpose of a port, and how to choose another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Role {
+pub(super) struct PortRole {
     name: &'static str,
     setting: &'static str,
 }
 
-const HTTP: Role = Role { name: "HTTP", setting: "--port" };
-const GRPC: Role = Role { name: "gRPC", setting: "--port (gRPC uses that port + 1000)" };
-pub(super) const PEER: Role = Role { name: "peer", setting: "--port (peers use that port + 1001)" };
-const XDS: Role = Role { name: "xDS", setting: "nacos.istio.mcp.server.port" };
-const REGISTRY: Role = Role { name: "AI registry", setting: "nacos.ai.registry.port" };
-pub(super) const DNS: Role =
-    Role { name: "DNS", setting: "nacre.dns.port or nacos.naming.dns.port" };
-const CONSOLE: Role = Role {
+const HTTP: PortRole = PortRole { name: "HTTP", setting: "--port" };
+const GRPC: PortRole = PortRole { name: "gRPC", setting: "--port (gRPC uses that port + 1000)" };
+pub(super) const PEER: PortRole =
+    PortRole { name: "peer", setting: "--port (peers use that port + 1001)" };
+const XDS: PortRole = PortRole { name: "xDS", setting: "nacos.istio.mcp.server.port" };
+const REGISTRY: PortRole = PortRole { name: "AI registry", setting: "nacos.ai.registry.port" };
+pub(super) const DNS: PortRole =
+    PortRole { name: "DNS", setting: "nacre.dns.port or nacos.naming.dns.port" };
+const CONSOLE: PortRole = PortRole {
     name: "console",
     setting: "nacos.console.port, or disable it with nacos.deployment.type=server",
 };
 
-impl Role {
+impl PortRole {
     /// Opens one listener on each of these reserved addresses.
     pub fn open(self, addresses: &[SocketAddr]) -> Result<Vec<TcpListener>, FatalError> {
-        let open = |&address| listen::open(address).map_err(|error| self.failure(address, &error));
+        let open =
+            |&address| listen::open(address).map_err(|error| self.listen_error(address, &error));
         addresses.iter().map(open).collect()
     }
 
-    pub fn failure(self, address: SocketAddr, error: &io::Error) -> FatalError {
+    pub fn listen_error(self, address: SocketAddr, error: &io::Error) -> FatalError {
         let Self { name, setting } = self;
         let remedy = match error.kind() {
             io::ErrorKind::AddrInUse => format!(
@@ -78,7 +80,7 @@ impl ReservedPorts {
         let mut reservations = Vec::new();
         for (address, role) in required_addresses(settings) {
             let reservation = reserve(address, after_kill);
-            reservations.push(reservation.map_err(|error| role.failure(address, &error))?);
+            reservations.push(reservation.map_err(|error| role.listen_error(address, &error))?);
         }
         let console = match &settings.console {
             Some(console) if console.is_explicit => CONSOLE.open(&console.addresses)?,
@@ -116,9 +118,9 @@ fn reserve_default_console(addresses: &[SocketAddr]) -> Option<Vec<Reservation>>
 
 /// Returns the addresses that the node needs in order to start. All nodes reserve them in ascending
 /// order, so that two competing nodes cannot deadlock and one succeeds.
-fn required_addresses(settings: &Settings) -> Vec<(SocketAddr, Role)> {
+fn required_addresses(settings: &Settings) -> Vec<(SocketAddr, PortRole)> {
     let console = settings.console.as_ref().filter(|console| console.is_explicit);
-    let roles: [(&[SocketAddr], Role); 7] = [
+    let roles: [(&[SocketAddr], PortRole); 7] = [
         (&settings.http, HTTP),
         (&settings.grpc, GRPC),
         (settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen), PEER),

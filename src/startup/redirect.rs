@@ -35,7 +35,8 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
                 redirect(&node, |_| ResetScope::Any(own as usize), None).await;
             }
             State::Impaired if replacement.is_some() => {
-                // Always redirect subscribers: only they are harmed by incomplete lists.
+                // Always redirect subscribers, the only clients that incomplete instance lists
+                // affect.
                 redirect(&node, |_| ResetScope::Subscribers, replacement.clone()).await;
                 if backoff.is_due(own) {
                     redirect(&node, |_| ResetScope::Optional, replacement).await;

@@ -3,7 +3,7 @@
 use crate::settings::Settings;
 use crate::settings::certificates::Certificates;
 use crate::startup::budget::{self, BudgetMetrics};
-use crate::startup::consistency::Halt;
+use crate::startup::consistency::HaltSignal;
 use crate::startup::core;
 use crate::startup::data_key::{self, DataKey};
 use crate::startup::durable;
@@ -27,7 +27,7 @@ use nacre_node::reactor::report;
 use nacre_node::reactor::turn::StartupSender;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
-use nacre_node::telemetry::metrics::{self, Bounds, Metrics};
+use nacre_node::telemetry::metrics::{self, ConfiguredLimits, Metrics};
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::RedoWindow;
 use nacre_runtime::executor;
@@ -89,18 +89,18 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         epoch: time.epoch,
         redo,
         passwords: start_auth_threads(&settings, &policy, &tables, (time.epoch, key.file_cipher()))
-            .map_err(|error| failed("failed to start the password thread", &error))?,
+            .map_err(|error| startup_error("failed to start the password thread", &error))?,
         policy,
         core_wakers: ports.iter().map(|port| Arc::clone(port.core_waker())).collect(),
         barrier: Arc::new(StartupBarrier { barrier: Barrier::new(count), failed: false.into() }),
         tables,
         webhook: webhook.queue(),
-        halt: Halt::default(),
+        halt: HaltSignal::default(),
         core_links,
     };
-    let disk = durable::start(&settings, &key).map_err(store_failed)?;
+    let disk = durable::start(&settings, &key).map_err(store_error)?;
     let (mut disk, mut peers) = (Some(disk), open_peer_listeners(&settings)?);
-    let (mut socket, (started, starts)) = (open_socket(&settings.data), sync_channel(count));
+    let (mut socket, (started, starts)) = (open_admin_socket(&settings.data), sync_channel(count));
     let threads = ports.into_iter().enumerate().map(|(core, port)| {
         let is_last = core + 1 == count;
         let (disk, socket) = if is_last { (disk.take(), socket.take()) } else { (None, None) };
@@ -109,10 +109,11 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         let peers = if is_last { take(&mut peers) } else { Vec::new() };
         let kubernetes = if is_last { take(&mut kubernetes) } else { Kubernetes::default() };
         let resources = CoreResources { core, port, disk, socket, console, peers, kubernetes };
-        spawn(resources, &shared, stop.running(), started.clone())
+        spawn_core(resources, &shared, stop.running(), started.clone())
     });
     let threads: Result<Vec<_>, _> = threads.collect();
-    let threads = threads.map_err(|error| failed("failed to start a core's thread", &error))?;
+    let threads =
+        threads.map_err(|error| startup_error("failed to start a core's thread", &error))?;
     drop(started);
     let (up, start_error) = wait_for_cores(&starts, &signals, &stop);
     if up == count && stop.phase() == Phase::Running {
@@ -122,8 +123,9 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     } else {
         stop.request(Phase::Now);
     }
-    let reason = stop.watch(&signals).map_err(|error| failed("failed to read signals", &error))?;
-    let ended = join(threads);
+    let reason =
+        stop.watch(&signals).map_err(|error| startup_error("failed to read signals", &error))?;
+    let ended = join_cores(threads);
     webhook.stop();
     socket::close(&settings.data);
     drop((time, key, reserved, data));
@@ -131,8 +133,8 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
 }
 
 fn create_channels(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), FatalError> {
-    let created = Stop::new(cores).and_then(|stop| Ok((stop, core::channels(cores)?)));
-    created.map_err(|error| failed("cannot create an eventfd", &error))
+    let created = Stop::new(cores).and_then(|stop| Ok((stop, core::create_channels(cores)?)));
+    created.map_err(|error| startup_error("cannot create an eventfd", &error))
 }
 
 fn new_tables(settings: &Settings) -> Tables {
@@ -162,11 +164,11 @@ fn start_metrics(
     Ok((Metrics::with_config(settings.cores.len(), config), core_links))
 }
 
-fn store_failed(error: io::Error) -> FatalError {
+fn store_error(error: io::Error) -> FatalError {
     FatalError::new(exit::DATA, format!("failed to start the store: {error}"))
 }
 
-fn failed(what: &str, error: &dyn std::fmt::Display) -> FatalError {
+fn startup_error(what: &str, error: &dyn std::fmt::Display) -> FatalError {
     FatalError::new(exit::FAILED, format!("{what}: {error}"))
 }
 
@@ -222,7 +224,7 @@ fn metrics_config(
     (limits, key): (&Arc<RateLimits>, &DataKey),
 ) -> metrics::MetricsConfig {
     let config = metrics::MetricsConfig {
-        http2_reasons: report::http2_reasons(),
+        http2_reasons: report::http2_close_reasons(),
         engine: [
             settings.engine.kind.name().to_owned(),
             settings.engine.fallback_reason.clone().unwrap_or_default(),
@@ -232,7 +234,7 @@ fn metrics_config(
         handshakes: tls.iter().flatten().map(|port| port.handshakes.clone()).collect(),
         paths: http_api::rows().iter().chain(consul::routes()).map(|row| row.path).collect(),
         sources: Vec::new(),
-        bounds: Bounds {
+        bounds: ConfiguredLimits {
             connections: u64::from(settings.transport.connections_max),
             http_connections: u64::from(settings.http_api.connections_max),
             reserve_bytes: settings.config.reserve_bytes,
@@ -309,7 +311,7 @@ fn api_context(
 
 type Thread = executor::Thread<io::Result<()>>;
 
-fn spawn(
+fn spawn_core(
     resources: CoreResources,
     shared: &NodeContext,
     running: RunningCore,
@@ -323,7 +325,7 @@ fn spawn(
     })
 }
 
-fn join(threads: Vec<Thread>) -> Result<(), String> {
+fn join_cores(threads: Vec<Thread>) -> Result<(), String> {
     let mut ended = Ok(());
     for thread in threads {
         match thread.join() {
@@ -336,7 +338,7 @@ fn join(threads: Vec<Thread>) -> Result<(), String> {
 }
 
 /// Opens the admin socket. A failure is only logged, because the node can still serve clients.
-fn open_socket(data: &Path) -> Option<UnixListener> {
+fn open_admin_socket(data: &Path) -> Option<UnixListener> {
     let opened = socket::open(data);
     opened
         .inspect_err(|error| {

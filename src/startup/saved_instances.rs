@@ -38,7 +38,8 @@ const SNAPSHOT_PAUSE_FACTOR: u32 = 50;
 /// Maximum snapshot size. Publications that do not fit are omitted.
 const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 
-/// Bytes that may be appended after a snapshot; a larger snapshot allows its own size.
+/// Minimum bytes that may be appended after a snapshot. After a larger snapshot, the limit is its
+/// size.
 const APPENDED_BYTES_MIN: u64 = 256 << 10;
 
 /// Publications that a core loads per request.
@@ -121,7 +122,7 @@ impl SavedInstances {
     /// Removes the restored instances once their clients have had time to register again.
     async fn expire(self) {
         let (started_at, mut departure) = (now(), Departure::LAST_RUN);
-        // The first sweep counts the instances, before most of their clients can return.
+        // Sweep immediately, to count the instances before most of their clients can reconnect.
         let mut delay = Duration::ZERO;
         loop {
             sleep(std::mem::replace(&mut delay, EXPIRY_POLL)).await;
@@ -250,7 +251,7 @@ impl SavedInstances {
         let written = self.write_snapshot(&part).await;
         let replaced = run_blocking(move || {
             let replaced = written.and_then(|bytes| fs::rename(&part, path).map(|()| bytes));
-            // A partial file would take the last space of a full disk.
+            // Remove a partial file, which would take the last space of a full disk.
             replaced.inspect_err(|_| drop(fs::remove_file(&part)))
         });
         replaced.await.inspect(|_| self.metrics.inc(Counter::InstancesFileSnapshots))

@@ -66,13 +66,14 @@ pub(super) async fn serve(
     started: StartupSender,
 ) -> io::Result<()> {
     let CoreResources { core, port, disk, socket, console, peers, kubernetes } = resources;
-    let (mut reactor_state, listeners, dns_sockets) = match open_all(core, port, &shared) {
-        Ok(opened) => opened,
-        Err(error) => {
-            let _ = started.send(Err(FatalError::new(exit::FAILED, error.clone())));
-            return Err(io::Error::other(error));
-        }
-    };
+    let (mut reactor_state, listeners, dns_sockets) =
+        match create_reactor_and_listeners(core, port, &shared) {
+            Ok(opened) => opened,
+            Err(error) => {
+                let _ = started.send(Err(FatalError::new(exit::FAILED, error.clone())));
+                return Err(io::Error::other(error));
+            }
+        };
     let (core_waker, state) = (reactor_state.core_waker(), &reactor_state.core_state);
     let (shard_client, authenticator) = (state.shard_client.clone(), state.authenticator.clone());
     let metrics = (shared.metrics.core(core), shared.epoch);
@@ -110,7 +111,7 @@ pub(super) async fn serve(
     let reactor = reactor_state.spawn();
     spawn_background_tasks(&server, &api, &shared, core, core_waker);
     let mut serving = Vec::new();
-    for (listener, api) in with_apis(&api, &shared, listeners, console) {
+    for (listener, api) in pair_listeners_with_apis(&api, &shared, listeners, console) {
         let (server, stop) = (server.clone(), shared.stop.clone());
         serving.push(executor::spawn(serve_http(server, listener, api, stop, core)));
     }
@@ -148,7 +149,7 @@ fn monitor_locks(reactor: &Reactor, shared: &NodeContext) {
 }
 
 /// Pairs each listener with its API. `listeners` has the main port first, then the registry port.
-fn with_apis(
+fn pair_listeners_with_apis(
     api: &Api,
     shared: &NodeContext,
     listeners: Vec<TcpListener>,
@@ -182,7 +183,7 @@ fn spawn_background_tasks(
             readiness.set(State::Stopping);
             let clients = node.connections();
             core_waker.wake();
-            // Any core may log this, because one without clients can exit before its task runs.
+            // Any core may log this, because a core without clients can exit before this task runs.
             if clients > 0 && stop.phase() == Phase::Drain && DRAIN_LOGGED.set(()).is_ok() {
                 tracing::info!(
                     target: "nacre::start",
@@ -198,7 +199,7 @@ fn spawn_background_tasks(
 }
 
 /// Calls `shed` on this core while the node's instance lists are incomplete.
-fn shed_streams(shared: &NodeContext, shed: impl Fn(CallError) + 'static) {
+fn shed_streams_while_incomplete(shared: &NodeContext, shed: impl Fn(CallError) + 'static) {
     if shared.settings.cluster.is_some() {
         executor::spawn(shared.readiness.clone().shed_streams(shed)).detach();
     }
@@ -222,7 +223,7 @@ fn register_typed_api(reactor: &Reactor, shared: &NodeContext) {
         cores: shared.settings.cores.len() as u16,
     };
     let feeds = typed.feeds.clone();
-    shed_streams(shared, move |error| feeds.end_all(&error));
+    shed_streams_while_incomplete(shared, move |error| feeds.end_all(&error));
     reactor.core_state.task_calls.add_handler(typed_api::FIRST_METHOD_ID, Rc::new(typed));
 }
 
@@ -246,7 +247,7 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
     };
     let xds = nacre_xds::Xds::new(parts);
     reactor.core_state.task_calls.add_handler(nacre_xds::FIRST_METHOD_ID, xds.clone());
-    shed_streams(shared, move |_| xds.wake_streams());
+    shed_streams_while_incomplete(shared, move |_| xds.wake_streams());
 }
 
 /// Starts the tasks that run once for the node: the memory budget, the history for the console's
@@ -257,7 +258,8 @@ fn start_node_tasks(shared: &NodeContext, api: &Api) {
     executor::spawn(budget::monitor(budget, shared.node.clone(), members)).detach();
     let members = shared.info.members.clone();
     executor::spawn(shortages::monitor(shared.metrics.core(0), members)).detach();
-    executor::spawn(history::sample(Arc::clone(&shared.metrics), shared.epoch)).detach();
+    executor::spawn(history::sample_periodically(Arc::clone(&shared.metrics), shared.epoch))
+        .detach();
     hooks::watch_rules(&shared.settings, &shared.info.limits);
     let tls = &shared.settings.tls;
     for (certificates, port) in [(&tls.grpc, &shared.node.tls), (&tls.http, &shared.http_tls)] {
@@ -377,11 +379,11 @@ async fn open_store(
         executor::spawn(durable::sweep_history(replica.clone(), shared.epoch, days)).detach();
     }
     let metrics = shared.metrics.core(core);
-    executor::spawn(durable::bound_history_index(replica.clone(), metrics)).detach();
+    executor::spawn(durable::limit_history_index(replica.clone(), metrics)).detach();
     let (info, policy) = (Arc::clone(&shared.info), Arc::clone(&shared.policy));
     let tables = Arc::clone(&shared.tables);
     executor::spawn(
-        async move { offer_first_token(&info.bootstrap_token, &policy, &tables).await },
+        async move { offer_bootstrap_token(&info.bootstrap_token, &policy, &tables).await },
     )
     .detach();
     Ok(())
@@ -389,7 +391,7 @@ async fn open_store(
 
 /// Creates the core's reactor, opens its gRPC ports, and returns its HTTP listeners. Waits at both
 /// barriers even after an error, because the other cores wait for it there.
-fn open_all(
+fn create_reactor_and_listeners(
     core: usize,
     port: ChannelPort,
     shared: &NodeContext,
@@ -427,7 +429,7 @@ fn open_all(
 }
 
 /// Offers a one-time token for creating the first administrator, and deletes it once one exists.
-async fn offer_first_token(token: &BootstrapToken, policy: &Policy, tables: &Tables) {
+async fn offer_bootstrap_token(token: &BootstrapToken, policy: &Policy, tables: &Tables) {
     let has_admin = || tables.identities().load().has_administrator();
     if policy.is_enabled() && policy.has_local_users() && !has_admin() {
         let saved = token.save();

@@ -1,7 +1,7 @@
 //! State shared by the cores of a running node.
 
 use crate::settings::Settings;
-use crate::startup::consistency::Halt;
+use crate::startup::consistency::HaltSignal;
 use nacre_api::http_api::NodeInfo;
 use nacre_auth::{Policy, worker};
 use nacre_node::cluster::CoreLinks;
@@ -35,7 +35,7 @@ pub(super) struct NodeContext {
     pub passwords: worker::JobSender,
     pub core_wakers: Arc<[Arc<CoreWaker>]>,
     pub webhook: Option<Arc<Queue>>,
-    pub halt: Halt,
+    pub halt: HaltSignal,
     pub core_links: CoreLinks,
 }
 

@@ -9,9 +9,9 @@ pub const BUILD: &str = env!("COMMIT_BUILT");
 
 /// The formats of the store's two files. An older binary rejects a newer format.
 #[derive(Debug, Clone, Copy)]
-pub struct Formats;
+pub struct StoreFormats;
 
-impl fmt::Display for Formats {
+impl fmt::Display for StoreFormats {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "log format {}, ", log_file::FORMAT_VERSION)?;
         write!(out, "state format {}", redb_file::FORMAT_VERSION)
@@ -19,7 +19,7 @@ impl fmt::Display for Formats {
 }
 
 /// Returns the text that `--version` prints after the command's name. `-V` prints only the version.
-pub fn long() -> &'static str {
+pub fn long_version() -> &'static str {
     static LONG_VERSION: LazyLock<String> = LazyLock::new(|| {
         format!("{}\nbuild: {BUILD}\nstore: {Formats}", env!("CARGO_PKG_VERSION"))
     });

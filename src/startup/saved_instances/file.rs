@@ -41,7 +41,7 @@ pub fn append(path: &Path, cipher: &SmallFileCipher, items: &Items) -> io::Resul
 pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
     let mut items = Items::new();
     let file = fs::read(path)?;
-    let (length, payloads) = (file.len(), payloads(file)?);
+    let (length, payloads) = (file.len(), parse_chunks(file)?);
     let valid: usize = payloads.iter().map(|payload| FRAME_BYTES + payload.len()).sum();
     if let ignored_bytes @ 1.. = length - HEADER.len() - valid {
         tracing::warn!(
@@ -63,7 +63,7 @@ pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
 pub fn encrypt(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
     let path = data.join(NAME);
     // An unreadable file needs no encryption: it is never loaded, and a snapshot replaces it.
-    let Ok(plain) = fs::read(&path).and_then(payloads) else { return Ok(()) };
+    let Ok(plain) = fs::read(&path).and_then(parse_chunks) else { return Ok(()) };
     if !plain.iter().any(|payload| cipher.must_seal(payload)) {
         return Ok(());
     }
@@ -76,14 +76,13 @@ pub fn encrypt(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
     write_atomic(&path, &file)
 }
 
-/// A chunk: length, checksum and payload.
 fn encode_chunk(payload: &[u8]) -> Vec<u8> {
     let (length, checksum) = (payload.len() as u32, crc32c::crc32c(payload));
     [&length.to_le_bytes(), &checksum.to_le_bytes(), payload].concat()
 }
 
 /// The payloads of the chunks before the first one that is incomplete or fails its checksum.
-fn payloads(bytes: Vec<u8>) -> io::Result<Vec<Bytes>> {
+fn parse_chunks(bytes: Vec<u8>) -> io::Result<Vec<Bytes>> {
     let mut bytes = Bytes::from(bytes);
     if !bytes.starts_with(HEADER) {
         return Err(io::Error::other("unsupported version, or not an instances file"));
