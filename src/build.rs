@@ -9,24 +9,25 @@ use std::process::Command;
 fn main() {
     println!("cargo::rerun-if-changed=src/build.rs");
     let is_release = std::env::var("PROFILE").as_deref() == Ok("release");
-    let commit = if is_release { commit() } else { None };
+    let commit = if is_release { current_commit() } else { None };
     println!("cargo::rustc-env=COMMIT_BUILT={}", commit.as_deref().unwrap_or("unknown"));
 }
 
-fn commit() -> Option<String> {
+fn current_commit() -> Option<String> {
     // Sources without a history may have been unpacked within another repository.
-    let top = git(&["rev-parse", "--show-toplevel"])?;
+    let top = run_git(&["rev-parse", "--show-toplevel"])?;
     if Path::new(&top).canonicalize().ok()? != std::env::current_dir().ok()?.canonicalize().ok()? {
         return None;
     }
     // The log of HEAD changes with every commit and checkout.
-    if let Some(log) = git(&["rev-parse", "--path-format=absolute", "--git-path", "logs/HEAD"]) {
+    if let Some(log) = run_git(&["rev-parse", "--path-format=absolute", "--git-path", "logs/HEAD"])
+    {
         println!("cargo::rerun-if-changed={log}");
     }
-    git(&["rev-parse", "--short=12", "HEAD"])
+    run_git(&["rev-parse", "--short=12", "HEAD"])
 }
 
-fn git(arguments: &[&str]) -> Option<String> {
+fn run_git(arguments: &[&str]) -> Option<String> {
     let done = Command::new("git").args(arguments).output().ok()?;
     let text = String::from_utf8(done.stdout).ok()?;
     (done.status.success() && !text.trim().is_empty()).then(|| text.trim().to_owned())

@@ -1,6 +1,6 @@
 //! All settings of a node, with their types and checks. An invalid value aborts startup.
 
-use crate::settings::source::{Layers, NOT_SHOWN, Origin, SettingError};
+use crate::settings::source::{NOT_SHOWN, Origin, SettingError, SettingLayers};
 use inventory::{IgnoredSetting, Inventory};
 use keys::{Key, ValueType};
 use nacre_node::hooks::Plugins;
@@ -65,13 +65,11 @@ pub struct Sources {
     /// The command-line flags, each as key, value and the original flag text.
     pub flags: Vec<(String, String, String)>,
     pub environment: Vec<(String, String)>,
-    /// The path of the properties file, and its contents.
     pub file: Option<(PathBuf, Vec<u8>)>,
     /// `cluster.conf` files at the paths that Nacos reads, or the address server's response.
     pub member_files: Vec<(PathBuf, String)>,
     /// Files that Nacos would read but nacre ignores.
     pub unread_files: Vec<IgnoredSetting>,
-    /// CPUs this process may run on.
     pub cpus: Vec<u16>,
     /// The number of CPUs that the process's CPU quota can keep busy.
     pub cpu_limit: Option<usize>,
@@ -79,7 +77,6 @@ pub struct Sources {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// The modules that this node serves.
     pub function_mode: FunctionMode,
     pub http: Vec<SocketAddr>,
     pub grpc: Vec<SocketAddr>,
@@ -88,7 +85,6 @@ pub struct Settings {
     pub data: PathBuf,
     /// The service whose key encrypts the data directory.
     pub kms: Option<Kms>,
-    /// The properties file that was read.
     pub file: Option<PathBuf>,
     /// The number of shards and their CPUs; at least one of each.
     pub cores: nacre_runtime::process::cores::Placement,
@@ -109,7 +105,6 @@ pub struct Settings {
     pub memory: MemorySettings,
     /// The address server that lists the members, if the settings do not.
     pub address_server: Option<AddressServer>,
-    /// The address server's response.
     pub address_server_list: Option<String>,
     pub tls: TlsSettings,
     pub xds: XdsSettings,
@@ -157,16 +152,14 @@ pub struct TransportSettings {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpApiSettings {
-    /// Nacos' compatibility switches for the APIs of older versions.
+    /// Nacos' compatibility switch for the client API of older versions.
     pub client: bool,
     pub admin: bool,
     pub console: bool,
     /// Whether Prometheus may discover instances.
     pub discovery: bool,
-    /// Whether the Consul API is served.
     pub consul: bool,
     pub consul_remove_after_s: u64,
-    /// Whether the console's pages are shown.
     pub pages: bool,
     /// Host names that browsers may use in addition to `localhost`.
     pub hosts: Vec<String>,
@@ -190,7 +183,7 @@ pub struct ConsoleSettings {
 pub struct NamingSettings {
     pub param_check: bool,
     pub metadata_chars_max: u32,
-    /// `Some` only if configured. Then the first push is delayed too, as in Nacos.
+    /// The push delay, if configured. It then applies to the first push too, as in Nacos.
     pub push_delay_ms: Option<u32>,
     pub push_timeout_ms: u32,
     pub push_retry_ms: u32,
@@ -263,7 +256,7 @@ impl Settings {
 
     /// Reads and checks all settings, and reports all errors together.
     pub fn read(sources: &Sources) -> Result<Settings, Vec<SettingError>> {
-        let mut layers = Layers::default();
+        let mut layers = SettingLayers::default();
         if let Some((path, bytes)) = &sources.file {
             unsupported::reject_yaml(path)?;
             layers.add_file(path, bytes).map_err(|reason| vec![file_error(path, &reason)])?;
@@ -273,7 +266,7 @@ impl Settings {
             layers.add_flag(name, value, text);
         }
         let mut reader = Reader { layers: &layers, errors: Vec::new(), warnings: Vec::new() };
-        let mut settings = reader.settings(sources);
+        let mut settings = reader.read_settings(sources);
         settings.auth = auth::read(&mut reader, &settings);
         settings.address_server = cluster::address_server(&mut reader, &settings);
         settings.cluster = cluster::read(&mut reader, sources, &settings);
@@ -298,13 +291,13 @@ impl Settings {
         unsupported::reject_unknown_auth_keys(&mut reader);
         settings.inventory = Inventory::new(&layers);
         settings.inventory.ignored.extend(sources.unread_files.iter().cloned());
-        let unused_lists = cluster::unused_lists(&mut reader, sources, &settings);
+        let unused_lists = cluster::unused_member_lists(&mut reader, sources, &settings);
         settings.inventory.ignored.extend(unused_lists);
         settings.warnings = ignored::warnings(&mut reader, sources, &settings);
         #[cfg(feature = "dns")]
-        settings.warnings.extend(dns::warning(&mut reader, &settings));
+        settings.warnings.extend(dns::exposure_warning(&mut reader, &settings));
         settings.warnings.extend(function_mode::warnings(&mut reader, settings.function_mode));
-        settings.warnings.extend(auth::warning(&settings));
+        settings.warnings.extend(auth::auth_warning(&settings));
         settings.warnings.extend(oidc::warnings(&settings));
         settings.warnings.extend(database::warnings(&mut reader, settings.database.as_ref()));
         let database = settings.database.as_ref();
@@ -319,7 +312,7 @@ impl Settings {
     /// # Errors
     /// A placeholder in the value cannot be resolved.
     pub fn data_directory(sources: &Sources) -> Result<PathBuf, Vec<SettingError>> {
-        let mut layers = Layers::default();
+        let mut layers = SettingLayers::default();
         layers.add_environment(&sources.environment);
         for (name, value, text) in &sources.flags {
             layers.add_flag(name, value, text);
@@ -340,13 +333,13 @@ pub fn file_error(path: &Path, reason: &str) -> SettingError {
 
 /// Reads typed values and collects the errors.
 struct Reader<'a> {
-    layers: &'a Layers,
+    layers: &'a SettingLayers,
     errors: Vec<SettingError>,
     warnings: Vec<String>,
 }
 
 impl Reader<'_> {
-    fn engine(&mut self) -> EngineSettings {
+    fn read_engine(&mut self) -> EngineSettings {
         let text = self.text(&keys::ENGINE).0;
         let named = |kind: &Kind| kind.name().eq_ignore_ascii_case(&text);
         let configured = [Kind::IoUring, Kind::Epoll].into_iter().find(named);
@@ -357,7 +350,7 @@ impl Reader<'_> {
         }
     }
 
-    fn kms(&mut self) -> Option<Kms> {
+    fn read_kms(&mut self) -> Option<Kms> {
         let (text, origin) = self.text(&keys::DATA_KMS);
         let path = text.strip_prefix("unix:").map(|path| path.strip_prefix("//").unwrap_or(path));
         match path.filter(|path| path.starts_with('/')) {
@@ -371,7 +364,7 @@ impl Reader<'_> {
         }
     }
 
-    fn settings(&mut self, sources: &Sources) -> Settings {
+    fn read_settings(&mut self, sources: &Sources) -> Settings {
         let port = self.integer(&keys::PORT) as u16;
         let http = self.addresses(&keys::ADDRESS, port).unwrap_or_default();
         let grpc_port = port.saturating_add(GRPC_PORT_OFFSET);
@@ -380,23 +373,23 @@ impl Reader<'_> {
         Settings {
             function_mode: function_mode::read(self),
             grpc: grpc.unwrap_or_else(as_http),
-            console: self.console(&http, [port, grpc_port]),
+            console: self.read_console(&http, [port, grpc_port]),
             http,
             context_path: self.context_path(&keys::CONTEXT_PATH),
             data: self.text(&keys::DATA).0.into(),
-            kms: self.kms(),
+            kms: self.read_kms(),
             file: sources.file.as_ref().map(|(path, _)| path.clone()),
-            cores: self.placement(sources),
-            engine: self.engine(),
+            cores: self.read_placement(sources),
+            engine: self.read_engine(),
             log: LogSettings {
                 filter: self.log_filter(),
                 json: self.text(&keys::LOG_FORMAT).0.eq_ignore_ascii_case("json"),
             },
-            transport: self.transport(),
-            naming: self.naming(),
-            http_api: self.http_api(),
+            transport: self.read_transport(),
+            naming: self.read_naming(),
+            http_api: self.read_http_api(),
             auth: AuthSettings::default(),
-            config: self.config(),
+            config: self.read_config(),
             plugins: Plugins::default(),
             database: None,
             cluster: None,
@@ -419,7 +412,7 @@ impl Reader<'_> {
         }
     }
 
-    fn transport(&mut self) -> TransportSettings {
+    fn read_transport(&mut self) -> TransportSettings {
         TransportSettings {
             message_bytes_max: self.integer(&keys::MESSAGE_BYTES) as usize,
             keep_alive_time_ms: self.integer(&keys::KEEP_ALIVE_TIME) as u32,
@@ -430,7 +423,7 @@ impl Reader<'_> {
         }
     }
 
-    fn naming(&mut self) -> NamingSettings {
+    fn read_naming(&mut self) -> NamingSettings {
         let delay_is_set = self.configured(&keys::PUSH_DELAY).is_some();
         NamingSettings {
             param_check: self.flag(&keys::PARAM_CHECK),
@@ -448,11 +441,11 @@ impl Reader<'_> {
             client_expired_ms: self.integer(&keys::CLIENT_EXPIRED) as u32,
             sudden_loss_percent: self.percent(&keys::SUDDEN_LOSS),
             redirect_grace_ms: self.integer(&keys::REDIRECT_GRACE) as u32,
-            probe_targets: self.probe_targets(),
+            probe_targets: self.read_probe_targets(),
         }
     }
 
-    fn http_api(&mut self) -> HttpApiSettings {
+    fn read_http_api(&mut self) -> HttpApiSettings {
         HttpApiSettings {
             client: self.flag(&keys::OPEN_CLIENT),
             admin: self.flag(&keys::OPEN_ADMIN),
@@ -461,13 +454,13 @@ impl Reader<'_> {
             consul: self.flag(&keys::CONSUL),
             consul_remove_after_s: self.integer(&keys::CONSUL_REMOVE_AFTER),
             pages: self.flag(&keys::CONSOLE_PAGES),
-            hosts: self.hosts(),
-            trusted_proxies: self.proxies(),
+            hosts: self.read_hosts(),
+            trusted_proxies: self.read_trusted_proxies(),
             connections_max: self.integer(&keys::HTTP_CONNECTIONS) as u32,
         }
     }
 
-    fn hosts(&mut self) -> Vec<String> {
+    fn read_hosts(&mut self) -> Vec<String> {
         let (key, (value, _)) = (keys::HTTP_HOSTS.name, self.text(&keys::HTTP_HOSTS));
         for entry in list::words(&value).filter(|entry| entry.contains([':', '/', '*'])) {
             self.warnings.push(format!("{key}: {entry:?} is ignored; expected only a host name"));
@@ -475,7 +468,7 @@ impl Reader<'_> {
         list::words(&value).map(str::to_ascii_lowercase).collect()
     }
 
-    fn proxies(&mut self) -> Vec<IpAddr> {
+    fn read_trusted_proxies(&mut self) -> Vec<IpAddr> {
         let (value, origin) = self.text(&keys::TRUSTED_PROXIES);
         let parts = list::words(&value);
         match parts.map(|part| part.parse().map(|ip: IpAddr| ip.to_canonical())).collect() {
@@ -490,7 +483,7 @@ impl Reader<'_> {
         }
     }
 
-    fn probe_targets(&mut self) -> Vec<Network> {
+    fn read_probe_targets(&mut self) -> Vec<Network> {
         let (value, origin) = self.text(&keys::PROBE_TARGETS);
         let parts = list::words(&value);
         match parts.map(|part| Network::parse(part).ok_or(part)).collect() {
@@ -504,7 +497,7 @@ impl Reader<'_> {
         }
     }
 
-    fn config(&mut self) -> ConfigSettings {
+    fn read_config(&mut self) -> ConfigSettings {
         let quota_keys = [&keys::CLUSTER_QUOTA, &keys::NAMESPACE_QUOTA, &keys::CONTENT_QUOTA];
         let quotas = quota_keys.map(|key| self.integer(key) as u32);
         let is_enforced = self.flag(&keys::CAPACITY_CHECK);
@@ -556,7 +549,7 @@ impl Reader<'_> {
     }
 
     fn integer(&mut self, key: &Key) -> u64 {
-        // An empty default stands for "not set". Such a key is only read if it is set.
+        // An empty default means "not set". Such a key is read only if it has a value.
         self.text(key).0.parse().unwrap_or_default()
     }
 
@@ -565,7 +558,7 @@ impl Reader<'_> {
     }
 
     fn flag(&mut self, key: &Key) -> bool {
-        keys::flag(&self.text(key).0).unwrap_or_default()
+        keys::parse_bool(&self.text(key).0).unwrap_or_default()
     }
 
     fn reject(&mut self, key: &Key, value: &str, origin: Origin, reason: String) {
@@ -597,13 +590,13 @@ impl Reader<'_> {
         let mut addresses = Vec::new();
         for part in list::entries(&value) {
             let before = addresses.len();
-            for ip in resolve(part) {
+            for ip in resolve_host(part) {
                 let address = SocketAddr::new(ip, port);
                 if !addresses.contains(&address) {
                     addresses.push(address);
                 }
             }
-            if addresses.len() == before && resolve(part).is_empty() {
+            if addresses.len() == before && resolve_host(part).is_empty() {
                 let reason = format!("{part} is neither an IP address nor a resolvable host name");
                 self.reject(key, &value, origin.clone(), reason);
             }
@@ -620,7 +613,7 @@ impl Reader<'_> {
 
     /// The console's port is opened on the hosts of the HTTP port. If both ports are the same, no
     /// listener is needed, because the HTTP port serves these paths too.
-    fn console(&mut self, http: &[SocketAddr], others: [u16; 2]) -> Option<ConsoleSettings> {
+    fn read_console(&mut self, http: &[SocketAddr], others: [u16; 2]) -> Option<ConsoleSettings> {
         let configured = self.configured(&keys::CONSOLE_PORT);
         let context_path = self.context_path(&keys::CONSOLE_PATH);
         let deployment = self.text(&keys::DEPLOYMENT).0;
@@ -657,14 +650,14 @@ impl Reader<'_> {
         if path.is_empty() { String::new() } else { format!("/{path}") }
     }
 
-    fn placement(&mut self, sources: &Sources) -> nacre_runtime::process::cores::Placement {
-        let cpus = self.cores(&sources.cpus);
+    fn read_placement(&mut self, sources: &Sources) -> nacre_runtime::process::cores::Placement {
+        let cpus = self.read_cores(&sources.cpus);
         let listed = matches!(self.layers.value(&keys::CORES), Ok(Some(_))).then_some(cpus.len());
         let shards = self.configured(&keys::SHARDS).and_then(|(value, _)| value.parse().ok());
         nacre_runtime::process::cores::Placement::new(cpus, shards.or(listed), sources.cpu_limit)
     }
 
-    fn cores(&mut self, cpus: &[u16]) -> Vec<u16> {
+    fn read_cores(&mut self, cpus: &[u16]) -> Vec<u16> {
         let Some((value, origin)) = self.configured(&keys::CORES) else {
             return cpus.iter().copied().take(CORES_MAX).collect();
         };
@@ -697,7 +690,7 @@ impl Reader<'_> {
 }
 
 /// Parses an IP address, or resolves a host name with the system's resolver. For startup only.
-pub(super) fn resolve(name: &str) -> Vec<IpAddr> {
+pub(super) fn resolve_host(name: &str) -> Vec<IpAddr> {
     let bare = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(name);
     if let Ok(ip) = bare.parse() {
         return vec![ip];

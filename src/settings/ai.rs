@@ -1,5 +1,3 @@
-//! Settings of the AI registry.
-
 use super::{Reader, Settings};
 use crate::settings::keys::{self, Key};
 use nacre_proto::list;

@@ -2,7 +2,7 @@
 
 use super::{Reader, Settings, ldap, oidc};
 use crate::settings::keys::{self, Key};
-use crate::settings::source::{Layers, NOT_SHOWN, Origin};
+use crate::settings::source::{NOT_SHOWN, Origin, SettingLayers};
 use crate::settings::text;
 use crate::settings::text::read_bounded;
 use nacre_auth::Policy;
@@ -36,7 +36,7 @@ pub struct AuthSettings {
 }
 
 impl PartialEq for AuthSettings {
-    /// Does not compare the keys, which are secret.
+    /// Compares all settings except the keys, which are secret.
     fn eq(&self, other: &Self) -> bool {
         let fields = |settings: &Self| {
             let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *settings;
@@ -90,7 +90,7 @@ impl Settings {
 }
 
 /// Reads the authentication settings. An invalid signing key aborts startup even if authentication
-/// is off, unless it is a default key of Nacos ([`ignored_key`]).
+/// is off, unless it is a default key of Nacos ([`ignored_key_warning`]).
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings {
     let clients =
         optional_flag(reader, &keys::AUTH).unwrap_or(external_address(settings).is_some());
@@ -111,13 +111,13 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
         directory: (kind == ProviderKind::Ldap).then(|| ldap::read(reader)),
         oidc: if kind == ProviderKind::Oidc { oidc::read(reader) } else { None },
         ext_authz: super::ext_authz::read(reader).map(Arc::new),
-        signer: signer(reader),
+        signer: read_signer(reader),
         key_in_file: key_comes_from_file(reader),
     }
 }
 
 fn optional_flag(reader: &mut Reader<'_>, key: &Key) -> Option<bool> {
-    reader.configured(key).and_then(|(value, _)| keys::flag(&value))
+    reader.configured(key).and_then(|(value, _)| keys::parse_bool(&value))
 }
 
 #[derive(PartialEq, Eq)]
@@ -143,7 +143,7 @@ fn provider_kind(reader: &mut Reader<'_>) -> ProviderKind {
 
 /// The CAs for a TLS server: those in the file that `key` names, or the system trust store. Startup
 /// fails if there are none.
-pub(super) fn trust(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
+pub(super) fn trust_roots(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
     let (file, origin) = reader.text(key);
     let trust = match file.as_str() {
         "" => Trust::system().map_err(|error| error.to_string()),
@@ -177,23 +177,23 @@ pub fn read_signing_key(
     environment: Vec<(String, String)>,
 ) -> Result<Option<Signer>, String> {
     let bytes = read_bounded(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let mut layers = Layers::default();
+    let mut layers = SettingLayers::default();
     layers.add_file(path, &bytes).map_err(|reason| format!("{}: {reason}", path.display()))?;
     layers.add_environment(&environment);
     let mut reader = Reader { layers: &layers, errors: Vec::new(), warnings: Vec::new() };
     if let Some((_, origin)) =
-        reader.configured(&keys::TOKEN_KEY).filter(|(it, _)| is_published(it))
+        reader.configured(&keys::TOKEN_KEY).filter(|(it, _)| is_publicly_known_key(it))
     {
         return Err(format!("the key in {origin} was published and is never used"));
     }
-    let signer = signer(&mut reader);
+    let signer = read_signer(&mut reader);
     match reader.errors.first() {
         Some(first) => Err(first.to_string()),
         None => Ok(signer),
     }
 }
 
-fn signer(reader: &mut Reader<'_>) -> Option<Signer> {
+fn read_signer(reader: &mut Reader<'_>) -> Option<Signer> {
     let (value, origin) = reader.configured(&keys::TOKEN_KEY)?;
     if is_nacos_default(&value, &origin) {
         return None;
@@ -214,18 +214,17 @@ fn signer(reader: &mut Reader<'_>) -> Option<Signer> {
 
 /// Returns true if a signing key is publicly known. Ignores quotes, which Docker keeps in env
 /// files, and a leading dash, which remains from one image's `${NACOS_AUTH_TOKEN:-KEY}`.
-pub(super) fn is_published(value: &str) -> bool {
+pub(super) fn is_publicly_known_key(value: &str) -> bool {
     token::is_published(value.trim_matches(['"', '\'']).trim_start_matches('-'))
 }
 
 /// Whether a signing key was inherited from the example files of Nacos or its images. The generated
 /// key replaces it. A published key on the command line is a deliberate choice, and an error.
 fn is_nacos_default(value: &str, origin: &Origin) -> bool {
-    !matches!(origin, Origin::Flag { .. }) && is_published(value)
+    !matches!(origin, Origin::Flag { .. }) && is_publicly_known_key(value)
 }
 
-/// The warning that a default key of Nacos is ignored.
-pub(super) fn ignored_key(reader: &mut Reader<'_>) -> Option<String> {
+pub(super) fn ignored_key_warning(reader: &mut Reader<'_>) -> Option<String> {
     let (value, origin) = reader.configured(&keys::TOKEN_KEY)?;
     is_nacos_default(&value, &origin).then(|| {
         format!(
@@ -237,7 +236,7 @@ pub(super) fn ignored_key(reader: &mut Reader<'_>) -> Option<String> {
     })
 }
 
-pub(super) fn warning(settings: &Settings) -> Option<String> {
+pub(super) fn auth_warning(settings: &Settings) -> Option<String> {
     let address = external_address(settings).filter(|_| !settings.auth.clients)?;
     Some(format!(
         "nacos.core.auth.enabled=false: authentication is disabled; any client that can \

@@ -1,5 +1,3 @@
-//! Settings of scheduled backups.
-
 use super::Reader;
 use crate::settings::keys;
 use nacre_api::local_admin::schedule::BackupSettings;

@@ -16,9 +16,9 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 const DER_FIRST_BYTE: u8 = 0x30;
 
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Redacted(pub String);
+pub struct RedactedString(pub String);
 
-impl fmt::Debug for Redacted {
+impl fmt::Debug for RedactedString {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("(not shown)")
     }
@@ -39,15 +39,15 @@ pub struct Certificates {
 /// The port's own certificate and its private key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IdentitySource {
-    Files { chain: PathBuf, key: PathBuf, password: Redacted },
-    Store { path: PathBuf, password: Redacted, name: String },
+    Files { chain: PathBuf, key: PathBuf, password: RedactedString },
+    Store { path: PathBuf, password: RedactedString, name: String },
 }
 
 /// The CAs that verify client certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TrustSource {
     File(PathBuf),
-    Store { path: PathBuf, password: Redacted },
+    Store { path: PathBuf, password: RedactedString },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,12 +94,13 @@ impl Certificates {
         match &self.local_identity {
             IdentitySource::Files { chain, key, password } => {
                 let certificates =
-                    tls::certificates(&files.local_identity).map_err(with_path(chain))?;
-                Identity::from_files(certificates, &files.key, &password.0).map_err(with_path(key))
+                    tls::certificates(&files.local_identity).map_err(add_path_context(chain))?;
+                Identity::from_files(certificates, &files.key, &password.0)
+                    .map_err(add_path_context(key))
             }
             IdentitySource::Store { path, password, name } => {
                 Identity::from_store(&files.local_identity, &password.0, name)
-                    .map_err(with_path(path))
+                    .map_err(add_path_context(path))
             }
         }
     }
@@ -119,10 +120,10 @@ impl Certificates {
     ) -> Result<Vec<CertificateDer<'static>>, String> {
         match &self.trusted {
             Some(TrustSource::File(path)) => {
-                tls::certificates(&files.trusted).map_err(with_path(path))
+                tls::certificates(&files.trusted).map_err(add_path_context(path))
             }
             Some(TrustSource::Store { path, password }) => {
-                tls::load_trust_store(&files.trusted, &password.0).map_err(with_path(path))
+                tls::load_trust_store(&files.trusted, &password.0).map_err(add_path_context(path))
             }
             None => Err("client certificates are required, but no CA is configured".to_owned()),
         }
@@ -174,13 +175,13 @@ impl Certificates {
     }
 }
 
-fn with_path<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> String {
+fn add_path_context<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> String {
     move |error| format!("{}: {error}", path.display())
 }
 
 /// Reads a file: text is converted to UTF-8, binary content is unchanged.
 fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let bytes = read_bounded(path).map_err(|error| with_path(path)(error.to_string()))?;
+    let bytes = read_bounded(path).map_err(|error| add_path_context(path)(error.to_string()))?;
     match bytes.first() {
         Some(&DER_FIRST_BYTE) => Ok(bytes),
         // Java key stores are rejected later, with a specific error.

@@ -1,7 +1,7 @@
 //! Settings of a cluster: its members, which of them this node is, and the secret they share.
 
 use super::inventory::{IgnoreReason, IgnoredSetting};
-use super::{Reader, Settings, Sources, members, resolve};
+use super::{Reader, Settings, Sources, members, resolve_host};
 use crate::settings::keys;
 use crate::settings::source::{NOT_SHOWN, Origin, SettingError};
 use crate::settings::text::{self, read_bounded};
@@ -105,7 +105,7 @@ pub(super) fn read(
         return None;
     }
     let own = own_address(reader, &members, settings);
-    let secret = secret(reader);
+    let secret = read_cluster_secret(reader);
     let secret = match secret {
         Some(Ok(secret)) => secret,
         Some(Err(())) => return None,
@@ -194,7 +194,7 @@ fn member_list(
 }
 
 /// The member list files that differ from the list in use.
-pub(super) fn unused_lists(
+pub(super) fn unused_member_lists(
     reader: &mut Reader<'_>,
     sources: &Sources,
     settings: &Settings,
@@ -237,7 +237,7 @@ fn own_address(
                 false => at.ip() == ip,
             })
         };
-        member_port.parse() == Ok(port) && resolve(host).into_iter().any(listens)
+        member_port.parse() == Ok(port) && resolve_host(host).into_iter().any(listens)
     };
     let mut matches = members.iter().filter(is_own);
     match (matches.next(), matches.next()) {
@@ -266,7 +266,7 @@ fn secret_file(reader: &mut Reader<'_>) -> Option<PathBuf> {
 }
 
 /// Reads the cluster secret; `None` if none is set, `Err` if it is invalid.
-fn secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
+fn read_cluster_secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
     let (text, key, value, origin) = match reader.configured(&keys::CLUSTER_SECRET_FILE) {
         Some((path, origin)) if !path.is_empty() => match read_secret(Path::new(&path)) {
             Ok(text) => (text, &keys::CLUSTER_SECRET_FILE, path, origin),

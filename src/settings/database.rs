@@ -33,10 +33,10 @@ const SERVER_KEYS: [[&Key; 3]; 4] = [
 
 /// Reads the external database's settings; `None` if the embedded store is used.
 pub(super) fn read(reader: &mut Reader<'_>, reads_configs: bool) -> Option<DatabaseSettings> {
-    let (platform, origin) = platform(reader)?;
+    let (platform, origin) = read_platform(reader)?;
     let mut targets = Vec::new();
     for keys in SERVER_KEYS.into_iter().take(reader.integer(&keys::DB_NUM) as usize) {
-        match target(reader, platform, keys) {
+        match read_targets(reader, platform, keys) {
             Some(parsed) => targets.extend(parsed),
             None => {
                 let reason = format!("missing database URL: set {}", keys[0].name);
@@ -118,7 +118,7 @@ pub(super) fn variable_warnings(
     })
 }
 
-fn platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {
+fn read_platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {
     let mut selected = None;
     for key in [&keys::DATASOURCE_OLD, &keys::DATASOURCE] {
         let Some((value, origin)) = reader.configured(key) else { continue };
@@ -137,7 +137,7 @@ fn platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {
 
 /// Parses the servers of one JDBC URL; `None` if the URL is unset. User and password default to
 /// those of the first URL.
-fn target(
+fn read_targets(
     reader: &mut Reader<'_>,
     platform: Platform,
     [url_key, user, password]: [&'static Key; 3],

@@ -1,6 +1,4 @@
-//! Settings of DNS.
-
-use super::{Reader, Settings, resolve};
+use super::{Reader, Settings, resolve_host};
 use crate::settings::keys::{self, Key};
 use nacre_dns::Zone;
 use nacre_dns::limits::{UPSTREAM_TIMEOUT, UPSTREAMS_MAX};
@@ -24,7 +22,7 @@ const PRIVATE_NETWORKS: [&str; 5] =
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre_dns::DnsSettings> {
     let as_nacos = reader.flag(&keys::DNS_AS_NACOS);
     let listen = listen_addresses(reader, settings, as_nacos)?;
-    let mut networks = list(reader, &keys::DNS_NETWORKS, Network::parse);
+    let mut networks = read_list(reader, &keys::DNS_NETWORKS, Network::parse);
     if as_nacos && networks.is_empty() {
         networks.extend(PRIVATE_NETWORKS.into_iter().filter_map(Network::parse));
     }
@@ -48,7 +46,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre
 }
 
 /// The warning that Nacos' keys expose a namespace which otherwise requires authentication.
-pub(super) fn warning(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
+pub(super) fn exposure_warning(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
     let dns = settings.dns.as_ref().filter(|_| has_access_control(settings))?;
     let address = dns.listen.iter().find(|address| !address.ip().is_loopback())?;
     let is_implicit =
@@ -107,7 +105,7 @@ fn read_zone(reader: &mut Reader<'_>) -> Option<Zone> {
 }
 
 /// Parses a list setting, and reports the first invalid entry.
-fn list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>) -> Vec<T> {
+fn read_list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>) -> Vec<T> {
     let (value, origin) = reader.text(key);
     let parts = list::words(&value);
     match parts.map(|part| read(part).ok_or(part)).collect() {
@@ -125,7 +123,7 @@ fn list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>)
 fn namespaces(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> Option<Vec<String>> {
     let fits = |name: &str| name.len() <= LABEL_BYTES_MAX;
     let mut listed =
-        list(reader, &keys::DNS_NAMESPACES, |name| fits(name).then(|| name.to_owned()));
+        read_list(reader, &keys::DNS_NAMESPACES, |name| fits(name).then(|| name.to_owned()));
     if as_nacos && listed.is_empty() {
         listed.push(reader.text(&keys::DNS_NAMESPACE).0);
     }
@@ -153,11 +151,11 @@ fn read_upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketA
                 Some((host, port)) => (host, port.parse().ok()?),
                 None => (part, UPSTREAM_PORT),
             };
-            Some(resolve(host).into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
+            Some(resolve_host(host).into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
         })
     };
     let mut key = &keys::DNS_UPSTREAM;
-    let (mut upstreams, mut fallbacks) = (list(reader, key, read), Vec::new());
+    let (mut upstreams, mut fallbacks) = (read_list(reader, key, read), Vec::new());
     if reader.flag(&keys::DNS_FORWARD) {
         key = &keys::DNS_FORWARD_SERVERS;
         let servers = reader.text(key).0;

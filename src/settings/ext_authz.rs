@@ -1,5 +1,3 @@
-//! Reads and checks the settings of a policy service.
-
 use super::Reader;
 use crate::settings::keys;
 use nacre_auth::ext_authz::{Address, ExtAuthzSettings};
@@ -13,7 +11,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<ExtAuthzSettings> {
     if address.is_empty() {
         return None;
     }
-    let trust = || super::auth::trust(reader, &keys::EXT_AUTHZ_AUTHORITIES);
+    let trust = || super::auth::trust_roots(reader, &keys::EXT_AUTHZ_AUTHORITIES);
     let address = match Address::parse(address.trim(), trust) {
         Ok(address) => address,
         Err(reason) => {

@@ -28,7 +28,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> FunctionMode {
 pub(super) fn warnings(reader: &mut Reader<'_>, mode: FunctionMode) -> Vec<String> {
     let mut warnings = Vec::new();
     for (key, module) in SWITCHES.into_iter().filter(|(_, module)| !mode.serves(*module)) {
-        if reader.configured(key).is_some_and(|(value, _)| keys::flag(&value) != Some(false)) {
+        if reader.configured(key).is_some_and(|(value, _)| keys::parse_bool(&value) != Some(false))
+        {
             warnings.push(format!("{} is ignored: {}", key.name, module.disabled_message()));
         }
     }

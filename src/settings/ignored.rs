@@ -15,10 +15,13 @@ pub(super) fn warnings(
     settings: &Settings,
 ) -> Vec<String> {
     let layers = reader.layers;
-    let unknown = layers.unknown().into_iter().map(|(name, value)| match keys::nearest(name) {
-        Some(near) => format!("{} (nearest: {near})", escape_invisible(&value.printable(name))),
-        None => escape_invisible(&value.printable(name)),
-    });
+    let unknown =
+        layers.unknown_names().into_iter().map(|(name, value)| match keys::nearest_key(name) {
+            Some(near) => {
+                format!("{} (nearest: {near})", escape_invisible(&value.redacted_name(name)))
+            }
+            None => escape_invisible(&value.redacted_name(name)),
+        });
     let causes = [
         ("unknown keys are ignored:", unknown.collect()),
         (
@@ -27,7 +30,7 @@ pub(super) fn warnings(
         ),
         (
             "unsupported features are ignored:",
-            layers.unsupported().into_iter().map(str::to_owned).collect(),
+            layers.unsupported_features().into_iter().map(str::to_owned).collect(),
         ),
         (
             "values contain invisible characters, such as no-break spaces:",
@@ -48,9 +51,9 @@ pub(super) fn warnings(
     warnings.extend(settings.inventory.ignored.iter().filter_map(override_or_file_warning));
     warnings.extend(standalone_warning(reader, settings));
     warnings.extend(ignored_mode_warning(sources, settings));
-    warnings.extend(auth::ignored_key(reader));
-    warnings.extend(super::ldap::ignored_template(reader, settings));
-    warnings.extend(plugins::unknown_control(reader));
+    warnings.extend(auth::ignored_key_warning(reader));
+    warnings.extend(super::ldap::ignored_template_warning(reader, settings));
+    warnings.extend(plugins::unknown_control_plugin_warning(reader));
     warnings
 }
 
@@ -89,7 +92,7 @@ fn override_or_file_warning(
 fn ignored_mode_warning(sources: &Sources, settings: &Settings) -> Option<String> {
     let (_, mode) = sources.environment.iter().find(|(name, _)| name == image::MODE)?;
     let opposite = if settings.cluster.is_some() { "standalone" } else { "cluster" };
-    (mode == opposite && image::conf(&sources.environment).is_none()).then(|| {
+    (mode == opposite && image::conf_directory(&sources.environment).is_none()).then(|| {
         let (variable, home, key) = (image::MODE, image::HOME, keys::STANDALONE.name);
         format!("{variable}={mode} is ignored: it applies only if {home} is set; use {key}")
     })

@@ -14,13 +14,13 @@ pub const HOME: &str = "NACRE_HOME";
 pub const MODE: &str = "MODE";
 
 /// The directory with `application.properties` and `cluster.conf`, in the image.
-pub fn conf(environment: &[(String, String)]) -> Option<PathBuf> {
+pub fn conf_directory(environment: &[(String, String)]) -> Option<PathBuf> {
     let (_, home) = environment.iter().find(|(name, home)| name == HOME && !home.is_empty())?;
     Some(PathBuf::from(home).join("conf"))
 }
 
 /// The value of `nacos.standalone` for a mode. Other words are passed on, to be rejected there.
-pub fn standalone(mode: &str) -> &str {
+pub fn standalone_value(mode: &str) -> &str {
     match mode.trim() {
         "standalone" => "true",
         "cluster" => "false",
@@ -32,7 +32,7 @@ pub fn standalone(mode: &str) -> &str {
 ///
 /// Kubernetes itself sets the host and the port for a service named mysql, so a URL is built only
 /// if the name of the database is set.
-pub fn database(environment: &[(String, String)]) -> Vec<(String, &'static str, String)> {
+pub fn database_settings(environment: &[(String, String)]) -> Vec<(String, &'static str, String)> {
     let get = |name: &str| {
         let found =
             environment.iter().find(|(variable, value)| variable == name && !value.is_empty());
@@ -68,7 +68,7 @@ pub fn database(environment: &[(String, String)]) -> Vec<(String, &'static str, 
 }
 
 /// Returns true if a variable that is not a known key is meant for Nacos or its images. `has_url`
-/// is true if [`database`] has built a URL from the variables.
+/// is true if [`database_settings`] has built a URL from the variables.
 pub fn is_nacos_variable(name: &str, value: &str, has_url: bool) -> bool {
     const PREFIXES: [&str; 12] = [
         "DB_POOL_",
@@ -100,7 +100,7 @@ mod tests {
     fn database_url_is_built_from_variables() {
         let url = |variables: &[(&str, &str)]| {
             let owned = variables.iter().map(|(name, value)| (name.to_string(), value.to_string()));
-            let settings = database(&owned.collect::<Vec<_>>());
+            let settings = database_settings(&owned.collect::<Vec<_>>());
             settings.into_iter().find(|(_, key, _)| *key == "db.url.0").map(|(.., url)| url)
         };
         let (host, name) = (("MYSQL_SERVICE_HOST", "db"), ("MYSQL_SERVICE_DB_NAME", "nacos"));
@@ -110,6 +110,9 @@ mod tests {
         assert_eq!(all.as_deref(), Some("jdbc:mysql://db:3307/nacos?useSSL=true"));
         assert_eq!(url(&[host, ("MYSQL_SERVICE_PORT", "3306")]), None, "set by Kubernetes");
         let user = [("MYSQL_SERVICE_USER".to_owned(), "me".to_owned())];
-        assert_eq!(database(&user), [("MYSQL_SERVICE_USER".into(), "db.user.0", "me".to_owned())]);
+        assert_eq!(
+            database_settings(&user),
+            [("MYSQL_SERVICE_USER".into(), "db.user.0", "me".to_owned())]
+        );
     }
 }

@@ -1,10 +1,11 @@
 //! Accounts for every setting: its effective value and source, or the reason why it is ignored.
 
 use super::keys::{self, Key, KeyLookup};
-use super::source::{Assignment, Layers, NOT_SHOWN, Origin};
+use super::source::{Assignment, NOT_SHOWN, Origin, SettingLayers};
 use std::fmt;
 
-/// (key name fragment, prerequisite for such keys to have an effect). The first match applies.
+/// Pairs of a key name fragment and the prerequisite for such keys to take effect. The first match
+/// applies.
 const PREREQUISITES: &[(&str, &str)] = &[
     ("tls.trust", "nacos.remote.server.rpc.tls.enableTls=true and .mutualAuthEnable=true"),
     ("rpc.tls.", "nacos.remote.server.rpc.tls.enableTls=true"),
@@ -78,7 +79,8 @@ pub enum IgnoreReason {
         is_default: bool,
     },
     Empty,
-    /// Another assignment wins. `conflicts`: it has a different value in the same kind of source.
+    /// Another assignment takes precedence. `conflicts` is true if it has a different value in the
+    /// same kind of source.
     Overridden {
         by: Origin,
         conflicts: bool,
@@ -105,14 +107,14 @@ impl fmt::Display for IgnoreReason {
 
 impl Inventory {
     /// Call this after all features have read their keys, because unread keys count as inactive.
-    pub(super) fn new(layers: &Layers) -> Self {
+    pub(super) fn new(layers: &SettingLayers) -> Self {
         let active = keys::USED.iter().filter(|key| layers.is_active(key));
         let effective = active.filter_map(|key| effective_setting(layers, key)).collect();
         let ignored = layers.assignments().into_iter().filter_map(|assignment| {
             let reason = ignore_reason(layers, assignment)?;
             let Assignment { name, value: given, .. } = assignment;
             Some(IgnoredSetting {
-                name: given.printable(name),
+                name: given.redacted_name(name),
                 origin: given.origin.clone(),
                 reason,
             })
@@ -130,8 +132,9 @@ impl Inventory {
     }
 }
 
-fn effective_setting(layers: &Layers, key: &Key) -> Option<EffectiveSetting> {
-    let configured = layers.peek(key).ok().flatten().filter(|(value, _)| !is_published(key, value));
+fn effective_setting(layers: &SettingLayers, key: &Key) -> Option<EffectiveSetting> {
+    let configured =
+        layers.peek(key).ok().flatten().filter(|(value, _)| !is_publicly_known_key(key, value));
     let (value, origin) = match configured {
         Some((value, origin)) if key.is_sensitive(&value) || layers.has_joined_line(&origin) => {
             (NOT_SHOWN.to_owned(), origin)
@@ -143,16 +146,16 @@ fn effective_setting(layers: &Layers, key: &Key) -> Option<EffectiveSetting> {
     Some(EffectiveSetting { key: key.name, value, origin })
 }
 
-fn is_published(key: &Key, value: &str) -> bool {
-    key.name == keys::TOKEN_KEY.name && super::auth::is_published(value)
+fn is_publicly_known_key(key: &Key, value: &str) -> bool {
+    key.name == keys::TOKEN_KEY.name && super::auth::is_publicly_known_key(value)
 }
 
-fn ignore_reason(layers: &Layers, assignment: &Assignment) -> Option<IgnoreReason> {
+fn ignore_reason(layers: &SettingLayers, assignment: &Assignment) -> Option<IgnoreReason> {
     let value = layers.resolve(&assignment.value.raw).unwrap_or_default();
     let key = match assignment.lookup {
         KeyLookup::Used { key, .. } => key,
         KeyLookup::Unknown => return Some(IgnoreReason::Unknown),
-        KeyLookup::Unsupported(name, _) if layers.unsupported().contains(&name) => {
+        KeyLookup::Unsupported(name, _) if layers.unsupported_features().contains(&name) => {
             return Some(IgnoreReason::Unsupported);
         }
         KeyLookup::Unsupported(..) | KeyLookup::Tolerated(_) => {
@@ -175,7 +178,7 @@ fn ignore_reason(layers: &Layers, assignment: &Assignment) -> Option<IgnoreReaso
         let is_default = value.is_empty() || value.eq_ignore_ascii_case(key.default);
         return Some(IgnoreReason::Inactive { requires, is_default });
     }
-    if is_published(key, &value) {
+    if is_publicly_known_key(key, &value) {
         return Some(IgnoreReason::PublishedKey);
     }
     value.is_empty().then_some(IgnoreReason::Empty)

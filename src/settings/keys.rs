@@ -9,13 +9,12 @@ mod suggest;
 mod value_type;
 
 pub use newer::NEWER;
-pub use suggest::nearest;
-pub use value_type::{ValueType, flag};
+pub use suggest::nearest_key;
+pub use value_type::{ValueType, parse_bool};
 
 use crate::settings::text::is_invisible;
 use reference::{IGNORED_PREFIXES, TOLERATED, UNSUPPORTED};
 
-/// A supported settings key.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Key {
     pub name: &'static str,
@@ -54,7 +53,7 @@ impl Key {
     }
 }
 
-/// A day, the maximum of all timers.
+/// One day, the maximum of all timer settings.
 const DAY_MS: u64 = 86_400_000;
 
 const fn ms(min: u64, max: u64) -> ValueType {
@@ -683,7 +682,7 @@ pub fn lookup(name: &str) -> KeyLookup {
     let lower = name.to_ascii_lowercase();
     // A misspelt key that has an effect must not be accepted because of its prefix.
     if IGNORED_PREFIXES.iter().any(|prefix| lower.starts_with(prefix))
-        && suggest::misspelling_of(name).is_none()
+        && suggest::intended_key(name).is_none()
     {
         return KeyLookup::Tolerated(None);
     }
@@ -704,7 +703,7 @@ pub fn is_auth_key(name: &str) -> bool {
     // Unknown keys of the OIDC plugin are exempt, because earlier releases accepted them.
     let is_oidc = name.to_ascii_lowercase().starts_with("nacos.core.auth.plugin.oidc.");
     let is_below = !is_oidc && relaxed_name(name).starts_with(&relaxed_name(ROOT));
-    is_below || suggest::misspelling_of(name).is_some_and(|key| key.starts_with(ROOT))
+    is_below || suggest::intended_key(name).is_some_and(|key| key.starts_with(ROOT))
 }
 
 /// Whether an unknown variable was meant for this server; clients and images use `NACOS_` too.
@@ -714,7 +713,7 @@ pub fn is_misspelt_variable(name: &str) -> bool {
     is_plugin
         || ["DB_URL_", "DB_USER_", "DB_PASSWORD_"].into_iter().any(is_indexed)
         || name.starts_with("NACOS_")
-            && (is_auth_key(name) || suggest::misspelling_of(name).is_some())
+            && (is_auth_key(name) || suggest::intended_key(name).is_some())
 }
 
 /// Normalizes a name for comparison: lower case, without separators and invisible characters.

@@ -1,5 +1,3 @@
-//! Settings of the connection to Kubernetes.
-
 use super::{Module, Reader, Settings, Sources};
 use crate::settings::keys::{self, Key};
 use nacre_kubernetes::{
@@ -16,7 +14,7 @@ pub(super) fn read(
     settings: &Settings,
 ) -> Option<nacre_kubernetes::SyncSettings> {
     let (import, export) = match settings.serves(Module::Naming) {
-        true => (import(reader, settings), export(reader)),
+        true => (read_import(reader, settings), read_export(reader)),
         false => (None, None),
     };
     let resources = explicit_namespaces(reader, &keys::KUBERNETES_RESOURCES);
@@ -32,7 +30,7 @@ pub(super) fn read(
     Some(nacre_kubernetes::SyncSettings { access, import, export, resources, metadata_units_max })
 }
 
-fn import(reader: &mut Reader<'_>, settings: &Settings) -> Option<ImportSettings> {
+fn read_import(reader: &mut Reader<'_>, settings: &Settings) -> Option<ImportSettings> {
     let as_nacos = reader.flag(&keys::KUBERNETES_AS_NACOS);
     if !reader.flag(&keys::KUBERNETES) && !as_nacos {
         return None;
@@ -51,7 +49,7 @@ fn import(reader: &mut Reader<'_>, settings: &Settings) -> Option<ImportSettings
     })
 }
 
-fn export(reader: &mut Reader<'_>) -> Option<ExportSettings> {
+fn read_export(reader: &mut Reader<'_>) -> Option<ExportSettings> {
     let namespaces = explicit_namespaces(reader, &keys::KUBERNETES_PUBLISH)?.explicit().clone();
     let (owner, origin) = reader.text(&keys::KUBERNETES_OWNER);
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';

@@ -11,8 +11,8 @@ use std::time::Duration;
 const NAME: &str = "{0}";
 
 pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
-    let servers = servers(reader, &keys::LDAP_URL);
-    let referral_servers = self::servers(reader, &keys::LDAP_REFERRALS);
+    let servers = read_servers(reader, &keys::LDAP_URL);
+    let referral_servers = self::read_servers(reader, &keys::LDAP_REFERRALS);
     let start_tls = reader.flag(&keys::LDAP_START_TLS);
     let uses_tls =
         start_tls || !referral_servers.is_empty() || servers.iter().any(|server| server.is_ldaps);
@@ -20,7 +20,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
         servers,
         referral_servers,
         start_tls,
-        trust: if uses_tls { auth::trust(reader, &keys::LDAP_AUTHORITIES) } else { None },
+        trust: if uses_tls { auth::trust_roots(reader, &keys::LDAP_AUTHORITIES) } else { None },
         template: read_dn_template(reader),
         base: reader.text(&keys::LDAP_BASE).0,
         bind_dn: reader.text(&keys::LDAP_READER).0,
@@ -32,7 +32,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
 }
 
 /// Parses LDAP URLs separated by spaces, as in Java, or by commas.
-fn servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
+fn read_servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
     let (urls, origin) = reader.text(key);
     let listed = list::words(&urls);
     let servers: Option<Vec<_>> = listed.map(Server::parse).collect();
@@ -67,7 +67,10 @@ fn read_dn_template(reader: &mut Reader<'_>) -> Option<String> {
     (!has_search && template.contains(NAME)).then_some(template)
 }
 
-pub(super) fn ignored_template(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
+pub(super) fn ignored_template_warning(
+    reader: &mut Reader<'_>,
+    settings: &Settings,
+) -> Option<String> {
     let is_unused = settings.auth.directory.as_ref()?.template.is_none();
     reader.configured(&keys::LDAP_TEMPLATE).filter(|_| is_unused).map(|_| {
         format!(

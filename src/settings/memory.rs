@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn quotas_have_a_default_and_exceptions() {
+    fn quotas_have_a_default_and_per_namespace_overrides() {
         let parsed = parse_quota("*=1k, dev = 10 ,prod=unlimited,", parse_size).unwrap();
         assert_eq!(
             ["dev", "prod", "x"].map(|namespace| parsed.limit(namespace)),

@@ -1,6 +1,6 @@
 //! Reads and checks the settings of an OpenID provider (`auth.md` 17).
 
-use super::auth::trust;
+use super::auth::trust_roots;
 use super::{Reader, Settings};
 use crate::settings::keys::{self, Key};
 use nacre_auth::oidc::{Algorithm, OidcSettings};
@@ -41,7 +41,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<OidcSettings> {
     let audiences =
         if audience.is_empty() { vec![client_id.clone()] } else { split_list(&audience) };
     let trust = match issuer.starts_with("https:") {
-        true => Some(trust(reader, &keys::OIDC_AUTHORITIES)?),
+        true => Some(trust_roots(reader, &keys::OIDC_AUTHORITIES)?),
         false => None,
     };
     Some(OidcSettings {
@@ -51,7 +51,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<OidcSettings> {
         scope: reader.text(&keys::OIDC_SCOPE).0,
         redirect_uri,
         audiences,
-        algorithms: algorithms(reader),
+        algorithms: read_algorithms(reader),
         name_claim: reader.text(&keys::OIDC_NAME).0,
         roles_claim: reader.text(&keys::OIDC_ROLES).0,
         admin_role: reader.text(&keys::OIDC_ADMIN).0,
@@ -81,7 +81,7 @@ fn read_url(
     None
 }
 
-fn algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
+fn read_algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
     let (text, origin) = reader.text(&keys::OIDC_ALGORITHMS);
     let lookup = |name: &String| {
         let parsed = ALGORITHMS.iter().find(|(lookup, _)| lookup.eq_ignore_ascii_case(name));

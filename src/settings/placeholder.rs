@@ -68,7 +68,7 @@ fn expand_placeholder(
     {
         return expand(&value, find, depth + 1);
     }
-    let (name, default) = split(inside);
+    let (name, default) = split_name_and_default(inside);
     let name = expand(&name.replace("\\:", ":"), find, depth + 1)?;
     match (find(&name), default) {
         (Some(value), _) => expand(&value, find, depth + 1),
@@ -78,7 +78,7 @@ fn expand_placeholder(
 }
 
 /// Splits a placeholder into name and default, at the first colon outside of nested placeholders.
-fn split(inside: &str) -> (&str, Option<&str>) {
+fn split_name_and_default(inside: &str) -> (&str, Option<&str>) {
     let ends = closing_braces(inside);
     let (mut at, mut before) = (0, 0);
     while let Some(byte) = inside.as_bytes().get(at) {
@@ -126,7 +126,7 @@ fn check_size(text: String) -> Result<String, String> {
 mod tests {
     use super::*;
 
-    fn find(name: &str) -> Option<String> {
+    fn lookup_test_value(name: &str) -> Option<String> {
         let value = match name {
             "PORT" => "8849",
             "A" => "${B}",
@@ -175,7 +175,7 @@ mod tests {
             ("", ""),
         ];
         for (text, expected) in cases {
-            assert_eq!(resolve(text, &find).as_deref(), Ok(expected), "{text}");
+            assert_eq!(resolve(text, &lookup_test_value).as_deref(), Ok(expected), "{text}");
         }
     }
 
@@ -184,7 +184,7 @@ mod tests {
         for (text, part) in
             [("${MISSING}", "is not set"), ("${LOOP}", "circular"), ("${DOUBLE}", "exceeds")]
         {
-            let error = resolve(text, &find).unwrap_err();
+            let error = resolve(text, &lookup_test_value).unwrap_err();
             assert!(error.contains(part), "{text}: {error}");
         }
     }
@@ -192,7 +192,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn resolving_arbitrary_text_never_panics(text in r"[${}:\\A-C你]{0,60}") {
-            let _ = resolve(&text, &find);
+            let _ = resolve(&text, &lookup_test_value);
         }
     }
 }

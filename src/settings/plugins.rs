@@ -18,7 +18,7 @@ const EXTENSIONS: [(&str, &str); 3] = [("yml", "yaml"), ("txt", "text"), ("htm",
 const BUILT_IN: &str = "nacos";
 
 /// Returns a warning if the control plugin is unknown. As in Nacos, rate limiting is then disabled.
-pub(super) fn unknown_control(reader: &mut Reader<'_>) -> Option<String> {
+pub(super) fn unknown_control_plugin_warning(reader: &mut Reader<'_>) -> Option<String> {
     let (name, _) = reader.configured(&keys::CONTROL)?;
     let is_known = name.is_empty() || name.eq_ignore_ascii_case(BUILT_IN);
     let key = keys::CONTROL.name;
@@ -31,7 +31,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Plugins {
         encryption: reader.flag(&keys::ENCRYPTION),
         formats: reader.flag(&keys::FORMAT_CHECK),
         imported_types: imported_types(reader),
-        webhook: if settings.serves(Module::Config) { webhook(reader) } else { None },
+        webhook: if settings.serves(Module::Config) { read_webhook(reader) } else { None },
         rules: rules_directory(reader, &settings.data),
     }
 }
@@ -55,13 +55,13 @@ fn imported_types(reader: &mut Reader<'_>) -> Option<Vec<String>> {
     Some(types)
 }
 
-fn webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
+fn read_webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     if !reader.flag(&keys::WEBHOOK) {
         return None;
     }
     // The URL may contain a token, so errors omit it.
     let (url, origin) = reader.text(&keys::WEBHOOK_URL);
-    let trust = || super::auth::trust(reader, &keys::WEBHOOK_AUTHORITIES);
+    let trust = || super::auth::trust_roots(reader, &keys::WEBHOOK_AUTHORITIES);
     let address = match Address::parse(url.trim(), trust) {
         Ok(address) => address,
         Err(reason) => {

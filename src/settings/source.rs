@@ -78,7 +78,7 @@ pub struct RawValue {
 impl RawValue {
     /// Returns `name` for display, without the parts that may be a secret: a value after a wrong
     /// separator, or a value that was wrapped onto its own line.
-    pub fn printable(&self, name: &str) -> String {
+    pub fn redacted_name(&self, name: &str) -> String {
         let is_in_key =
             |it: char| it.is_ascii_alphanumeric() || "._-[]".contains(it) || is_invisible(it);
         let end = name.char_indices().find(|(_, character)| !is_in_key(*character));
@@ -99,7 +99,6 @@ impl RawValue {
 
 #[derive(Debug)]
 pub struct Assignment {
-    /// The name as written.
     pub name: String,
     pub lookup: KeyLookup,
     pub value: RawValue,
@@ -111,12 +110,13 @@ const FLAG_LAYER: u8 = 3;
 
 /// All values of all sources, before they are checked.
 #[derive(Debug, Default)]
-pub struct Layers {
+pub struct SettingLayers {
     values: HashMap<&'static str, RawValue>,
     assignments: Vec<Assignment>,
     /// Keys whose value a feature has read.
     active: RefCell<HashSet<&'static str>>,
-    /// Every name as written, known or not, with its source and raw value; resolves placeholders.
+    /// Every name as written, known or not, with its source and raw value, for resolving
+    /// placeholders.
     names: HashMap<String, (u8, String)>,
     unknown: BTreeMap<String, RawValue>,
     /// Keys of unsupported features. They matter only if their value enables the feature.
@@ -131,7 +131,7 @@ pub struct Layers {
     joined_lines: Vec<usize>,
 }
 
-impl Layers {
+impl SettingLayers {
     pub fn add_file(&mut self, path: &Path, bytes: &[u8]) -> Result<(), String> {
         let text = text::decode(bytes)?;
         let lines = properties::parse(&text.text).map_err(|bad| bad.to_string())?;
@@ -159,8 +159,8 @@ impl Layers {
     /// Adds environment variables: known keys in any Spring spelling, and the rest for
     /// placeholders.
     pub fn add_environment(&mut self, variables: &[(String, String)]) {
-        let is_image = image::conf(variables).is_some();
-        let database = image::database(variables);
+        let is_image = image::conf_directory(variables).is_some();
+        let database = image::database_settings(variables);
         let has_url = database.iter().any(|(_, key, _)| *key == keys::DB_URL.name);
         let mapped: Vec<_> = database.iter().map(|(name, ..)| name.clone()).collect();
         for (name, key, value) in database {
@@ -169,7 +169,7 @@ impl Layers {
         for (name, value) in variables {
             if is_image && name == image::MODE {
                 let origin = Origin::Environment { name: name.clone() };
-                let value = image::standalone(value).to_owned();
+                let value = image::standalone_value(value).to_owned();
                 self.add(ENV_LAYER, keys::STANDALONE.name, value, origin);
             }
             let is_dotted = name.starts_with("nacos.") || name.starts_with("nacre.");
@@ -271,7 +271,7 @@ impl Layers {
     }
 
     /// Unknown names, except those that a placeholder of a used value refers to.
-    pub fn unknown(&self) -> Vec<(&str, &RawValue)> {
+    pub fn unknown_names(&self) -> Vec<(&str, &RawValue)> {
         let referenced = self.referenced_names();
         let unknown = self.unknown.iter().filter(|(name, _)| !referenced.contains(*name));
         unknown.map(|(name, value)| (name.as_str(), value)).collect()
@@ -286,11 +286,11 @@ impl Layers {
         odd.map(|(name, _)| *name).collect()
     }
 
-    pub fn unsupported(&self) -> Vec<&'static str> {
+    pub fn unsupported_features(&self) -> Vec<&'static str> {
         let is_enabled = |(value_type, raw_value): &(ValueType, RawValue)| {
             let value = self.resolve(&raw_value.raw).unwrap_or_default();
             match value_type {
-                ValueType::Flag => keys::flag(&value) == Some(true),
+                ValueType::Flag => keys::parse_bool(&value) == Some(true),
                 _ => !value.is_empty(),
             }
         };
@@ -305,7 +305,7 @@ impl Layers {
         self.peek(key)
     }
 
-    /// As [`Layers::value`], without marking the key as active.
+    /// Like [`SettingLayers::value`], but does not mark the key as active.
     pub fn peek(&self, key: &Key) -> Result<Option<(String, Origin)>, SettingError> {
         let Some(raw_value) = self.values.get(key.name) else { return Ok(None) };
         let value = self.resolve(&raw_value.raw).map_err(|reason| SettingError {
@@ -393,8 +393,8 @@ mod tests {
     use super::*;
     use crate::settings::keys::{AUTH, DATASOURCE, LDAP_PASSWORD, PORT};
 
-    fn layers(file: &str, environment: &[(&str, &str)], flags: &[(&str, &str)]) -> Layers {
-        let mut layers = Layers::default();
+    fn layers(file: &str, environment: &[(&str, &str)], flags: &[(&str, &str)]) -> SettingLayers {
+        let mut layers = SettingLayers::default();
         layers.add_file(Path::new("a.properties"), file.as_bytes()).unwrap();
         let pairs = environment.iter().map(|(name, value)| (name.to_string(), value.to_string()));
         layers.add_environment(&pairs.collect::<Vec<_>>());
@@ -404,7 +404,7 @@ mod tests {
         layers
     }
 
-    fn port(layers: &Layers) -> Option<String> {
+    fn port(layers: &SettingLayers) -> Option<String> {
         layers.value(&PORT).unwrap().map(|(value, _)| value)
     }
 
@@ -478,7 +478,7 @@ mod tests {
             ],
             &[("also.unknown", "1")],
         );
-        let unknown: Vec<_> = layers.unknown().iter().map(|(name, _)| *name).collect();
+        let unknown: Vec<_> = layers.unknown_names().iter().map(|(name, _)| *name).collect();
         let expected = [
             "NACOS_AUTH_ENABLED",
             "NACOS_CONFIG_RETENTION_DAY",
@@ -496,7 +496,7 @@ mod tests {
         let layers = layers("base.port=900\nbase.host=h\nserver.port=${base.port}1", &[], &[]);
         assert_eq!(port(&layers).as_deref(), Some("9001"));
         assert_eq!(
-            layers.unknown().iter().map(|(name, _)| *name).collect::<Vec<_>>(),
+            layers.unknown_names().iter().map(|(name, _)| *name).collect::<Vec<_>>(),
             ["base.host"]
         );
     }

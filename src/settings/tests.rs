@@ -1,8 +1,6 @@
-//! Tests of settings parsing and validation.
-
 use super::*;
 
-fn sources(file: &str, flags: &[(&str, &str)]) -> Sources {
+fn build_sources(file: &str, flags: &[(&str, &str)]) -> Sources {
     let flag =
         |(name, value): &(&str, &str)| (name.to_string(), value.to_string(), format!("-D {name}"));
     Sources {
@@ -14,7 +12,7 @@ fn sources(file: &str, flags: &[(&str, &str)]) -> Sources {
 }
 
 fn read(file: &str) -> Result<Settings, Vec<SettingError>> {
-    Settings::read(&sources(file, &[]))
+    Settings::read(&build_sources(file, &[]))
 }
 
 /// Reads `file`, asserts that it has exactly one error, and returns the message.
@@ -311,7 +309,7 @@ fn reads_external_database_settings() {
 #[test]
 fn reads_member_list_files() {
     let with = |text: &str, file: &str| {
-        let mut sources = sources(file, &[]);
+        let mut sources = build_sources(file, &[]);
         sources.member_files = vec![("conf/cluster.conf".into(), text.to_owned())];
         Settings::read(&sources)
     };
@@ -352,7 +350,7 @@ fn misspelt_auth_key_fails_startup() {
     );
     let text = only_error("nacos.core.auth.plugin.nacos.token.secret=hidden");
     assert!(text.contains("secret.key") && !text.contains("hidden"), "{text}");
-    let mut sources = sources("", &[("nacos.core.auth.enable", "true")]);
+    let mut sources = build_sources("", &[("nacos.core.auth.enable", "true")]);
     sources.environment = vec![("NACOS_AUTH_ENABLED".to_owned(), "true".to_owned())];
     let errors = Settings::read(&sources).unwrap_err();
     let origins: Vec<_> = errors.iter().map(|error| error.origin.to_string()).collect();
@@ -410,7 +408,7 @@ fn ineffective_settings_produce_warnings() {
     assert_eq!(warnings(file), [line]);
     let odd = warnings("nacos.core.auth.ldap.basedc=ou=a\u{A0}b");
     assert!(odd[0].contains("invisible") && odd[0].ends_with("ldap.basedc"), "{odd:?}");
-    let mut sources = sources("", &[]);
+    let mut sources = build_sources("", &[]);
     let options = "-Xmx1g -Dnacos.core.auth.enabled=true";
     sources.environment = vec![("JAVA_OPT".to_owned(), options.to_owned())];
     let warnings = Settings::read(&sources).unwrap().warnings;
@@ -423,7 +421,7 @@ fn ineffective_settings_produce_warnings() {
 #[test]
 fn cpu_quota_limits_default_shards() {
     for (file, shards) in [("", 2), ("nacre.cores=0-2", 3), ("nacre.shards=16", 16)] {
-        let sources = Sources { cpu_limit: Some(2), ..sources(file, &[]) };
+        let sources = Sources { cpu_limit: Some(2), ..build_sources(file, &[]) };
         let cores = Settings::read(&sources).unwrap().cores;
         assert_eq!((cores.len(), cores.is_pinned), (shards, false), "{file}");
     }
@@ -479,7 +477,7 @@ fn malformed_properties_file_is_rejected() {
 
 #[test]
 fn flags_override_the_file() {
-    let sources = sources(
+    let sources = build_sources(
         "server.port=1000\nserver.address=0.0.0.0",
         &[("server.port", "2000"), ("server.address", "127.0.0.1")],
     );
@@ -489,7 +487,7 @@ fn flags_override_the_file() {
 
 #[test]
 fn data_directory_ignores_the_properties_file() {
-    let mut sources = sources("nacre.data=/from/file", &[]);
+    let mut sources = build_sources("nacre.data=/from/file", &[]);
     assert_eq!(Settings::data_directory(&sources), Ok(PathBuf::from("./data")));
     sources.environment = vec![("NACRE_DATA".to_owned(), "/from/environment".to_owned())];
     assert_eq!(Settings::data_directory(&sources), Ok(PathBuf::from("/from/environment")));
@@ -527,7 +525,7 @@ fn parses_health_check_targets_as_networks() {
 
 #[test]
 #[cfg(feature = "xds")]
-fn xds_port_requires_both_switches() {
+fn xds_port_opens_only_if_both_istio_settings_are_enabled() {
     let on = "nacos.extension.naming.istio.enabled=true\nnacos.istio.mcp.server.enabled=true\n";
     let settings = read(on).unwrap();
     assert_eq!(settings.grpc_ports().last().map(|at| at.port()), Some(18_848));
@@ -607,7 +605,7 @@ fn reads_nacos_plugin_settings() {
 
 #[test]
 #[cfg(all(feature = "dns", feature = "kubernetes", feature = "xds"))]
-fn a_function_mode_disables_the_integrations_of_the_other_module() {
+fn function_mode_disables_integrations_of_the_disabled_module() {
     for (value, mode) in [("NAMING", FunctionMode::Naming), ("microservice", FunctionMode::All)] {
         let settings = read(&format!("FUNCTION_MODE={value}")).unwrap();
         assert_eq!((settings.function_mode, settings.warnings.len()), (mode, 0), "{value}");

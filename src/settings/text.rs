@@ -10,7 +10,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Text {
+pub struct DecodedText {
     pub text: String,
     /// Lines that were read as ISO-8859-1, counted from 1.
     pub latin1_lines: Vec<usize>,
@@ -34,7 +34,7 @@ const CONTAINS_NUL: &str =
 const INVALID_UTF16: &str = "invalid UTF-16; save the file as UTF-8";
 const INVALID_UTF32: &str = "invalid UTF-32; save the file as UTF-8";
 
-pub fn decode(bytes: &[u8]) -> Result<Text, String> {
+pub fn decode(bytes: &[u8]) -> Result<DecodedText, String> {
     let (encoding, order, mark) = detect_encoding(bytes);
     let bytes = &bytes[mark..];
     let text = match encoding {
@@ -70,8 +70,8 @@ fn detect_encoding(bytes: &[u8]) -> (Encoding, ByteOrder, usize) {
     }
 }
 
-fn from_unicode(text: String) -> Text {
-    Text { text, latin1_lines: Vec::new() }
+fn from_unicode(text: String) -> DecodedText {
+    DecodedText { text, latin1_lines: Vec::new() }
 }
 
 fn decode_utf16(bytes: &[u8], order: ByteOrder) -> Option<String> {
@@ -93,11 +93,11 @@ fn decode_utf32(bytes: &[u8], order: ByteOrder) -> Option<String> {
 }
 
 /// Decodes invalid UTF-8 line by line, so that one comment in GBK does not affect other lines.
-fn decode_lines(bytes: &[u8]) -> Text {
+fn decode_lines(bytes: &[u8]) -> DecodedText {
     if let Ok(text) = std::str::from_utf8(bytes) {
         return from_unicode(text.to_owned());
     }
-    let mut read = Text::default();
+    let mut read = DecodedText::default();
     let mut number = 1;
     for line in bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {
         match std::str::from_utf8(line) {
@@ -190,7 +190,7 @@ mod tests {
                 assert_eq!(decode(&bytes), Ok(from_unicode(text.to_owned())), "{bytes:x?}");
             }
         }
-        assert_eq!(decode(b""), Ok(Text::default()));
+        assert_eq!(decode(b""), Ok(DecodedText::default()));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::Reader;
 use crate::settings::certificates::{
-    Certificates, ClientAuthMode, IdentitySource, Redacted, TrustSource,
+    Certificates, ClientAuthMode, IdentitySource, RedactedString, TrustSource,
 };
 use crate::settings::keys::{self, Key};
 use crate::settings::source::NOT_SHOWN;
@@ -58,7 +58,7 @@ fn read_grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
 }
 
 fn read_http(reader: &mut Reader<'_>) -> Option<Certificates> {
-    let enabled = reader.configured(&keys::HTTPS).and_then(|(value, _)| keys::flag(&value));
+    let enabled = reader.configured(&keys::HTTPS).and_then(|(value, _)| keys::parse_bool(&value));
     if enabled == Some(false) {
         return None;
     }
@@ -67,7 +67,7 @@ fn read_http(reader: &mut Reader<'_>) -> Option<Certificates> {
         ([Some(chain), Some(key)], _) => {
             reader.layers.deactivate(&[&keys::HTTPS_STORE]);
             (
-                IdentitySource::Files { chain, key, password: Redacted::default() },
+                IdentitySource::Files { chain, key, password: RedactedString::default() },
                 &keys::HTTPS_CHAIN,
             )
         }
@@ -143,8 +143,8 @@ fn reject(reader: &mut Reader<'_>, key: &Key, reason: &str) {
     reader.reject(key, &value, origin, reason.to_owned());
 }
 
-fn read_secret(reader: &mut Reader<'_>, key: &Key) -> Redacted {
-    Redacted(reader.text(key).0)
+fn read_secret(reader: &mut Reader<'_>, key: &Key) -> RedactedString {
+    RedactedString(reader.text(key).0)
 }
 
 /// A file path in Spring's notation; `None` if it is empty.

@@ -12,7 +12,7 @@ const EXTRA_FILE_REASON: &str =
 const PLUGIN_REASON: &str = "Java plugins are not supported";
 
 /// The ignored files in and next to the `conf` directories. `read` is the properties file in use.
-pub fn files(directories: &[PathBuf], read: Option<&Path>) -> Vec<IgnoredSetting> {
+pub fn find_ignored_files(directories: &[PathBuf], read: Option<&Path>) -> Vec<IgnoredSetting> {
     let mut seen: BTreeSet<_> =
         read.and_then(|path| path.canonicalize().ok()).into_iter().collect();
     let mut ignored = Vec::new();
@@ -31,17 +31,17 @@ pub fn files(directories: &[PathBuf], read: Option<&Path>) -> Vec<IgnoredSetting
 fn candidate_files(directory: &Path) -> Vec<PathBuf> {
     let is_jar = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "jar");
     let is_current = directory.as_os_str().is_empty();
-    let mut paths = entries(if is_current { Path::new(".") } else { directory });
+    let mut paths = directory_entries(if is_current { Path::new(".") } else { directory });
     paths.retain(|path| !is_jar(path));
     if let Some(home) = directory.parent().filter(|_| directory.ends_with("conf")) {
         // The Nacos images before 2.2 read `init.d/custom.properties`.
-        paths.extend(entries(&home.join("init.d")));
-        paths.extend(entries(&home.join("plugins")).into_iter().filter(is_jar));
+        paths.extend(directory_entries(&home.join("init.d")));
+        paths.extend(directory_entries(&home.join("plugins")).into_iter().filter(is_jar));
     }
     paths
 }
 
-fn entries(directory: &Path) -> Vec<PathBuf> {
+fn directory_entries(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
     paths.sort_unstable();

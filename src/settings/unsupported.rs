@@ -26,17 +26,17 @@ pub(super) fn reject_yaml(path: &Path) -> Result<(), Vec<SettingError>> {
 /// Rejects unknown authentication keys, so that a typo cannot disable authentication.
 pub(super) fn reject_unknown_auth_keys(reader: &mut Reader<'_>) {
     let layers = reader.layers;
-    for (name, raw_value) in layers.unknown() {
+    for (name, raw_value) in layers.unknown_names() {
         if !keys::is_auth_key(name) {
             continue;
         }
-        let near = match keys::nearest(name) {
+        let near = match keys::nearest_key(name) {
             Some(near) => format!("the nearest is {near}"),
             None => "see nacre --help for valid keys".to_owned(),
         };
-        let is_plain = keys::flag(raw_value.raw.trim()).is_some();
+        let is_plain = keys::parse_bool(raw_value.raw.trim()).is_some();
         reader.push_error(SettingError {
-            key: raw_value.printable(name),
+            key: raw_value.redacted_name(name),
             value: if is_plain { raw_value.raw.clone() } else { NOT_SHOWN.to_owned() },
             origin: raw_value.origin.clone(),
             reason: format!("unknown authentication key; {near}"),
@@ -62,7 +62,7 @@ fn reject_missing_features(reader: &mut Reader<'_>) {
         for key in switches {
             let configured = reader.configured(key).filter(|(value, _)| !value.is_empty());
             if let Some((value, origin)) =
-                configured.filter(|(it, _)| keys::flag(it) != Some(false))
+                configured.filter(|(it, _)| keys::parse_bool(it) != Some(false))
             {
                 let reason = format!("this build lacks the Cargo feature '{feature}'");
                 reader.reject(key, &value, origin, reason);

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct XdsSettings {
-    /// Addresses of the dedicated port, on the hosts of the gRPC port; empty if it is off.
+    /// Addresses of the dedicated xDS port, on the hosts of the gRPC port; empty if it is disabled.
     pub addresses: Vec<SocketAddr>,
     pub domain: String,
     /// Streams without credentials from these networks may read `namespaces`.
@@ -44,13 +44,13 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
     let addresses = hosts.map(|at| SocketAddr::new(at.ip(), port)).collect();
     let (networks_key, namespaces_key) = (&keys::XDS_NETWORKS, &keys::XDS_NAMESPACES);
     let namespace = |id: &str| (!id.contains('*')).then(|| id.to_owned());
-    let networks = paired_list(reader, networks_key, namespaces_key, Network::parse);
-    let namespaces = paired_list(reader, namespaces_key, networks_key, namespace);
+    let networks = read_paired_list(reader, networks_key, namespaces_key, Network::parse);
+    let namespaces = read_paired_list(reader, namespaces_key, networks_key, namespace);
     XdsSettings { addresses, domain, networks, namespaces }
 }
 
 /// Reads a comma-separated list that is valid only together with the key `required`.
-fn paired_list<T>(
+fn read_paired_list<T>(
     reader: &mut Reader<'_>,
     key: &Key,
     required: &Key,

@@ -9,12 +9,12 @@ const TYPO_EDITS_MAX: usize = 2;
 const TYPO_CHARACTERS_MIN: usize = 8;
 
 /// The known key with the most similar name; `None` if less than half of it matches.
-pub fn nearest(name: &str) -> Option<&'static str> {
+pub fn nearest_key(name: &str) -> Option<&'static str> {
     let tolerated = TOLERATED.iter().chain(UNSUPPORTED).map(|(name, _)| (*name, *name));
     closest_name(name, supported_names().chain(tolerated)).map(|(_, key)| key)
 }
 
-pub fn misspelling_of(name: &str) -> Option<&'static str> {
+pub fn intended_key(name: &str) -> Option<&'static str> {
     let (edits, key) = closest_name(name, supported_names())?;
     let is_typo =
         edits <= TYPO_EDITS_MAX && relaxed_name(name).chars().count() >= TYPO_CHARACTERS_MIN;
@@ -60,20 +60,20 @@ mod tests {
             ("nacos.plugin.auth.tpye", "nacos.core.auth.system.type"),
             ("nacos.config.cache.typ", "nacos.config.cache.type"),
         ] {
-            assert_eq!(nearest(name), Some(key), "{name}");
+            assert_eq!(nearest_key(name), Some(key), "{name}");
         }
         for name in ["", "x", "my.database.host", "server", &"n".repeat(100_000)] {
-            assert_eq!(nearest(name), None, "{name}");
+            assert_eq!(nearest_key(name), None, "{name}");
         }
     }
 
     #[test]
     fn detects_misspellings() {
         for name in ["nacos.core.auth.enable", "NACOS_AUTH_ENABLED", "nacos.sever.main.port"] {
-            assert!(misspelling_of(name).is_some(), "{name}");
+            assert!(intended_key(name).is_some(), "{name}");
         }
         for name in ["nacos.core.auth.on", "nacos.config.cache.typ", "port", "db.url.0"] {
-            assert_eq!(misspelling_of(name), None, "{name}");
+            assert_eq!(intended_key(name), None, "{name}");
         }
     }
 }

@@ -1,5 +1,3 @@
-//! The types and ranges of values.
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueType {
     Flag,
@@ -24,7 +22,7 @@ impl ValueType {
             ValueType::Integer { min, max, unit } => format!("whole {unit}, {min} to {max}"),
             ValueType::Ratio => "a number from 0 to 1".to_owned(),
             ValueType::OneOf(words) => {
-                let choices: Vec<_> = words.iter().map(|word| quoted(word)).collect();
+                let choices: Vec<_> = words.iter().map(|word| quote(word)).collect();
                 format!("one of {}", choices.join(", "))
             }
             ValueType::Text(what) => what.to_owned(),
@@ -37,7 +35,7 @@ impl ValueType {
 
     pub fn accepts(self, value: &str) -> bool {
         match self {
-            ValueType::Flag => flag(value).is_some(),
+            ValueType::Flag => parse_bool(value).is_some(),
             ValueType::Integer { min, max, .. } => {
                 value.parse::<u64>().is_ok_and(|number| (min..=max).contains(&number))
             }
@@ -50,12 +48,12 @@ impl ValueType {
     }
 }
 
-fn quoted(word: &str) -> &str {
+fn quote(word: &str) -> &str {
     if word.is_empty() { "\"\"" } else { word }
 }
 
 /// Parses a boolean with the words that Spring accepts.
-pub fn flag(value: &str) -> Option<bool> {
+pub fn parse_bool(value: &str) -> Option<bool> {
     match value.to_ascii_lowercase().as_str() {
         "true" | "on" | "yes" | "1" => Some(true),
         "false" | "off" | "no" | "0" => Some(false),
