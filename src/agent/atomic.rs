@@ -18,19 +18,17 @@ const ACL_XATTR: &str = "system.posix_acl_access";
 /// Linux' limit for any extended attribute.
 const ACL_BYTES_MAX: usize = 64 << 10;
 
-/// The mode and owner of a file. Unspecified ones are copied from the replaced file.
+/// The mode and owner of a file. Unset fields are copied from the replaced file.
 #[derive(Debug, Clone, Copy)]
 pub struct Attributes {
     pub mode: Option<u32>,
     pub owner: Option<(u32, u32)>,
 }
 
-/// The content and the attributes that a file should get.
 pub struct Replacement {
     pub target: PathBuf,
     content: Vec<u8>,
     requested: Attributes,
-    /// The attributes of the replaced file.
     old: Attributes,
 }
 
@@ -53,15 +51,15 @@ pub fn sibling_path(target: &Path, prefix: &str) -> PathBuf {
     target.with_file_name(name)
 }
 
-/// Follows symbolic links, also to a missing file, so that the file is replaced and not the link.
+/// Resolves symbolic links, even dangling ones, so that the file is replaced and not the link.
 pub fn resolve(path: &Path) -> io::Result<PathBuf> {
     match fs::canonicalize(path) {
         // A symlink loop yields an error other than `NotFound`, so the recursion ends.
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let path = std::path::absolute(path)?;
             match (fs::read_link(&path), path.file_name()) {
-                (Ok(target), _) => resolve(&directory(&path).join(target)),
-                (_, Some(name)) => Ok(resolve(directory(&path))?.join(name)),
+                (Ok(target), _) => resolve(&parent_dir(&path).join(target)),
+                (_, Some(name)) => Ok(resolve(parent_dir(&path))?.join(name)),
                 _ => Ok(path),
             }
         }
@@ -69,7 +67,7 @@ pub fn resolve(path: &Path) -> io::Result<PathBuf> {
     }
 }
 
-pub fn directory(path: &Path) -> &Path {
+pub fn parent_dir(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
 }
 
@@ -93,7 +91,7 @@ impl Replacement {
     }
 
     pub fn write(&self) -> io::Result<PreparedFile> {
-        let (target, directory) = (self.target.clone(), directory(&self.target));
+        let (target, directory) = (self.target.clone(), parent_dir(&self.target));
         fs::create_dir_all(directory)?;
         let mut options = File::options();
         options.write(true).mode(0o600);
@@ -158,7 +156,7 @@ fn temporary_path(target: &Path) -> PathBuf {
 impl PreparedFile {
     /// Replaces the target. Returns the directory, whose sync makes the replacement durable.
     pub fn commit(self) -> io::Result<File> {
-        let directory = File::open(directory(&self.target))?;
+        let directory = File::open(parent_dir(&self.target))?;
         let name = match self.name {
             Some(name) => name,
             None => {
@@ -188,11 +186,11 @@ impl Drop for TempPath {
 pub fn remove_leftovers(target: &Path) {
     let Ok(target) = resolve(target) else { return };
     let name = target.file_name().unwrap_or_default().as_encoded_bytes();
-    for entry in fs::read_dir(directory(&target)).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(parent_dir(&target)).into_iter().flatten().flatten() {
         let other = entry.file_name();
         let rest = other.as_encoded_bytes().strip_prefix(TEMPORARY_PREFIX.as_bytes());
         let suffix = rest.and_then(|rest| rest.get(TEMPORARY_DIGITS + 1..)?.strip_prefix(name));
-        // Release 0.1.0c wrote no suffix.
+        // Temporary files of release 0.1.0c have no suffix.
         if suffix.is_some_and(|suffix| suffix.is_empty() || suffix == SUFFIX.as_bytes()) {
             let _ = fs::remove_file(entry.path());
         }

@@ -10,7 +10,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// The backoff for calls to a server, which must resume well within a lease.
+    /// The backoff for server calls, short enough that they resume well within a lease.
     pub const fn short() -> Self {
         Self { next: FIRST_DELAY, max: Duration::from_secs(2) }
     }

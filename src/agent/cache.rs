@@ -38,21 +38,21 @@ enum LoadError {
 
 #[derive(Serialize, Deserialize)]
 struct Snapshot<C, S> {
-    origin: Origin,
+    origin: CacheOrigin,
     current_at_unix_ms: Option<u64>,
     configs: BTreeMap<String, C>,
     services: BTreeMap<String, S>,
 }
 
-/// The settings that the data was read with.
+/// The connection settings with which the cached data was fetched.
 #[derive(Serialize, Deserialize)]
-struct Origin {
+struct CacheOrigin {
     servers: Vec<String>,
     namespace: String,
     user: Option<String>,
 }
 
-impl Origin {
+impl CacheOrigin {
     fn new(connection: &ConnectionSettings) -> Self {
         let servers = connection.servers.iter().map(|it| it.endpoint.authority()).collect();
         let user = match &connection.login {
@@ -62,19 +62,19 @@ impl Origin {
         Self { servers, namespace: connection.namespace.clone(), user }
     }
 
-    /// Whether namespace and user are equal and one server is shared (cluster members change).
+    /// Whether namespace and user match and the server lists overlap (cluster members may change).
     fn matches(&self, other: &Self) -> bool {
         (&self.namespace, &self.user) == (&other.namespace, &other.user)
             && self.servers.iter().any(|server| other.servers.contains(server))
     }
 }
 
-fn header(body: &[u8]) -> String {
+fn encode_header(body: &[u8]) -> String {
     format!("{MAGIC} {:08x}\n", crc32c::crc32c(body))
 }
 
 /// Whether the file is unrelated: neither a cache of any version nor a truncated one.
-pub fn is_other_file(path: &Path) -> bool {
+pub fn is_unrelated_file(path: &Path) -> bool {
     let (name, mut start) = (MAGIC.trim_end_matches(char::is_numeric).as_bytes(), Vec::new());
     let read = File::open(path).and_then(|it| it.take(name.len() as u64).read_to_end(&mut start));
     read.is_ok() && !name.starts_with(&start)
@@ -84,7 +84,7 @@ pub fn is_other_file(path: &Path) -> bool {
 pub fn load(context: &Context) {
     let Some(path) = &context.settings.cache else { return };
     let (store, subject) = (&context.store, path.display().to_string());
-    match read(path, &Origin::new(&context.settings.connection)) {
+    match read(path, &CacheOrigin::new(&context.settings.connection)) {
         Ok(snapshot) => {
             restore(&store.configs, snapshot.configs);
             restore(&store.services, snapshot.services);
@@ -102,7 +102,7 @@ pub fn load(context: &Context) {
 
 fn read(
     path: &Path,
-    origin: &Origin,
+    origin: &CacheOrigin,
 ) -> Result<Snapshot<Option<Config>, Vec<Instance>>, LoadError> {
     let (mut file, mut bytes) = (File::open(path)?, Vec::new());
     let metadata = file.metadata()?;
@@ -110,8 +110,8 @@ fn read(
         return Err(LoadError::Permissions);
     }
     file.read_to_end(&mut bytes)?;
-    let parts = bytes.split_at_checked(header(b"").len());
-    let parts = parts.filter(|(head, body)| *head == header(body).as_bytes());
+    let parts = bytes.split_at_checked(encode_header(b"").len());
+    let parts = parts.filter(|(head, body)| *head == encode_header(body).as_bytes());
     let snapshot: Snapshot<_, _> =
         parts.and_then(|(_, body)| serde_json::from_slice(body).ok()).ok_or(LoadError::Corrupt)?;
     if snapshot.origin.matches(origin) { Ok(snapshot) } else { Err(LoadError::OtherSettings) }
@@ -126,7 +126,7 @@ fn restore<T>(slots: &BTreeMap<Key, Slot<T>>, mut values: BTreeMap<String, T>) {
     }
 }
 
-pub async fn maintain(context: Rc<Context>) {
+pub async fn save_on_change(context: Rc<Context>) {
     let (mut changes, mut backoff) = (context.store.changes.subscribe(), Backoff::long());
     // Do not overwrite the file until a server has responded.
     let _ = changes.changed().await;
@@ -144,12 +144,12 @@ pub async fn maintain(context: Rc<Context>) {
 /// Writes the cache, if one is configured. Returns false after it has reported a failure.
 pub async fn save(context: &Context) -> bool {
     let Some(path) = context.settings.cache.clone() else { return true };
-    // An older snapshot must not overtake a newer one.
+    // Hold the lock while writing, so that an older snapshot cannot overwrite a newer one.
     let _permit = context.cache_lock.lock().await;
     let (subject, body) = (path.display().to_string(), encode(context));
     let write = move || {
         let body = body?;
-        let content = [header(&body).as_bytes(), &body].concat();
+        let content = [encode_header(&body).as_bytes(), &body].concat();
         let owner = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
         let attributes = Attributes { mode: Some(0o600), owner: Some(owner) };
         Replacement::new(&path, content, attributes)?
@@ -180,7 +180,7 @@ fn encode(context: &Context) -> serde_json::Result<Vec<u8>> {
         services.entry(key.clone()).or_insert_with(|| value.clone());
     }
     serde_json::to_vec(&Snapshot {
-        origin: Origin::new(&context.settings.connection),
+        origin: CacheOrigin::new(&context.settings.connection),
         current_at_unix_ms: context.store.current_at_unix_ms(),
         configs: configs.iter().map(|(key, value)| (key.to_string(), &**value)).collect(),
         services: services.iter().map(|(key, value)| (key.to_string(), &**value)).collect(),

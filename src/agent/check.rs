@@ -61,8 +61,8 @@ enum CheckError {
     Timeout,
 }
 
-/// Decides whether an instance should be registered, while the application is active.
-pub async fn maintain(context: Rc<Context>, index: usize) {
+/// Runs an instance's health checks while the application is active, and sets its desired state.
+pub async fn run_checks(context: Rc<Context>, index: usize) {
     loop {
         until(&context.is_active, |is_active| *is_active).await;
         tokio::select! {

@@ -20,7 +20,7 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Polling interval for conditions without an event: an installed signal handler, an empty group.
+/// Interval of polling for the child to install a signal handler, or for its process group to exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs the child until it exits or the agent is stopped. Returns the agent's exit code.
@@ -130,7 +130,7 @@ fn start(
     }
     let process = context.processes.spawn(command.envs(environment));
     let process = process.map_err(|error| Error::Spawn(program.clone(), error))?;
-    context.report.event(Event::ChildStarted, program);
+    context.report.record_event(Event::ChildStarted, program);
     set_if_changed(&context.is_active, true);
     Ok(process)
 }
@@ -164,7 +164,7 @@ fn wait_for_restart(
                 OnChange::Signal(signal) if is_file => {
                     // The signal would end a child that has not installed its handler yet.
                     let handler = async {
-                        while !process.handles(signal) {
+                        while !process.handles_signal(signal) {
                             sleep(POLL_INTERVAL).await;
                         }
                     };
@@ -177,7 +177,7 @@ fn wait_for_restart(
     }
 }
 
-/// Stops the child's whole process group, also if the child itself has exited.
+/// Stops the child's whole process group, even if the child itself has already exited.
 async fn stop(child: &ChildSettings, process: &Process) -> ExitStatus {
     process.signal_group(child.stop_signal);
     let ended = async {

@@ -29,7 +29,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a failover waits for a server with a quorum. Leases are not renewed meanwhile.
 const FAILOVER_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A timeout causes no failover if at least this many bytes arrived during the call.
+/// A call that times out causes no failover if at least this many bytes arrived meanwhile.
 const CONGESTED_BYTES: u64 = 1_024;
 
 pub struct Client {
@@ -114,14 +114,14 @@ impl Client {
     }
 
     /// Waits until this connection is no longer the current one.
-    pub async fn closed(&self, connection: &Rc<Connection>) {
+    pub async fn wait_replaced(&self, connection: &Rc<Connection>) {
         let mut current = self.current.subscribe();
         let _ =
             current.wait_for(|it| it.as_ref().is_none_or(|it| !Rc::ptr_eq(it, connection))).await;
     }
 
     /// Keeps a connection open. Starts at a random server, to spread agents over the cluster.
-    pub async fn maintain(&self) {
+    pub async fn stay_connected(&self) {
         let count = self.servers().len();
         let (mut failures, mut backoff) = (0, Backoff::short());
         for index in (0..count).cycle().skip(rand::random_range(0..count)) {
@@ -144,7 +144,6 @@ impl Client {
         }
     }
 
-    /// Opens a connection for the duration of `work`.
     async fn with_connection<T>(
         &self,
         server: usize,
@@ -160,7 +159,7 @@ impl Client {
         }
     }
 
-    /// Makes a connection the current one until it fails, or only another server has a quorum.
+    /// Makes a connection current. Sends keepalives until it fails or a failover is needed.
     async fn keep_alive(
         &self,
         connection: Rc<Connection>,
@@ -170,7 +169,7 @@ impl Client {
         match self.health(&connection).await? {
             Health::NotServing if !accepts_unready => return Err(CallError::NotServing),
             Health::NoQuorum if !accepts_unready => {
-                timeout(FAILOVER_PROBE_TIMEOUT, self.prefer_quorum(&connection))
+                timeout(FAILOVER_PROBE_TIMEOUT, self.fail_if_other_has_quorum(&connection))
                     .await
                     .unwrap_or(Ok(()))?
             }
@@ -178,7 +177,7 @@ impl Client {
         }
         self.current.send_replace(Some(connection.clone()));
         self.is_offline.send_replace(false);
-        self.report.event(Event::Connected, &authority);
+        self.report.record_event(Event::Connected, &authority);
         self.report.clear_all(Component::Server);
         loop {
             sleep(KEEPALIVE_INTERVAL).await;
@@ -189,15 +188,15 @@ impl Client {
             }
             if health == Health::NoQuorum {
                 self.report.fail(Component::Server, &authority, CallError::NoQuorum);
-                self.prefer_quorum(&connection).await?;
+                self.fail_if_other_has_quorum(&connection).await?;
             } else {
                 self.report.clear(Component::Server, &authority);
             }
         }
     }
 
-    /// Fails if another server has a quorum.
-    async fn prefer_quorum(&self, current: &Connection) -> Result<(), CallError> {
+    /// Returns an error, which triggers a failover, if another server has a quorum.
+    async fn fail_if_other_has_quorum(&self, current: &Connection) -> Result<(), CallError> {
         for server in (0..self.servers().len()).filter(|it| *it != current.server_index) {
             let probe = self.with_connection(server, async |other| self.health(&other).await);
             if probe.await.is_ok_and(|health| health == Health::Serving) {
@@ -242,7 +241,6 @@ impl Client {
         timeout(self.settings.timeout, call).await.unwrap_or(Err(CallError::Timeout))
     }
 
-    /// Makes a unary call whose response is not needed.
     pub async fn call(
         &self,
         connection: &Connection,
@@ -321,7 +319,7 @@ impl Client {
         let (not_before, backoff) = &mut *guard;
         if *self.authorization.borrow() == rejected && Instant::now() >= *not_before {
             let (settings, server) = (&self.settings, &self.servers()[connection.server_index]);
-            let login = login::authorization(settings, server, &self.report);
+            let login = login::authorization_header(settings, server, &self.report);
             let result = timeout(settings.timeout, login).await.unwrap_or(Err(LoginError::Timeout));
             self.has_bad_credentials.set(match &result {
                 Ok(value) => Some(value) == rejected.as_ref(),
@@ -336,7 +334,7 @@ impl Client {
                     self.authorization.replace(Some(value));
                     *backoff = Backoff::long();
                     self.report.clear(Component::Login, "token");
-                    self.report.event(Event::LoggedIn, &server.endpoint.authority());
+                    self.report.record_event(Event::LoggedIn, &server.endpoint.authority());
                 }
                 Err(error) => {
                     // Only wrong credentials justify a delay that can outlast a lease.

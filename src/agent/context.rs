@@ -19,7 +19,7 @@ pub struct Context {
     pub cache_lock: Mutex<()>,
     /// Whether the application should be serving: false until the child starts, and while stopping.
     pub is_active: watch::Sender<bool>,
-    /// True once the startup wait for the servers is over, so that older data may be used.
+    /// True once the startup wait for a server has ended, so that cached data may be used.
     pub may_fall_back: watch::Sender<bool>,
     /// The registration state of each service, indexed like `Settings::services`.
     pub registrations: Vec<Registration>,

@@ -28,8 +28,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// The server's exit code for the same cause, or a shell's for a command that cannot be run.
-    /// Lock errors use the range of `sysexits.h`, which few commands use.
+    /// Uses the server's exit code for the same cause, or the shell's if a command cannot be run.
+    /// Lock errors use the `sysexits.h` range, which few commands use.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Incomplete(_) | Self::Runtime(_) => 1,

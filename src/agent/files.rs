@@ -30,7 +30,7 @@ pub fn start(context: &Rc<Context>) -> Vec<Rc<Reloader>> {
             reloaders.iter().find(|it| it.command == *command).cloned().unwrap_or_else(|| {
                 let subject = file.path.display().to_string();
                 let reloader = Rc::new(Reloader::new(command.clone(), subject));
-                spawn_local(reloader.clone().maintain(context.clone()));
+                spawn_local(reloader.clone().run_reloads(context.clone()));
                 reloaders.push(reloader.clone());
                 reloader
             })
@@ -49,7 +49,7 @@ pub fn start(context: &Rc<Context>) -> Vec<Rc<Reloader>> {
         for (_, key) in &file.services {
             notify_on_change(context.store.services[key].subscribe(), &changes);
         }
-        spawn_local(maintain(context.clone(), index, changes, reloader));
+        spawn_local(keep_updated(context.clone(), index, changes, reloader));
     }
     reloaders
 }
@@ -63,7 +63,7 @@ fn notify_on_change<T: 'static>(mut source: watch::Receiver<T>, changes: &Rc<Not
     });
 }
 
-async fn maintain(
+async fn keep_updated(
     context: Rc<Context>,
     index: usize,
     changes: Rc<Notify>,

@@ -85,7 +85,7 @@ fn listen<F: Future + 'static>(
     Ok(())
 }
 
-/// Returns a slot's value. Waits briefly for the first, as a client may start with the agent.
+/// Returns a slot's value. Waits briefly if it has none yet, as a client may start with the agent.
 async fn load<T>(context: &Context, slot: &Slot<T>) -> Option<Rc<T>> {
     let arrival = async {
         tokio::select! {

@@ -100,13 +100,13 @@ pub fn run(mut options: Options) -> Result<u8, Error> {
 }
 
 async fn run_locked(options: &Options, connection: ConnectionSettings) -> Result<u8, Error> {
-    let (descendants, mut signals) = (Descendants::adopt()?, Signals::install()?);
+    let (descendants, mut signals) = (Descendants::become_subreaper()?, Signals::install()?);
     let (request_timeout, report) = (connection.timeout, Rc::new(Report::default()));
     let client = Rc::new(Client::new(connection.into(), report.clone()));
     let lock = Lock::new(client.clone(), report, &options.name, options.lease.0);
     let failover = request_timeout * FAILOVER_TIMEOUTS;
     let shared = client.clone();
-    spawn_local(async move { shared.maintain().await });
+    spawn_local(async move { shared.stay_connected().await });
 
     let acquired = tokio::select! {
         biased;
@@ -157,7 +157,7 @@ async fn supervise(
         () = renew => ("the server no longer has this grant", true),
         never = forward => never,
     };
-    // A watchdog that exits by itself leaves no descendant.
+    // A watchdog that exits normally has already stopped all descendants.
     if watchdog.status().is_none_or(|status| status.code().is_none()) {
         descendants.stop(Duration::ZERO).await;
     }

@@ -67,7 +67,7 @@ impl Processes {
         Ok(Process { pid, status })
     }
 
-    /// Runs a command to its end. Daemons that a successful command starts keep running.
+    /// Runs a command to completion. Daemons that a successful command starts keep running.
     pub async fn run(
         &self,
         command: &mut Command,
@@ -114,7 +114,7 @@ impl Process {
 
     /// Whether the process has a handler for a signal, or blocks it, as `signalfd` needs.
     /// True if that cannot be determined.
-    pub fn handles(&self, signal: Signal) -> bool {
+    pub fn handles_signal(&self, signal: Signal) -> bool {
         let path = format!("/proc/{}/status", self.pid.as_raw_nonzero());
         let Ok(status) = std::fs::read_to_string(path) else { return true };
         let contains = |field: &str, signal: Signal| {

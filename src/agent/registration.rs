@@ -31,7 +31,7 @@ const DEREGISTER_TIMEOUTS: u32 = 3;
 /// Claims the instances for this agent. Fails if another agent registers one of them, because its
 /// exit would deregister it. A claim is an abstract socket, so it is scoped to the network
 /// namespace and ends with the process.
-pub fn claim(settings: &Settings) -> Result<Vec<UnixDatagram>, Error> {
+pub fn claim_instances(settings: &Settings) -> Result<Vec<UnixDatagram>, Error> {
     let connection = &settings.connection;
     let servers: BTreeSet<_> =
         connection.servers.iter().map(|it| it.endpoint.authority()).collect();
@@ -57,12 +57,12 @@ pub fn is_registered(context: &Context, index: usize) -> bool {
         && state.renewed_at.get().is_some_and(|at| at.elapsed() < lease)
 }
 
-pub async fn maintain(context: Rc<Context>, index: usize) {
+pub async fn keep_registered(context: Rc<Context>, index: usize) {
     loop {
         let connection = context.client.connection().await;
         tokio::select! {
             biased;
-            () = context.client.closed(&connection) => {}
+            () = context.client.wait_replaced(&connection) => {}
             () = maintain_on_connection(&context, index, &connection) => {}
         }
     }
@@ -128,7 +128,7 @@ async fn set_registered(
     }
     context.client.call(connection, path, request).await?;
     set_if_changed(confirmed_state, Some(registers));
-    context.report.event(event, &context.settings.services[index].label());
+    context.report.record_event(event, &context.settings.services[index].label());
     Ok(())
 }
 

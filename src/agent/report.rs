@@ -106,7 +106,7 @@ impl Report {
         self.problems.borrow_mut().retain(|(other, _), _| *other != component);
     }
 
-    pub fn event(&self, event: Event, subject: &str) {
+    pub fn record_event(&self, event: Event, subject: &str) {
         self.events.get_or_create(&vec![("event", event.name())]).inc();
         tracing::info!(target: LOG, subject, "{}", event.name().replace('_', " "));
     }

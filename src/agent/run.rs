@@ -20,13 +20,13 @@ const STARTUP_TIMEOUTS: u32 = 3;
 
 pub fn run(options: Options) -> Result<u8, Error> {
     let settings = Settings::load(options).map_err(Error::Settings)?;
-    if let Some(path) = settings.cache.as_ref().filter(|path| cache::is_other_file(path)) {
+    if let Some(path) = settings.cache.as_ref().filter(|path| cache::is_unrelated_file(path)) {
         let path = path.display();
         return Err(Error::Settings(format!(
             "{path} is not a cache; remove it, or choose another"
         )));
     }
-    let _claims = registration::claim(&settings)?;
+    let _claims = registration::claim_instances(&settings)?;
     block_on(run_tasks(settings))
 }
 
@@ -51,7 +51,7 @@ async fn run_tasks(mut settings: Settings) -> Result<u8, Error> {
     let settings = &context.settings;
     if let Some(path) = settings.cache.as_ref().filter(|_| !settings.is_dry_run) {
         atomic::remove_leftovers(path);
-        spawn_local(cache::maintain(context.clone()));
+        spawn_local(cache::save_on_change(context.clone()));
     }
     let result = match settings.once {
         Some(limit) => run_once(&context, limit, &signals).await.map(|()| 0),
@@ -63,7 +63,6 @@ async fn run_tasks(mut settings: Settings) -> Result<u8, Error> {
     result
 }
 
-/// Starts the tasks that every mode needs.
 fn start_client(context: &Rc<Context>) -> io::Result<()> {
     let connection = &context.settings.connection;
     if connection.exposes_credentials() {
@@ -80,7 +79,7 @@ fn start_client(context: &Rc<Context>) -> io::Result<()> {
             let _ = timeout(startup_timeout, until(&shared.client.is_offline, |is| *is)).await;
             shared.may_fall_back.send_replace(true);
         };
-        tokio::join!(shared.processes.reap(sigchld), shared.client.maintain(), fall_back);
+        tokio::join!(shared.processes.reap(sigchld), shared.client.stay_connected(), fall_back);
     });
     Ok(())
 }
@@ -89,8 +88,8 @@ async fn run_until_stopped(context: &Rc<Context>, signals: &Signals) -> Result<u
     local::start(context)?;
     files::start(context);
     for index in 0..context.settings.services.len() {
-        spawn_local(check::maintain(context.clone(), index));
-        spawn_local(registration::maintain(context.clone(), index));
+        spawn_local(check::run_checks(context.clone(), index));
+        spawn_local(registration::keep_registered(context.clone(), index));
     }
     if let Some(child) = &context.settings.child {
         return child::supervise(context, child, signals).await;
@@ -138,7 +137,7 @@ async fn print_files(context: &Context) -> Result<(), Error> {
     let (files, mut changes) = (&context.settings.files, context.store.changes.subscribe());
     for file in files {
         let content = loop {
-            if render::source(context, file) != Source::Cache {
+            if render::least_reliable_source(context, file) != Source::Cache {
                 match render::content(context, file, &render::inputs(context, file)).await {
                     Err(FileError::NotReceived(_)) => {}
                     result => break result,

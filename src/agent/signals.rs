@@ -36,7 +36,6 @@ impl Signals {
         Ok(Self { stop_count: stops, forwarded: others })
     }
 
-    /// Waits until SIGTERM or SIGINT has been received this many times.
     pub async fn wait_for_stop(&self, count: u32) {
         until(&self.stop_count, |stops| *stops >= count).await;
     }

@@ -72,8 +72,8 @@ pub fn enabled_instances(received: Vec<naming::Instance>) -> Vec<Instance> {
 }
 
 /// The instances that may receive traffic, one per address. Omits invalid `HOST:PORT` pairs, which
-/// would invalidate a whole file.
-pub fn routable(instances: &[Instance]) -> Vec<&Instance> {
+/// would make a rendered file invalid.
+pub fn routable_instances(instances: &[Instance]) -> Vec<&Instance> {
     let is_host = |byte: u8| byte.is_ascii_alphanumeric() || b".:-_%".contains(&byte);
     let is_valid = |it: &&Instance| it.port > 0 && !it.ip.is_empty() && it.ip.bytes().all(is_host);
     let mut routable: Vec<_> =

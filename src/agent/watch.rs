@@ -19,13 +19,13 @@ use tokio::time::sleep;
 
 pub fn start(context: &Rc<Context>) {
     for key in context.store.configs.keys() {
-        spawn_local(config::maintain(Watch::new(context, Component::Config, key)));
+        spawn_local(config::watch_config(Watch::new(context, Component::Config, key)));
     }
     for (key, slot) in &context.store.services {
         let watch = Watch::new(context, Component::Service, key);
         match key.is_group() {
-            true => spawn_local(group::maintain(watch)),
-            false => spawn_local(service::maintain(watch, slot.clone())),
+            true => spawn_local(group::watch_group(watch)),
+            false => spawn_local(service::watch_service(watch, slot.clone())),
         };
     }
 }
@@ -58,7 +58,7 @@ impl Watch {
             let connection = client.connection().await;
             let result = tokio::select! {
                 biased;
-                () = client.closed(&connection) => Ok(()),
+                () = client.wait_replaced(&connection) => Ok(()),
                 result = attempt(&connection) => result,
             };
             self.mark_stale();
@@ -85,7 +85,7 @@ impl Watch {
 
     fn mark_stale(&self) {
         if self.is_live.replace(false) {
-            // Records the time, if the store was live until now.
+            // Called for its side effect: it records the current time if the store was still live.
             self.context.store.current_at_unix_ms();
             self.context.store.live_watches.update(|count| count - 1);
         }

@@ -1,4 +1,4 @@
-//! YAML as a tree with positions, whose scalars keep their spelling.
+//! Parses YAML into a tree with source positions, so that scalars keep their original text.
 
 use crate::limits::YAML_DEPTH_MAX;
 use serde::de::{self, Deserialize, DeserializeOwned, Deserializer, MapAccess, SeqAccess, Visitor};

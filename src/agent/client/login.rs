@@ -24,7 +24,7 @@ pub enum LoginError {
 }
 
 /// Logs in or reads the token, and returns the value of the `authorization` header.
-pub async fn authorization(
+pub async fn authorization_header(
     settings: &ConnectionSettings,
     server: &Server,
     report: &Report,

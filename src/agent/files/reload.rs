@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// How long a reload waits for other files' updates in progress, so that one reload covers all.
+/// How long a reload waits for concurrent updates of other files, so that one reload covers all.
 const GATHER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Reloader {
@@ -39,7 +39,7 @@ pub fn marker_path(path: &Path) -> PathBuf {
     atomic::sibling_path(path, ".nacre-reload.")
 }
 
-/// Whether an earlier run left a reload marker. Also renames a suffixless one of release 0.1.0c.
+/// Whether an earlier run left a reload marker. Also migrates a marker of release 0.1.0c.
 pub fn is_due(path: &Path) -> bool {
     let marker = marker_path(path);
     let _ = fs::rename(marker.with_extension(""), &marker);
@@ -73,7 +73,7 @@ impl Reloader {
         until(&self.state, |state| state.due.is_empty() && !state.is_running).await;
     }
 
-    pub async fn maintain(self: Rc<Self>, context: Rc<Context>) {
+    pub async fn run_reloads(self: Rc<Self>, context: Rc<Context>) {
         let (report, mut backoff) = (&context.report, Backoff::long());
         loop {
             until(&self.state, |state| !state.due.is_empty()).await;
@@ -93,7 +93,7 @@ impl Reloader {
                 self.state.send_modify(|state| due.append(&mut state.due));
             }
             report.clear(Component::Reload, &self.subject);
-            report.event(Event::Reloaded, &self.subject);
+            report.record_event(Event::Reloaded, &self.subject);
             backoff = Backoff::long();
             self.state.send_modify(|state| {
                 state.is_running = false;

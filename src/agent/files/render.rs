@@ -32,7 +32,7 @@ pub fn inputs(context: &Context, file: &File) -> Values {
 }
 
 /// The least reliable source among the file's inputs.
-pub fn source(context: &Context, file: &File) -> Source {
+pub fn least_reliable_source(context: &Context, file: &File) -> Source {
     let configs = file.configs.iter().map(|(_, key)| store::source(&context.store.configs[key]));
     let services = file.services.iter().map(|(_, key)| store::source(&context.store.services[key]));
     configs.chain(services).flatten().min().unwrap_or(Source::Confirmed)
@@ -52,7 +52,7 @@ pub async fn content(
     for (name, key) in &file.services {
         let instances =
             values.services.get(key).ok_or_else(|| FileError::NotReceived(key.clone()))?;
-        let routable = store::routable(instances);
+        let routable = store::routable_instances(instances);
         if routable.len() < file.min_instances {
             return Err(FileError::TooFewInstances(
                 key.clone(),

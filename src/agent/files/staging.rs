@@ -23,14 +23,14 @@ fn temp_directories() -> impl Iterator<Item = PathBuf> {
     roots.into_iter().filter_map(|root| fs::canonicalize(root).ok())
 }
 
-fn prefix(target: &Path) -> String {
+fn directory_prefix(target: &Path) -> String {
     format!("nacre-validate-{:08x}-", crc32c::crc32c(target.as_os_str().as_encoded_bytes()))
 }
 
 impl Staging {
     pub fn new(replacement: &Replacement) -> io::Result<Self> {
-        let (target, source) = (&replacement.target, atomic::directory(&replacement.target));
-        let name = format!("{}{:016x}", prefix(target), rand::random::<u64>());
+        let (target, source) = (&replacement.target, atomic::parent_dir(&replacement.target));
+        let name = format!("{}{:016x}", directory_prefix(target), rand::random::<u64>());
         let directory = temp_directories()
             .filter(|root| !root.starts_with(source) || source.parent().is_none())
             .map(|root| root.join(&name))
@@ -57,9 +57,10 @@ impl Drop for Staging {
     }
 }
 
-/// Removes the directories for `target` that a killed agent has left.
 pub fn remove_leftovers(target: &Path) {
-    let Ok(prefix) = atomic::resolve(target).map(|target| prefix(&target)) else { return };
+    let Ok(prefix) = atomic::resolve(target).map(|target| directory_prefix(&target)) else {
+        return;
+    };
     let user = rustix::process::geteuid().as_raw();
     for entry in temp_directories().flat_map(fs::read_dir).flatten().flatten() {
         if entry.file_name().as_encoded_bytes().starts_with(prefix.as_bytes())

@@ -32,7 +32,7 @@ pub fn install(environment: &mut Environment<'static>) {
                 for (index, value) in values.iter_mut().enumerate() {
                     // `urlencode` omits null members.
                     let converted = to_printable(state, value, name != "urlencode", 0)?;
-                    // Only `format` and `replace` take text arguments; not so `indent(2, true)`.
+                    // Only `format` and `replace` convert arguments; `indent(2, true)` must not.
                     let is_input = index == 0 || matches!(name, "format" | "replace");
                     if is_text && is_input && !value.is_kwargs() {
                         *value = converted;
@@ -60,10 +60,10 @@ fn check_attribute(state: &mut State, filter: &str, values: &[Value]) -> Result<
 /// Fails if any part of it is undefined.
 fn to_printable(state: &State, value: &Value, nulls: bool, depth: usize) -> Result<Value, Error> {
     let nested = |value: &Value| to_printable(state, value, nulls, depth + 1);
-    let literal = |text| Ok(Value::from_object(Literal(text)));
+    let literal = |text| Ok(Value::from_object(UnquotedText(text)));
     match value.kind() {
         _ if depth > DEPTH_MAX => Err(ErrorKind::InvalidOperation.into()),
-        // The error of this filter names the undefined expression.
+        // Call this filter because its error names the undefined expression.
         ValueKind::Undefined => filters::string(state, value),
         ValueKind::Bool => literal(if value.is_true() { "true" } else { "false" }),
         ValueKind::None if nulls => literal("null"),
@@ -79,9 +79,9 @@ fn to_printable(state: &State, value: &Value, nulls: bool, depth: usize) -> Resu
 
 /// Text that is written without quotes, also inside a list or a map.
 #[derive(Debug)]
-struct Literal(&'static str);
+struct UnquotedText(&'static str);
 
-impl Object for Literal {
+impl Object for UnquotedText {
     fn repr(self: &Arc<Self>) -> ObjectRepr {
         ObjectRepr::Plain
     }

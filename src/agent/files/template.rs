@@ -71,7 +71,7 @@ impl Template {
         environment.add_filter("from_properties", from_properties);
         environment.add_filter("from_json", from_json);
         environment.add_filter("from_yaml", from_yaml);
-        // Lets an error name the undefined expression.
+        // Debug mode lets an error name the undefined expression.
         environment.set_debug(true);
         strict::install(&mut environment);
         let directory = Path::new(&name).with_file_name("");

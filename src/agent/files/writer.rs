@@ -33,7 +33,8 @@ impl<'a> Writer<'a> {
 
     pub async fn update(&mut self) -> Result<FileState, FileError> {
         let (context, file) = (self.context, self.file);
-        let (inputs, source) = (render::inputs(context, file), render::source(context, file));
+        let (inputs, source) =
+            (render::inputs(context, file), render::least_reliable_source(context, file));
         let may_fall_back = *context.may_fall_back.borrow();
         // The cache and a node without a quorum may both be older than the file.
         if file.path.exists() && !context.store.supersedes(&inputs, &self.written_inputs) {
@@ -98,7 +99,7 @@ impl<'a> Writer<'a> {
             reloader.request(&file.path);
         }
         context.file_replaced.send_replace(());
-        context.report.event(Event::FileWritten, &file.path.display().to_string());
+        context.report.record_event(Event::FileWritten, &file.path.display().to_string());
         Ok(atomic::run_blocking(move || directory.sync_all()).await?)
     }
 

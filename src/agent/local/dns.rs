@@ -110,7 +110,7 @@ fn add_records<'a>(
     }
     let key = find_service(context, labels)?;
     let instances = store::get(&context.store.services[key]).ok_or(RCODE::ServerFailure)?;
-    let instances = shuffle(store::routable(&instances));
+    let instances = weighted_shuffle(store::routable_instances(&instances));
     if instances.is_empty() {
         return Err(RCODE::NameError);
     }
@@ -119,7 +119,7 @@ fn add_records<'a>(
         let ip = instance.ip.trim_matches(['[', ']']).parse::<IpAddr>().ok();
         let new_ip = ip.filter(|ip| seen.insert(*ip));
         if qtype == QTYPE::TYPE(TYPE::SRV) {
-            let target = ip.map_or(instance.ip.clone(), |ip| address_name(ip, zone));
+            let target = ip.map_or(instance.ip.clone(), |ip| srv_target_name(ip, zone));
             let Ok(target) = Name::new(&target).map(Name::into_owned) else { continue };
             response.additional_records.extend(new_ip.map(|ip| address_record(&target, ip)));
             let weight = (instance.weight * 100.0).clamp(1.0, 65_535.0) as u16;
@@ -141,14 +141,14 @@ fn find_service<'a>(context: &'a Context, labels: &[&str]) -> Result<&'a Key, RC
         [service, group, namespace] => (service, group, namespace),
         _ => return Err(RCODE::Refused),
     };
-    fn label(name: &str) -> impl Iterator<Item = u8> {
+    fn to_dns_label(name: &str) -> impl Iterator<Item = u8> {
         let convert =
             |it: u8| if it.is_ascii_alphanumeric() { it.to_ascii_lowercase() } else { b'-' };
         name.bytes().take(LABEL_BYTES_MAX).map(convert)
     }
     let mut candidates = context.settings.local.services.iter().filter(|key| {
-        label(&key.name).eq(label(service))
-            && label(&key.group).eq(label(group))
+        to_dns_label(&key.name).eq(to_dns_label(service))
+            && to_dns_label(&key.group).eq(to_dns_label(group))
             && context.settings.connection.namespace.eq_ignore_ascii_case(namespace)
     });
     match (candidates.next(), candidates.next()) {
@@ -160,7 +160,7 @@ fn find_service<'a>(context: &'a Context, labels: &[&str]) -> Result<&'a Key, RC
 }
 
 /// Shuffles instances so that each one's probability of being first is proportional to its weight.
-fn shuffle(instances: Vec<&Instance>) -> Vec<&Instance> {
+fn weighted_shuffle(instances: Vec<&Instance>) -> Vec<&Instance> {
     let rank = |instance: &Instance| -rand::random::<f64>().ln() / instance.weight;
     let mut ranked: Vec<_> = instances.into_iter().map(|it| (rank(it), it)).collect();
     ranked.sort_by(|a, b| a.0.total_cmp(&b.0));
@@ -176,7 +176,7 @@ fn address_record<'a>(name: &Name<'a>, ip: IpAddr) -> ResourceRecord<'a> {
 }
 
 /// The target of an SRV record: four decimal labels, or four labels of eight hexadecimal digits.
-fn address_name(ip: IpAddr, zone: &str) -> String {
+fn srv_target_name(ip: IpAddr, zone: &str) -> String {
     match ip {
         IpAddr::V4(ip) => format!("{ip}.{zone}"),
         IpAddr::V6(ip) => {

@@ -97,12 +97,12 @@ async fn route(
         return Err(NOT_LISTED);
     }
     let mut response = match path.strip_prefix("/nacos").unwrap_or(path) {
-        "/v1/cs/configs" => config(context, &query, Version::V1).await,
-        "/v2/cs/config" => config(context, &query, Version::V2).await,
-        "/v3/client/cs/config" => config(context, &query, Version::V3).await,
-        "/v1/ns/instance/list" => instances(context, &query, Version::V1).await,
-        "/v2/ns/instance/list" => instances(context, &query, Version::V2).await,
-        "/v3/client/ns/instance/list" => instances(context, &query, Version::V3).await,
+        "/v1/cs/configs" => serve_config(context, &query, Version::V1).await,
+        "/v2/cs/config" => serve_config(context, &query, Version::V2).await,
+        "/v3/client/cs/config" => serve_config(context, &query, Version::V3).await,
+        "/v1/ns/instance/list" => serve_instances(context, &query, Version::V1).await,
+        "/v2/ns/instance/list" => serve_instances(context, &query, Version::V2).await,
+        "/v3/client/ns/instance/list" => serve_instances(context, &query, Version::V3).await,
         _ => Err(NO_PATH),
     }?;
     response.headers_mut().extend(context.store.age_seconds().map(|age| (AGE, age.into())));
@@ -135,7 +135,7 @@ impl Query<'_> {
     }
 }
 
-async fn config(
+async fn serve_config(
     context: &Context,
     query: &Query<'_>,
     version: Version,
@@ -159,7 +159,7 @@ async fn config(
     })
 }
 
-async fn instances(
+async fn serve_instances(
     context: &Context,
     query: &Query<'_>,
     version: Version,

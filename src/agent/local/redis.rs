@@ -28,7 +28,7 @@ const TRUNCATED: &str = "the config contains ||, at which Dapr would truncate it
 /// MD5s by key; empty for a config that does not exist.
 type Versions = BTreeMap<Key, String>;
 
-fn versions(context: &Context) -> Versions {
+fn current_versions(context: &Context) -> Versions {
     let version = |key: &Key| {
         let config = store::get(&context.store.configs[key])?;
         Some((key.clone(), config.as_ref().as_ref().map(|it| it.md5.clone()).unwrap_or_default()))
@@ -55,7 +55,7 @@ pub async fn serve(
     last_read: Rc<LastReadVersions>,
     mut stream: TcpStream,
 ) -> io::Result<()> {
-    let (subscriptions, notified) = (BTreeSet::new(), versions(&context));
+    let (subscriptions, notified) = (BTreeSet::new(), current_versions(&context));
     let mut session = Session { context: &context, last_read: &last_read, subscriptions, notified };
     let mut changes = context.store.changes.subscribe();
     let (mut buffer, mut length) = ([0; REDIS_COMMAND_BYTES_MAX], 0);
@@ -188,7 +188,7 @@ impl Session<'_> {
         report.clear(Component::Config, &subject);
         match &*config {
             None => Frame::Null,
-            // Omit the version: after a trailing `|`, the separator would match too early.
+            // Omit the version, or Dapr would split at the trailing `|` of the content.
             Some(config) if config.content.ends_with('|') => bulk(&config.content),
             Some(config) => bulk(&[&config.content, SEPARATOR, &config.md5].concat()),
         }
@@ -252,7 +252,7 @@ impl Session<'_> {
     }
 
     fn notifications(&mut self) -> Vec<Frame> {
-        let before = std::mem::replace(&mut self.notified, versions(self.context));
+        let before = std::mem::replace(&mut self.notified, current_versions(self.context));
         let mut frames = Vec::new();
         for (key, version) in self.notified.iter().filter(|(key, it)| before.get(key) != Some(it)) {
             frames

@@ -42,7 +42,6 @@ impl Message {
     }
 }
 
-/// The socket end held by `nacre lock`.
 pub struct Sender(UnixStream);
 
 impl Sender {

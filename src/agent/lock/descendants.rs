@@ -16,7 +16,7 @@ pub struct Descendants {
 
 impl Descendants {
     /// Makes this process the parent of its orphaned descendants, so that none can escape.
-    pub fn adopt() -> io::Result<Self> {
+    pub fn become_subreaper() -> io::Result<Self> {
         let self_pid = process::getpid();
         // The `/proc` of another PID namespace would name unrelated processes.
         let proc_pid = fs::read_link("/proc/self").unwrap_or_default();
@@ -70,7 +70,7 @@ fn children_by_parent() -> io::Result<HashMap<Pid, Vec<Pid>>> {
     for entry in fs::read_dir("/proc")? {
         if let Some(name) = entry?.file_name().to_str()
             && let Some(pid) = parse(name)
-            && let Some(parent) = stat(name).get(1).and_then(|parent| parse(parent))
+            && let Some(parent) = proc_stat(name).get(1).and_then(|parent| parse(parent))
         {
             children.entry(parent).or_default().push(pid);
         }
@@ -80,7 +80,7 @@ fn children_by_parent() -> io::Result<HashMap<Pid, Vec<Pid>>> {
 
 /// The state, parent, process group, session, terminal and foreground group of a process. Empty
 /// if the process does not exist.
-pub fn stat(pid: &str) -> Vec<String> {
+pub fn proc_stat(pid: &str) -> Vec<String> {
     // The name before these fields may contain any bytes.
     let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
     let fields = stat.rsplit(|&byte| byte == b')').next().unwrap_or_default();

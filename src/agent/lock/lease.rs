@@ -46,7 +46,7 @@ pub struct Grant {
 }
 
 /// Computes the kill deadline from the time of the request, since the response may be delayed.
-fn deadline(sent_at: Duration, lease_ms: u32) -> Duration {
+fn kill_deadline(sent_at: Duration, lease_ms: u32) -> Duration {
     let lease = Duration::from_millis(lease_ms.into());
     sent_at + lease - lease / MARGIN_DIVISOR
 }
@@ -82,7 +82,7 @@ impl Lock {
         tokio::select! {
             biased;
             result = self.client.unary(connection, path, request, wait) => result,
-            () = self.client.closed(connection) => Err(CallError::Closed),
+            () = self.client.wait_replaced(connection) => Err(CallError::Closed),
         }
     }
 
@@ -96,7 +96,7 @@ impl Lock {
             return self.acquire_until(None).await;
         };
         timeout_at(end + failover, self.acquire_until(Some(end))).await.unwrap_or_else(|_| {
-            let reason = self.problems().unwrap_or_else(|| CallError::Timeout.to_string());
+            let reason = self.describe_problems().unwrap_or_else(|| CallError::Timeout.to_string());
             Err(Error::LockUnavailable(self.name.clone(), reason))
         })
     }
@@ -114,10 +114,10 @@ impl Lock {
                 Ok(AcquireLockResponse { acquired: true, fencing_token: token, lease_ms }) => {
                     if !clock::until(sent_at + self.lease / RENEWALS_PER_LEASE).is_zero() {
                         tracing::info!(target: LOG, name = self.name, token, "lock acquired");
-                        let deadline = Cell::new(deadline(sent_at, lease_ms));
+                        let deadline = Cell::new(kill_deadline(sent_at, lease_ms));
                         return Ok(Grant { token, deadline, sent_at });
                     }
-                    // Waiting has used up part of the lease. Repeating the call renews it.
+                    // The wait consumed part of the lease, so repeat the call to renew it.
                     if std::mem::replace(&mut was_granted, true) {
                         self.report_error("the server responds too slowly for this --lease");
                     }
@@ -159,7 +159,7 @@ impl Lock {
         self.report.fail(Component::Server, &self.name, error);
     }
 
-    fn problems(&self) -> Option<String> {
+    fn describe_problems(&self) -> Option<String> {
         let problems = self.report.problems().into_iter();
         let texts = problems.map(|(_, subject, error)| format!("{subject}: {error}"));
         texts.reduce(|all, text| format!("{all}; {text}"))
@@ -177,7 +177,7 @@ impl Lock {
             let (connection, sent_at) = (self.client.connection().await, clock::now());
             match self.call(&connection, RENEW, &request, Duration::ZERO).await {
                 Ok(RenewLockResponse { lease_ms, .. }) => {
-                    grant.deadline.set(deadline(sent_at, lease_ms));
+                    grant.deadline.set(kill_deadline(sent_at, lease_ms));
                     on_renewal(grant.deadline.get());
                     self.report.clear(Component::Server, &self.name);
                     tracing::debug!(target: LOG, name = self.name, "lease renewed");

@@ -19,7 +19,7 @@ use tokio::task::spawn_local;
 pub async fn run(arguments: &[OsString], stop_timeout: Duration) -> Result<u8, Error> {
     // A service manager signals all processes of a unit, and this one must outlive the command.
     let _signals = Signals::install()?;
-    let (descendants, sigchld) = (Descendants::adopt()?, signal(SignalKind::child())?);
+    let (descendants, sigchld) = (Descendants::become_subreaper()?, signal(SignalKind::child())?);
     let (mut receiver, deadline, stdin) = Receiver::from_stdin()?;
     let deadline = Cell::new(deadline);
     let stop_at = || deadline.get().saturating_sub(stop_timeout);

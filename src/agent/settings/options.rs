@@ -40,7 +40,7 @@ pub struct Options {
     pub(super) connection: ConnectionOptions,
     // The file's keys for `connection`. Serde's `flatten` would accept unknown keys.
     #[arg(skip)]
-    #[serde(deserialize_with = "servers")]
+    #[serde(deserialize_with = "deserialize_servers")]
     server: Option<String>,
     #[arg(skip)]
     context_path: Option<String>,
@@ -72,7 +72,7 @@ pub struct Options {
     pub(super) drain: Option<Delay>,
     /// Leave the instances to their leases on SIGTERM, so that the agent can be restarted alone
     #[arg(long, help_heading = "Registration")]
-    #[serde(deserialize_with = "switch")]
+    #[serde(deserialize_with = "deserialize_switch")]
     pub(super) keep_registered: bool,
 
     /// Keep a config in a file; may be repeated
@@ -202,7 +202,7 @@ pub struct ServiceOptions {
     pub weight: Option<Weight>,
     /// Metadata of the instance; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value)]
-    #[serde(deserialize_with = "pairs")]
+    #[serde(deserialize_with = "deserialize_pairs")]
     pub metadata: Vec<(String, String)>,
     /// Time that the instance outlives the agent; it is unhealthy after half of it (default 30s)
     #[arg(long, value_name = "DURATION")]
@@ -252,7 +252,7 @@ pub struct FileOptions {
     pub min_instances: Option<NonNegative>,
     /// Write the output of a template even if it is empty
     #[arg(long)]
-    #[serde(deserialize_with = "switch")]
+    #[serde(deserialize_with = "deserialize_switch")]
     pub allow_empty: bool,
     /// Shell command that must accept the candidate file, $NACRE_FILE, before it replaces the file
     #[arg(long, value_name = "COMMAND")]
@@ -282,7 +282,9 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for WithLine<T> {
     }
 }
 
-fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(String, String)>, D::Error> {
+fn deserialize_pairs<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<(String, String)>, D::Error> {
     Ok(or_empty::<_, BTreeMap<_, _>>(deserializer)?.into_iter().collect())
 }
 
@@ -293,12 +295,14 @@ fn or_empty<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
-fn switch<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
+fn deserialize_switch<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     Ok(Option::<Switch>::deserialize(deserializer)?.is_some_and(|it| it.0))
 }
 
 /// Deserializes a comma-separated string, as for `--server`, or a list of addresses.
-fn servers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+fn deserialize_servers<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<String>, D::Error> {
     let address = |node| match node {
         Node::String(address) => Ok(address),
         _ => Err(D::Error::custom("expected HOST:PORT or a URL, or a list of them")),

@@ -20,7 +20,7 @@ const GET_CONFIG: &str = "/nacre.config.v1.ConfigService/GetConfig";
 /// A placeholder that matches the MD5 of no content.
 const UNKNOWN_MD5: &str = "00000000000000000000000000000000";
 
-pub(super) async fn maintain(watch: Watch) {
+pub(super) async fn watch_config(watch: Watch) {
     let context = &watch.context;
     let slot = &context.store.configs[&watch.key];
     let Service { namespace, group, name } = super::to_service(context, &watch.key);
@@ -41,8 +41,8 @@ pub(super) async fn maintain(watch: Watch) {
         let request = WatchConfigRequest { key: key.clone(), after_md5: String::new(), cached_md5 };
         let result = context.client.stream(connection, WATCH_CONFIG, &request, &read).await;
         let is_rejected = matches!(result, Err(CallError::Status(UNAVAILABLE, _)));
-        // A known absence of the config, even from the cache, may be newer than this server's
-        // content.
+        // If the config is known to be absent, even from the cache, this server's content may be
+        // stale.
         let is_known = store::source(slot).is_some_and(|it| it != Source::Unconfirmed);
         if is_rejected && !is_known && md5().is_none() {
             let request = GetConfigRequest { key: key.clone() };

@@ -35,7 +35,7 @@ impl Drop for Member {
     }
 }
 
-pub(super) async fn maintain(watch: Watch) {
+pub(super) async fn watch_group(watch: Watch) {
     let group = Group { watch, members: RefCell::default(), is_complete: Cell::new(false) };
     let (watch, store) = (&group.watch, &group.watch.context.store);
     let cached = store::get(&store.services[&watch.key]).unwrap_or_default();
@@ -70,7 +70,7 @@ impl Group {
         let key = Key { group: self.watch.key.group.clone(), name: name.clone() };
         let (watch, slot) =
             (Watch::new(&self.watch.context, Component::Service, &key), Slot::new(entry));
-        let task = spawn_local(service::maintain(watch, slot.clone()));
+        let task = spawn_local(service::watch_service(watch, slot.clone()));
         self.members.borrow_mut().insert(name, Member { slot, task });
     }
 
@@ -94,7 +94,7 @@ impl Group {
         }
     }
 
-    /// Confirms the cached lists that a responsive server has not replaced. A newly started server
+    /// Marks the lists that still come from the cache as confirmed. A newly started server
     /// withholds empty lists, and one such service must not delay the updates of the others.
     fn confirm_cached(&self) {
         for Member { slot, .. } in self.members.borrow().values() {

@@ -29,7 +29,7 @@ const PAGE_SIZE: u32 = 1_000;
 const LIST_RETAINED_ERROR: &str = "the service has 0 healthy instances, but the server may have lost its \
                         data; keeping the last list for `retain-instances`";
 
-pub(super) async fn maintain(watch: Watch, slot: Slot<Vec<Instance>>) {
+pub(super) async fn watch_service(watch: Watch, slot: Slot<Vec<Instance>>) {
     let (context, retained_until) = (&watch.context, Cell::new(None));
     let retention = context.settings.retain_instances;
     let last_list = || store::get(&slot).filter(|list| !list.is_empty());
