@@ -182,7 +182,7 @@ pub enum ConfigCommand {
         #[arg(long, value_name = "ID")]
         to: Option<u64>,
         /// Comment for the history
-        #[arg(long, short = 'm', value_name = "TEXT", value_parser = comment)]
+        #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
         comment: Option<String>,
         #[command(flatten)]
         write: ConditionalWrite,
@@ -244,7 +244,7 @@ pub struct Put {
     #[arg(long, value_name = "NAME")]
     pub app: Option<String>,
     /// Comment for the history
-    #[arg(long, short = 'm', value_name = "TEXT", value_parser = comment)]
+    #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
     pub comment: Option<String>,
     /// Fail if the config exists
     #[arg(long, conflicts_with = "if_md5")]
@@ -259,7 +259,7 @@ pub struct Put {
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct ConditionalWrite {
     /// Fail unless the config has this MD5
-    #[arg(long, value_name = "MD5", value_parser = md5)]
+    #[arg(long, value_name = "MD5", value_parser = parse_md5)]
     pub if_md5: Option<String>,
     #[command(flatten)]
     pub mode: WriteMode,
@@ -288,7 +288,7 @@ pub struct Scope {
     pub group: Option<String>,
     /// Name under which the server records what this directory applied [default: its Git remote and
     /// path, or else its absolute path]
-    #[arg(long, value_name = "NAME", value_parser = source)]
+    #[arg(long, value_name = "NAME", value_parser = parse_source)]
     pub source: Option<String>,
 }
 
@@ -318,7 +318,7 @@ pub struct Diff {
     #[arg(long)]
     pub no_validate: bool,
     /// ID of the directory's version, which tells a revert from a rerun [default: its Git commit]
-    #[arg(long, value_name = "ID", value_parser = revision)]
+    #[arg(long, value_name = "ID", value_parser = parse_revision)]
     pub revision: Option<String>,
 }
 
@@ -330,7 +330,7 @@ pub struct Apply {
     #[arg(long, value_name = "COUNT", requires = "prune")]
     pub max_deletions: Option<usize>,
     /// Comment for the history of each published config
-    #[arg(long, short = 'm', value_name = "TEXT", value_parser = comment)]
+    #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
     pub comment: Option<String>,
     /// Overwrite configs that have changed on the server, and take over those of other sources
     #[arg(long)]
@@ -387,7 +387,7 @@ pub struct Instances {
     #[command(flatten)]
     pub name: ServiceName,
     /// Addresses of the instances
-    #[arg(value_name = "IP:PORT", required = true, value_parser = address)]
+    #[arg(value_name = "IP:PORT", required = true, value_parser = parse_address)]
     pub addresses: Vec<(String, u16)>,
     /// Cluster of the instances; required if an address is in several
     #[arg(long, value_name = "NAME")]
@@ -425,19 +425,19 @@ pub enum NamespaceCommand {
     },
 }
 
-fn md5(text: &str) -> Result<String, &'static str> {
+fn parse_md5(text: &str) -> Result<String, &'static str> {
     let text = text.to_ascii_lowercase();
     Md5::parse(&text).map(|_| text).ok_or("expected 32 hexadecimal digits")
 }
 
-fn address(text: &str) -> Result<(String, u16), &'static str> {
+fn parse_address(text: &str) -> Result<(String, u16), &'static str> {
     let parts = text.rsplit_once(':').filter(|(ip, _)| !ip.is_empty());
     parts
         .and_then(|(ip, port)| Some((ip.trim_matches(['[', ']']).to_owned(), port.parse().ok()?)))
         .ok_or("expected IP:PORT, such as 10.0.0.1:8080")
 }
 
-fn source(text: &str) -> Result<String, String> {
+fn parse_source(text: &str) -> Result<String, String> {
     use nacre_shards::limits::SOURCE_BYTES_MAX;
     match text.trim().is_empty() || text.len() > SOURCE_BYTES_MAX || text.contains(char::is_control)
     {
@@ -446,7 +446,7 @@ fn source(text: &str) -> Result<String, String> {
     }
 }
 
-fn revision(text: &str) -> Result<String, String> {
+fn parse_revision(text: &str) -> Result<String, String> {
     const BYTES_MAX: usize = 128;
     match (1..=BYTES_MAX).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_graphic()) {
         true => Ok(text.to_owned()),
@@ -454,7 +454,7 @@ fn revision(text: &str) -> Result<String, String> {
     }
 }
 
-fn comment(text: &str) -> Result<String, String> {
+fn parse_comment(text: &str) -> Result<String, String> {
     /// The server's limit, in UTF-16 units.
     const UNITS_MAX: usize = 512;
     match text.trim().encode_utf16().count() {

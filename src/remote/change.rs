@@ -24,27 +24,27 @@ pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
         ChangeCommand::Show { id } => return show(session, *id),
         ChangeCommand::Rollback(target) => return roll_back(session, target),
         ChangeCommand::Publish { target, bypass, wait, wait_timeout } => {
-            let change = act(session, target, if *bypass { "bypass" } else { "publish" })?;
-            return finish(session, change, wait.then_some(*wait_timeout));
+            let change = send_action(session, target, if *bypass { "bypass" } else { "publish" })?;
+            return print_outcome(session, change, wait.then_some(*wait_timeout));
         }
         ChangeCommand::Delete(target) => {
-            act(session, target, "delete")?;
+            send_action(session, target, "delete")?;
             json!({ "id": target.id, "state": "deleted" })
         }
-        ChangeCommand::Approve(target) => act(session, target, "approve")?,
-        ChangeCommand::Pause(target) => act(session, target, "pause")?,
-        ChangeCommand::Resume(target) => act(session, target, "resume")?,
-        ChangeCommand::Advance(target) => act(session, target, "advance")?,
-        ChangeCommand::Withdraw(target) => act(session, target, "withdraw")?,
+        ChangeCommand::Approve(target) => send_action(session, target, "approve")?,
+        ChangeCommand::Pause(target) => send_action(session, target, "pause")?,
+        ChangeCommand::Resume(target) => send_action(session, target, "resume")?,
+        ChangeCommand::Advance(target) => send_action(session, target, "advance")?,
+        ChangeCommand::Withdraw(target) => send_action(session, target, "withdraw")?,
     };
-    finish(session, change, None)
+    print_outcome(session, change, None)
 }
 
 fn elements(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn time(unix_ms: &Value) -> String {
+fn format_json_time(unix_ms: &Value) -> String {
     format_time(unix_ms.as_u64().unwrap_or(0))
 }
 
@@ -56,7 +56,7 @@ fn has_rollout(change: &Value) -> bool {
     change["state"] == "rolling-out" || change["state"] == "paused"
 }
 
-fn status(change: &Value) -> String {
+fn status_text(change: &Value) -> String {
     let (state, stages) = (cell(&change["state"]), elements(&change["plan"]["stages"]).count());
     match change["approvalsMissing"].as_u64() {
         Some(missing @ 1..) => format!("{state} (missing approvals: {missing})"),
@@ -69,8 +69,8 @@ fn get(session: &Session, id: u64) -> Result<Value, Error> {
     session.client.get(PATH, &[("namespaceId", &session.namespace), ("id", &id.to_string())])
 }
 
-pub fn act(session: &Session, target: &Target, action: &str) -> Result<Value, Error> {
-    // An advance names its stage, so that a retry on another node cannot skip a second one.
+pub fn send_action(session: &Session, target: &Target, action: &str) -> Result<Value, Error> {
+    // Send the current stage, so that a retry on another node cannot advance a second time.
     let stage = (action == "advance").then(|| get(session, target.id)).transpose()?;
     let stage = stage.map(|change| cell(&change["stage"])).unwrap_or_default();
     let pairs = [
@@ -86,8 +86,8 @@ pub fn act(session: &Session, target: &Target, action: &str) -> Result<Value, Er
 
 fn roll_back(session: &Session, target: &Target) -> Result<(), Error> {
     let is_completed = get(session, target.id)?["state"] == "completed";
-    let change = act(session, target, if is_completed { "revert" } else { "rollback" })?;
-    finish(session, change.clone(), None)?;
+    let change = send_action(session, target, if is_completed { "revert" } else { "rollback" })?;
+    print_outcome(session, change.clone(), None)?;
     if change["state"] != "draft" {
         return Ok(());
     }
@@ -104,7 +104,7 @@ fn list(session: &Session, all: bool) -> Result<(), Error> {
     let row = |it: &Value| {
         let [id, author, comment] = ["id", "author", "comment"].map(|field| cell(&it[field]));
         let configs = elements(&it["items"]).count().to_string();
-        [id, status(it), author, configs, time(&it["modifyTime"]), comment]
+        [id, status_text(it), author, configs, format_json_time(&it["modifyTime"]), comment]
     };
     let header = ["ID", "STATE", "AUTHOR", "CONFIGS", "MODIFIED", "COMMENT"];
     session.output.print(&changes, || table(header, elements(&changes).map(row)))
@@ -117,7 +117,7 @@ fn show(session: &Session, id: u64) -> Result<(), Error> {
         item["diff"] = diff(session, id, &digest, item)?.into();
     }
     session.output.print(&change, || {
-        let mut text = format!("change {id}: {}\n", status(&change));
+        let mut text = format!("change {id}: {}\n", status_text(&change));
         for field in ["namespaceId", "author", "comment", "digest", "plan"] {
             let value = Some(cell(&change[field])).filter(|value| !value.is_empty());
             text.extend(value.map(|value| format!("{field}: {}\n", escape::line(&value))));
@@ -125,7 +125,7 @@ fn show(session: &Session, id: u64) -> Result<(), Error> {
         let row = |it: &Value| {
             let [kind, user, reason, text] =
                 ["type", "user", "reason", "text"].map(|f| cell(&it[f]));
-            [time(&it["time"]), kind, user, reason, text]
+            [format_json_time(&it["time"]), kind, user, reason, text]
         };
         let events = elements(&change["events"]).map(row);
         text += &format!("\n{}\n", table(["TIME", "EVENT", "USER", "REASON", "DETAILS"], events));
@@ -184,32 +184,35 @@ pub fn submit(
         return Ok(change);
     }
     let target = Target { id: id(&change), digest: Some(cell(&change["digest"])), comment: None };
-    let published = act(session, &target, "publish");
+    let published = send_action(session, &target, "publish");
     published.map_err(|error| error.during(format_args!("change {} was saved", target.id)))
 }
 
 /// Prints the state of a change. With `wait_seconds`, waits for the end of its rollout first.
-pub fn finish(
+pub fn print_outcome(
     session: &Session,
     mut change: Value,
     wait_seconds: Option<u64>,
 ) -> Result<(), Error> {
-    let result = wait_seconds.map_or(Ok(()), |seconds| wait(session, &mut change, seconds));
-    session.output.print(&change, || format!("change {}: {}\n", id(&change), status(&change)))?;
+    let result =
+        wait_seconds.map_or(Ok(()), |seconds| await_rollout(session, &mut change, seconds));
+    session
+        .output
+        .print(&change, || format!("change {}: {}\n", id(&change), status_text(&change)))?;
     result
 }
 
-fn wait(session: &Session, change: &mut Value, timeout_seconds: u64) -> Result<(), Error> {
+fn await_rollout(session: &Session, change: &mut Value, timeout_seconds: u64) -> Result<(), Error> {
     let stages = elements(&change["plan"]["stages"]);
     let bake_seconds: u64 = stages.filter_map(|stage| stage["bakeSeconds"].as_u64()).sum();
     let (clock, id, mut reported) = (Epoch::now(), id(change), String::new());
     let describe = |change: &Value| {
         let details = elements(&change["events"]).last().map(|event| cell(&event["text"]));
-        let text = format!("change {id}: {}: {}", status(change), details.unwrap_or_default());
+        let text = format!("change {id}: {}: {}", status_text(change), details.unwrap_or_default());
         escape::line(text.trim_end_matches([':', ' '])).into_owned()
     };
     let mut progress = describe(change);
-    // A node that is behind may still show the draft.
+    // A lagging node may still report the change as a draft.
     while change["state"] != "completed" {
         if change["state"] == "rolled-back" {
             return Err(Error::RolledBack(progress));

@@ -257,7 +257,6 @@ impl Client {
         self.call(|_| Ok(self.cluster_id.get().cloned().unwrap_or_default()))
     }
 
-    /// Logs in and returns the access token.
     pub fn token(&self) -> Result<String, Error> {
         let token = self.call(|http| Ok(http.token()))?.map(|token| token.to_string());
         token.ok_or_else(|| {

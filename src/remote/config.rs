@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::output::{format_time, note, table};
 use api::{Config, HistoryEntry, Key, Metadata};
 use content::{FormatCheck, Validator};
-use delivery::{ExpectedVersion, Pollers};
+use delivery::{ExpectedVersion, LongPollSnapshot};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io;
@@ -52,7 +52,7 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
     let content = content.map_err(|reason| Error::file(&put.file, reason))?;
     let mut validator = Validator::new(check_format, put.no_validate);
     // The server rejects even a read of an illegal name, so prefer the validator's clearer error.
-    let current = match read_checked(session, &key, &put.write) {
+    let current = match read_and_check_md5(session, &key, &put.write) {
         Err(error @ Error::Request(_)) => {
             validator.check(&key, true, "text", &content);
             return validator.finish().and(Err(error));
@@ -97,7 +97,8 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
 
 pub fn delete(session: &Session, name: &ConfigName, write: &ConditionalWrite) -> Result<(), Error> {
     let key = Key::from(name);
-    let current = read_checked(session, &key, write)?.ok_or_else(|| not_found(session, &key))?;
+    let current =
+        read_and_check_md5(session, &key, write)?.ok_or_else(|| not_found(session, &key))?;
     apply_change(session, key, Some(current), None, None, &write.mode)
 }
 
@@ -109,7 +110,7 @@ pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), E
     }
     session.output.print(&entries.iter().map(entry_json).collect(), || {
         let rows = entries.into_iter().map(|it| {
-            let operation = operation(&it).to_owned();
+            let operation = operation_name(&it).to_owned();
             [
                 it.id,
                 format_time(it.modify_time),
@@ -148,7 +149,7 @@ pub fn rollback(
     write: &ConditionalWrite,
 ) -> Result<(), Error> {
     let key = Key::from(name);
-    let current = read_checked(session, &key, write)?;
+    let current = read_and_check_md5(session, &key, write)?;
     let is_formal = |entry: &HistoryEntry| entry.publish_type == "formal";
     let id = match to {
         Some(id) => id.to_string(),
@@ -205,10 +206,10 @@ fn apply_change(
     match &current {
         _ if old == new => {}
         Some(config) => config.warn_about_grays(),
-        None => api::warn_about_orphaned_grays(session, &key),
+        None => api::warn_about_orphaned_gray_releases(session, &key),
     }
     let replaces = current.as_ref().map(|config| &*config.md5);
-    let pollers = mode.wait.then(|| Pollers::read(session, &key, replaces)).transpose()?;
+    let pollers = mode.wait.then(|| LongPollSnapshot::read(session, &key, replaces)).transpose()?;
     let mut md5 = new.map(|(content, _)| content::md5(content));
     if old != new {
         if new.is_none() {
@@ -248,7 +249,7 @@ fn apply_change(
 }
 
 /// Reads a config and checks `--if-md5`.
-fn read_checked(
+fn read_and_check_md5(
     session: &Session,
     key: &Key,
     write: &ConditionalWrite,
@@ -275,7 +276,7 @@ fn not_found(session: &Session, key: &Key) -> Error {
     Error::NotFound(format!("config {key} does not exist in namespace {}", session.namespace))
 }
 
-fn operation(entry: &HistoryEntry) -> &str {
+fn operation_name(entry: &HistoryEntry) -> &str {
     match entry.op_type.trim() {
         "I" => "create",
         "U" => "update",
@@ -288,7 +289,7 @@ fn entry_json(entry: &HistoryEntry) -> Value {
     let mut json = json!({
         "id": entry.id,
         "time": entry.modify_time,
-        "operation": operation(entry),
+        "operation": operation_name(entry),
         "release": entry.publish_type,
         "user": entry.src_user,
         "address": entry.src_ip,

@@ -71,13 +71,13 @@ impl DenialReason {
     }
 }
 
-pub fn response(status: u16, text: &str, login: &Login) -> (String, Option<DenialReason>) {
+pub fn error_response(status: u16, text: &str, login: &Login) -> (String, Option<DenialReason>) {
     let message = match (status, text.starts_with('<')) {
         (413, true) => "the request exceeds the body size limit of a proxy".to_owned(),
         (401 | 403, true) => format!("HTTP {status}: access denied by a proxy or another server"),
         (_, true) => "an error page from a proxy or another server".to_owned(),
         (401 | 403, false) => return explain_denial(text, login),
-        (_, false) => invalid_parameter(text),
+        (_, false) => explain_invalid(text),
     };
     (message, None)
 }
@@ -95,7 +95,7 @@ fn explain_denial(text: &str, login: &Login) -> (String, Option<DenialReason>) {
 }
 
 /// Explains a name validation error. Other texts only have their Java exception wrapper removed.
-pub fn invalid_parameter(text: &str) -> String {
+pub fn explain_invalid(text: &str) -> String {
     let text = text.strip_prefix("caused: ").map_or(text, |text| text.trim_end_matches(';'));
     let parts = text.split_once("Param '").and_then(|(_, rest)| rest.split_once("' is illegal, "));
     let Some((name, problem)) = parts else { return text.to_owned() };
@@ -140,7 +140,7 @@ mod tests {
             (Denial::Forbidden, &token, "the token's user does not have"),
             (Denial::PolicyDenied, &token, "the policy service denied"),
         ] {
-            let (text, reason) = response(denial.status(), denial.text(), login);
+            let (text, reason) = error_response(denial.status(), denial.text(), login);
             let is_token_rejected = reason.expect("a known denial").is_token_rejected();
             assert_eq!(is_token_rejected, text.starts_with("the token was rejected"), "{text}");
             assert!(text.contains(expected) && !text.contains("Code"), "{denial:?}: {text}");
@@ -150,8 +150,8 @@ mod tests {
     #[test]
     fn name_validation_errors_get_a_readable_message() {
         let too_long = ParamError::TooLong { name: "dataId", max: 256 }.to_string();
-        assert_eq!(invalid_parameter(&too_long), "the data ID is longer than 256 characters");
+        assert_eq!(explain_invalid(&too_long), "the data ID is longer than 256 characters");
         let illegal = format!("caused: {};", ParamError::IllegalCharacters { name: "group" });
-        assert!(invalid_parameter(&illegal).starts_with("the group has an illegal character"));
+        assert!(explain_invalid(&illegal).starts_with("the group has an illegal character"));
     }
 }

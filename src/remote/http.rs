@@ -437,7 +437,7 @@ fn parse_error(status: u16, body: &[u8], login: &Login) -> HttpError {
     let json: Value = serde_json::from_str(&body).unwrap_or_default();
     let message = ["data", "message"].iter().find_map(|key| json[key].as_str());
     let text: String = message.unwrap_or(body.trim()).chars().take(MESSAGE_CHARS_MAX).collect();
-    let (text, denial) = explain::response(status, &text, login);
+    let (text, denial) = explain::error_response(status, &text, login);
     // Servers report an oversized page with a generic error code, so only the text identifies it.
     let exceeded = text.contains("too large").then_some(RequestLimit::ResponseSize);
     HttpError { status, code: json["code"].as_i64().unwrap_or(0), text, denial, exceeded }

@@ -55,12 +55,12 @@ pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
         }
         Remote::Policy { options, command } => {
             in_namespace(options, false, context, |session| {
-                change::admin::policy(session, command)
+                change::admin::run_policy(session, command)
             })?;
         }
         Remote::Token { json, connection, command } => {
             let client = new_client(connection, Duration::ZERO, context)?;
-            change::admin::token(&client, Output { json: *json }, command)?;
+            change::admin::run_token(&client, Output { json: *json }, command)?;
         }
         Remote::Service { options, command } => {
             let is_watch = matches!(command, ServiceCommand::Watch { .. });

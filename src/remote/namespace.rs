@@ -5,7 +5,7 @@ use crate::client::{Client, Session};
 use crate::error::Error;
 use crate::explain;
 use crate::http::{Method, Pair};
-use crate::output::{Output, count, note, table};
+use crate::output::{Output, note, pluralize, table};
 use nacre_runtime::escape;
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
 use nacre_shards::key::PUBLIC;
@@ -111,7 +111,7 @@ fn delete(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
         return Err(Error::Input("the namespace public cannot be deleted".to_owned()));
     }
     if !session.has_namespace()? {
-        return Err(Error::NotFound(unknown_message(session)));
+        return Err(Error::NotFound(unknown_namespace_message(session)));
     }
     let consequence = "deleting a namespace does not delete its configs and services; clients \
                        still receive them, and they are listed again if the ID is recreated";
@@ -158,7 +158,7 @@ fn describe_contents(session: &Session) -> Result<Option<String>, Error> {
         page.ok().and_then(|page| page["totalCount"].as_u64()).unwrap_or(0) as usize
     };
     let internal = in_group(AI_RECORD_GROUP, "false") + in_group(AI_CONTENT_GROUP, "false");
-    // The record of a deleted resource stays, and no user can remove it.
+    // A deleted AI resource leaves a tombstone record, which no user can remove.
     let ai_records = in_group(AI_RECORD_GROUP, "true");
     let configs = find(session)?.map_or(0, |it| it.configs).max(listed.len());
     let configs = configs.saturating_sub(internal);
@@ -172,7 +172,7 @@ fn describe_contents(session: &Session) -> Result<Option<String>, Error> {
     let counts =
         [(configs, "config"), (ai_records, "AI registry record"), (services as usize, "service")];
     let counts = counts.iter().filter(|(number, _)| *number > 0);
-    let counts: Vec<_> = counts.map(|(number, noun)| count(*number, noun)).collect();
+    let counts: Vec<_> = counts.map(|(number, noun)| pluralize(*number, noun)).collect();
     Ok((!counts.is_empty()).then(|| counts.join(" and ")))
 }
 
@@ -190,7 +190,7 @@ fn check_id(id: &str) -> Result<(), String> {
     }
     check::validate_params(&Params { namespace: Some(id), ..Params::default() }, usize::MAX)
         .map_err(|error| {
-            format!("invalid namespace {id:?}: {}", explain::invalid_parameter(&error.to_string()))
+            format!("invalid namespace {id:?}: {}", explain::explain_invalid(&error.to_string()))
         })
 }
 
@@ -209,7 +209,7 @@ fn explain_display_name(session: &Session) -> Option<String> {
     })
 }
 
-pub fn unknown_message(session: &Session) -> String {
+pub fn unknown_namespace_message(session: &Session) -> String {
     let remedy = explain_display_name(session);
     let remedy = remedy.as_deref().unwrap_or("`nacre namespace list` shows the IDs");
     format!("namespace {} does not exist; {remedy}", session.namespace)
@@ -218,7 +218,7 @@ pub fn unknown_message(session: &Session) -> String {
 /// Warns about an unknown namespace. Not an error: clients may use an ID that was never created.
 pub fn warn_if_unknown(session: &Session) {
     if matches!(session.has_namespace(), Ok(false)) {
-        note(&format!("warning: {}", unknown_message(session)));
+        note(&format!("warning: {}", unknown_namespace_message(session)));
     }
 }
 
@@ -229,11 +229,11 @@ pub fn diagnose(session: &Session, error: Error) -> Error {
         || session.client.is_connected() && matches!(session.has_namespace(), Ok(false));
     match error {
         Error::NotFound(text) if is_unknown() => {
-            Error::NotFound(format!("{text}\n{}", unknown_message(session)))
+            Error::NotFound(format!("{text}\n{}", unknown_namespace_message(session)))
         }
         Error::Denied(text) if is_unknown() => Error::Denied(match explain_display_name(session) {
             Some(explanation) => explanation,
-            None => format!("{text}\n{}", unknown_message(session)),
+            None => format!("{text}\n{}", unknown_namespace_message(session)),
         }),
         error => error,
     }

@@ -20,7 +20,7 @@ impl Output {
     /// Prints `value` as JSON, or the content byte for byte unless the output is a terminal.
     pub fn print_content(self, value: &Value, content: &str) -> Result<(), Error> {
         match self.json || io::stdout().is_terminal() {
-            true => self.print(value, || lines(content)),
+            true => self.print(value, || with_line_feeds(content)),
             false => write(content),
         }
     }
@@ -44,7 +44,7 @@ pub fn note_lines(text: &str) {
 }
 
 /// Terminates every line of `content` with a line feed, for display.
-pub fn lines(content: &str) -> String {
+pub fn with_line_feeds(content: &str) -> String {
     content.lines().flat_map(|line| [line, "\n"]).collect()
 }
 
@@ -56,7 +56,7 @@ pub fn cell(value: &Value) -> String {
     }
 }
 
-pub fn count(number: usize, noun: &str) -> String {
+pub fn pluralize(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 

@@ -11,7 +11,7 @@ use nacre_transport::outbound::authority;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// Makes a node whose lists are wrong reject the request, which then goes to the next node.
+/// Makes a node with incomplete lists reject the request, so that it fails over to the next node.
 pub const REQUIRE_COMPLETE: Pair<'static> = ("requireComplete", "true");
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -61,7 +61,7 @@ fn link_json(link: &Link) -> Value {
     body
 }
 
-fn records(session: &Session) -> Result<Value, Error> {
+fn fetch_records(session: &Session) -> Result<Value, Error> {
     session.client.get(PATH, &[("namespaceId", &session.namespace)])
 }
 
@@ -69,10 +69,12 @@ fn qualified_name(record: &Value) -> String {
     format!("{}/{}", cell(&record["namespaceId"]), cell(&record["name"]))
 }
 
-/// Fails if links use an export, and `new` changes its patterns or removes their namespaces.
+/// Fails if `new` could break links to an export, by changing its patterns or its consumers.
 fn check_dependents(session: &Session, name: &str, new: &Value) -> Result<(), Error> {
-    let all = records(session)?;
-    let Some(old) = items(&all["exports"]).find(|it| it["name"] == name) else { return Ok(()) };
+    let all = fetch_records(session)?;
+    let Some(old) = items(&all["exports"]).find(|it| it["name"] == name) else {
+        return Ok(());
+    };
     let covers =
         ["kind", "groupName", "pattern"].iter().all(|it| new[it] == old[it] || new[it] == "*");
     let is_kept =
@@ -109,7 +111,7 @@ fn source_text(source: &Value) -> String {
 }
 
 fn list(session: &Session) -> Result<(), Error> {
-    let all = records(session)?;
+    let all = fetch_records(session)?;
     let join =
         |list, text: fn(&Value) -> String| items(list).map(text).collect::<Vec<_>>().join(",");
     let mut rows = Vec::new();

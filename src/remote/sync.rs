@@ -17,7 +17,7 @@ use crate::args::{Apply, Diff, Pull};
 use crate::client::{JOBS, Session};
 use crate::config::api;
 use crate::config::content::{self, FormatCheck, Validator};
-use crate::config::delivery::{self, ExpectedVersion, Pollers};
+use crate::config::delivery::{self, ExpectedVersion, LongPollSnapshot};
 use crate::error::{EXIT_NEGATIVE, Error, SUCCESS, format_list};
 use crate::output::{note, note_lines};
 use crate::parallel;
@@ -88,7 +88,7 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
 }
 
 pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result<u8, Error> {
-    let mut workspace = prepare(session, diff, Mode::Diff, check_format)?;
+    let mut workspace = plan_apply(session, diff, Mode::Diff, check_format)?;
     workspace.items.iter_mut().for_each(|item| item.versions.record.diffed = None);
     let (mut changes, mut text) = (Vec::new(), String::new());
     let differs = |item: &&mut Item| item.action.is_write() || item.action.is_conflict();
@@ -131,12 +131,12 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
         let conflicts = format_list("warning: apply will fail with conflicts", &conflicts);
         note_lines(&format!("{conflicts}\n{}", conflict_hint(session, diff, &workspace)));
     }
-    let superseded = pending::superseded(session, &workspace, diff.scope.group.as_deref())?;
+    let superseded = pending::superseded_changes(session, &workspace, diff.scope.group.as_deref())?;
     superseded.iter().for_each(|change| note(&format!("apply would cancel change {}", change.id)));
     let detects_drift = workspace.unsupported.is_none();
     let json =
         json!({ "changes": changes, "source": workspace.source, "detectsDrift": detects_drift });
-    // Only a diff that was printed counts as reviewed.
+    // Record the diff only after printing it, because only then does it count as reviewed.
     session.output.print(&json, || text)?;
     workspace.save()?;
     Ok(if changes.is_empty() && superseded.is_empty() { SUCCESS } else { EXIT_NEGATIVE })
@@ -145,7 +145,7 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
 pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Result<(), Error> {
     let mode = &apply.mode;
     let mut workspace =
-        prepare(session, &apply.changes, Mode::Apply { force: apply.force }, check_format)?;
+        plan_apply(session, &apply.changes, Mode::Apply { force: apply.force }, check_format)?;
     if !apply.force {
         workspace.check_target("run config diff first")?;
     }
@@ -155,7 +155,9 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
         remedy += "\nRepeat --propose or --rollout there; otherwise apply publishes directly.";
     }
     let mut report = Report::start(session.output, &workspace.items, mode.dry_run, &remedy)?;
-    for change in pending::superseded(session, &workspace, apply.changes.scope.group.as_deref())? {
+    for change in
+        pending::superseded_changes(session, &workspace, apply.changes.scope.group.as_deref())?
+    {
         match mode.dry_run {
             true => note(&format!("apply would cancel change {}", change.id)),
             false => pending::cancel(session, change)?,
@@ -177,10 +179,10 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
         if mode.wait { expected_versions(session, &workspace.items)? } else { Vec::new() };
     let result = upload::write_changes(session, &mut workspace, apply, &mut report)
         .and_then(|()| upload::confirm_unchanged(session, &workspace))
-        .and_then(|()| upload::log_unchanged(session, &workspace));
+        .and_then(|()| upload::log_no_op_apply(session, &workspace));
     if result.is_ok() {
         workspace.set_applied();
-        upload::record_unchanged(session, &workspace, apply.force);
+        upload::record_unchanged_baselines(session, &workspace, apply.force);
     }
     let result = result.and(workspace.save());
     let pending = match mode.wait && result.is_ok() {
@@ -195,9 +197,9 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
 fn expected_versions(session: &Session, items: &[Item]) -> Result<Vec<ExpectedVersion>, Error> {
     let mut expected = Vec::new();
     for item in items.iter().filter(|item| item.content.is_some() || item.action.is_write()) {
-        let mut pollers = Pollers::default();
+        let mut pollers = LongPollSnapshot::default();
         if item.action.is_write() {
-            pollers = Pollers::read(session, &item.key, item.versions.server.as_deref())?;
+            pollers = LongPollSnapshot::read(session, &item.key, item.versions.server.as_deref())?;
         }
         let md5 = item.versions.file.clone().unwrap_or_default();
         expected.push(ExpectedVersion { key: item.key.clone(), md5, pollers });
@@ -273,7 +275,7 @@ enum Mode {
 }
 
 /// Plans an apply and validates the files that it would publish.
-fn prepare(
+fn plan_apply(
     session: &Session,
     options: &Diff,
     mode: Mode,
@@ -345,7 +347,7 @@ fn download(
     mut visit: impl FnMut(&mut Item, Option<&api::Config>) -> Result<(), Error>,
 ) -> Result<(), Error> {
     for batch in items.chunks_mut(DOWNLOADS_MAX) {
-        let configs = parallel::each(batch, JOBS, |item| read_planned(session, item));
+        let configs = parallel::each(batch, JOBS, |item| read_planned_version(session, item));
         for (item, config) in batch.iter_mut().zip(configs) {
             visit(item, config?.as_ref())?;
         }
@@ -354,7 +356,7 @@ fn download(
 }
 
 /// Reads the version of a config that the plan is based on.
-fn read_planned(session: &Session, item: &Item) -> Result<Option<api::Config>, Error> {
+fn read_planned_version(session: &Session, item: &Item) -> Result<Option<api::Config>, Error> {
     // A new config needs no read, because its write is conditional on its absence.
     if item.versions.server.is_none() {
         return Ok(None);

@@ -5,7 +5,7 @@ use crate::client::Session;
 use crate::config::api::Key;
 use crate::error::Error;
 use crate::http::Method;
-use crate::output::{format_time, lines, note};
+use crate::output::{format_time, note, with_line_feeds};
 use crate::service;
 use nacre_runtime::clock::wall_ms;
 use serde::Deserialize;
@@ -49,7 +49,7 @@ pub fn config(session: &Session, name: &ConfigName, count: Option<u64>) -> Resul
             format!(
                 "--- {} {key} {state}\n{}",
                 format_time(now_ms),
-                lines(content.map_or("", |it| it))
+                with_line_feeds(content.map_or("", |it| it))
             )
         })
     })

@@ -1,7 +1,7 @@
 //! `nacre policy` and `nacre token`.
 
 use super::args::{PolicyCommand, TokenCommand};
-use super::{elements, time};
+use super::{elements, format_json_time};
 use crate::client::{Client, Session};
 use crate::error::Error;
 use crate::http::Method;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 const POLICY_PATH: &str = "/v3/console/cs/policy";
 const TOKEN_PATH: &str = "/v3/auth/token";
 
-pub fn policy(session: &Session, command: &PolicyCommand) -> Result<(), Error> {
+pub fn run_policy(session: &Session, command: &PolicyCommand) -> Result<(), Error> {
     let Session { client, namespace, output } = session;
     let scope = ("namespaceId", &**namespace);
     match command {
@@ -61,14 +61,14 @@ pub fn policy(session: &Session, command: &PolicyCommand) -> Result<(), Error> {
     }
 }
 
-pub fn token(client: &Client, output: Output, command: &TokenCommand) -> Result<(), Error> {
+pub fn run_token(client: &Client, output: Output, command: &TokenCommand) -> Result<(), Error> {
     match command {
         TokenCommand::List => {
             let all: Value = client.get(&format!("{TOKEN_PATH}/list"), &[])?;
             let row = |it: &Value| {
                 let [name, role, creator] =
                     ["name", "role", "createdBy"].map(|field| cell(&it[field]));
-                [name, role, creator, time(&it["expireTime"])]
+                [name, role, creator, format_json_time(&it["expireTime"])]
             };
             let header = ["NAME", "ROLE", "CREATED BY", "EXPIRES"];
             output.print(&all, || table(header, elements(&all).map(row)))

@@ -68,10 +68,10 @@ pub struct Proposal {
     #[arg(long, conflicts_with_all = ["wait", "dry_run"])]
     pub propose: bool,
     /// Roll out in stages of CLIENTS:BAKE_TIME, such as 1:2m,25%:5m,100%:5m
-    #[arg(long, value_name = "STAGES", value_parser = plan, conflicts_with = "dry_run")]
+    #[arg(long, value_name = "STAGES", value_parser = parse_plan, conflicts_with = "dry_run")]
     pub rollout: Option<Plan>,
     /// Service whose instances must stay healthy; may be repeated [default: all of the namespace]
-    #[arg(long, value_name = "[GROUP@@]NAME", value_parser = service, requires = "rollout")]
+    #[arg(long, value_name = "[GROUP@@]NAME", value_parser = parse_service, requires = "rollout")]
     pub watch_service: Vec<ServiceName>,
 }
 
@@ -130,7 +130,7 @@ pub enum TokenCommand {
         #[arg(long)]
         role: String,
         /// Lifetime, such as 12h or 90d
-        #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = seconds)]
+        #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = parse_seconds)]
         ttl: u32,
     },
     /// Revoke an API token
@@ -140,21 +140,21 @@ pub enum TokenCommand {
     },
 }
 
-fn seconds(text: &str) -> Result<u32, String> {
+fn parse_seconds(text: &str) -> Result<u32, String> {
     let units = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400)];
     let parse = |(unit, factor)| text.strip_suffix(unit)?.parse::<u32>().ok()?.checked_mul(factor);
     let seconds = units.into_iter().find_map(parse);
     seconds.ok_or_else(|| format!("invalid duration '{text}': expected a number and s, m, h or d"))
 }
 
-fn plan(text: &str) -> Result<Plan, String> {
+fn parse_plan(text: &str) -> Result<Plan, String> {
     let stage = |text: &str| {
         let invalid = || format!("invalid stage '{text}': expected a form like 1:30s or 50%:5m");
         let (size, bake) = text.split_once(':').ok_or_else(invalid)?;
         let number = |text: &str| text.trim().parse().map_err(|_| invalid());
         match size.trim().strip_suffix('%') {
-            Some(percent) => Stage::new(0, number(percent)?, seconds(bake.trim())?),
-            None => Stage::new(number(size)?, 0, seconds(bake.trim())?),
+            Some(percent) => Stage::new(0, number(percent)?, parse_seconds(bake.trim())?),
+            None => Stage::new(number(size)?, 0, parse_seconds(bake.trim())?),
         }
     };
     let stages = text.split(',').map(stage).collect::<Result<_, _>>()?;
@@ -162,7 +162,7 @@ fn plan(text: &str) -> Result<Plan, String> {
     plan.validate().map(|()| plan)
 }
 
-fn service(text: &str) -> Result<ServiceName, &'static str> {
+fn parse_service(text: &str) -> Result<ServiceName, &'static str> {
     let (group, name) = text.split_once("@@").unwrap_or(("", text));
     Some(ServiceName::new(group, name)).filter(|it| !it.name.is_empty()).ok_or("the name is empty")
 }

@@ -102,9 +102,9 @@ fn warn_about_grays(key: &Key, names: &[String]) {
     }
 }
 
-/// Like [`Config::warn_about_grays`], for a config that is about to be created. A failed query does
-/// not prevent the write.
-pub fn warn_about_orphaned_grays(session: &Session, key: &Key) {
+/// Like [`Config::warn_about_grays`], for a config that is about to be created. If the query fails,
+/// the write still proceeds.
+pub fn warn_about_orphaned_gray_releases(session: &Session, key: &Key) {
     let filter = [("orphanedGrays", "true"), ("pageNo", "1"), ("pageSize", "1")];
     let pairs = [&key.query_params(session)[..], &filter].concat();
     let page: Value =
@@ -161,7 +161,6 @@ pub fn dry_run(
     })
 }
 
-/// A config in a list.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Summary {
@@ -210,7 +209,7 @@ pub fn list(session: &Session, group: Option<&str>) -> Result<Vec<Summary>, Erro
     let mut all: Vec<Summary> =
         all.map_err(|error| error.during(format_args!("failed to list namespace {namespace}")))?;
     if all.is_empty() && !session.has_namespace()? {
-        return Err(Error::Input(crate::namespace::unknown_message(session)));
+        return Err(Error::Input(crate::namespace::unknown_namespace_message(session)));
     }
     all.retain(|config| group.is_none_or(|group| group == config.key.group));
     all.sort_by(|one, other| one.key.cmp(&other.key));

@@ -71,7 +71,7 @@ impl Validator {
         let rules = ConfigSettings::default();
         let name = [Some(&*key.data_id), Some(&*key.group), None];
         if is_new && let Err(error) = validate::config::http_name(name, &rules) {
-            report(&crate::explain::invalid_parameter(&error.text));
+            report(&crate::explain::explain_invalid(&error.text));
         }
         if is_longer(content, rules.content_units_max) {
             return report(&format!("longer than {} characters", rules.content_units_max));

@@ -18,15 +18,14 @@ pub struct ExpectedVersion {
     pub key: Key,
     /// Empty for a deletion.
     pub md5: String,
-    pub pollers: Pollers,
+    pub pollers: LongPollSnapshot,
 }
 
-/// A snapshot of the long-polling clients before a change, needed if a node runs an earlier
-/// release. Such a node forgets a client once it has responded, so `--wait` waits until as many
-/// clients poll again.
+/// The long-polling clients before a change. Needed for nodes of earlier releases, which forget a
+/// client once they have responded to it: `--wait` then waits until as many clients poll again.
 #[derive(Default)]
-pub struct Pollers {
-    /// True if the server does not report outdated long-polling clients, so this command counts.
+pub struct LongPollSnapshot {
+    /// True if the server does not report outdated long polls, so this command must count them.
     is_counted_locally: bool,
     count: u64,
     /// The clients' addresses, including gRPC listeners, which the route does not distinguish.
@@ -74,7 +73,7 @@ struct NodeVersion {
     md5: Option<String>,
 }
 
-impl Pollers {
+impl LongPollSnapshot {
     /// Takes the snapshot. Call this before the config with `replaced_md5` is changed.
     pub fn read(session: &Session, key: &Key, replaced_md5: Option<&str>) -> Result<Self, Error> {
         let report = fetch_report(session, key)?;
@@ -110,7 +109,7 @@ fn listener_md5s(session: &Session, key: &Key) -> Result<BTreeMap<String, String
 }
 
 /// The nodes and listeners that are not known to have the version.
-fn outdated(report: &Report, md5: &str) -> Vec<String> {
+fn find_outdated(report: &Report, md5: &str) -> Vec<String> {
     let mut lagging = Vec::new();
     for node in &report.silent {
         lagging.push(format!("node {node} did not respond, so its listeners are unknown"));
@@ -135,14 +134,14 @@ fn outdated(report: &Report, md5: &str) -> Vec<String> {
     }
     let unnamed = report.clients.saturating_sub(report.have_newest + listeners.len());
     if unnamed > 0 {
-        lagging.push(crate::output::count(unnamed, "more listener"));
+        lagging.push(crate::output::pluralize(unnamed, "more listener"));
     }
     if let Some(OutdatedPolls { count, addresses, .. }) = &report.outdated_polls {
         lagging
             .extend(addresses.iter().map(|address| format!("listener {address} (long polling)")));
         let unnamed = count.saturating_sub(addresses.len());
         if unnamed > 0 {
-            lagging.push(crate::output::count(unnamed, "more long-polling listener"));
+            lagging.push(crate::output::pluralize(unnamed, "more long-polling listener"));
         }
     }
     lagging
@@ -155,7 +154,7 @@ fn find_undelivered(
 ) -> Result<(Vec<String>, u64), Error> {
     let ExpectedVersion { key, md5, pollers } = expected;
     let report = fetch_report(session, key)?;
-    let mut lagging = outdated(&report, md5);
+    let mut lagging = find_outdated(&report, md5);
     let returned = report.outdated_polls.as_ref().map_or(0, |polls| polls.current);
     let listeners = report.clients as u64 + report.long_polls.max(returned);
     if report.outdated_polls.is_none() && !pollers.is_counted_locally {
@@ -245,6 +244,6 @@ mod tests {
             "node c is too old to report its version",
             "2 more listeners",
         ];
-        assert_eq!(outdated(&serde_json::from_value(report).unwrap(), "new"), expected);
+        assert_eq!(find_outdated(&serde_json::from_value(report).unwrap(), "new"), expected);
     }
 }

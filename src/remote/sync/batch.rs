@@ -1,6 +1,6 @@
 //! The routes of the atomic batch and of baselines.
 
-use super::order::Applied;
+use super::order::ApplyLogEntry;
 use super::workspace::Item;
 use crate::client::Session;
 use crate::config::api::{self, BATCH_PATH, Key, Metadata};
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 const BASELINES_PATH: &str = "/v3/console/cs/config/baselines";
 
-/// Upper bound of what the server adds to an item: namespace, author and current limits.
+/// Upper bound on the bytes that the server adds to an item: namespace, author and limits.
 const ITEM_OVERHEAD_BYTES: usize = 1_024;
 
 /// The MD5 of a config when it was last in sync with a source.
@@ -30,7 +30,7 @@ pub struct Baseline {
 /// Why a server keeps no baselines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Unsupported {
+pub enum NoBaselines {
     /// The server uses an external database. It still applies batches.
     Database,
     /// The cluster version is too low: the server validates batches, but cannot apply them.
@@ -40,7 +40,7 @@ pub enum Unsupported {
     Release,
 }
 
-impl Unsupported {
+impl NoBaselines {
     pub fn reason(self) -> &'static str {
         match self {
             Self::Database => "the server stores configs in an external database",
@@ -52,9 +52,9 @@ impl Unsupported {
 
 #[derive(Debug, Default, Deserialize)]
 pub struct Baselines {
-    pub unsupported: Option<Unsupported>,
+    pub unsupported: Option<NoBaselines>,
     pub items: Vec<Baseline>,
-    pub applies: Vec<Applied>,
+    pub applies: Vec<ApplyLogEntry>,
 }
 
 /// The baselines of all sources and groups, and the applies of `source` that overlap `group`.
@@ -63,10 +63,9 @@ pub fn baselines(session: &Session, group: Option<&str>, source: &str) -> Result
     let pairs = [("namespaceId", &*session.namespace), ("groupName", group), ("source", source)];
     let all = session.client.get_if_supported(BASELINES_PATH, &pairs);
     let all = all.map_err(|error| error.during("failed to read the baselines"))?;
-    Ok(all.unwrap_or(Baselines { unsupported: Some(Unsupported::Release), ..Baselines::default() }))
+    Ok(all.unwrap_or(Baselines { unsupported: Some(NoBaselines::Release), ..Baselines::default() }))
 }
 
-/// Encodes one item of a batch as JSON.
 pub fn encode(item: &Item, action: &str, publish: Option<(&Metadata, Option<&str>)>) -> String {
     let content = item.content.as_deref().unwrap_or_default();
     let new = publish.map(|(metadata, _)| (content, metadata));
@@ -94,7 +93,7 @@ pub fn split(mut items: &[String]) -> Vec<&[String]> {
 }
 
 #[derive(Clone, Copy)]
-pub enum Purpose<'a> {
+pub enum BatchPurpose<'a> {
     Check,
     /// Applies the batch, and optionally appends an entry to the source's apply log.
     Write(Option<&'a Value>),
@@ -104,11 +103,11 @@ pub fn send(
     session: &Session,
     source: &str,
     items: &[String],
-    purpose: Purpose<'_>,
+    purpose: BatchPurpose<'_>,
 ) -> Result<(), Error> {
     let (dry_run, entry) = match purpose {
-        Purpose::Check => ("true", &Value::Null),
-        Purpose::Write(entry) => ("false", entry.unwrap_or(&Value::Null)),
+        BatchPurpose::Check => ("true", &Value::Null),
+        BatchPurpose::Write(entry) => ("false", entry.unwrap_or(&Value::Null)),
     };
     let pairs = [("namespaceId", &*session.namespace), ("source", source), ("dryRun", dry_run)];
     let body = format!(r#"{{"apply":{entry},"items":[{}]}}"#, items.join(","));

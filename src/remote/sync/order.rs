@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 
 /// An entry in the apply log that the server keeps for each source.
 #[derive(Debug, Deserialize)]
-pub struct Applied {
+pub struct ApplyLogEntry {
     pub number: u64,
     /// The group that was applied; empty for all groups.
     pub group: String,
@@ -19,7 +19,7 @@ pub struct Applied {
 pub enum OutdatedReason {
     OlderCommit,
     OtherBranch,
-    /// The files match an earlier apply, and no commit shows whether this is a revert or a rerun.
+    /// The files match an earlier apply, and without a commit a revert looks the same as a rerun.
     RepeatedFiles,
 }
 
@@ -49,8 +49,8 @@ impl Candidate {
     /// of an apply, so that differences from it are deliberate edits.
     pub fn check(
         &self,
-        log: &[Applied],
-        has_seen: &dyn Fn(&Applied) -> bool,
+        log: &[ApplyLogEntry],
+        has_seen: &dyn Fn(&ApplyLogEntry) -> bool,
     ) -> Option<OutdatedReason> {
         let mut groups = Vec::new();
         for (index, last) in log.iter().enumerate().rev() {
@@ -69,7 +69,7 @@ impl Candidate {
         None
     }
 
-    fn compare(&self, last: &Applied, earlier: &[Applied]) -> Option<OutdatedReason> {
+    fn compare(&self, last: &ApplyLogEntry, earlier: &[ApplyLogEntry]) -> Option<OutdatedReason> {
         let Checkout { revision: current, ancestors, is_complete } = &self.checkout;
         let applied = Revision::parse(&last.revision);
         if !current.id.is_empty() && current.id != applied.id {
@@ -83,7 +83,7 @@ impl Candidate {
             if was_applied || applied.parent == current.id || by_time == Some(Ordering::Less) {
                 return Some(OutdatedReason::OlderCommit);
             }
-            // An ID without a commit time may come from `--revision`, so Git need not know it.
+            // An ID without a commit time may come from `--revision` and be unknown to Git.
             if *is_complete && applied.time.is_some() {
                 return Some(OutdatedReason::OtherBranch);
             }
@@ -91,7 +91,7 @@ impl Candidate {
                 return None;
             }
         }
-        let is_same = |it: &Applied| it.digest == self.digest && it.group == self.group;
+        let is_same = |it: &ApplyLogEntry| it.digest == self.digest && it.group == self.group;
         (!is_same(last) && earlier.iter().any(is_same)).then_some(OutdatedReason::RepeatedFiles)
     }
 }
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn outdated_check_uses_ancestry_then_commit_time_then_digest() {
-        let applied = |(group, digest, revision): (&str, &str, &str)| Applied {
+        let applied = |(group, digest, revision): (&str, &str, &str)| ApplyLogEntry {
             number: 0,
             group: group.into(),
             digest: digest.into(),

@@ -26,7 +26,7 @@ struct OpenItem {
 }
 
 /// The source's open changes that would publish something other than its files.
-pub fn superseded(
+pub fn superseded_changes(
     session: &Session,
     workspace: &Workspace,
     group: Option<&str>,
@@ -63,7 +63,7 @@ pub fn cancel(session: &Session, change: OpenChange) -> Result<(), Error> {
     let OpenChange { id, state, digest, .. } = change;
     let action = if matches!(&*state, "draft" | "approved") { "withdraw" } else { "rollback" };
     let comment = Some("superseded by a later apply of the same source".to_owned());
-    change::act(session, &Target { id, digest: Some(digest), comment }, action)?;
+    change::send_action(session, &Target { id, digest: Some(digest), comment }, action)?;
     note(&format!("cancelled change {id}, which no longer matches the files"));
     Ok(())
 }

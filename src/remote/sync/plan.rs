@@ -107,7 +107,7 @@ impl Action {
         }
     }
 
-    fn copy(from: &Option<String>, to: &Option<String>) -> Self {
+    fn for_copy(from: &Option<String>, to: &Option<String>) -> Self {
         match (from, to) {
             (None, _) => Self::Delete,
             (_, None) => Self::Create,
@@ -135,7 +135,7 @@ fn decide(versions: &Versions, base: Option<&str>) -> Decision {
 
 pub fn pull(versions: &Versions, prune: bool, force: bool) -> Action {
     let Versions { file, server, baseline, record, .. } = versions;
-    // An empty directory downloads everything, whatever its source has applied.
+    // If the file is missing, ignore the baseline, so that an empty directory pulls every config.
     let base = match file {
         Some(_) if file == baseline || record.base.is_none() => baseline,
         _ => &record.base,
@@ -146,9 +146,9 @@ pub fn pull(versions: &Versions, prune: bool, force: bool) -> Action {
         _ if server.is_none() && !prune => {
             Action::Keep("deleted on the server; --prune deletes the file")
         }
-        _ if force => Action::copy(server, file),
+        _ if force => Action::for_copy(server, file),
         Decision::Copy { to: Remote } | Decision::Delete { from: Remote } => {
-            Action::copy(server, file)
+            Action::for_copy(server, file)
         }
         Decision::Copy { to: Local } => Action::Keep("edited locally"),
         Decision::Delete { from: Local } => Action::Keep("deleted locally"),
@@ -168,9 +168,9 @@ pub fn apply(versions: &Versions, prune: bool, force: bool) -> Action {
             Action::Keep("belongs to another source")
         }
         _ if file.is_none() && !prune => Action::Keep(REASON_NO_FILE),
-        _ if force => Action::copy(file, server),
+        _ if force => Action::for_copy(file, server),
         Decision::Copy { to: Local } | Decision::Delete { from: Local } => {
-            Action::copy(file, server)
+            Action::for_copy(file, server)
         }
         Decision::Conflict(Conflict::NoBaseline) => Action::Conflict(match versions.is_tracked {
             true => "exists on the server, but was not applied or pulled by this source",

@@ -3,7 +3,7 @@
 use super::plan::{Action, Owner, UNMANAGED};
 use super::workspace::Item;
 use crate::error::{Error, format_list};
-use crate::output::{Output, count, note};
+use crate::output::{Output, note, pluralize};
 use serde_json::{Value, json};
 
 pub struct Report {
@@ -51,7 +51,7 @@ impl Report {
             let (unmanaged, kept): (Vec<_>, Vec<_>) =
                 kept.partition(|item| item.action == Action::Keep(UNMANAGED) && !output.json);
             if !unmanaged.is_empty() {
-                note(&format!("keeping {} {UNMANAGED}", count(unmanaged.len(), "config")));
+                note(&format!("keeping {} {UNMANAGED}", pluralize(unmanaged.len(), "config")));
             }
             kept.into_iter().for_each(|item| report.add(item));
             return Ok(report);

@@ -1,4 +1,4 @@
-//! The commit that a directory was checked out from, and its place in the repository's history.
+//! The commit that a directory was checked out from, and its ancestors.
 
 use super::source;
 use std::collections::HashSet;
@@ -15,7 +15,6 @@ pub struct Revision {
     pub id: String,
     /// The committer's time, in Unix seconds.
     pub time: Option<i64>,
-    /// The first parent.
     pub parent: String,
 }
 
@@ -53,7 +52,7 @@ impl Checkout {
         match named {
             Some(id) => only_id(id.to_owned()),
             None => Self::from_git(directory)
-                .unwrap_or_else(|| only_id(source::head(directory).unwrap_or_default())),
+                .unwrap_or_else(|| only_id(source::head_commit(directory).unwrap_or_default())),
         }
     }
 
@@ -67,7 +66,7 @@ impl Checkout {
         };
         let history = git(&["rev-list", &format!("--max-count={ANCESTORS_MAX}"), "HEAD", "--"])?;
         let id = history.lines().next()?;
-        // Unlike the history of a shallow clone, the commit itself names its parents.
+        // Read the parents from the commit object, because a shallow clone's history omits them.
         let commit = git(&["cat-file", "commit", id])?;
         let header = commit.lines().take_while(|line| !line.is_empty());
         let parents = header.clone().filter_map(|line| line.strip_prefix("parent "));

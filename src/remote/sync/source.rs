@@ -19,7 +19,7 @@ pub fn name(directory: &Path) -> Result<String, Error> {
     Ok(in_repository.as_ref().unwrap_or(&path).to_string_lossy().into_owned())
 }
 
-pub fn head(directory: &Path) -> Option<String> {
+pub fn head_commit(directory: &Path) -> Option<String> {
     let (own, common) = git_directories(checkout_root(&fs::canonicalize(directory).ok()?)?);
     let read = |path: PathBuf| Some(fs::read_to_string(path).ok()?.trim().to_owned());
     let head = read(own.join("HEAD"))?;

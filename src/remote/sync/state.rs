@@ -34,8 +34,8 @@ pub struct Record {
     /// The server's MD5 as seen by a diff since then; empty if the config did not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diffed: Option<String>,
-    /// A pull other than the first wrote or deleted the file, so other checkouts may not have that
-    /// version yet.
+    /// True if a pull other than the first wrote or deleted the file. Other checkouts may not have
+    /// that version yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pulled: bool,
     /// The MD5 that a submitted change will publish; empty for a deletion.

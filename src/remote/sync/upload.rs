@@ -1,16 +1,16 @@
 //! Sends the changes of `apply`, and the baselines of unchanged configs, to the server.
 
-use super::batch::{self, Purpose, Unsupported};
+use super::batch::{self, BatchPurpose, NoBaselines};
 use super::plan::{Action, Owner};
 use super::report::Report;
 use super::workspace::{Item, Workspace};
-use super::{download, read_planned};
+use super::{download, read_planned_version};
 use crate::args::Apply;
 use crate::change;
 use crate::client::{JOBS, Session};
 use crate::config::{api, new_metadata};
 use crate::error::Error;
-use crate::output::{count, note};
+use crate::output::{note, pluralize};
 use crate::parallel;
 use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 use serde_json::{Value, json};
@@ -26,15 +26,16 @@ pub fn write_changes(
     let mut entry = workspace.log_entry();
     let source = if unsupported.is_none() { &*workspace.source } else { "" };
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
-    // Delete last, so that across batches a renamed config is created before its old name goes.
+    // Delete last, so that across batches a rename creates the new config first.
     items.sort_by_key(|item| item.action == Action::Delete);
     let encoded = encode(session, &mut items, comment)?;
     let batches = batch::split(&encoded);
-    let no_batches = unsupported.filter(|it| *it != Unsupported::Database);
+    let no_batches = unsupported.filter(|it| *it != NoBaselines::Database);
     note_if_not_atomic(items.len(), batches.len(), no_batches);
     let is_atomic = no_batches.is_none() && batches.len() == 1;
-    if unsupported != Some(Unsupported::Release) && (apply.mode.dry_run || !is_atomic) {
-        let check = |encoded: &&[String]| batch::send(session, source, encoded, Purpose::Check);
+    if unsupported != Some(NoBaselines::Release) && (apply.mode.dry_run || !is_atomic) {
+        let check =
+            |encoded: &&[String]| batch::send(session, source, encoded, BatchPurpose::Check);
         batches.iter().try_for_each(check).map_err(|error| error.during("nothing was changed"))?;
     }
     if apply.mode.dry_run {
@@ -54,7 +55,7 @@ pub fn write_changes(
     for encoded in batches {
         let items;
         (items, rest) = rest.split_at_mut(encoded.len());
-        match batch::send(session, source, encoded, Purpose::Write(entry.take().as_ref())) {
+        match batch::send(session, source, encoded, BatchPurpose::Write(entry.take().as_ref())) {
             // An attempt whose response was lost may have succeeded.
             Err(Error::Conflict(_)) if batch::is_applied(session, group, items) => {}
             Err(error @ Error::Unavailable(_)) => {
@@ -88,8 +89,8 @@ pub fn propose(
     workspace.save()?;
     let submitted = change::submit(session, &workspace.source, draft, &apply.proposal)?;
     workspace.items.iter().filter(|it| it.action.is_write()).for_each(|item| report.add(item));
-    record_unchanged(session, workspace, apply.force);
-    change::finish(session, submitted, apply.mode.wait.then_some(apply.mode.wait_timeout))
+    record_unchanged_baselines(session, workspace, apply.force);
+    change::print_outcome(session, submitted, apply.mode.wait.then_some(apply.mode.wait_timeout))
 }
 
 /// Encodes the batch items. Reads the current configs to keep their metadata, which a publish would
@@ -100,7 +101,9 @@ fn encode(
     comment: Option<&str>,
 ) -> Result<Vec<String>, Error> {
     let created: Vec<_> = items.iter().filter(|item| item.versions.server.is_none()).collect();
-    parallel::each(&created, JOBS, |item| api::warn_about_orphaned_grays(session, &item.key));
+    parallel::each(&created, JOBS, |item| {
+        api::warn_about_orphaned_gray_releases(session, &item.key)
+    });
     let mut encoded = Vec::new();
     download(session, items, |item, current| {
         current.inspect(|config| config.warn_about_grays());
@@ -114,9 +117,9 @@ fn encode(
     Ok(encoded)
 }
 
-fn note_if_not_atomic(changes: usize, batches: usize, no_batches: Option<Unsupported>) {
+fn note_if_not_atomic(changes: usize, batches: usize, no_batches: Option<NoBaselines>) {
     match no_batches {
-        Some(Unsupported::Release) if changes > 0 => note(
+        Some(NoBaselines::Release) if changes > 0 => note(
             "warning: the server is an earlier release, so configs are published one at a time, \
              and permissions and quotas are not checked first",
         ),
@@ -135,14 +138,14 @@ fn note_if_not_atomic(changes: usize, batches: usize, no_batches: Option<Unsuppo
 
 fn write_single(session: &Session, item: &Item, comment: Option<&str>) -> Result<(), Error> {
     // This read is the only check before a deletion, which has no compare-and-set.
-    let current = read_planned(session, item)?;
+    let current = read_planned_version(session, item)?;
     let Some(content) = &item.content else { return api::delete(session, &item.key) };
     let metadata = current.map_or_else(|| new_metadata(&item.key), |config| config.metadata);
     api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref(), comment)
 }
 
-/// Verifies the unchanged configs through the Raft log if the apply wrote nothing. Otherwise the
-/// plan could rest on the stale state of an isolated node.
+/// If the apply wrote nothing, verifies the unchanged configs through the Raft log. Otherwise the
+/// plan could be based on the stale state of an isolated node.
 pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Error> {
     let Workspace { items, unsupported, .. } = workspace;
     if unsupported.is_some() || items.iter().any(|item| item.action.is_write()) {
@@ -151,7 +154,7 @@ pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(),
     let unchanged = items.iter().filter(|item| item.action == Action::Unchanged);
     let encoded: Vec<_> = unchanged.map(|item| batch::encode(item, "keep", None)).collect();
     for encoded in batch::split(&encoded) {
-        match batch::send(session, "", encoded, Purpose::Write(None)) {
+        match batch::send(session, "", encoded, BatchPurpose::Write(None)) {
             Err(error @ Error::Denied(_)) => {
                 note(&format!("warning: no quorum has confirmed the comparison: {error}"));
                 break;
@@ -164,7 +167,7 @@ pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(),
 
 /// Adds an apply that wrote nothing to the source's log. The entry is sent with the first config
 /// that the user may write.
-pub fn log_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Error> {
+pub fn log_no_op_apply(session: &Session, workspace: &Workspace) -> Result<(), Error> {
     let Some(entry) = workspace.log_entry() else { return Ok(()) };
     // Skip the entry if files were pulled, because other checkouts do not have them yet.
     if workspace.items.iter().any(|item| item.action.is_write() || item.versions.record.pulled) {
@@ -174,7 +177,7 @@ pub fn log_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Err
     let is_unchanged = |item: &&Item| item.action == Action::Unchanged;
     for item in groups.filter_map(|group| group.iter().find(is_unchanged)) {
         let keep = [batch::encode(item, "keep", None)];
-        match batch::send(session, &workspace.source, &keep, Purpose::Write(Some(&entry))) {
+        match batch::send(session, &workspace.source, &keep, BatchPurpose::Write(Some(&entry))) {
             Err(Error::Denied(_)) => {}
             result => return result.map_err(|error| error.during("failed to record the apply")),
         }
@@ -187,14 +190,14 @@ pub fn log_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Err
 ///
 /// Pulled versions are recorded only by a checkout that has received them through the repository.
 /// Until then, the old baseline protects them from checkouts with the old files.
-pub fn record_unchanged(session: &Session, workspace: &Workspace, force: bool) {
+pub fn record_unchanged_baselines(session: &Session, workspace: &Workspace, force: bool) {
     let unchanged = workspace.items.iter().filter(|item| item.action == Action::Unchanged);
     let (pulled, unchanged): (Vec<_>, Vec<_>) =
         unchanged.partition(|item| item.versions.record.pulled && !force);
     if !pulled.is_empty() {
         note(&format!(
             "no baseline is recorded for {} until another checkout applies the same files",
-            count(pulled.len(), "pulled config")
+            pluralize(pulled.len(), "pulled config")
         ));
     }
     let outdated = unchanged.into_iter().filter_map(|item| {
@@ -225,7 +228,7 @@ pub fn record_baselines(session: &Session, workspace: &Workspace, items: &[(&Ite
         for encoded in batch::split(&group.iter().map(encode).collect::<Vec<_>>()) {
             // Stop sending once the server is unavailable: every further request would time out.
             let is_sent = !matches!(first_error, Some(Error::Unavailable(_)))
-                && batch::send(session, &workspace.source, encoded, Purpose::Write(None))
+                && batch::send(session, &workspace.source, encoded, BatchPurpose::Write(None))
                     .map_err(|error| first_error.get_or_insert(error))
                     .is_ok();
             failed += if is_sent { 0 } else { encoded.len() };
@@ -234,7 +237,7 @@ pub fn record_baselines(session: &Session, workspace: &Workspace, items: &[(&Ite
     if let Some(error) = first_error {
         note(&format!(
             "warning: no baseline was recorded for {}: {error}",
-            count(failed, "config")
+            pluralize(failed, "config")
         ));
     }
 }

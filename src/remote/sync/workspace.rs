@@ -1,8 +1,8 @@
 //! Joins a directory's files, its recorded state and the server's configs.
 
-use super::batch::{self, Baseline, Baselines, Unsupported};
+use super::batch::{self, Baseline, Baselines, NoBaselines};
 use super::directory::Directory;
-use super::order::{Applied, Candidate, OutdatedReason};
+use super::order::{ApplyLogEntry, Candidate, OutdatedReason};
 use super::plan::{Action, Owner, REASON_NO_FILE, Versions};
 use super::revision::Checkout;
 use super::state::{Record, State};
@@ -48,12 +48,12 @@ pub struct Workspace {
     /// The sources that have a baseline in any group.
     pub sources: BTreeSet<String>,
     /// Set if the server keeps no baselines, with the reason.
-    pub unsupported: Option<Unsupported>,
+    pub unsupported: Option<NoBaselines>,
     /// Set by [`Workspace::check_order`].
     pub outdated: Option<OutdatedReason>,
     candidate: Candidate,
     /// The source's log on the server, oldest first.
-    applies: Vec<Applied>,
+    applies: Vec<ApplyLogEntry>,
     state: State,
     /// The key into the state file: `CLUSTER_ID/NAMESPACE`.
     target: String,
@@ -152,14 +152,14 @@ impl Workspace {
                 versions.server.is_some() && versions.record.base == versions.server
             });
         let revision = &self.candidate.checkout.revision;
-        // An apply of one group of this revision is not reverted by writes in other groups.
-        let is_unaffected = |it: &Applied| {
+        // Writes in other groups do not revert an earlier apply of one group of this revision.
+        let is_unaffected = |it: &ApplyLogEntry| {
             !it.group.is_empty()
                 && !revision.id.is_empty()
                 && it.revision == revision.to_string()
                 && writes.iter().all(|item| item.key.group != it.group)
         };
-        let has_seen = |it: &Applied| {
+        let has_seen = |it: &ApplyLogEntry| {
             had_all || self.state.applied.as_ref() == Some(&it.digest) || is_unaffected(it)
         };
         self.outdated = self.candidate.check(&self.applies, &has_seen).filter(|_| !force);
@@ -254,7 +254,7 @@ fn pair_with_server(
     Ok(kept)
 }
 
-/// Whether this is a user config. Lists omit tags, so the config is read if its class needs them.
+/// Whether this is a user config, not an AI one. Reads it if that depends on its tags.
 fn is_user_config(session: &Session, key: &Key) -> Result<bool, Error> {
     let is_user = |tags: &str| ConfigClass::new(&key.group, &key.data_id, tags).is_user();
     if is_user("") == is_user(AGENT_TAG) {
