@@ -80,7 +80,7 @@ impl ApiAccess {
     pub(super) fn load(&self) -> Result<Config, AccessError> {
         let context = match &self.kubeconfig {
             Some(path) => Context::current(Kubeconfig::read_from(path)?)?,
-            None => self.service_account(),
+            None => self.service_account_context(),
         };
         if context.server != self.server {
             return Err(AccessError::ServerChanged(context.server));
@@ -88,7 +88,7 @@ impl ApiAccess {
         context.into_config()
     }
 
-    fn service_account(&self) -> Context {
+    fn service_account_context(&self) -> Context {
         let file = |name| Some(format!("{SERVICE_ACCOUNT}/{name}"));
         let server = Some(self.server.clone());
         let cluster =

@@ -43,7 +43,6 @@ impl Api {
         self.send(collection.replace(name(object), &params, body(object)))
     }
 
-    /// [`Api::replace`] for the `status` subresource.
     pub fn replace_status(&self, kind: Kind, namespace: &str, object: &Value) -> Result<Value> {
         let (collection, params) = (collection_request(kind, namespace), PostParams::default());
         self.send(collection.replace_subresource("status", name(object), &params, body(object)))

@@ -50,15 +50,15 @@ impl From<kube::Error> for ApiError {
             kube::Error::Api(status) => Self::from_response(status.code, status.message.as_bytes()),
             kube::Error::Service(error) => match error.downcast::<Self>() {
                 Ok(error) => *error,
-                Err(error) => Self::other(with_causes(&*error)),
+                Err(error) => Self::other(format_error_chain(&*error)),
             },
-            error => Self::other(with_causes(&error)),
+            error => Self::other(format_error_chain(&error)),
         }
     }
 }
 
 /// The message of an error and of its causes. hyper's own message is only "Connect".
-pub fn with_causes(error: &dyn Error) -> String {
+pub fn format_error_chain(error: &dyn Error) -> String {
     let (mut text, mut cause) = (error.to_string(), error.source());
     while let Some(error) = cause {
         let message = error.to_string();

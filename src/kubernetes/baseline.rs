@@ -26,7 +26,7 @@ pub const SECRET_PREFIX: &str = "nacre-baseline-";
 const SECRET_KEY: &str = "baseline.json.gz";
 const FORMAT_VERSION: u32 = 1;
 
-/// Matches no cluster, so a baseline with this ID permits no overwrite and no deletion.
+/// A cluster ID that matches no cluster, so that its baselines permit no overwrite or deletion.
 const UNKNOWN_CLUSTER: ClusterId = ClusterId(0);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +48,7 @@ struct Document {
     version: u32,
     /// The nacre namespace.
     namespace: String,
-    /// The writer's nacre cluster.
+    /// The ID of the nacre cluster that wrote this document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     writer: Option<ClusterId>,
     /// The session ID of the writing process; `applied` is its applied Raft index.

@@ -1,7 +1,7 @@
-//! Tracks the nacre configs that mirror Kubernetes objects, identified by their group names. Only
-//! table slots that have been replaced are rescanned.
+//! Tracks the nacre configs that mirror Kubernetes objects; their group names identify them. A scan
+//! visits only the slots of the config table that have changed.
 
-use super::configurations::{md5, object_of};
+use super::configurations::{md5, mirrored_object};
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::text::{Pairs, Text};
 use nacre_shards::config::entry::Variant;
@@ -66,7 +66,8 @@ impl ConfigTracker {
         let mut digests = BTreeMap::new();
         for entry in slot.entries() {
             let ConfigName { data_id, group, namespace } = entry.key.name();
-            let is_tracked = self.namespaces.contains(namespace) && object_of(group).is_some();
+            let is_tracked =
+                self.namespaces.contains(namespace) && mirrored_object(group).is_some();
             if let Some(formal) = entry.formal.as_ref().filter(|_| is_tracked) {
                 let id = (group.to_owned(), data_id.to_owned());
                 digests.insert((number, namespace.to_owned(), id), md5(&formal.content()));
@@ -115,7 +116,7 @@ pub fn conditional_write(
         dry_run: false,
         items: vec![BatchItem { action, base_md5, request }],
     });
-    Call::Config(message::config::Call::Batch { batch, source: author() })
+    Call::Config(message::config::Call::Batch { batch, source: write_source() })
 }
 
 /// Builds a compare-and-swap publish, which fails if the config exists and differs from `current`.
@@ -123,7 +124,7 @@ pub fn publish(namespace: &str, id: &ConfigId, content: String, current: Option<
     let mut request = update_request(namespace, id, content, current);
     // To require absence, use the MD5 of empty content, which matches no existing config.
     request.cas_md5 = Some(current.map_or_else(|| md5(""), stored_md5).into());
-    Call::Config(message::config::Call::Publish { request, source: author() })
+    Call::Config(message::config::Call::Publish { request, source: write_source() })
 }
 
 fn stored_md5(config: &Config) -> String {
@@ -158,14 +159,14 @@ fn update_request(
 pub fn back_up(namespace: &str, (group, data_id): &ConfigId, content: String) -> Call {
     let id = (format!("{BACKUP_PREFIX}{group}"), data_id.clone());
     let request = publish_request(namespace, &id, content);
-    Call::Config(message::config::Call::Publish { request, source: author() })
+    Call::Config(message::config::Call::Publish { request, source: write_source() })
 }
 
 pub fn remove(namespace: &str, (group, data_id): &ConfigId) -> Call {
     let [data_id, group, tenant] =
         [data_id.as_str(), group, namespace].map(|part| Some(owned_text(part)));
     let request = Box::new(ConfigRemoveRequest { data_id, group, tenant, tag: None });
-    Call::Config(message::config::Call::Remove { request, source: author() })
+    Call::Config(message::config::Call::Remove { request, source: write_source() })
 }
 
 fn publish_request(
@@ -183,7 +184,7 @@ fn owned_text(value: &str) -> Text<'static> {
     value.to_owned().into()
 }
 
-fn author() -> WriteSource {
+fn write_source() -> WriteSource {
     WriteSource { client_ip: AUTHOR.into(), user: AUTHOR.into(), purpose: Purpose::Http }
 }
 

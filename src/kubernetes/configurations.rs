@@ -32,7 +32,7 @@ pub fn group(kind: Kind, name: &str) -> String {
 }
 
 /// Returns the kind and name of the object that a config group mirrors.
-pub fn object_of(group: &str) -> Option<(Kind, &str)> {
+pub fn mirrored_object(group: &str) -> Option<(Kind, &str)> {
     let (kind, name) = group.split_once('.')?;
     match kind {
         "configmap" => Some((Kind::ConfigMap, name)),
@@ -106,8 +106,8 @@ mod tests {
             [(Kind::ConfigMap, "a.b", "configmap.a.b"), (Kind::Secret, "c", "secret.c")]
         {
             assert_eq!(group(kind, name), text);
-            assert_eq!(object_of(text), Some((kind, name)));
+            assert_eq!(mirrored_object(text), Some((kind, name)));
         }
-        assert_eq!(object_of("DEFAULT_GROUP"), None);
+        assert_eq!(mirrored_object("DEFAULT_GROUP"), None);
     }
 }

@@ -2,7 +2,7 @@
 //! `Retry-After` handling and panic isolation.
 
 use super::access::ApiAccess;
-use super::api_error::{ApiError, with_causes};
+use super::api_error::{ApiError, format_error_chain};
 use super::credentials::ClientCache;
 use super::limits::{
     REQUEST_TIMEOUT, RESPONSE_BYTES_MAX, RETRY_AFTER_SECONDS_MAX, WATCH_START_TIMEOUT,
@@ -88,7 +88,9 @@ impl Connection {
 
     async fn read(&self, body: Body) -> Result<Bytes, ApiError> {
         let collected = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-        collected.map(|body| body.to_bytes()).map_err(|error| self.error(&with_causes(&*error)))
+        collected
+            .map(|body| body.to_bytes())
+            .map_err(|error| self.error(&format_error_chain(&*error)))
     }
 
     fn error(&self, text: &str) -> ApiError {

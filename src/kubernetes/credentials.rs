@@ -1,7 +1,7 @@
 //! Keeps a `kube` client whose credentials are current.
 
 use super::access::ApiAccess;
-use super::api_error::{ApiError, with_causes};
+use super::api_error::{ApiError, format_error_chain};
 use super::exec_plugin::{self, Credential};
 use super::limits::{CONNECT_TIMEOUT, EXEC_RENEWAL_MS, RELOAD_INTERVAL_MS};
 use base64::Engine;
@@ -139,7 +139,7 @@ fn build_client(mut config: Config) -> Result<Client, ApiError> {
             | RustlsTlsError::MissingCertificate
             | RustlsTlsError::UnknownPrivateKeyFormat),
         ) => ApiError::other(format!("invalid client certificate or key: {error}")),
-        error => ApiError::other(with_causes(&error)),
+        error => ApiError::other(format_error_chain(&error)),
     })
 }
 

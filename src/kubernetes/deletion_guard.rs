@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_that_returns_is_no_longer_paused() {
+    fn paused_deletion_is_cancelled_when_the_service_returns() {
         let (mut guard, service) = (DeletionGuard::default(), || vec!["a".to_owned()]);
         assert_eq!(guard.filter(&mut service(), &BTreeSet::from_iter(service()), true, 0), 1);
         guard.filter(&mut service(), &BTreeSet::new(), true, 0);

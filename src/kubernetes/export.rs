@@ -86,7 +86,7 @@ pub fn build(key: &ServiceKey, name: &str, instances: &[Instance]) -> ServiceExp
 }
 
 /// Makes `object` an update of `existing`, keeping others' labels, annotations and finalizers.
-pub fn keep_metadata(object: &mut Value, existing: &Metadata) {
+pub fn merge_existing_metadata(object: &mut Value, existing: &Metadata) {
     let metadata = &mut object["metadata"];
     metadata["uid"] = json!(existing.uid);
     metadata["resourceVersion"] = json!(existing.resource_version);

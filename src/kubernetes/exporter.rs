@@ -65,8 +65,8 @@ pub struct LocalState {
     next_scan_ms: Option<u64>,
     /// The services that map to each Kubernetes `namespace/name`.
     by_name: BTreeMap<String, BTreeSet<ServiceKey>>,
-    /// Kubernetes names whose endpoints have all been seen registered in nacre since this node
-    /// started, and so may be removed.
+    /// Kubernetes names whose endpoints may be removed, because this node has seen all of them
+    /// registered in nacre since it started.
     complete: BTreeSet<String>,
     /// True once nacre's services have been listed. Until then, all of them would appear deleted.
     is_listed: bool,
@@ -209,7 +209,7 @@ impl Exporter {
     }
 
     fn scan(&mut self) -> Result<(), Stopped> {
-        let Some(current) = self.revisions()? else { return Ok(()) };
+        let Some(current) = self.service_revisions()? else { return Ok(()) };
         let previous = std::mem::take(&mut self.local.revisions);
         let has_changed =
             |(key, revision): &(&ServiceKey, &u64)| previous.get(key) != Some(revision);
@@ -229,7 +229,7 @@ impl Exporter {
     }
 
     /// The revisions of the services in the mapped namespaces; `None` if a core was too busy.
-    fn revisions(&self) -> Result<Option<BTreeMap<ServiceKey, u64>>, Stopped> {
+    fn service_revisions(&self) -> Result<Option<BTreeMap<ServiceKey, u64>>, Stopped> {
         let mut found = BTreeMap::new();
         for (namespace, core) in self
             .namespaces
@@ -310,7 +310,7 @@ impl Exporter {
     }
 
     fn is_owned(&self, service: &Service) -> bool {
-        publication::owner(service) == Some(self.owner.as_str())
+        publication::managing_cluster(service) == Some(self.owner.as_str())
     }
 
     fn reconcile(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
@@ -325,14 +325,14 @@ impl Exporter {
         {
             return Ok(self.delete_slices(api, object)?);
         }
-        let Some(service) = self.put_service(api, (namespace, name), &export)? else {
+        let Some(service) = self.upsert_service(api, (namespace, name), &export)? else {
             // Leftover slices of an earlier export would add endpoints to the user's Service.
             self.delete_slices(api, object)?;
             let error =
                 format!("a Service with this name exists and is not owned by '{}'", self.owner);
             return Err(ExportError::Failed(error));
         };
-        let may_shrink = self.may_shrink(object, &export);
+        let may_shrink = self.may_remove_endpoints(object, &export);
         let existing: BTreeMap<_, _> = self
             .cache
             .objects
@@ -353,7 +353,7 @@ impl Exporter {
             match current {
                 None => api.create(Kind::Slice, namespace, &slice)?,
                 Some(current) => {
-                    export::keep_metadata(&mut slice, &current.metadata);
+                    export::merge_existing_metadata(&mut slice, &current.metadata);
                     api.replace(Kind::Slice, namespace, &slice)?
                 }
             };
@@ -367,14 +367,14 @@ impl Exporter {
             }
         }
         if is_waiting {
-            self.requeue_after_redo(object);
+            self.requeue_after_redo_window(object);
         }
         Ok(())
     }
 
-    /// Whether endpoints may be removed. After a restart, providers may not have re-registered yet,
-    /// so endpoints that this process has not seen in nacre are kept until the redo window ends.
-    fn may_shrink(&mut self, object: &str, export: &ServiceExport) -> bool {
+    /// Whether endpoints may be removed. After a restart, endpoints that this process has not seen
+    /// in nacre are kept until providers have had time to re-register (the redo window).
+    fn may_remove_endpoints(&mut self, object: &str, export: &ServiceExport) -> bool {
         let slices = self.cache.objects.slices(object);
         let has = |address: &String| {
             let mut all = export.slices.values().flat_map(|slice| &slice.endpoints);
@@ -388,13 +388,13 @@ impl Exporter {
         self.local.complete.contains(object)
     }
 
-    fn requeue_after_redo(&mut self, object: &str) {
+    fn requeue_after_redo_window(&mut self, object: &str) {
         let at_ms = self.epoch.elapsed_ms() + self.redo.remaining().as_millis() as u64 + 1;
         self.cache.due.entry(object.to_owned()).or_insert(at_ms);
     }
 
     /// Creates or updates the Service. Returns `None` if it has another owner.
-    fn put_service(
+    fn upsert_service(
         &self,
         api: &Api,
         id: (&str, &str),
@@ -433,7 +433,7 @@ impl Exporter {
     fn delete(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
         if !self.may_delete(object) {
             if self.cache.objects.service(object).is_some() {
-                self.requeue_after_redo(object);
+                self.requeue_after_redo_window(object);
             }
             return Ok(());
         }

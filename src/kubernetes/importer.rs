@@ -39,7 +39,7 @@ pub struct Importer {
     pub cache: InformerCache,
     /// The nacre services that have, or may have, instances of each Kubernetes Service.
     pub imported: BTreeMap<String, BTreeSet<ServiceKey>>,
-    /// The version of the service tables at the last check for changes made in nacre.
+    /// The version of the service tables when they were last checked for changes made in nacre.
     pub services_version: u64,
     /// The nacre namespaces that this process has created or found.
     pub namespaces: BTreeSet<String>,
@@ -72,7 +72,7 @@ impl Importer {
                 Err(RecvTimeoutError::Disconnected) => return,
             }
             if self.is_active() {
-                self.queue_drifted();
+                self.queue_drifted_services();
                 if self.reconcile_due().is_err() {
                     return;
                 }
@@ -104,14 +104,14 @@ impl Importer {
         self.queue_report();
         if self.cache.apply(event, &self.term, &self.scopes) {
             (self.deletions, self.has_synced) = (DeletionGuard::default(), false);
-            self.find_imported();
+            self.load_imported_services();
             let imported = self.imported.keys().map(|object| (object.clone(), 0));
             self.cache.due.extend(imported);
         }
     }
 
     /// Queues the services that may have been changed in nacre, for example by a deregistration.
-    fn queue_drifted(&mut self) {
+    fn queue_drifted_services(&mut self) {
         let services = self.tables.services();
         let checked = std::mem::replace(&mut self.services_version, services.version());
         if checked == self.services_version {
@@ -167,7 +167,7 @@ impl Importer {
     fn has_instances(&self, object: &str) -> bool {
         let mark = ImportMarker { key: self.rules.mark, source: object };
         self.imported.get(object).into_iter().flatten().any(|key| {
-            steps::withdraw(key, mark, self.tables.services().get(key).as_deref()) != Step::Done
+            steps::removal_step(key, mark, self.tables.services().get(key).as_deref()) != Step::Done
         })
     }
 
@@ -195,7 +195,7 @@ impl Importer {
     }
 
     /// Rebuilds `imported` from the instances that an earlier leader has registered.
-    fn find_imported(&mut self) {
+    fn load_imported_services(&mut self) {
         self.imported.clear();
         for slot in 0..SLOTS {
             for entry in &self.tables.services().slot(slot).entries {
@@ -254,7 +254,7 @@ impl Importer {
             replies.iter().zip(creates).map(|(reply, is_create)| call_error(reply, is_create));
         let mut unfinished = Vec::new();
         for (object, count) in in_flight {
-            // Consume all of this service's results, to keep the iterator aligned for the next.
+            // Consume all of this service's results, so that the iterator is at the next service's.
             let object_errors: Vec<_> = errors.by_ref().take(count).flatten().collect();
             match object_errors.first() {
                 Some(reason) => self.record_failure(object, reason),
@@ -273,14 +273,14 @@ impl Importer {
         let (mut calls, mut remaining) = (Vec::new(), BTreeSet::new());
         for key in keys.into_iter().filter(|key| Some(key) != desired_key.as_ref()) {
             let entry = self.tables.services().get(&key);
-            if let Step::Calls(next) = steps::withdraw(&key, mark, entry.as_deref()) {
+            if let Step::Calls(next) = steps::removal_step(&key, mark, entry.as_deref()) {
                 calls.extend(next);
                 remaining.insert(key);
             }
         }
         let step = desired.zip(desired_key.clone()).map(|(desired, key)| {
             let entry = self.tables.services().get(&key);
-            steps::publish(&desired, mark, entry.as_deref())
+            steps::import_step(&desired, mark, entry.as_deref())
         });
         remaining.extend(desired_key);
         if !remaining.is_empty() {

@@ -94,7 +94,7 @@ pub struct ExportSettings {
 
 pub struct SyncContext {
     pub tables: Arc<Tables>,
-    /// Whether clients authenticate, so that the scopes of AI resources apply.
+    /// Whether authentication is enabled, so that private AI resources must be hidden.
     pub has_scopes: bool,
     pub cores: u16,
     pub epoch: Epoch,

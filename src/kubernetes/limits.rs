@@ -103,7 +103,7 @@ pub const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const BACKOFF_MS_MIN: u64 = 250;
 const BACKOFF_MS_MAX: u64 = 30_000;
 
-/// A watch that runs this long without an error resets the backoff. No failing attempt is as long.
+/// A watch that runs this long without an error resets the backoff. Failing attempts end sooner.
 pub const BACKOFF_RESET: Duration = Duration::from_secs(120);
 
 /// The delay after this many consecutive failures, plus up to 25 % of jitter.

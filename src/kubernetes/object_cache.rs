@@ -104,7 +104,7 @@ impl ObjectCache {
         };
         match object {
             Object::Service(_) => _ = touched.insert(metadata.key()),
-            // One resource's scope determines which objects the namespace's other resources sync.
+            // A resource's scope affects which objects the namespace's other resources may sync.
             Object::Configuration(_) => {
                 touched.extend(all_of(Kind::Configuration).chain([metadata.key()]));
             }

@@ -42,11 +42,11 @@ pub struct Metadata {
     pub generation: i64,
     /// Set while the object is terminating: it is removed when its finalizers are done.
     pub deletion_timestamp: Option<String>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub finalizers: Vec<String>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub labels: BTreeMap<String, String>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub annotations: BTreeMap<String, String>,
 }
 
@@ -61,12 +61,12 @@ pub struct Service {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ServiceSpec {
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub ports: Vec<Port>,
     /// `IPv4` and `IPv6`; the first is the primary family.
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub ip_families: Vec<String>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub selector: BTreeMap<String, String>,
 }
 
@@ -74,11 +74,11 @@ pub struct ServiceSpec {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Port {
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub name: String,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub port: i64,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub app_protocol: String,
 }
 
@@ -88,20 +88,20 @@ pub struct Port {
 pub struct Slice {
     pub metadata: Metadata,
     pub address_type: String,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub endpoints: Vec<Endpoint>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub ports: Vec<Port>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Endpoint {
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub addresses: Vec<String>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub conditions: Conditions,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub zone: String,
 }
 
@@ -128,7 +128,7 @@ pub struct Discovery {
 #[serde(rename_all = "camelCase", default)]
 pub struct DiscoverySpec {
     /// The names of the selected Services. If empty, all Services of the namespace are selected.
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub services: Vec<String>,
     pub sync_direct: String,
     pub nacos_server: NacosServer,
@@ -138,7 +138,7 @@ pub struct DiscoverySpec {
 #[serde(rename_all = "camelCase", default)]
 pub struct DiscoveryStatus {
     pub message: String,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub sync_statuses: BTreeMap<String, ServiceStatus>,
 }
 
@@ -153,7 +153,7 @@ pub struct ServiceStatus {
     pub message: String,
 }
 
-/// Which server and namespace a resource is for.
+/// The nacre server and namespace that a custom resource targets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct NacosServer {
@@ -179,7 +179,7 @@ pub struct Configuration {
 pub struct ConfigurationSpec {
     pub strategy: Strategy,
     pub nacos_server: NacosServer,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub object_refs: Vec<Reference>,
 }
 
@@ -204,9 +204,9 @@ pub struct ConfigurationStatus {
     pub phase: String,
     pub message: String,
     pub observed_generation: i64,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub sync_statuses: BTreeMap<String, Vec<SyncStatus>>,
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub listen_configs: BTreeMap<String, Vec<String>>,
     pub nacos_server_status: NacosServer,
     pub sync_strategy_status: Strategy,
@@ -218,10 +218,10 @@ pub struct ConfigurationStatus {
 pub struct KeyValueObject {
     pub metadata: Metadata,
     /// The values by key; Base64-encoded in a Secret.
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub data: BTreeMap<String, String>,
     /// A ConfigMap's binary values, Base64-encoded.
-    #[serde(deserialize_with = "or_none")]
+    #[serde(deserialize_with = "null_as_default")]
     pub binary_data: BTreeMap<String, String>,
     /// The type of a Secret.
     #[serde(rename = "type")]
@@ -232,7 +232,7 @@ pub struct KeyValueObject {
 pub const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 
 /// Deserializes `null` as the default value; Go may serialize empty lists and maps as `null`.
-fn or_none<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
+fn null_as_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())

@@ -12,7 +12,7 @@ use nacre_reconcile::deletions::DeletionWindow;
 use nacre_reconcile::{Conflict, Decision, Observation, Replica};
 use std::collections::BTreeMap;
 
-/// Annotations by which an operator picks the winning side. Their value is a [`token`].
+/// Annotations by which an operator picks the winning side. Their value is a [`state_token`].
 pub const USE_KUBERNETES: &str = "nacre/use-kubernetes";
 pub const USE_NACRE: &str = "nacre/use-nacre";
 
@@ -106,8 +106,8 @@ fn resolve_by_policy(
     }
 }
 
-/// Pauses all deletions if, including the `recent` ones, they exceed the limit, or there are
-/// several and no config is left in nacre. Also pauses them while earlier deletions are paused.
+/// Pauses all deletions if, together with the `recent` ones, they exceed the limit, or if there are
+/// several and nacre has no config left. Also pauses them while earlier ones are paused.
 pub fn pause_mass_deletion(items: &mut [PlannedKey], recent: &DeletionWindow, now_ms: u64) {
     let deletions: Vec<_> = items.iter().filter(|item| item.deletes_from().is_some()).collect();
     let was_paused = |item: &&PlannedKey| item.record.as_ref().is_some_and(|record| record.paused);
@@ -123,7 +123,7 @@ pub fn pause_mass_deletion(items: &mut [PlannedKey], recent: &DeletionWindow, no
 
 /// Identifies the exact state of these keys, so that a resolution applies only to what the operator
 /// saw, and an annotation that is left behind has no effect on later conflicts.
-pub fn token<'a>(items: impl IntoIterator<Item = &'a PlannedKey>) -> String {
+pub fn state_token<'a>(items: impl IntoIterator<Item = &'a PlannedKey>) -> String {
     let state = |item: &PlannedKey| {
         let synced_ms = item.record.as_ref().map(|record| record.synced_ms);
         let Observation { cluster, local, remote } = &item.observed;
@@ -135,11 +135,11 @@ pub fn token<'a>(items: impl IntoIterator<Item = &'a PlannedKey>) -> String {
 /// Applies the operator's annotations. A token names one key, all conflicts, or all paused
 /// deletions. A key for which both sides are chosen stays unresolved.
 pub fn apply_resolutions(items: &mut [PlannedKey], annotations: &BTreeMap<String, String>) {
-    let conflicts = token(items.iter().filter(|item| item.is_conflict()));
-    let deletions = token(items.iter().filter(|item| item.is_paused()));
+    let conflicts = state_token(items.iter().filter(|item| item.is_conflict()));
+    let deletions = state_token(items.iter().filter(|item| item.is_paused()));
     for item in items.iter_mut().filter(|item| item.is_conflict() || item.is_paused()) {
         let (key_token, all) =
-            (token([&*item]), if item.is_paused() { &deletions } else { &conflicts });
+            (state_token([&*item]), if item.is_paused() { &deletions } else { &conflicts });
         let is_chosen = |name: &str| {
             let mut tokens = annotations.get(name).into_iter().flat_map(|value| list::words(value));
             tokens.any(|candidate| candidate == key_token || candidate == all)
@@ -231,7 +231,7 @@ mod tests {
     #[test]
     fn conflict_token_is_valid_only_for_the_state_it_was_issued_for() {
         let conflict = |sides| planned_key(sides, CLUSTER, "", true);
-        let annotations = [(USE_NACRE.to_owned(), token([&conflict("abc")]))].into();
+        let annotations = [(USE_NACRE.to_owned(), state_token([&conflict("abc")]))].into();
         let mut items = [conflict("abc"), conflict("adc")];
         apply_resolutions(&mut items, &annotations);
         assert_eq!(items[0].action, Action::Write { target: Replica::Remote, forced: true });

@@ -5,8 +5,8 @@ use super::objects::{Metadata, Port, Service, Slice};
 use nacre_shards::naming::host::KUBERNETES_MARKS;
 use std::collections::BTreeMap;
 
-/// The metadata keys that name the source Service of an imported instance: one for imports by the
-/// settings, one for those by `ServiceDiscovery` resources.
+/// The metadata keys that name an imported instance's source Service: one for imports selected by
+/// the settings, and one for imports selected by `ServiceDiscovery` resources.
 pub const SETTINGS_MARK: &str = KUBERNETES_MARKS[0];
 pub const DISCOVERY_MARK: &str = KUBERNETES_MARKS[1];
 
@@ -60,7 +60,8 @@ pub fn build<'a>(
     let metadata = &service.metadata;
     let annotation = |key: &str| metadata.annotations.get(key).map(|value| value.trim());
     let annotation = |key: &str| annotation(key).filter(|value| !value.is_empty());
-    if owner(service).is_some() || annotation(SYNC_ANNOTATION).is_some_and(|value| value == "false")
+    if managing_cluster(service).is_some()
+        || annotation(SYNC_ANNOTATION).is_some_and(|value| value == "false")
     {
         return None;
     }
@@ -99,7 +100,7 @@ pub fn build<'a>(
 
 /// Returns the nacre cluster that manages this Service. nacre never sets a selector, so a selector
 /// means that a user has taken the Service over, even though `kubectl apply` keeps the label.
-pub fn owner(service: &Service) -> Option<&str> {
+pub fn managing_cluster(service: &Service) -> Option<&str> {
     let label = service.metadata.labels.get(OWNER_LABEL);
     label.filter(|_| service.spec.selector.is_empty()).map(String::as_str)
 }

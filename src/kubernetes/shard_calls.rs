@@ -56,7 +56,7 @@ impl ShardCalls {
         self.run(vec![call])?.pop().ok_or(Stopped)
     }
 
-    /// Waits until the Raft core has updated the `LeaderTerm`, which it does for an empty job.
+    /// Waits until the Raft core has refreshed the `LeaderTerm`, by sending it an empty job.
     pub fn refresh_term(&self) -> Result<(), Stopped> {
         self.run(Vec::new()).map(drop)
     }

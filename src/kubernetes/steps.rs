@@ -15,7 +15,6 @@ use std::collections::BTreeMap;
 
 #[derive(Debug, PartialEq)]
 pub enum Step {
-    /// The service is in sync.
     Done,
     Calls(Vec<Call>),
     Rejected(&'static str),
@@ -60,7 +59,7 @@ fn is_from_controller(host: &Host, mark: ImportMarker<'_>) -> bool {
 }
 
 /// The next step for an imported service. `mark` identifies its instances.
-pub fn publish(desired: &Publication, mark: ImportMarker<'_>, entry: Option<&Entry>) -> Step {
+pub fn import_step(desired: &Publication, mark: ImportMarker<'_>, entry: Option<&Entry>) -> Step {
     let Some(key) = service_key(desired) else { return Step::Rejected(NameError::MESSAGE) };
     if let Some(step) = prerequisite_step(&key, entry, desired.instances.is_empty()) {
         return step;
@@ -98,7 +97,7 @@ pub fn publish(desired: &Publication, mark: ImportMarker<'_>, entry: Option<&Ent
     }
 }
 
-pub fn withdraw(key: &ServiceKey, mark: ImportMarker<'_>, entry: Option<&Entry>) -> Step {
+pub fn removal_step(key: &ServiceKey, mark: ImportMarker<'_>, entry: Option<&Entry>) -> Step {
     let calls: Vec<_> = deregistrations(key, mark, entry, &BTreeMap::new()).collect();
     if calls.is_empty() { Step::Done } else { Step::Calls(calls) }
 }

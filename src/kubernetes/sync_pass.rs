@@ -6,7 +6,7 @@ use super::api::Api;
 use super::api_error::ApiError;
 use super::baseline::{BaselineStore, Record, Records, SECRET_PREFIX};
 use super::configs::{self, Config, ConfigId, ConfigTracker};
-use super::configurations::{group, md5, object_of};
+use super::configurations::{group, md5, mirrored_object};
 use super::data_objects::{DataObject, is_valid_key, name_error};
 use super::history;
 use super::importer::call_error;
@@ -59,7 +59,7 @@ pub struct SyncPass<'a> {
     pub owns_baseline: bool,
 }
 
-/// The state as read, on which the writes are conditional.
+/// The state of both sides as it was read. Writes are conditional on it.
 #[derive(Default)]
 struct Snapshot {
     configs: BTreeMap<ConfigId, Config>,
@@ -76,8 +76,7 @@ enum WriteError {
     Unknown(String),
 }
 
-/// Object keys, by config group.
-type Keys = BTreeMap<String, BTreeSet<String>>;
+type KeysByGroup = BTreeMap<String, BTreeSet<String>>;
 
 type WriteResults = BTreeMap<ConfigId, Result<(), WriteError>>;
 
@@ -99,7 +98,7 @@ impl SyncPass<'_> {
         self.inherit_records(&mut records, &covered, &position)?;
         let (mut items, mut snapshot) = (Vec::new(), Snapshot::default());
         for (group, keys) in covered {
-            items.extend(self.observe(&group, &keys, (&records, &position), &mut snapshot)?);
+            items.extend(self.plan_object(&group, &keys, (&records, &position), &mut snapshot)?);
         }
         history::verify(&mut items, self.namespace(), self.shards)?;
         plan::pause_mass_deletion(&mut items, self.deletions, self.now_ms);
@@ -113,7 +112,7 @@ impl SyncPass<'_> {
         results.extend(self.write_objects(&items, &mut snapshot)?);
         for item in &mut items {
             if let Some(result) = results.remove(&item.id) {
-                self.finish(item, result);
+                self.record_write_result(item, result);
             }
         }
         store.save(
@@ -138,9 +137,9 @@ impl SyncPass<'_> {
 
     /// Returns the records of out-of-sync keys that this resource no longer covers. They are kept
     /// for the resource that covers them next.
-    fn uncovered_records(&self, records: &Records, covered: &Keys) -> Records {
+    fn uncovered_records(&self, records: &Records, covered: &KeysByGroup) -> Records {
         let differs = |id: &ConfigId| {
-            let data = object_of(&id.0).and_then(|(kind, name)| {
+            let data = mirrored_object(&id.0).and_then(|(kind, name)| {
                 self.objects.data(kind, &format!("{}/{name}", self.resource.metadata.namespace))
             });
             let remote = data.and_then(|data| data.content(&id.1).ok()?);
@@ -156,7 +155,7 @@ impl SyncPass<'_> {
     fn inherit_records(
         &self,
         records: &mut Records,
-        covered: &Keys,
+        covered: &KeysByGroup,
         position: &LogPosition,
     ) -> Result<(), ApiError> {
         let ids = covered
@@ -180,8 +179,8 @@ impl SyncPass<'_> {
     }
 
     /// The keys that exist on either side or in the baseline.
-    fn covered_keys(&self, records: &Records) -> Keys {
-        let mut keys = Keys::new();
+    fn covered_keys(&self, records: &Records) -> KeysByGroup {
+        let mut keys = KeysByGroup::new();
         for (group, key) in records.keys().cloned().chain(self.configs.ids(self.namespace())) {
             keys.entry(group).or_default().insert(key);
         }
@@ -210,7 +209,7 @@ impl SyncPass<'_> {
         let baselines = group(Kind::Secret, SECRET_PREFIX);
         keys.retain(|group, _| !group.starts_with(&baselines));
         keys.retain(|group, _| {
-            object_of(group).is_some_and(|(kind, name)| {
+            mirrored_object(group).is_some_and(|(kind, name)| {
                 self.resource.covers(kind, name)
                     && !preceding.iter().any(|it| it.covers(kind, name))
             })
@@ -220,14 +219,14 @@ impl SyncPass<'_> {
 
     /// Plans the keys of one object. The watch cache may lag behind this node's own writes, so it
     /// is trusted only if there is nothing to do.
-    fn observe(
+    fn plan_object(
         &self,
         group: &str,
         keys: &BTreeSet<String>,
         (records, position): (&Records, &LogPosition),
         snapshot: &mut Snapshot,
     ) -> Result<Vec<PlannedKey>, ApiError> {
-        let Some((kind, name)) = object_of(group) else { return Ok(Vec::new()) };
+        let Some((kind, name)) = mirrored_object(group) else { return Ok(Vec::new()) };
         let namespace = &self.resource.metadata.namespace;
         let mut plan_all = |data: Result<Option<&KeyValueObject>, &str>| -> Vec<PlannedKey> {
             let plan_key = |key: &String| {
@@ -331,7 +330,7 @@ impl SyncPass<'_> {
     ) -> Result<WriteResults, Stopped> {
         let (mut results, mut ids, mut calls) = (WriteResults::new(), Vec::new(), Vec::new());
         let namespace = self.namespace();
-        // A batch would raise the cluster version of a standalone node, and so prevent a downgrade.
+        // Use batches only if already enabled: raising the cluster version prevents downgrades.
         let has_batches = self.leader.position().cluster_version >= BATCHES;
         for item in items {
             let Action::Write { target: Replica::Local, .. } = item.action else { continue };
@@ -401,7 +400,7 @@ impl SyncPass<'_> {
         Ok(results)
     }
 
-    fn finish(&mut self, item: &mut PlannedKey, result: Result<(), WriteError>) {
+    fn record_write_result(&mut self, item: &mut PlannedKey, result: Result<(), WriteError>) {
         let Action::Write { target, forced } = item.action else { return };
         match result {
             Ok(()) => {
@@ -426,7 +425,7 @@ impl SyncPass<'_> {
                 let revision = written.map(|config| config.variant.modified_ms);
                 let mut baseline = item.observed.after_write(target, revision);
                 if is_deletion {
-                    // The deleted version must not count as a new config if a restore returns it.
+                    // Bump the revision, so that a restored copy is not mistaken for a new config.
                     let recorded = item.record.as_ref().and_then(|it| it.baseline.local_revision);
                     baseline.local_revision =
                         recorded.max(item.observed.local.revision).map(|ms| ms.saturating_add(1));

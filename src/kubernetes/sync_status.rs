@@ -3,7 +3,7 @@
 use super::configurations::{FAILED, SUCCEED, SyncStatus};
 use super::limits::{MESSAGE_KEYS_MAX, STATUS_BYTES_MAX, STATUS_ENTRY_BYTES};
 use super::objects::{Configuration, ConfigurationStatus};
-use super::plan::{Action, PlannedKey, USE_KUBERNETES, USE_NACRE, token};
+use super::plan::{Action, PlannedKey, USE_KUBERNETES, USE_NACRE, state_token};
 use nacre_reconcile::{Conflict, Replica};
 use nacre_transport::http1::date::iso_date;
 
@@ -55,7 +55,7 @@ pub fn from_items(resource: &Configuration, items: &[PlannedKey]) -> Configurati
     for (what, items) in [("Conflicts", conflicts), ("Paused deletions", paused)] {
         if !items.is_empty() {
             let (namespace, name) = (&resource.metadata.namespace, &resource.metadata.name);
-            let (count, token) = (items.len(), token(items));
+            let (count, token) = (items.len(), state_token(items));
             status.message += &format!(
                 ". {what}: {count}. To resolve them, choose the side that is correct: kubectl -n \
                  {namespace} annotate --overwrite dynamicconfiguration {name} \
@@ -90,14 +90,14 @@ fn key_status(item: &PlannedKey) -> SyncStatus {
             if item.observed.local.digest.is_none() =>
         {
             let reason = "the config is missing in nacre, but its history records no deletion";
-            (false, format!("conflict: {reason} (token {})", token([item])))
+            (false, format!("conflict: {reason} (token {})", state_token([item])))
         }
         Action::Conflict(conflict) => {
-            (false, format!("conflict: {conflict} (token {})", token([item])))
+            (false, format!("conflict: {conflict} (token {})", state_token([item])))
         }
         Action::Paused => {
             let side = if item.observed.local.digest.is_none() { "nacre" } else { "Kubernetes" };
-            (false, format!("deletion paused: deleted in {side} (token {})", token([item])))
+            (false, format!("deletion paused: deleted in {side} (token {})", state_token([item])))
         }
         Action::Failed(error) => (false, error.clone()),
     };

@@ -3,7 +3,7 @@
 use super::api::Api;
 use super::api_error::ApiError;
 use super::configs::ConfigTracker;
-use super::configurations::{SUCCEED, object_of};
+use super::configurations::{SUCCEED, mirrored_object};
 use super::connection::COMPONENT;
 use super::counts::SyncCounters;
 use super::informer_cache::{InformerCache, Scope};
@@ -205,7 +205,7 @@ impl Syncer {
                 Action::Paused => DELETION_PAUSED,
                 _ => continue,
             };
-            let Some((kind, name)) = object_of(&item.id.0) else { continue };
+            let Some((kind, name)) = mirrored_object(&item.id.0) else { continue };
             let object = format!("{}/{name}", resource.metadata.namespace);
             state.problems.insert(Problem { kind, object, reason });
         }
