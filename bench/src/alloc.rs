@@ -31,7 +31,7 @@ unsafe impl GlobalAlloc for CountingAllocator {
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
         LIVE_BYTES.fetch_sub(layout.size(), Relaxed);
-        // SAFETY: as above; the pointer came from `System`.
+        // SAFETY: the caller's guarantees are passed on unchanged; the pointer came from `System`.
         unsafe { System.dealloc(pointer, layout) }
     }
 }

@@ -72,7 +72,7 @@ impl Gauge {
         each.sort_by(f64::total_cmp);
         let (min, median, max) = (each[0], each[REPEATS / 2], each[REPEATS - 1]);
         let spread = format!("{min:.1}-{max:.1}");
-        // Reading the clock allocates too, but too little to be visible.
+        // Reading the clock also allocates, but too little to affect the result.
         let allocs = counted.iter().sum::<f64>() / REPEATS as f64;
         let is_over = median > budget_ns as f64;
         self.over_budget += usize::from(is_over);

@@ -17,10 +17,10 @@ use nacre_shards::time::Now;
 use std::hint::black_box;
 use std::sync::Arc;
 
-/// Half of the total overhead that authentication may add to a call. Excludes request parsing.
+/// Budget: half of the overhead that authentication may add to a call. Excludes request parsing.
 const AUTH_ON_BUDGET_NS: u64 = 250;
 
-/// With authentication off only one flag is read.
+/// Budget with authentication off, when only one flag is read.
 const AUTH_OFF_BUDGET_NS: u64 = 20;
 
 /// Number of users. Each has its own role; requests rotate among them.

@@ -62,7 +62,7 @@ impl Endpoint {
             WaitMode::IoUring(ring) => {
                 let fd = types::Fd(self.socket.as_raw_fd());
                 let request = opcode::Recv::new(fd, self.byte.as_mut_ptr(), 1).build();
-                push(ring, &request)?;
+                submit_entry(ring, &request)?;
                 ring.submit_and_wait(1)?;
                 let done = ring.completion().next().ok_or(ErrorKind::UnexpectedEof)?;
                 match done.result() {
@@ -83,14 +83,14 @@ impl Endpoint {
 }
 
 #[allow(unsafe_code)]
-fn push(ring: &mut IoUring, request: &io_uring::squeue::Entry) -> io::Result<()> {
+fn submit_entry(ring: &mut IoUring, request: &io_uring::squeue::Entry) -> io::Result<()> {
     // SAFETY: the request writes one byte into the calling `Endpoint`, which waits for the
     // completion before it does anything else.
     unsafe { ring.submission().push(request) }.map_err(io::Error::other)
 }
 
 /// Pins the thread to a core. If that core does not exist, the threads may share a core.
-fn pin(core: usize) {
+fn pin_to_core(core: usize) {
     let mut cores = CpuSet::new();
     cores.set(core);
     if let Err(error) = sched_setaffinity(None, &cores) {
@@ -107,14 +107,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address = listener.local_addr()?;
     let peer_mode = mode.clone();
     let other = std::thread::spawn(move || -> io::Result<()> {
-        pin(0);
+        pin_to_core(0);
         let mut end = Endpoint::new(listener.accept()?.0, &peer_mode)?;
         while end.receive()? {
             end.send()?;
         }
         Ok(())
     });
-    pin(1);
+    pin_to_core(1);
     let mut end = Endpoint::new(TcpStream::connect(address)?, &mode)?;
     let mut times = hdrhistogram::Histogram::<u64>::new(SIGNIFICANT_DIGITS)?;
     let until = Instant::now() + Duration::try_from_secs_f64(seconds)?;

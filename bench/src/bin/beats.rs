@@ -21,7 +21,7 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const INSTANCES: usize = 1_000_000;
 const INSTANCES_PER_SERVICE: usize = 10;
-/// A heartbeat every 5 s; the wheel advances every 16 ms.
+/// The interval between the heartbeats of an instance.
 const PERIOD_MS: u64 = 5_000;
 const STEP_MS: u64 = 16;
 
@@ -31,11 +31,11 @@ fn cpu_ns() -> u64 {
     ran.parse().expect("a number")
 }
 
-fn service(at: usize) -> String {
+fn service_name(at: usize) -> String {
     format!("service-{:06}", at / INSTANCES_PER_SERVICE)
 }
 
-fn ip(at: usize) -> String {
+fn instance_ip(at: usize) -> String {
     format!("10.{}.{}.{}", at >> 16, (at >> 8) & 255, at & 255)
 }
 
@@ -55,16 +55,17 @@ fn register(
     at: usize,
     at_ms: u64,
 ) {
-    let name = Name { service: service(at), ..Name::default() };
-    let instance = Instance { ip: Some(ip(at).into()), port: 80, ..Instance::default() };
+    let name = Name { service: service_name(at), ..Name::default() };
+    let instance = Instance { ip: Some(instance_ip(at).into()), port: 80, ..Instance::default() };
     let mut context = CallContext { rules, now: now(at_ms), ids };
     let call = validate_call(Call::Register { name, instance }, &mut context).expect("legal");
     execute(state, at_ms, call);
 }
 
 fn heartbeat(at: usize) -> CheckedCall {
-    let address = InstanceAddr { ip: ip(at).into(), port: 80, cluster: "DEFAULT".into() };
-    let service = ServiceKey::new("public", "DEFAULT_GROUP", &service(at)).expect("a valid name");
+    let address = InstanceAddr { ip: instance_ip(at).into(), port: 80, cluster: "DEFAULT".into() };
+    let service =
+        ServiceKey::new("public", "DEFAULT_GROUP", &service_name(at)).expect("a valid name");
     CheckedCall::Heartbeat { service, address, register: None }
 }
 

@@ -3,7 +3,7 @@
 //!
 //!     cargo run --profile dist -p nacre-bench --bin cluster -- target/dist/nacre
 
-// This lint protects server cores; a benchmark may read the clock, block and spawn threads.
+// This lint applies to code on the server's cores; a benchmark may use clocks, block and spawn.
 #![allow(clippy::disallowed_methods)]
 
 use nacre_client::{Client, Profile, ServiceName, instance};

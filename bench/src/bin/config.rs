@@ -38,7 +38,7 @@ fn publish_json(at: usize, version: usize) -> String {
     )
 }
 
-fn command(at: usize, version: usize) -> bytes::Bytes {
+fn publish_command(at: usize, version: usize) -> bytes::Bytes {
     let json = publish_json(at, version);
     let request = Request::parse(Kind::ConfigPublish, json.as_bytes());
     let Ok(Some(Request::ConfigPublish(request))) = request else { panic!("{request:?}") };
@@ -75,7 +75,7 @@ fn main() {
     let mut records = Vec::new();
     let mut content = 0;
     for at in 0..CONFIGS {
-        let command = command(at, 0);
+        let command = publish_command(at, 0);
         content += command.len();
         black_box(state.apply(at as u64, &command, &mut records));
         records.clear();
@@ -92,10 +92,10 @@ fn main() {
     let version = std::cell::Cell::new(0);
     measure("parse, check, md5, encode (home core)", |at| {
         version.set(version.get() + 1);
-        black_box(command(at, version.get()));
+        black_box(publish_command(at, version.get()));
     });
-    let commands: Vec<_> = (0..BATCH).map(|at| command(at * 1_009 % CONFIGS, 7)).collect();
-    let others: Vec<_> = (0..BATCH).map(|at| command(at * 1_009 % CONFIGS, 8)).collect();
+    let commands: Vec<_> = (0..BATCH).map(|at| publish_command(at * 1_009 % CONFIGS, 7)).collect();
+    let others: Vec<_> = (0..BATCH).map(|at| publish_command(at * 1_009 % CONFIGS, 8)).collect();
     measure("apply, settle a 64th (Raft core)", |at| {
         let commands = if (at / BATCH).is_multiple_of(2) { &commands } else { &others };
         black_box(state.apply(at as u64, &commands[at % BATCH], &mut records));

@@ -14,7 +14,7 @@ const INSTANCES: u16 = 10;
 const CHANGES: usize = 31;
 const RATIO_MAX: f64 = 3.0;
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Lets the server process the acknowledgements of the previous change.
+/// Pause between changes, so that the server can process the previous acknowledgements.
 const PAUSE: Duration = Duration::from_millis(100);
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
@@ -31,7 +31,7 @@ fn send(http: SocketAddr, method: &str, target: &str, body: &str) -> Result<()> 
     if response.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(response.into()) }
 }
 
-fn link(http: SocketAddr, namespaces: &[String]) -> Result<()> {
+fn create_links(http: SocketAddr, namespaces: &[String]) -> Result<()> {
     for id in namespaces {
         send(http, "POST", &format!("namespace?namespaceId={id}&namespaceName={id}"), "")?;
     }
@@ -45,7 +45,12 @@ fn link(http: SocketAddr, namespaces: &[String]) -> Result<()> {
 }
 
 /// Changes a service, and returns the milliseconds until the last subscriber has received it.
-fn change(provider: &Client, subscribers: &[Client], name: &str, number: usize) -> Result<f64> {
+fn time_change(
+    provider: &Client,
+    subscribers: &[Client],
+    name: &str,
+    number: usize,
+) -> Result<f64> {
     let marker = format!("{name}-{number:04}");
     let hosts: Vec<_> =
         (1..=INSTANCES).map(|port| instance("127.0.0.1", port, &[("v", &marker)])).collect();
@@ -67,7 +72,7 @@ fn main() -> Result<()> {
     let connect =
         || Client::connect(SocketAddr::new(http.ip(), http.port() + 1_000), Profile::default());
     let namespaces: Vec<_> = (0..SUBSCRIBERS).map(|at| format!("team-{at}")).collect();
-    link(http, &namespaces)?;
+    create_links(http, &namespaces)?;
     let mut subscribers = Vec::new();
     for namespace in namespaces {
         let client = connect()?;
@@ -79,7 +84,7 @@ fn main() -> Result<()> {
     for number in 0..=CHANGES {
         for (name, times) in &mut cases {
             // The first change coincides with the pushes that follow the subscriptions.
-            let ms = change(&provider, &subscribers, name, number)?;
+            let ms = time_change(&provider, &subscribers, name, number)?;
             times.extend((number > 0).then_some(ms));
         }
     }

@@ -141,7 +141,6 @@ fn cpu_ns() -> u64 {
     ran.parse().expect("a number")
 }
 
-/// Measures and prints nanoseconds and allocations per call, and the budget.
 fn measure(what: &str, budget_ns: u64, times: usize, mut run: impl FnMut(usize)) {
     let (allocations_before, started) = (allocations(), cpu_ns());
     (0..times).for_each(&mut run);

@@ -28,7 +28,7 @@ fn main() -> Result<()> {
         let before = resident_bytes(pid)?;
         let mut held = Vec::with_capacity(round);
         for _ in 0..round {
-            held.push(poll(address)?);
+            held.push(open_long_poll(address)?);
         }
         // The server responds only after it has read all polls, so they are all pending by then.
         publish(address, "first")?;
@@ -71,8 +71,8 @@ fn publish(address: &str, content: &str) -> Result<()> {
 }
 
 /// Opens a long poll with the MD5 of the initial content, so the server holds it.
-fn poll(address: &str) -> Result<TcpStream> {
-    // md5 of "first".
+fn open_long_poll(address: &str) -> Result<TcpStream> {
+    // The MD5 of the content "first".
     const MD5: &str = "8b04d5e3775d298e78455efc5ca404d5";
     let body = format!("Listening-Configs={DATA_ID}%02{GROUP}%02{MD5}%01");
     let header = format!("Long-Pulling-Timeout: {POLL_TIMEOUT_MS}\r\n");

@@ -24,7 +24,6 @@ const CLUSTERS_TYPE: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster
 const ENDPOINTS_TYPE: &str = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment";
 
 const STREAM_COUNTS: [usize; 4] = [1, 10, 100, 1_000];
-/// Number of changes measured for each stream count.
 const CHANGES: u32 = 50;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// A stream that is idle for this long has delivered everything.

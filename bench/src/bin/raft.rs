@@ -98,7 +98,7 @@ fn cpu_time() -> Duration {
     let fields: Vec<&str> =
         stat.rsplit_once(") ").map_or("", |(_, rest)| rest).split(' ').collect();
     let ticks = |at: usize| fields.get(at).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
-    // User and system time; every Linux counts them in hundredths of a second.
+    // User and system time, which Linux always reports in hundredths of a second.
     Duration::from_millis((ticks(11) + ticks(12)) * 10)
 }
 
@@ -117,7 +117,7 @@ fn fdatasync_us(dir: &Path, times: usize, pause: Duration) -> Histogram<u64> {
     latencies
 }
 
-async fn many_in_flight(group: &Group<MockMachine>, seconds: u64) {
+async fn measure_throughput(group: &Group<MockMachine>, seconds: u64) {
     let until = now() + Duration::from_secs(seconds);
     let next = Rc::new(Cell::new(0));
     let latencies = Rc::new(RefCell::new(Histogram::<u64>::new(3).expect("three digits")));
@@ -165,7 +165,7 @@ async fn many_in_flight(group: &Group<MockMachine>, seconds: u64) {
     );
 }
 
-async fn one_in_flight(group: &Group<MockMachine>, seconds: u64) -> Histogram<u64> {
+async fn measure_latency(group: &Group<MockMachine>, seconds: u64) -> Histogram<u64> {
     let until = now() + Duration::from_secs(seconds);
     let mut took = Histogram::new(3).expect("three digits");
     let mut number = 0;
@@ -230,7 +230,6 @@ fn main() {
     let _ = fs::remove_dir_all(&dir);
 }
 
-/// Runs the write benchmarks, then exits without a clean shutdown.
 fn write_and_exit(dir: &Path, seconds: u64) -> ! {
     let started = now();
     let disk = start_disk(dir);
@@ -238,8 +237,8 @@ fn write_and_exit(dir: &Path, seconds: u64) -> ! {
         let group = Group::open(disk, Settings::default(), MockMachine::default()).await;
         let group = group.expect("a fresh group");
         println!("start on an empty folder: {:.1} ms", started.elapsed().as_secs_f64() * 1e3);
-        print_latencies("one in flight", &one_in_flight(&group, seconds.min(5)).await);
-        many_in_flight(&group, seconds).await;
+        print_latencies("one in flight", &measure_latency(&group, seconds.min(5)).await);
+        measure_throughput(&group, seconds).await;
         let counters = group.status().counters;
         let (log, state) = (counters.log_file_bytes >> 20, counters.state_file_bytes >> 20);
         println!("files: log.wal {log} MiB, state.redb {state} MiB");

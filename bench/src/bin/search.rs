@@ -71,7 +71,7 @@ fn measure(name: &str, rounds: usize, mut work: impl FnMut(usize)) {
 }
 
 /// Finds one page as the server does.
-fn page(tables: &Tables, filter: &Filter, from: usize) -> (usize, usize) {
+fn find_page(tables: &Tables, filter: &Filter, from: usize) -> (usize, usize) {
     let mut ranges = NameRanges::new(filter, tables).expect("names alone decide");
     while !ranges.step(STEP_GROUPS) {}
     let total = ranges.total();
@@ -160,26 +160,26 @@ fn main() {
     let exact = |turn: usize| key(turn * 7_919 % CONFIGS).name().data_id.to_owned();
     measure("exact name, exact group", 2_000, |turn| {
         let key = key(turn * 7_919 % CONFIGS);
-        assert_eq!(page(&tables, &filter(key.name().data_id, key.name().group), 0), (1, 1));
+        assert_eq!(find_page(&tables, &filter(key.name().data_id, key.name().group), 0), (1, 1));
     });
     measure("exact name, any of 100 groups", 2_000, |turn| {
-        assert_eq!(page(&tables, &filter(&exact(turn), ""), 0), (1, 1));
+        assert_eq!(find_page(&tables, &filter(&exact(turn), ""), 0), (1, 1));
     });
     measure("prefix of 50", 2_000, |turn| {
         let prefix = format!("app-{:05}.*", turn * 7 % 20_000);
-        assert_eq!(page(&tables, &filter(&prefix, ""), 0).0, 50);
+        assert_eq!(find_page(&tables, &filter(&prefix, ""), 0).0, 50);
     });
     measure("prefix of all, a page anywhere", 2_000, |turn| {
         let from = turn * 7_919 % (CONFIGS - PAGE_SIZE);
-        assert_eq!(page(&tables, &filter("app-*", ""), from), (CONFIGS, PAGE_SIZE));
+        assert_eq!(find_page(&tables, &filter("app-*", ""), from), (CONFIGS, PAGE_SIZE));
     });
     measure("everything, a page anywhere", 2_000, |turn| {
         let from = turn * 7_919 % (CONFIGS - PAGE_SIZE);
-        assert_eq!(page(&tables, &filter("", ""), from), (CONFIGS, PAGE_SIZE));
+        assert_eq!(find_page(&tables, &filter("", ""), from), (CONFIGS, PAGE_SIZE));
     });
     measure("a whole group of 10,000", 2_000, |turn| {
         let group = format!("GROUP_{:02}", turn % GROUPS);
-        assert_eq!(page(&tables, &filter("", &group), 900), (CONFIGS / GROUPS, PAGE_SIZE));
+        assert_eq!(find_page(&tables, &filter("", &group), 900), (CONFIGS / GROUPS, PAGE_SIZE));
     });
     for (data_id, group) in
         [("*9*9*properties", "*GROUP*"), ("*nothing-like-it*", ""), ("*", "*_7")]
