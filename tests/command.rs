@@ -34,7 +34,7 @@ impl Sandbox {
         self.command().args(arguments).output().expect("the command runs")
     }
 
-    /// Starts the server and waits until it logs that it serves.
+    /// Starts the server and waits for its "nacre serves" log line.
     fn serve(&self, arguments: &[&str]) -> Server {
         let mut command = self.command();
         let mut child = command.args(arguments).stderr(Stdio::piped()).spawn().expect("it starts");

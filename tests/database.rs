@@ -14,8 +14,8 @@ fn with_tables(kind: Kind, test: impl FnOnce(&mut Engine)) {
     }
 }
 
-/// Defines each test once per database kind.
-macro_rules! on_both {
+/// Defines each test once per database engine.
+macro_rules! for_each_engine {
     ($($name:ident)*) => {
         mod mariadb {
             $(#[test] fn $name() { super::with_tables(super::Kind::MariaDb, super::$name) })*
@@ -58,29 +58,29 @@ use rows::*;
 use stalls::*;
 use starts::*;
 
-on_both! {
+for_each_engine! {
     a_publish_is_written_as_nacos_writes_it
         a_batch_is_one_transaction
-    a_node_with_a_policy_does_not_start
+    node_with_an_approval_policy_does_not_start
     external_changes_arrive_within_a_second
-    nodes_see_each_other_through_the_database
-    ai_resources_are_written_on_nodes_that_lag
+    nodes_see_each_others_writes
+    ai_writes_succeed_on_a_node_with_stale_state
     gray_releases_sync_both_ways
-    the_default_namespace_has_two_names
+    empty_and_public_tenant_are_one_namespace
     history_is_read_from_the_table
     namespaces_and_quotas_sync_both_ways
     users_and_permissions_sync_both_ways
-    a_restore_revokes_no_user
+    restoring_the_user_tables_revokes_no_token
     tokens_and_streams_are_revoked
     sql_changes_revoke_tokens
     a_reader_of_one_group_sees_no_other
-    nothing_acknowledged_is_lost_when_the_database_dies
+    acknowledged_writes_survive_a_database_crash
     failed_startup_logs_the_cause
     startup_keeps_one_copy_of_large_contents
     backup_warns_that_database_contents_are_excluded
     connections_use_the_configured_tls_mode
-    tables_of_an_older_nacos_are_used_and_extended
-    rows_are_read_as_java_writes_them
+    older_nacos_schema_works_before_and_after_migration
+    rows_written_by_nacos_are_served
     servers_whose_clocks_differ_see_each_others_changes
     constraint_violation_is_rejected_with_the_reason
     starting_and_reading_leave_the_tables_unchanged
@@ -88,14 +88,14 @@ on_both! {
     a_panic_in_the_client_only_drops_the_connection
     a_restored_row_survives_a_restart
     sql_edits_are_served_and_do_not_block_publishes
-    invalid_rows_are_named_and_affect_no_others
+    invalid_rows_are_reported_and_affect_no_others
     a_restore_does_not_delete_configs_from_clients
     a_locked_row_blocks_only_its_own_config
     changes_arrive_during_and_after_a_table_lock
-    an_sql_edit_moves_no_listener_backwards
+    sql_edit_never_sends_listeners_older_content
     a_stalled_database_times_out_and_recovers
-    logins_work_after_a_late_database
-    names_are_compared_exactly
+    logins_work_after_a_slow_database_start
+    names_are_compared_exactly_under_any_collation
     history_lists_changes_regardless_of_author_name
 }
 

@@ -1,6 +1,6 @@
 //! Clusters, crashes and injected faults.
 
-// Tests may read the clock, start threads and take locks; code on a core may not.
+// These lints apply to code on the server's cores; tests may use clocks, threads and locks.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod cluster;

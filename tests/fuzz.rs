@@ -108,7 +108,7 @@ fn commands() -> Vec<Vec<u8>> {
     corpus
 }
 
-/// Applies a command, then loads its records, both intact and with the command spliced in.
+/// Applies a command, then loads the stored records, both intact and corrupted with its bytes.
 #[test]
 fn fuzz_commands_and_records() {
     thread_local! {

@@ -1,6 +1,6 @@
 //! Interoperability with third-party SDKs, tools, databases and platforms.
 
-// Tests may read the clock, start threads and take locks; code on a core may not.
+// These lints apply to code on the server's cores; tests may use clocks, threads and locks.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod database;

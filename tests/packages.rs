@@ -211,7 +211,8 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
     );
 
     let binary = PathBuf::from(shell("realpath ../nacre-*/nacre").trim_end());
-    let mut node = Server::spawn_as(binary.clone(), nacre_testkit::server::free_port(), &[]);
+    let mut node =
+        Server::spawn_with_binary(binary.clone(), nacre_testkit::server::free_port(), &[]);
     node.wait();
     let url = format!("{}/nacos/v1/cs/configs?dataId=app.yaml&group=DEFAULT_GROUP", node.address());
     assert_eq!(shell(&format!("curl -sS -X POST '{url}&content=color:+blue'")), "true");

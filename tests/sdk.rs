@@ -4,8 +4,8 @@
 mod agent;
 mod ai;
 mod availability;
+mod driver;
 mod encryption;
-mod judge;
 mod locks;
 mod maintainer;
 mod projects;
@@ -21,19 +21,19 @@ mod properties_tls;
 mod proxies;
 
 /// Runs the same properties for every SDK: `cargo test --test interop sdk::java_3_1_1` tests one
-/// SDK, and `cargo test --test interop redoes` one property.
+/// SDK, and `cargo test --test interop reregisters` one property.
 /// An SDK marked `(slow)` is tested only by `tests/run --all`.
-macro_rules! judged {
+macro_rules! sdk_tests {
     ($from:ident: $($module:ident is $sdk:literal $(($tier:ident))?: $($property:ident)*;)*) => {$(
         mod $module {
-            judged!(@tests $from $sdk [$($tier)?] $($property)*);
+            sdk_tests!(@tests $from $sdk [$($tier)?] $($property)*);
         }
     )*};
     (@tests $from:ident $sdk:literal [] $($property:ident)*) => {$(
-        judged!(@test $from $sdk $property);
+        sdk_tests!(@test $from $sdk $property);
     )*};
     (@tests $from:ident $sdk:literal [slow] $($property:ident)*) => {$(
-        judged!(@test $from $sdk $property #[ignore = "slow: tests/run --all"]);
+        sdk_tests!(@test $from $sdk $property #[ignore = "slow: tests/run --all"]);
     )*};
     (@test $from:ident $sdk:literal $property:ident $(#[$attribute:meta])?) => {
         #[test]
@@ -46,33 +46,33 @@ macro_rules! judged {
     };
 }
 
-judged! {
+sdk_tests! {
     properties:
     java_3_2_1 is "java-3.2.1":
         registers_and_is_found registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
-        redoes_after_restart;
+        reregisters_after_restart;
     java_3_1_1 is "java-3.1.1":
         registers_and_is_found registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
-        redoes_after_restart;
+        reregisters_after_restart;
     java_2_5_1 is "java-2.5.1":
         registers_and_is_found registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
-        redoes_after_restart;
+        reregisters_after_restart;
     go_2_3_2 is "go-2.3.2":
         registers_and_is_found registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
-        redoes_after_restart;
+        reregisters_after_restart;
     python_3_2_0 is "python-3.2.0":
         registers_and_is_found registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
-        redoes_after_restart;
+        reregisters_after_restart;
     python_2_0_11 is "python-2.0.11" (slow):
         registers_and_is_found registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
@@ -82,17 +82,17 @@ judged! {
         registers_and_is_found registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
-        redoes_after_restart calls_within_a_millisecond;
+        reregisters_after_restart calls_within_a_millisecond;
     python_rust_0_8_0 is "python_rust-0.8.0":
         registers_and_is_found registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal is_removed_on_disconnect redoes_after_restart
+        is_notified_of_add_change_and_removal is_removed_on_disconnect reregisters_after_restart
         queries_right_after_subscribe;
     npm_rust_0_8_0 is "npm_rust-0.8.0":
         registers_and_is_found registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal is_removed_on_disconnect redoes_after_restart;
+        is_notified_of_add_change_and_removal is_removed_on_disconnect reregisters_after_restart;
 }
 
-judged! {
+sdk_tests! {
     properties_kills:
     java_3_2_1_kills is "java-3.2.1": survives_server_kills;
     go_2_3_2_kills is "go-2.3.2": survives_server_kills;
@@ -103,7 +103,7 @@ judged! {
     npm_rust_0_8_0_kills is "npm_rust-0.8.0": survives_server_kills;
 }
 
-judged! {
+sdk_tests! {
     properties_cluster:
     java_3_2_1_cluster is "java-3.2.1": survives_the_loss_of_each_node;
     go_2_3_2_cluster is "go-2.3.2": survives_the_loss_of_each_node;
@@ -113,24 +113,25 @@ judged! {
     npm_2_6_3_cluster is "npm-2.6.3": survives_the_loss_of_each_node;
 }
 
-judged! {
+sdk_tests! {
     properties_tls:
-    java_3_2_1_tls is "java-3.2.1": speaks_tls;
-    java_2_5_1_tls is "java-2.5.1": speaks_tls;
-    go_2_3_2_tls is "go-2.3.2": speaks_tls;
+    java_3_2_1_tls is "java-3.2.1": works_over_tls;
+    java_2_5_1_tls is "java-2.5.1": works_over_tls;
+    go_2_3_2_tls is "go-2.3.2": works_over_tls;
 }
 
-judged! {
+sdk_tests! {
     maintainer:
     maintainer_3_2_1 is "maintainer-3.2.1-2026.03.30": every_method_works;
     maintainer_3_1_0 is "maintainer-3.1.0" (slow): every_method_works;
 }
 
-judged! {
+sdk_tests! {
     properties_config:
-    java_3_2_1_config is "java-3.2.1": works_before_and_after_a_crash watches_patterns;
+    java_3_2_1_config is "java-3.2.1": works_before_and_after_a_crash fuzzy_watch_reports_changes;
     java_3_1_1_config is "java-3.1.1":
-        works_before_and_after_a_crash watches_patterns accepts_both_default_namespace_names;
+        works_before_and_after_a_crash fuzzy_watch_reports_changes
+        accepts_both_default_namespace_names;
     java_2_5_1_config is "java-2.5.1": works_before_and_after_a_crash;
     go_2_3_2_config is "go-2.3.2": works_before_and_after_a_crash;
     python_3_2_0_config is "python-3.2.0": works_before_and_after_a_crash;
@@ -138,46 +139,46 @@ judged! {
     rust_0_8_3_config is "rust-0.8.3" (slow): works_before_and_after_a_crash;
 }
 
-judged! {
+sdk_tests! {
     properties_stores:
     java_3_2_1_stores is "java-3.2.1": works_on_mariadb works_on_postgresql;
     go_2_3_2_stores is "go-2.3.2" (slow): works_on_mariadb works_on_postgresql;
     python_3_2_0_stores is "python-3.2.0" (slow): works_on_mariadb works_on_postgresql;
 }
 
-judged! {
+sdk_tests! {
     properties_persistent:
-    java_3_2_1_persistent is "java-3.2.1": outlive_client_and_crash;
+    java_3_2_1_persistent is "java-3.2.1": instances_outlive_their_client_and_a_server_crash;
     java_3_1_1_persistent is "java-3.1.1":
-        outlive_client_and_crash service_rejects_mixed_instance_kinds
+        instances_outlive_their_client_and_a_server_crash service_rejects_mixed_instance_kinds
         tcp_checks_change_health_both_ways
-        http_checks_change_health_both_ways metadata_written_later_overrides;
-    go_2_3_2_persistent is "go-2.3.2": outlive_client_and_crash
+        http_checks_change_health_both_ways operator_metadata_overrides_registered_metadata;
+    go_2_3_2_persistent is "go-2.3.2": instances_outlive_their_client_and_a_server_crash
         service_rejects_mixed_instance_kinds;
 }
 
 // HTTP clients: heartbeats keep their instances alive, and they receive changes by UDP push or
 // polling.
-judged! {
+sdk_tests! {
     properties_http:
     java_1_4_8 is "java-1.4.8":
         registers_and_is_found is_notified_of_add_change_and_removal stays_healthy_with_heartbeats
-        expires_without_heartbeats redoes_after_restart is_notified_by_datagram
+        expires_without_heartbeats reregisters_after_restart is_notified_by_udp_push
         config_operations_work;
     npm_2_6_3 is "npm-2.6.3":
         registers_and_is_found is_notified_of_add_change_and_removal stays_healthy_with_heartbeats
-        expires_without_heartbeats redoes_after_restart is_notified_by_datagram
+        expires_without_heartbeats reregisters_after_restart is_notified_by_udp_push
         config_operations_work;
     python_http_1_0_0 is "python_http-1.0.0":
         registers_and_is_found is_notified_of_add_change_and_removal stays_healthy_with_heartbeats
-        expires_without_heartbeats redoes_after_restart config_operations_work;
+        expires_without_heartbeats reregisters_after_restart config_operations_work;
     python_http_0_1_17 is "python_http-0.1.17" (slow):
         registers_and_is_found is_notified_of_add_change_and_removal stays_healthy_with_heartbeats
-        expires_without_heartbeats redoes_after_restart config_operations_work;
+        expires_without_heartbeats reregisters_after_restart config_operations_work;
 }
 
 // Clients of both protocols on a server that requires a login.
-judged! {
+sdk_tests! {
     properties_auth:
     java_3_2_1_auth is "java-3.2.1": logs_in_is_denied_and_recovers;
     java_3_1_1_auth is "java-3.1.1": logs_in_is_denied_and_recovers recovers_from_a_revocation;

@@ -21,7 +21,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::http::send_ok;
 use nacre_testkit::prepared::{TOOL_SECONDS_MAX, has_tool, run};
 use nacre_testkit::server::{Directory, Server};
@@ -37,7 +37,7 @@ fn proto_path() -> &'static str {
 }
 
 /// A protobuf field of wire type 2; everything here is shorter than 128 bytes.
-fn field(number: u8, content: &[u8]) -> Vec<u8> {
+fn protobuf_field(number: u8, content: &[u8]) -> Vec<u8> {
     let mut bytes = vec![number << 3 | 2, u8::try_from(content.len()).expect("a short field")];
     bytes.extend_from_slice(content);
     bytes
@@ -45,9 +45,9 @@ fn field(number: u8, content: &[u8]) -> Vec<u8> {
 
 /// `Payload { metadata: Metadata { type }, body: Any { value } }`, encoded by hand, so that the
 /// test does not use the server's own encoder.
-fn payload(kind: &str, body: &str) -> Vec<u8> {
-    let mut bytes = field(2, &field(3, kind.as_bytes()));
-    bytes.extend(field(3, &field(2, body.as_bytes())));
+fn encode_payload(kind: &str, body: &str) -> Vec<u8> {
+    let mut bytes = protobuf_field(2, &protobuf_field(3, kind.as_bytes()));
+    bytes.extend(protobuf_field(3, &protobuf_field(2, body.as_bytes())));
     bytes
 }
 
@@ -58,7 +58,7 @@ fn h2spec_counts(output: &str) -> Option<(u64, u64, u64, u64)> {
     Some((numbers.next()?, numbers.next()?, numbers.next()?, numbers.next()?))
 }
 
-fn h2spec(server: &Server, more: &[&str]) -> (u64, u64, u64, u64) {
+fn run_h2spec(server: &Server, more: &[&str]) -> (u64, u64, u64, u64) {
     let port = server.grpc_address().port().to_string();
     let mut arguments = vec!["-h", "127.0.0.1", "-p", &port, "-P", "/health", "-o", "5"];
     arguments.extend(more);
@@ -74,9 +74,9 @@ fn h2spec_finds_no_failure() {
         return;
     }
     let server = Server::start();
-    let (tests, passed, skipped, _) = h2spec(&server, &[]);
+    let (tests, passed, skipped, _) = run_h2spec(&server, &[]);
     assert_eq!(tests, passed + skipped);
-    let (tests, passed, skipped, _) = h2spec(&server, &["--strict"]);
+    let (tests, passed, skipped, _) = run_h2spec(&server, &["--strict"]);
     assert_eq!((tests, passed, skipped), (H2SPEC_CASES, H2SPEC_CASES, 0));
 }
 
@@ -85,8 +85,8 @@ fn h2spec_finds_no_failure_over_tls() {
     if !has_tool("h2spec") {
         return;
     }
-    let server = Server::start_with(&borrowed(&Certificates::generate().grpc()));
-    let (tests, passed, skipped, _) = h2spec(&server, &["--strict", "--tls", "--insecure"]);
+    let server = Server::start_with(&as_strs(&Certificates::generate().grpc()));
+    let (tests, passed, skipped, _) = run_h2spec(&server, &["--strict", "--tls", "--insecure"]);
     assert_eq!((tests, passed, skipped), (H2SPEC_CASES, H2SPEC_CASES, 0));
 }
 
@@ -96,7 +96,7 @@ fn grpcurl_uses_tls_and_is_rejected_without_a_certificate() {
         return;
     }
     let certificates = Certificates::generate();
-    let server = Server::start_with(&borrowed(&certificates.mutual_grpc()));
+    let server = Server::start_with(&as_strs(&certificates.mutual_grpc()));
     let address = format!("localhost:{}", server.grpc_address().port());
     let file = |name| certificates.path(name);
     let [ca, cert, key] = [file("authority"), file("client"), file("client-key")];
@@ -115,7 +115,7 @@ fn grpcurl_uses_tls_and_is_rejected_without_a_certificate() {
 }
 
 /// Asserts from the summary of `h2load` that every request got a 2xx response.
-fn h2load_succeeds(arguments: &[&str]) {
+fn assert_h2load_succeeds(arguments: &[&str]) {
     let (is_ok, output) = run("h2load", arguments);
     let all = format!("{REQUESTS} succeeded, 0 failed, 0 errored, 0 timeout");
     assert!(is_ok && output.contains(&all), "h2load {arguments:?}:\n{output}");
@@ -132,18 +132,18 @@ fn h2load_health_and_grpc_requests_all_succeed() {
     let requests = REQUESTS.to_string();
     let load = ["-n", &requests, "-c", "8", "-m", "32"];
     let health = format!("http://{}/health", server.grpc_address());
-    h2load_succeeds(&[&load[..], &[&health]].concat());
+    assert_h2load_succeeds(&[&load[..], &[&health]].concat());
 
     let directory = Directory::new("h2load");
     let file = directory.path().join("call");
-    let message = payload("ServerCheckRequest", "{}");
+    let message = encode_payload("ServerCheckRequest", "{}");
     let mut call = vec![0, 0, 0, 0, u8::try_from(message.len()).expect("a short message")];
     call.extend(message);
     fs::write(&file, call).expect("write the call");
     let file = file.to_string_lossy();
     let call = format!("http://{}/Request/request", server.grpc_address());
     let grpc = ["-d", &file, "-H", "content-type: application/grpc", "-H", "te: trailers", &call];
-    h2load_succeeds(&[&load[..], &grpc].concat());
+    assert_h2load_succeeds(&[&load[..], &grpc].concat());
 }
 
 /// Makes one call with grpcurl in protobuf's text format, the only format that can express an `Any`
@@ -246,7 +246,7 @@ fn ghz_load_run_has_no_errors() {
     let server = Server::start();
     let directory = Directory::new("ghz");
     let file = directory.path().join("payload");
-    fs::write(&file, payload("ServerCheckRequest", "{}")).expect("write the payload");
+    fs::write(&file, encode_payload("ServerCheckRequest", "{}")).expect("write the payload");
     let (requests, address) = (REQUESTS.to_string(), server.grpc_address().to_string());
     let file = file.to_string_lossy();
     let load = ["--insecure", "-n", &requests, "-c", "32", "--connections", "4", "-O", "json"];

@@ -1,7 +1,7 @@
 //! Tests of the agent's child process.
 
 use crate::agent::support::{
-    assert_contains, children, delete, is_root, listed_ports, publish, start, wait_listed,
+    assert_contains, child_pids, delete, is_root, listed_ports, publish, start, wait_listed,
 };
 use nacre_testkit::agent::{APPLICATION, send_signal};
 use nacre_testkit::http;
@@ -74,8 +74,8 @@ fn agent_as_pid_1_reaps_orphans_and_stops_on_sigterm() {
     home.wrapper = vec!["unshare", "--pid", "--kill-child", "--mount-proc"];
     let mut agent = home.start("--config a -- sh -c '(true &); touch up; exec sleep 600'");
     until("the child has started", || home.path("up").exists());
-    let init = children(agent.pid())[0];
-    until("the orphan is reaped", || children(init).len() == 1);
+    let init = child_pids(agent.pid())[0];
+    until("the orphan is reaped", || child_pids(init).len() == 1);
     send_signal(init, Signal::TERM);
     agent.assert_exit(0);
 }

@@ -2,7 +2,7 @@
 
 use crate::agent::support::{publish, start, wait_listed};
 use nacre_testkit::agent::{AgentEnv, send_signal};
-use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::port::Port;
@@ -98,7 +98,7 @@ fn supports_tls_context_path_and_token_rotation() {
     let mut server = Server::start_with(&AUTHENTICATION);
     let mut home = create_admin(&server);
     server.kill();
-    server.add_arguments(&borrowed(&[certificates.http(), certificates.grpc()].concat()));
+    server.add_arguments(&as_strs(&[certificates.http(), certificates.grpc()].concat()));
     server.add_arguments(&["-D", "nacos.server.contextPath=/registry"]);
     server.respawn();
     until("the server listens", || TcpStream::connect(server.grpc_address()).is_ok());

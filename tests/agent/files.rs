@@ -1,7 +1,7 @@
 //! Config files, templates, validation and reloads.
 
 use crate::agent::support::{
-    Load, assert_contains, change_instance, delete, is_root, publish, start, wait_listed,
+    BackgroundLoad, assert_contains, change_instance, delete, is_root, publish, start, wait_listed,
 };
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
@@ -30,7 +30,7 @@ fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
     publish(&server, "a", &content(0));
     home.start(&format!("{line} --once")).assert_exit(0);
     let path = home.path("a");
-    let reader = Load::start(move || {
+    let reader = BackgroundLoad::start(move || {
         let bytes = fs::read(&path).unwrap();
         assert!(bytes == vec![bytes[0]; 300_000], "a partial file");
     });
@@ -137,7 +137,7 @@ fn old_file_is_kept_on_full_disk_and_updated_once_space_is_freed() {
 }
 
 #[test]
-fn quick_changes_cause_few_reloads_and_the_last_content_wins() {
+fn rapid_changes_are_debounced_and_the_last_content_wins() {
     let (server, home) = start();
     publish(&server, "a", "0");
     let reload = "--reload 'cat a b > seen'";

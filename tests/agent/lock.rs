@@ -1,7 +1,7 @@
 //! `nacre lock`.
 
 use crate::agent::connection::{AUTHENTICATION, PASSWORD, create_admin};
-use crate::agent::support::{assert_contains, children};
+use crate::agent::support::{assert_contains, child_pids};
 use nacre_client::messages::GrpcStream;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
@@ -50,7 +50,7 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
 
 /// Writes the test scripts, and makes commands run in their own session, because the test process
 /// may have a terminal or ignore signals.
-fn prepare(mut home: AgentEnv) -> AgentEnv {
+fn prepare_scripts(mut home: AgentEnv) -> AgentEnv {
     home.wrapper = vec!["setsid", "env", "--default-signal"];
     home.write("hold", HOLD_SCRIPT);
     home.write("stubborn", IGNORE_TERM_SCRIPT);
@@ -64,9 +64,9 @@ fn wait_for_locks(home: &AgentEnv) {
     });
 }
 
-fn start() -> (Server, AgentEnv) {
+fn start_server_and_env() -> (Server, AgentEnv) {
     let server = Server::start();
-    let home = prepare(AgentEnv::new(&server.address()));
+    let home = prepare_scripts(AgentEnv::new(&server.address()));
     wait_for_locks(&home);
     (server, home)
 }
@@ -79,7 +79,7 @@ fn lock_state(server: &Server, name: &str) -> GetLockResponse {
     call.next(WAIT).unwrap()
 }
 
-fn wait_lines(home: &AgentEnv, name: &str, count: usize) {
+fn wait_for_lines(home: &AgentEnv, name: &str, count: usize) {
     until(&format!("{name} has {count} lines"), || home.read(name).lines().count() == count);
 }
 
@@ -88,7 +88,7 @@ fn renewal_count(lock: &Agent) -> usize {
 }
 
 /// Whether any process of [`IGNORE_TERM_SCRIPT`] exists.
-fn is_running(home: &AgentEnv) -> bool {
+fn script_is_running(home: &AgentEnv) -> bool {
     home.read("pids").lines().any(|pid| Path::new("/proc").join(pid).exists())
 }
 
@@ -117,22 +117,22 @@ impl MockLockServer {
                 (Some("ReleaseLock"), _) => Reply::Message(Vec::new()),
                 (_, status) => Reply::Status(status),
             };
-        let home = prepare(AgentEnv::new(&format!("127.0.0.1:{port}")));
+        let home = prepare_scripts(AgentEnv::new(&format!("127.0.0.1:{port}")));
         Self { status, home, _server: GrpcServer::on_port(port + 1_000, respond) }
     }
 
     fn run_ignoring_sigterm(&self, flags: &str) -> Agent {
         let lock = self.home.lock(&format!("job {flags} -- sh stubborn"));
-        wait_lines(&self.home, "pids", 2);
+        wait_for_lines(&self.home, "pids", 2);
         lock
     }
 }
 
 #[test]
 fn commands_run_one_at_a_time_in_order() {
-    let (server, home) = start();
+    let (server, home) = start_server_and_env();
     let mut locks = vec![home.lock("job --lease 5m -- sh hold")];
-    wait_lines(&home, "grants", 1);
+    wait_for_lines(&home, "grants", 1);
     for wait in ["0", "200ms"] {
         let log = home.lock(&format!("job -w {wait} --timeout 30s -- touch ran")).assert_exit(75);
         assert_contains(&log, "lock job was not acquired: it is held by another owner");
@@ -160,7 +160,7 @@ fn commands_run_one_at_a_time_in_order() {
 
 #[test]
 fn reports_exit_codes_and_forwards_signals() {
-    let (server, mut home) = start();
+    let (server, mut home) = start_server_and_env();
     let long_name = format!("{} -- true", "x".repeat(513));
     for (line, code, message) in [
         ("job -- sh -c 'exit 7'", 7, ""),
@@ -181,11 +181,11 @@ fn reports_exit_codes_and_forwards_signals() {
     let traps = r#"for s in HUP INT QUIT USR1 USR2 TERM; do trap "echo $s >> signals" $s; done"#;
     home.write("traps", format!("{traps}; . ./hold; exit 5"));
     let mut lock = home.lock("job -- sh traps");
-    wait_lines(&home, "grants", 1);
+    wait_for_lines(&home, "grants", 1);
     let all = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::USR1, Signal::USR2, Signal::TERM];
     for (index, signal) in all.into_iter().enumerate() {
         lock.signal(signal);
-        wait_lines(&home, "signals", index + 1);
+        wait_for_lines(&home, "signals", index + 1);
     }
     assert_eq!(home.read("signals"), "HUP\nINT\nQUIT\nUSR1\nUSR2\nTERM\n");
     assert!(lock_state(&server, "job").holder.is_some());
@@ -198,7 +198,7 @@ fn reports_exit_codes_and_forwards_signals() {
 
 #[test]
 fn the_command_can_use_the_terminal() {
-    let (server, mut home) = start();
+    let (server, mut home) = start_server_and_env();
     home.write("terminal.py", PTY_SCRIPT);
     home.write("ask", "trap 'exit 9' INT; echo 'name?'; read name; echo hello $name; . ./hold");
     home.wrapper.extend(["python3", "terminal.py"]);
@@ -208,10 +208,10 @@ fn the_command_can_use_the_terminal() {
 
 #[test]
 fn leftover_descendants_are_killed_before_lock_release() {
-    let (server, home) = start();
+    let (server, home) = start_server_and_env();
     home.write("leave", "sh stubborn daemon & until [ -s pids ]; do sleep 0.05; done");
     home.lock("job --stop-timeout 100ms -- sh leave").assert_exit(0);
-    assert!(!is_running(&home));
+    assert!(!script_is_running(&home));
     assert_eq!(lock_state(&server, "job").holder, None);
 }
 
@@ -224,19 +224,19 @@ fn an_unrenewed_lease_terminates_and_then_kills_all_descendants() {
         &lock.assert_exit(76),
         "lock job was lost: its lease could not be renewed in time",
     );
-    assert!(!is_running(&mock.home));
+    assert!(!script_is_running(&mock.home));
     assert_eq!(mock.home.read("signals"), "term\nterm\n");
 }
 
 #[test]
 fn suspended_holders_command_is_killed_before_next_holder_starts() {
-    let (_server, home) = start();
+    let (_server, home) = start_server_and_env();
     let command = "sh -c 'echo $$ > pids; exec sh hold'";
     let mut first = home.lock(&format!("job --lease 8s --stop-timeout 4s -- {command}"));
-    wait_lines(&home, "grants", 1);
+    wait_for_lines(&home, "grants", 1);
     // Stop the whole process group, including the command, as Ctrl-Z does.
     let group = Pid::from_raw(first.pid() as i32).unwrap();
-    let watchdog = children(first.pid())[0];
+    let watchdog = child_pids(first.pid())[0];
     let session = || rustix::process::getsid(Pid::from_raw(watchdog as i32)).unwrap();
     until("the watchdog has left the process group", || session() != group);
     kill_process_group(group, Signal::STOP).unwrap();
@@ -251,13 +251,13 @@ fn killing_lock_process_or_watchdog_kills_all_descendants() {
     let start = || MockLockServer::start(600_000, Duration::ZERO);
     let (mock, flags) = (start(), "--lease 10m --stop-timeout 100ms");
     mock.run_ignoring_sigterm(flags).kill();
-    until("the command has been killed", || !is_running(&mock.home));
+    until("the command has been killed", || !script_is_running(&mock.home));
 
     let mock = start();
     let mut lock = mock.run_ignoring_sigterm(flags);
-    send_signal(children(lock.pid())[0], Signal::KILL);
+    send_signal(child_pids(lock.pid())[0], Signal::KILL);
     assert_contains(&lock.assert_exit(76), "the watchdog process was killed");
-    assert!(!is_running(&mock.home));
+    assert!(!script_is_running(&mock.home));
 }
 
 #[test]
@@ -269,7 +269,7 @@ fn a_revoked_grant_kills_the_command_immediately() {
     let mut lock = mock.run_ignoring_sigterm("--lease 6s");
     mock.status.store(5, SeqCst);
     assert_contains(&lock.assert_exit(76), "the server no longer has this grant");
-    assert!(!is_running(&mock.home));
+    assert!(!script_is_running(&mock.home));
     assert_eq!(mock.home.read("signals"), "");
     mock.home.write("done", "");
     mock.home.wait_for("inherited", "survived\n");
@@ -286,11 +286,11 @@ fn lease_starts_when_the_request_is_sent() {
 fn the_holder_keeps_the_lock_when_its_server_is_killed() {
     let mut cluster = Nodes::start(3);
     let addresses: Vec<_> = cluster.nodes.iter().map(Server::address).collect();
-    let mut home = prepare(AgentEnv::new(&addresses.join(",")));
+    let mut home = prepare_scripts(AgentEnv::new(&addresses.join(",")));
     wait_for_locks(&home);
     home.environment.push(("NACRE_LOG", "nacre::agent=debug".into()));
     let mut holder = home.lock("job --lease 30s --stop-timeout 0 -- sh hold");
-    wait_lines(&home, "grants", 1);
+    wait_for_lines(&home, "grants", 1);
     let mut waiter = home.lock("job -- sh hold");
     until("the waiter is queued", || lock_state(&cluster.nodes[0], "job").waiters.len() == 1);
     let mut last_server = None;
@@ -314,7 +314,7 @@ fn the_holder_keeps_the_lock_when_its_server_is_killed() {
 fn an_expired_token_is_replaced_and_bad_credentials_fail() {
     let lifetime = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=3"];
     let server = Server::start_with(&[AUTHENTICATION, lifetime].concat());
-    let mut home = prepare(create_admin(&server));
+    let mut home = prepare_scripts(create_admin(&server));
     wait_for_locks(&home);
     home.write("password", "wrong");
     let log = home.lock("job --password-file password -- true").assert_exit(77);

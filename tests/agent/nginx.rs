@@ -1,6 +1,6 @@
 //! End-to-end test: one agent runs and configures a real nginx; others run its upstreams.
 
-use crate::agent::support::{Load, children, publish};
+use crate::agent::support::{BackgroundLoad, child_pids, publish};
 use nacre_testkit::agent::{Agent, AgentEnv};
 use nacre_testkit::http::get_text;
 use nacre_testkit::nodes::Nodes;
@@ -54,7 +54,7 @@ impl Nginx {
     fn wait_for(&self, ports: &[u16]) {
         let ports = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(" ");
         until(&format!("nginx uses {ports}"), || {
-            let workers = children(self.agent.pid()).into_iter().flat_map(children);
+            let workers = child_pids(self.agent.pid()).into_iter().flat_map(child_pids);
             let expected: Vec<_> = workers.map(|pid| format!("{pid} {ports}")).collect();
             get_text(self.port, "/state").is_some_and(|state| expected == [state])
         });
@@ -85,7 +85,9 @@ fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
     let (nginx, mut upstream) = (Nginx::start(&home), home.start_application("--drain 1h"));
     nginx.wait_for(&[upstream.1]);
     let port = nginx.port;
-    let load = Load::start(move || assert!(get_text(port, "/").is_some(), "a request has failed"));
+    let load = BackgroundLoad::start(move || {
+        assert!(get_text(port, "/").is_some(), "a request has failed")
+    });
 
     for node in &mut cluster.nodes {
         assert!(node.terminate().success());

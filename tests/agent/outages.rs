@@ -1,7 +1,7 @@
 //! Tests of the agent against a node without a quorum and a server that has lost its data.
 
 use crate::agent::support::{
-    change_instance, change_instance_of, healthy_hosts, publish, start, wait_listed,
+    change_instance, change_service_instance, healthy_hosts, publish, start, wait_listed,
 };
 use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::http::send;
@@ -52,7 +52,7 @@ fn without_quorum_agent_creates_missing_files_but_replaces_none() {
 }
 
 #[test]
-fn without_quorum_only_ephemeral_instances_replace_a_file() {
+fn without_quorum_only_files_of_ephemeral_instances_are_updated() {
     let mut cluster = Nodes::start(3);
     let backend = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = backend.local_addr().unwrap().port().to_string();
@@ -70,10 +70,10 @@ fn without_quorum_only_ephemeral_instances_replace_a_file() {
     drop(agent);
     cluster.nodes[1..].iter_mut().for_each(Server::kill);
 
-    // Simulate files that were written from changes which this node has missed.
+    // Simulate files that hold newer data than this node has.
     ["stored", "orders"].into_iter().for_each(|name| home.write(name, "newer"));
     let agent = home.start(&format!("{files} --template p=new"));
-    // A second agent, because every watched service is an input of every template.
+    // Use a second agent, because every watched service is an input of all of an agent's templates.
     let _ephemeral = home.start("--watch orders --template e=orders");
     home.wait_for("orders", "7");
     home.wait_for("new", &port);
@@ -86,7 +86,7 @@ fn without_quorum_only_ephemeral_instances_replace_a_file() {
 #[test]
 fn a_lost_service_does_not_block_the_updates_of_its_group() {
     let (mut server, home) = start();
-    change_instance_of(&server, "lost", "POST", "127.0.0.1", 1);
+    change_service_instance(&server, "lost", "POST", "127.0.0.1", 1);
     change_instance(&server, "POST", "127.0.0.1", 2);
     wait_listed(&server, &[2]);
     home.write("t", PORTS_TEMPLATE);

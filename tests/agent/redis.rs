@@ -33,7 +33,7 @@ impl Client {
     }
 
     #[track_caller]
-    fn expect(&mut self, expected: &str) -> &mut Self {
+    fn expect_reply(&mut self, expected: &str) -> &mut Self {
         let mut bytes = vec![0; expected.len()];
         self.0.read_exact(&mut bytes).expect(expected);
         assert_eq!(String::from_utf8_lossy(&bytes), expected);
@@ -62,16 +62,18 @@ fn get_returns_configs_and_subscribers_are_notified() {
     agent.wait_status("/ready", true);
     let mut client = Client::connect(port);
     client.call("INFO server").skip_to("redis_version:6").skip_to("connected_slaves:0\r\n\r\n");
-    client.send(&[resp_array("ping"), resp_array("SELECT 0")].concat()).expect("+PONG\r\n+OK\r\n");
-    client.call("CONFIG SET notify-keyspace-events Kg$xe").expect("+OK\r\n");
-    client.call("GET a").expect(&format!("$35\r\n1||{MD5_OF_1}\r\n"));
-    client.call("GET bar").expect("$2\r\na|\r\n");
-    client.call("GET cut").expect("-ERR the config contains ||").skip_to("\r\n");
+    client
+        .send(&[resp_array("ping"), resp_array("SELECT 0")].concat())
+        .expect_reply("+PONG\r\n+OK\r\n");
+    client.call("CONFIG SET notify-keyspace-events Kg$xe").expect_reply("+OK\r\n");
+    client.call("GET a").expect_reply(&format!("$35\r\n1||{MD5_OF_1}\r\n"));
+    client.call("GET bar").expect_reply("$2\r\na|\r\n");
+    client.call("GET cut").expect_reply("-ERR the config contains ||").skip_to("\r\n");
     agent.wait_problem("the config contains ||");
-    client.call("GET missing").call("GET private").expect("$-1\r\n$-1\r\n");
-    client.call("KEYS *").expect(&resp_array("a bar cut"));
+    client.call("GET missing").call("GET private").expect_reply("$-1\r\n$-1\r\n");
+    client.call("KEYS *").expect_reply(&resp_array("a bar cut"));
     for command in ["SET a 2", "HELLO 3", "CONFIG SET dir /", "GET", "SELECT 1"] {
-        client.call(command).expect("-ERR ").skip_to("\r\n");
+        client.call(command).expect_reply("-ERR ").skip_to("\r\n");
     }
 
     let (channel, pattern) = ("__keyspace@0__:a", "__keyspace@0__:*");
@@ -80,17 +82,17 @@ fn get_returns_configs_and_subscribers_are_notified() {
     all.call(&format!("PSUBSCRIBE {pattern}")).skip_to(":1\r\n");
     publish(&server, "private", "2");
     publish(&server, "a", "2");
-    one.expect(&resp_array(&format!("message {channel} set")));
-    all.expect(&resp_array(&format!("pmessage {pattern} {channel} set")));
+    one.expect_reply(&resp_array(&format!("message {channel} set")));
+    all.expect_reply(&resp_array(&format!("pmessage {pattern} {channel} set")));
     delete(&server, "a");
-    one.expect(&resp_array(&format!("message {channel} del")));
-    one.call("PING").expect(&resp_array("pong "));
-    one.call("UNSUBSCRIBE").skip_to(":0\r\n").call("PING").expect("+PONG\r\n");
+    one.expect_reply(&resp_array(&format!("message {channel} del")));
+    one.call("PING").expect_reply(&resp_array("pong "));
+    one.call("UNSUBSCRIBE").skip_to(":0\r\n").call("PING").expect_reply("+PONG\r\n");
 
-    // No client has read the change, so a subscriber that reconnects is notified.
+    // No client has read the changed config, so a subscriber that reconnects is notified of it.
     let mut late = Client::connect(port);
     late.call(&format!("SUBSCRIBE {channel}")).skip_to(":1\r\n");
-    late.expect(&resp_array(&format!("message {channel} del")));
+    late.expect_reply(&resp_array(&format!("message {channel} del")));
 }
 
 #[test]
@@ -101,7 +103,7 @@ fn a_subscriber_is_notified_after_a_restart_of_the_agent() {
     agent.wait_status("/ready", true);
     let mut client = Client::connect(port);
     client.call("SUBSCRIBE __keyspace@0__:a").skip_to(":1\r\n");
-    client.expect(&resp_array("message __keyspace@0__:a set"));
+    client.expect_reply(&resp_array("message __keyspace@0__:a set"));
 }
 
 #[test]
@@ -111,18 +113,18 @@ fn missing_data_bad_input_and_limits_return_errors() {
     agent.wait_status("/ready", false);
     let mut client = Client::connect(port);
     for command in ["GET a", "KEYS *"] {
-        client.call(command).expect("-LOADING").skip_to("\r\n");
+        client.call(command).expect_reply("-LOADING").skip_to("\r\n");
     }
     for number in 1..=256 {
         client.call(&format!("SUBSCRIBE {number}")).skip_to(&format!(":{number}\r\n"));
     }
-    client.call("SUBSCRIBE more").expect("-ERR too many subscriptions");
+    client.call("SUBSCRIBE more").expect_reply("-ERR too many subscriptions");
     assert_eq!(agent.limit_hits("redis_subscriptions"), 1);
     let nested = "*1\r\n".repeat(512);
     for input in ["PING\r\n", "*0\r\n", "*1\r\n:1\r\n", "*-7\r\n", &nested] {
-        Client::connect(port).send(input).expect("-ERR Protocol error");
+        Client::connect(port).send(input).expect_reply("-ERR Protocol error");
     }
     Client::connect(port).send("*999999999999\r\n$9223372036854775807\r\n");
     until("the limit is counted", || agent.limit_hits("redis_command_bytes") == 1);
-    Client::connect(port).call("PING").expect("+PONG\r\n");
+    Client::connect(port).call("PING").expect_reply("+PONG\r\n");
 }

@@ -1,6 +1,8 @@
 //! Health checks, leases and draining.
 
-use crate::agent::support::{Load, healthy_hosts, listed_ports, request, start, wait_listed};
+use crate::agent::support::{
+    BackgroundLoad, healthy_hosts, listed_ports, request, start, wait_listed,
+};
 use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::http::get_text;
@@ -113,7 +115,8 @@ fn graceful_stop_under_load_loses_no_request() {
     let (mut agent, port) = home.start_application("--drain 1h");
     wait_listed(&server, &[port]);
     // Simulate a client that has not noticed the deregistration yet.
-    let load = Load::start(move || assert_eq!(get_text(port, "/"), Some(port.to_string())));
+    let load =
+        BackgroundLoad::start(move || assert_eq!(get_text(port, "/"), Some(port.to_string())));
     load.wait_for_progress();
     agent.signal(Signal::TERM);
     wait_listed(&server, &[]);

@@ -7,13 +7,13 @@ use nacre_testkit::server::{binary, free_port};
 use nacre_testkit::skip::has_programs;
 use std::process::Command;
 
-fn home_without_server() -> AgentEnv {
+fn env_without_server() -> AgentEnv {
     AgentEnv::new(&format!("127.0.0.1:{}", free_port()))
 }
 
 #[test]
 fn settings_file_errors_report_the_line_and_a_fix() {
-    let home = home_without_server();
+    let home = env_without_server();
     home.write("bad.j2", "\n{% for %}");
     for (settings, line, remedy) in [
         ("drain: 1s\ndrian: 1s", 2, "drain"),
@@ -57,7 +57,7 @@ fn settings_file_errors_report_the_line_and_a_fix() {
 
 #[test]
 fn invalid_flags_are_rejected() {
-    let (home, occupied) = (home_without_server(), Port::open());
+    let (home, occupied) = (env_without_server(), Port::open());
     let watches: String = (0..=200).map(|number| format!("--config {number} ")).collect();
     let services = (1..=51).map(|port| format!("{{name: a, port: {port}}},"));
     home.write("many.yaml", format!("services: [{}]", services.collect::<String>()));
@@ -131,7 +131,7 @@ fn systemd_accepts_the_example_unit() {
     if !has_programs(&["systemd-analyze"]) {
         return;
     }
-    let (home, unit) = (home_without_server(), include_str!("../../tuning/agent/orders.service"));
+    let (home, unit) = (env_without_server(), include_str!("../../tuning/agent/orders.service"));
     home.write("orders.service", unit.replace("/usr/bin/nacre", binary().to_str().unwrap()));
     let mut verify = Command::new("systemd-analyze");
     let output = verify.arg("verify").arg(home.path("orders.service")).output().unwrap();

@@ -28,10 +28,10 @@ pub fn delete(server: &Server, data_id: &str) {
 
 /// Registers or deregisters an instance of `orders` that outlives the test.
 pub fn change_instance(server: &Server, method: &str, ip: &str, port: u16) {
-    change_instance_of(server, "orders", method, ip, port);
+    change_service_instance(server, "orders", method, ip, port);
 }
 
-pub fn change_instance_of(server: &Server, service: &str, method: &str, ip: &str, port: u16) {
+pub fn change_service_instance(server: &Server, service: &str, method: &str, ip: &str, port: u16) {
     let metadata = "preserved.heart.beat.timeout%3D900000,preserved.ip.delete.timeout%3D900000";
     let target =
         format!("ns/instance?serviceName={service}&ip={ip}&port={port}&metadata={metadata}");
@@ -62,7 +62,7 @@ pub fn wait_listed(server: &Server, ports: &[u16]) {
 }
 
 /// The children of a process, including zombies.
-pub fn children(parent: u32) -> Vec<u32> {
+pub fn child_pids(parent: u32) -> Vec<u32> {
     let child = |entry: fs::DirEntry| {
         let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
         let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
@@ -85,13 +85,13 @@ pub fn assert_contains(text: &str, part: &str) {
 }
 
 /// Repeats a request on another thread. The request panics if it fails.
-pub struct Load {
+pub struct BackgroundLoad {
     is_stopped: Arc<AtomicBool>,
     count: Arc<AtomicUsize>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Load {
+impl BackgroundLoad {
     pub fn start(request: impl Fn() + Send + 'static) -> Self {
         let (is_stopped, count) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
         let shared = (is_stopped.clone(), count.clone());
@@ -120,7 +120,7 @@ impl Load {
     }
 }
 
-impl Drop for Load {
+impl Drop for BackgroundLoad {
     fn drop(&mut self) {
         self.is_stopped.store(true, SeqCst);
     }

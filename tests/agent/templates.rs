@@ -1,6 +1,6 @@
 //! Filters, includes, error messages, and the services of a group.
 
-use crate::agent::support::{assert_contains, change_instance_of, publish, start};
+use crate::agent::support::{assert_contains, change_service_instance, publish, start};
 use nacre_testkit::wait::until;
 
 #[test]
@@ -69,8 +69,9 @@ fn template_error_reports_its_cause_without_config_content() {
 #[test]
 fn template_tracks_the_services_of_a_group() {
     let (server, home) = start();
-    let change =
-        |method, service, port| change_instance_of(&server, service, method, "127.0.0.1", port);
+    let change = |method, service, port| {
+        change_service_instance(&server, service, method, "127.0.0.1", port)
+    };
     change("POST", "a", 1);
     change("POST", "b", 1);
     change("POST", "g@@c", 3);

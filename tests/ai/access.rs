@@ -10,7 +10,7 @@ const ALL_AI: Fields<'_> = &[("public:*:ai/*", "rw")];
 
 #[test]
 fn every_route_requires_its_permission() {
-    let node = shared();
+    let node = shared_node();
     let reader = node.user(0, "matrix-reader", &[("matrix:*:ai/*", "r")]);
     let other = [("matrix:*:config/*", "rw"), ("matrix:*:naming/*", "rw"), ("dev:*:*", "rw")];
     let unauthorized = node.user(0, "matrix-stranger", &other);
@@ -40,7 +40,7 @@ fn every_route_requires_its_permission() {
 
 #[test]
 fn permission_can_be_limited_to_one_resource() {
-    let node = shared();
+    let node = shared_node();
     let (admin, user) = (node.admin(0), node.user(0, "one-name", &[("public:*:ai/one-own", "rw")]));
     Prompt(&admin, "one-other").release("1.0.0", "other").data();
     let own = Prompt(&user, "one-own");
@@ -66,7 +66,7 @@ fn permission_can_be_limited_to_one_resource() {
 
 #[test]
 fn private_resource_is_not_found_for_other_users() {
-    let node = shared();
+    let node = shared_node();
     let (owner, other) =
         (node.user(0, "private-owner", ALL_AI), node.user(0, "private-other", ALL_AI));
     let (own, foreign) = (Prompt(&owner, "private"), Prompt(&other, "private"));
@@ -94,7 +94,7 @@ fn private_resource_is_not_found_for_other_users() {
     for (group, data_id) in [
         ("nacre-ai-record", "prompt.private.json"),
         ("nacos-ai-prompt", "private.json"),
-        (&own.group("1.0.0"), "content.json"),
+        (&own.version_group("1.0.0"), "content.json"),
     ] {
         assert!(node.admin(0).config(group, data_id).is_some(), "{group}");
         let reply = other.get("/v1/cs/configs", &[("group", group), ("dataId", data_id)]);

@@ -1,6 +1,8 @@
-//! Fixed addresses of MCP servers, alongside instances and references that others created.
+//! Fixed addresses of MCP servers, in services that also have other instances or references.
 
-use crate::ai::mcp::{column, config, direct_spec, instances, put_direct, server};
+use crate::ai::mcp::{
+    config_json, direct_spec, list_instances, member_values, put_server_with_address, server,
+};
 use crate::ai::support::*;
 use serde_json::{Value, json};
 
@@ -17,14 +19,14 @@ fn try_release(http: &Http, name: &str, version: &str, endpoint: &str, is_draft:
 }
 
 #[track_caller]
-pub fn release(http: &Http, name: &str, version: &str, endpoint: &str) -> String {
+pub fn release_server(http: &Http, name: &str, version: &str, endpoint: &str) -> String {
     try_release(http, name, version, endpoint, false).data().as_str().unwrap().to_owned()
 }
 
 /// The versions that gateways see.
 pub fn listed_versions(http: &Http, id: &str) -> Value {
-    let file = config(http, "mcp-server-versions", &format!("{id}-mcp-versions.json"));
-    file.map_or(json!([]), |file| column(&file["versionDetails"], "version"))
+    let file = config_json(http, "mcp-server-versions", &format!("{id}-mcp-versions.json"));
+    file.map_or(json!([]), |file| member_values(&file["versionDetails"], "version"))
 }
 
 fn change_instance(http: &Http, method: &str, service: &str, port: &str, ephemeral: &str) {
@@ -38,9 +40,9 @@ fn change_instance(http: &Http, method: &str, service: &str, port: &str, ephemer
     http.send(method, "/v3/admin/ns/instance", &fields).data();
 }
 
-fn await_ports(http: &Http, service: &str, expected: &[u16]) {
+fn wait_for_ports(http: &Http, service: &str, expected: &[u16]) {
     until(&format!("{service} has the ports {expected:?}"), || {
-        let mut ports = column(&instances(http, "mcp-endpoints", service), "port");
+        let mut ports = member_values(&list_instances(http, "mcp-endpoints", service), "port");
         ports.as_array_mut().unwrap().sort_by_key(Value::as_u64);
         ports == json!(expected)
     });
@@ -48,75 +50,75 @@ fn await_ports(http: &Http, service: &str, expected: &[u16]) {
 
 #[test]
 fn an_ephemeral_service_gets_a_fixed_address_once_it_is_empty() {
-    let (http, name) = (shared().admin(0), "fixed-ephemeral");
-    let id = release(&http, name, "1", "null");
+    let (http, name) = (shared_node().admin(0), "fixed-ephemeral");
+    let id = release_server(&http, name, "1", "null");
     change_instance(&http, "POST", "fixed-ephemeral::1", "80", "true");
     change_instance(&http, "DELETE", "fixed-ephemeral::1", "80", "true");
-    put_direct(&http, &server(name, "1", "mcp-sse"), 81);
-    await_ports(&http, "fixed-ephemeral::1", &[81]);
+    put_server_with_address(&http, &server(name, "1", "mcp-sse"), 81);
+    wait_for_ports(&http, "fixed-ephemeral::1", &[81]);
 
     try_release(&http, name, "2", &direct_spec(82), true).data();
     change_instance(&http, "POST", "fixed-ephemeral::2", "80", "true");
     let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name)]);
     assert_eq!(submit().status, 409);
-    release(&http, name, "3", &direct_spec(83));
+    release_server(&http, name, "3", &direct_spec(83));
     assert_eq!(listed_versions(&http, &id), json!(["1", "3"]));
     change_instance(&http, "DELETE", "fixed-ephemeral::2", "80", "true");
     submit().data();
-    await_ports(&http, "fixed-ephemeral::2", &[82]);
+    wait_for_ports(&http, "fixed-ephemeral::2", &[82]);
 }
 
 #[test]
 fn an_address_that_cannot_be_registered_blocks_no_other_version() {
-    let (http, name) = (shared().admin(0), "fixed-blocked");
+    let (http, name) = (shared_node().admin(0), "fixed-blocked");
     // Simulates an ephemeral registration that arrives after a submit has passed its check.
     let id = try_release(&http, name, "1", &direct_spec(81), true).data();
     change_instance(&http, "POST", "fixed-blocked::1", "80", "true");
-    let mut record = config(&http, "nacre-ai-record", "mcp.fixed-blocked.json").unwrap();
+    let mut record = config_json(&http, "nacre-ai-record", "mcp.fixed-blocked.json").unwrap();
     record["versions"][0]["status"] = "online".into();
     record["pending"] = json!({"versions": ["1"]});
     http.set_config("nacre-ai-record", "mcp.fixed-blocked.json", &record.to_string());
 
-    release(&http, name, "2", &direct_spec(82));
-    await_ports(&http, "fixed-blocked::2", &[82]);
+    release_server(&http, name, "2", &direct_spec(82));
+    wait_for_ports(&http, "fixed-blocked::2", &[82]);
     assert_eq!(listed_versions(&http, id.as_str().unwrap()), json!(["1", "2"]));
     let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name), ("version", "1")]);
     assert!(submit().text().contains("has ephemeral instances"));
     change_instance(&http, "DELETE", "fixed-blocked::1", "80", "true");
     submit().data();
-    await_ports(&http, "fixed-blocked::1", &[81]);
+    wait_for_ports(&http, "fixed-blocked::1", &[81]);
 }
 
 #[test]
 fn registry_removes_only_the_address_that_it_registered() {
-    let (http, name) = (shared().admin(0), "fixed-shared");
-    release(&http, name, "1", &direct_spec(81));
+    let (http, name) = (shared_node().admin(0), "fixed-shared");
+    release_server(&http, name, "1", &direct_spec(81));
     change_instance(&http, "POST", "fixed-shared::1", "90", "false");
-    release(&http, name, "2", &direct_spec(82));
-    put_direct(&http, &server(name, "1", "mcp-sse"), 83);
-    await_ports(&http, "fixed-shared::1", &[83, 90]);
+    release_server(&http, name, "2", &direct_spec(82));
+    put_server_with_address(&http, &server(name, "1", "mcp-sse"), 83);
+    wait_for_ports(&http, "fixed-shared::1", &[83, 90]);
     http.delete(MCP, &[("mcpName", name)]).data();
-    await_ports(&http, "fixed-shared::1", &[90]);
+    wait_for_ports(&http, "fixed-shared::1", &[90]);
 }
 
 #[test]
-fn a_referenced_service_keeps_its_address() {
-    let (http, name) = (shared().admin(0), "fixed-target");
+fn fixed_address_is_kept_while_its_service_is_referenced() {
+    let (http, name) = (shared_node().admin(0), "fixed-target");
     let reference = |service: &str| {
         let data = json!({"groupName": "mcp-endpoints", "serviceName": service});
         json!({"type": "REF", "data": data}).to_string()
     };
-    release(&http, name, "1", &direct_spec(81));
-    release(&http, name, "2", &direct_spec(82));
-    release(&http, name, "3", &direct_spec(83));
-    release(&http, name, "4", &reference("fixed-target::1"));
+    release_server(&http, name, "1", &direct_spec(81));
+    release_server(&http, name, "2", &direct_spec(82));
+    release_server(&http, name, "3", &direct_spec(83));
+    release_server(&http, name, "4", &reference("fixed-target::1"));
     try_release(&http, "fixed-referrer", "1", &reference("fixed-target::2"), true).data();
     for version in ["1", "2", "3"] {
         http.delete(MCP, &[("mcpName", name), ("version", version)]).data();
     }
-    await_ports(&http, "fixed-target::3", &[]);
-    await_ports(&http, "fixed-target::1", &[81]);
-    await_ports(&http, "fixed-target::2", &[82]);
+    wait_for_ports(&http, "fixed-target::3", &[]);
+    wait_for_ports(&http, "fixed-target::1", &[81]);
+    wait_for_ports(&http, "fixed-target::2", &[82]);
 }
 
 /// Checks that a deletion racing with releases converges. Runs on the cluster test's nodes.
@@ -140,10 +142,10 @@ pub fn check_delete_release_race(nodes: &[Http]) {
         retry(&|| try_release(&nodes[1], name, "1", &direct_spec(81), false));
         let detail = nodes[1].get(MCP, &[("mcpName", name)]).data();
         for http in nodes {
-            await_ports(http, &format!("{name}::1"), &[81]);
+            wait_for_ports(http, &format!("{name}::1"), &[81]);
             until("the versions file is current", || {
                 listed_versions(http, detail["id"].as_str().unwrap())
-                    == column(&detail["allVersions"], "version")
+                    == member_values(&detail["allVersions"], "version")
             });
         }
     }
@@ -151,14 +153,14 @@ pub fn check_delete_release_race(nodes: &[Http]) {
 
 #[test]
 fn address_can_be_replaced_after_server_references_own_service() {
-    let (http, server) = (shared().admin(0), server("fixed-own", "1", "mcp-sse"));
-    put_direct(&http, &server, 81);
+    let (http, server) = (shared_node().admin(0), server("fixed-own", "1", "mcp-sse"));
+    put_server_with_address(&http, &server, 81);
     let data = json!({"groupName": "mcp-endpoints", "serviceName": "fixed-own::1"});
     let (specification, endpoint) = (server.to_string(), json!({"type": "REF", "data": data}));
     let endpoint = endpoint.to_string();
     http.put(MCP, &[("serverSpecification", &specification), ("endpointSpecification", &endpoint)])
         .data();
-    await_ports(&http, "fixed-own::1", &[81]);
-    put_direct(&http, &server, 82);
-    await_ports(&http, "fixed-own::1", &[82]);
+    wait_for_ports(&http, "fixed-own::1", &[81]);
+    put_server_with_address(&http, &server, 82);
+    wait_for_ports(&http, "fixed-own::1", &[82]);
 }

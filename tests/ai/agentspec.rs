@@ -1,6 +1,6 @@
 //! Tests of the ways in which agent specs differ from skills.
 
-use crate::ai::skill::pack;
+use crate::ai::skill::zip_archive;
 use crate::ai::support::*;
 use serde_json::{Value, json};
 
@@ -12,12 +12,12 @@ fn path(suffix: &str) -> String {
 }
 
 fn upload(http: &Http, files: &[(&str, &[u8])]) -> Response {
-    http.upload(&path("upload"), &[], "spec.zip", &pack(files))
+    http.upload(&path("upload"), &[], "spec.zip", &zip_archive(files))
 }
 
 #[test]
-fn an_upload_is_served_as_json_and_in_nacos_layout() {
-    let (http, name) = (shared().admin(0), ("agentSpecName", "w1"));
+fn uploaded_spec_is_served_as_json_and_stored_in_nacos_layout() {
+    let (http, name) = (shared_node().admin(0), ("agentSpecName", "w1"));
     let manifest = r#"{"description":"Works","tags":["w1-tag"],"worker":{"suggested_name":"w1"}}"#;
     let marked = format!("\u{feff}{manifest}");
     let files =
@@ -59,7 +59,7 @@ fn an_upload_is_served_as_json_and_in_nacos_layout() {
 
 #[test]
 fn a_draft_can_start_empty() {
-    let (http, name) = (shared().admin(0), ("agentSpecName", "助手 1"));
+    let (http, name) = (shared_node().admin(0), ("agentSpecName", "助手 1"));
     assert_eq!(http.post(&path("draft"), &[name]).data(), "0.0.1");
     let card = json!({"name": name.1, "description": "Helps", "content": "{}", "resource": null});
     http.put(&path("draft"), &[("agentSpecCard", &card.to_string())]).data();
@@ -72,7 +72,7 @@ fn a_draft_can_start_empty() {
 
 #[test]
 fn a_bad_manifest_is_rejected_with_its_cause() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     for (file, text, cause) in [
         ("SKILL.md", "{}", "no manifest.json"),
         ("manifest.json", "{\n,}", "line 2"),

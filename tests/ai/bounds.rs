@@ -1,7 +1,7 @@
 //! Tests that each request's memory and work are bounded, and that reads share encoded responses.
 
 use crate::ai::mcp::{expect_success, server};
-use crate::ai::skill::pack;
+use crate::ai::skill::zip_archive;
 use crate::ai::support::*;
 use nacre_testkit::http::mock::{CLOSE, MockServer};
 use serde_json::{Value, json};
@@ -16,7 +16,7 @@ fn object_array(count: usize) -> String {
     format!("[{}]", vec![r#"{"a":0}"#; count].join(","))
 }
 
-fn limit_hits(http: &Http, name: &str) -> u64 {
+fn limit_hit_count(http: &Http, name: &str) -> u64 {
     http.metric(&format!("nacre_ai_limits_total{{limit=\"{name}\"}}"))
 }
 
@@ -46,9 +46,9 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
         call(&http.grpc(), "ReleaseMcpServerRequest", &body)["errorCode"].take()
     };
     assert_eq!(release(&reader, "denied", 500_000), 403);
-    assert_eq!(limit_hits(&admin, "parsed_bytes"), 0, "it was denied before it was parsed");
+    assert_eq!(limit_hit_count(&admin, "parsed_bytes"), 0, "it was denied before it was parsed");
     assert_eq!(release(&admin, "large", 500_000), 413);
-    assert_eq!(limit_hits(&admin, "parsed_bytes"), 1);
+    assert_eq!(limit_hit_count(&admin, "parsed_bytes"), 1);
 
     assert_eq!(release(&admin, "fits", 10_000), 0);
     let detail = admin.get(MCP, &[("mcpName", "fits")]).data();
@@ -59,18 +59,18 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
     // The config API accepts any content in Nacos' layout.
     admin.set_config("agent", "a", &large);
     assert_eq!(admin.get("/v3/admin/ai/a2a", &[("agentName", "a")]).status, 503);
-    assert_eq!(limit_hits(&admin, "memory"), 2);
+    assert_eq!(limit_hit_count(&admin, "memory"), 2);
     assert!(node.servers[0].peak_bytes() < 256 << 20);
 }
 
 #[test]
 fn too_many_json_members_or_resource_tags_are_rejected() {
-    let admin = shared().admin(0);
+    let admin = shared_node().admin(0);
     let members: Value = (0..1_025).map(|index| (format!("m{index}"), 0)).collect();
     assert_eq!(admin.grpc().call("QueryMcpServerRequest", members)["errorCode"], 400);
     let tags = [("mcpName", "none"), ("bizTags", &"a,".repeat(1_024))];
     assert_eq!(admin.put(&format!("{MCP}/biz-tags"), &tags).status, 400);
-    assert!(limit_hits(&admin, "members") > 0 && limit_hits(&admin, "tags") > 0);
+    assert!(limit_hit_count(&admin, "members") > 0 && limit_hit_count(&admin, "tags") > 0);
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn readers_share_one_cached_encoding_until_the_content_changes() {
     };
     put("POST", &"a".repeat(140_000));
     let main = b"---\nname: read\ndescription: d\n---\n";
-    let archive = pack(&[("SKILL.md", &main[..]), ("data", &[b'a'; 200_000])]);
+    let archive = zip_archive(&[("SKILL.md", &main[..]), ("data", &[b'a'; 200_000])]);
     admin.upload(&format!("{SKILLS}/upload"), &[], "a.zip", &archive).data();
     admin.post(&format!("{SKILLS}/submit"), &[("skillName", "read")]).data();
     let plain = admin.with_header("accept-encoding", "identity");
@@ -107,7 +107,7 @@ fn readers_share_one_cached_encoding_until_the_content_changes() {
 }
 
 #[test]
-fn list_scans_gateway_configs_once_despite_deleted_servers() {
+fn mcp_list_scans_gateway_configs_once_despite_deleted_servers() {
     let node = Fixture::node(&[]);
     let admin = node.admin(0);
     for name in ["kept", "gone-1", "gone-2", "gone-3"] {
@@ -130,7 +130,7 @@ fn a_denied_upload_is_not_unpacked_and_is_audited() {
         user.upload(&path, &[("namespaceId", namespace)], "a.zip", archive)
     };
     assert_eq!(upload("a", b"no archive").status, 403);
-    let archive = pack(&[("other/SKILL.md", b"---\nname: other\ndescription: d\n---\n")]);
+    let archive = zip_archive(&[("other/SKILL.md", b"---\nname: other\ndescription: d\n---\n")]);
     assert_eq!(upload("b", &archive).data()["results"][0]["errorCode"], "NO_PERMISSION");
     let records = || -> Vec<bool> {
         let log = node.servers[0].log();

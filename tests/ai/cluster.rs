@@ -35,7 +35,7 @@ fn on_each_node<T: Send>(nodes: &[Http], work: impl Fn(usize, &Http) -> T + Sync
     })
 }
 
-/// Asserts that every node serves a version with this template, in both layouts.
+/// Asserts that every node serves this template, from the registry and from Nacos' config layout.
 fn assert_served(nodes: &[Http], key: &str, version: &str, template: &str) {
     for http in nodes {
         let prompt = Prompt(http, key);

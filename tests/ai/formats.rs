@@ -1,7 +1,7 @@
 //! Tests that responses match the published specifications and what third-party clients expect.
 
-use crate::ai::mcp::{column, expect_success, put_direct, server};
-use crate::ai::skill::pack;
+use crate::ai::mcp::{expect_success, member_values, put_server_with_address, server};
+use crate::ai::skill::zip_archive;
 use crate::ai::support::*;
 use nacre_testkit::http::mock::{CLOSE, MockServer};
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ const A2A: &str = "/v3/admin/ai/a2a";
 const OFFICIAL_META_KEY: &str = "io.modelcontextprotocol.registry/official";
 
 fn served_card(card: &Value) -> Value {
-    let admin = shared().admin(0);
+    let admin = shared_node().admin(0);
     admin.post(A2A, &[("agentCard", &card.to_string())]).data();
     // Filling in defaults is idempotent, so resubmitting the same card is not a conflict.
     admin.put(A2A, &[("agentCard", &card.to_string())]).data();
@@ -52,7 +52,7 @@ fn cards_get_defaults_and_security_fields_in_both_formats() {
 
 #[test]
 fn mcp_server_details_have_null_for_unset_fields() {
-    let admin = shared().admin(0);
+    let admin = shared_node().admin(0);
     let server = json!({"name": "nulls", "protocol": "stdio", "version": "1"}).to_string();
     let tools = r#"{"tools":[{"name":"find"}]}"#;
     admin.post(MCP, &[("serverSpecification", &server), ("toolSpecification", tools)]).data();
@@ -64,7 +64,7 @@ fn mcp_server_details_have_null_for_unset_fields() {
 
 #[test]
 fn mcp_server_restarted_while_offline_regains_its_endpoint() {
-    let (admin, name) = (shared().admin(0), ("mcpName", "restarts"));
+    let (admin, name) = (shared_node().admin(0), ("mcpName", "restarts"));
     let grpc = admin.grpc();
     let release = |tool: &str| {
         let request = json!({
@@ -110,11 +110,11 @@ fn registry_serves_placeholders_but_no_secret_values() {
             secret("postgres://app:hidden@{host}/db", json!({"host": {}})),
         ],
     }]);
-    put_direct(&shared().admin(0), &local, 81);
-    let reply = shared().registry(0).get("/v0.1/servers/local%2Finputs/versions/1", &[]);
+    put_server_with_address(&shared_node().admin(0), &local, 81);
+    let reply = shared_node().registry(0).get("/v0.1/servers/local%2Finputs/versions/1", &[]);
     assert!(!reply.text().contains("hidden"), "{}", reply.text());
     let served = reply.json()["server"].take();
-    let values = column(&served["packages"][0]["environmentVariables"], "value");
+    let values = member_values(&served["packages"][0]["environmentVariables"], "value");
     assert_eq!(values, json!(["Bearer {api_key}", "{token}", null, null, null]));
     assert_eq!(served["name"], "local/inputs");
     assert_eq!(served["packages"][0]["transport"], json!({"type": "stdio"}));
@@ -123,16 +123,16 @@ fn registry_serves_placeholders_but_no_secret_values() {
 
 #[test]
 fn registry_orders_and_filters_versions_and_allows_cors() {
-    let (admin, registry) = (shared().admin(0), shared().registry(0));
+    let (admin, registry) = (shared_node().admin(0), shared_node().registry(0));
     for (version, status) in [("3", "deleted"), ("2", "deprecated"), ("1", "active")] {
         let mut server = server("filters/a", version, "stdio");
         server["status"] = status.into();
-        put_direct(&admin, &server, 81);
+        put_server_with_address(&admin, &server, 81);
     }
     let versions = |rest: &str, fields: Fields<'_>| {
         let fields = [fields, &[("search", "filters/")]].concat();
         let page = registry.get(&format!("/v0.1/servers{rest}"), &fields).json();
-        column(&column(&page["servers"], "server"), "version")
+        member_values(&member_values(&page["servers"], "server"), "version")
     };
     assert_eq!(versions("/filters%2Fa/versions", &[]), json!(["1", "2"]));
     assert_eq!(versions("", &[]), json!(["1"]));
@@ -149,7 +149,7 @@ fn registry_orders_and_filters_versions_and_allows_cors() {
 }
 
 #[test]
-fn an_import_keeps_the_status_of_the_source() {
+fn imported_mcp_server_keeps_its_source_status() {
     let source = MockServer::start(|request| {
         let status = request.target.split('/').nth(3).unwrap_or_default();
         let packages = json!([{"registryType": "npm", "identifier": "a"}]);
@@ -168,16 +168,16 @@ fn an_import_keeps_the_status_of_the_source() {
         ("selectedItems", r#"[{"name":"deleted"},{"name":"deprecated"}]"#),
     ];
     let results = node.admin(0).post("/v3/admin/ai/import/execute", &fields).data();
-    assert_eq!(column(&results["results"], "status"), json!(["SKIPPED", "SUCCESS"]));
+    assert_eq!(member_values(&results["results"], "status"), json!(["SKIPPED", "SUCCESS"]));
     assert_eq!(node.admin(0).get(MCP, &[("mcpName", "deprecated")]).data()["status"], "deprecated");
 }
 
 #[test]
 fn skill_discovery_follows_the_agent_skills_rules() {
-    let (admin, namespace) = (shared().admin(0), ("namespaceId", "rules"));
+    let (admin, namespace) = (shared_node().admin(0), ("namespaceId", "rules"));
     let upload = |name: &str| {
         let main = format!("---\nname: {name}\ndescription: {}\n---\n", "d".repeat(1_500));
-        let archive = pack(&[("SKILL.md", main.as_bytes())]);
+        let archive = zip_archive(&[("SKILL.md", main.as_bytes())]);
         admin.upload("/v3/admin/ai/skills/upload", &[namespace], "a.zip", &archive).status
     };
     assert_eq!([upload("a--b"), upload("a-b")], [400, 200]);
@@ -185,7 +185,7 @@ fn skill_discovery_follows_the_agent_skills_rules() {
     admin.post("/v3/admin/ai/skills/submit", &skill).data();
     admin.put("/v3/admin/ai/skills/scope", &skill).data();
     let index =
-        shared().registry(0).get("/registry/rules/.well-known/agent-skills/index.json", &[]);
+        shared_node().registry(0).get("/registry/rules/.well-known/agent-skills/index.json", &[]);
     let description = index.json()["skills"][0]["description"].take();
     assert_eq!(description.as_str().map(|text| text.chars().count()), Some(1_024));
 }

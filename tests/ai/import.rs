@@ -1,6 +1,6 @@
 //! Imports of tools from a mock MCP server, and of servers from another node, all on loopback.
 
-use crate::ai::mcp::{column, put_direct, server};
+use crate::ai::mcp::{member_values, put_server_with_address, server};
 use crate::ai::support::*;
 use nacre_testkit::http;
 use nacre_testkit::http::mock::{CLOSE, MockRequest, MockServer};
@@ -21,7 +21,7 @@ impl MockMcpServer {
         Self(MockServer::start(move |request| _ = respond(request, &mut open_streams)))
     }
 
-    fn import(&self, console: &Http, host: &str, transport: &str, path: &str) -> Response {
+    fn import_tools(&self, console: &Http, host: &str, transport: &str, path: &str) -> Response {
         let base = format!("http://{host}:{}", self.0.port());
         let parameters = [
             ("transportType", transport),
@@ -87,18 +87,21 @@ fn assert_fails(reply: &Response, expected: &str) {
 
 #[test]
 fn private_address_is_rejected_by_default() {
-    let (mock, console) = (MockMcpServer::start(), shared().console(0));
+    let (mock, console) = (MockMcpServer::start(), shared_node().console(0));
     for host in ["127.0.0.1", "localhost", "[::ffff:127.0.0.1]"] {
         for transport in ["mcp-sse", "mcp-streamable"] {
-            assert_fails(&mock.import(&console, host, transport, "/json"), "private or local");
+            assert_fails(
+                &mock.import_tools(&console, host, transport, "/json"),
+                "private or local",
+            );
         }
     }
     let url = format!("http://127.0.0.1:{}/json", mock.0.port());
     for path in [&url, &url["http:".len()..]] {
-        assert_fails(&mock.import(&console, "127.0.0.1", "mcp-sse", path), "must be a path");
+        assert_fails(&mock.import_tools(&console, "127.0.0.1", "mcp-sse", path), "must be a path");
     }
-    assert_fails(&mock.import(&console, "a:b@127.0.0.1", "mcp-sse", "/sse"), "credentials");
-    assert_fails(&mock.import(&console, "127.0.0.1", "stdio", "/sse"), "transportType");
+    assert_fails(&mock.import_tools(&console, "a:b@127.0.0.1", "mcp-sse", "/sse"), "credentials");
+    assert_fails(&mock.import_tools(&console, "127.0.0.1", "stdio", "/sse"), "transportType");
     assert_eq!(mock.0.connections(), 0);
 }
 
@@ -106,7 +109,7 @@ fn private_address_is_rejected_by_default() {
 fn tools_are_imported_from_an_allowed_address_within_limits() {
     let (mock, node) = (MockMcpServer::start(), Fixture::node(&[ALLOW_LOOPBACK]));
     let console = node.console(0);
-    let import = |transport, path| mock.import(&console, "127.0.0.1", transport, path);
+    let import = |transport, path| mock.import_tools(&console, "127.0.0.1", transport, path);
     for (transport, path) in
         [("mcp-streamable", "/json"), ("mcp-streamable", "stream"), ("mcp-sse", "/sse")]
     {
@@ -138,7 +141,7 @@ fn tools_are_imported_from_an_allowed_address_within_limits() {
 
 #[test]
 fn no_import_source_is_enabled_by_default() {
-    let admin = shared().admin(0);
+    let admin = shared_node().admin(0);
     assert_eq!(admin.get("/v3/admin/ai/import/sources", &[]).data(), json!([]));
     for source in ["mcp-registry-protocol", "other"] {
         let fields = [("resourceType", "mcp"), ("sourceId", source)];
@@ -148,14 +151,14 @@ fn no_import_source_is_enabled_by_default() {
 
 #[test]
 fn servers_are_imported_from_the_configured_registry() {
-    let source = shared().admin(0);
-    put_direct(&source, &server("copied/remote", "1.0.0", "mcp-streamable"), 81);
+    let source = shared_node().admin(0);
+    put_server_with_address(&source, &server("copied/remote", "1.0.0", "mcp-streamable"), 81);
     let mut local = server("copied/local", "2.0.0", "stdio");
     local["packages"] = json!([{"registryType": "npm", "identifier": "a", "x-note": 1}]);
-    put_direct(&source, &local, 81);
+    put_server_with_address(&source, &local, 81);
     let node = Fixture::node(&[&format!(
         "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint=http://127.0.0.1:{}",
-        shared().registry(0).port
+        shared_node().registry(0).port
     )]);
     let admin = node.admin(0);
     let call = |action: &str, fields: &[(&str, &str)]| {
@@ -163,7 +166,7 @@ fn servers_are_imported_from_the_configured_registry() {
         admin.post(&format!("/v3/admin/ai/import/{action}"), &[&source, fields].concat())
     };
     let sources = admin.get("/v3/admin/ai/import/sources", &[]).data();
-    assert_eq!(column(&sources, "sourceId"), json!(["mcp-registry-protocol"]));
+    assert_eq!(member_values(&sources, "sourceId"), json!(["mcp-registry-protocol"]));
     let first = call("search", &[("query", "copied/"), ("limit", "1")]).data();
     let cursor = first["nextCursor"].as_str().unwrap();
     let second = call("search", &[("query", "copied/"), ("cursor", cursor)]).data();
@@ -173,11 +176,11 @@ fn servers_are_imported_from_the_configured_registry() {
     let items = items.to_string();
     let selected = ("selectedItems", items.as_str());
     let validated = call("validate", &[selected]).data();
-    assert_eq!(column(&validated["items"], "status"), json!(["VALID", "VALID", "INVALID"]));
+    assert_eq!(member_values(&validated["items"], "status"), json!(["VALID", "VALID", "INVALID"]));
     assert_eq!(call("execute", &[selected]).status, 400);
     let token = ("validationToken", validated["validationToken"].as_str().unwrap());
     let execute = |more| call("execute", &[selected, token, ("skipInvalid", "true"), more]);
-    let statuses = |more| column(&execute(more).data()["results"], "status");
+    let statuses = |more| member_values(&execute(more).data()["results"], "status");
     assert_eq!(statuses(("overwriteExisting", "false")), json!(["SUCCESS", "SUCCESS", "SKIPPED"]));
     assert_eq!(statuses(("overwriteExisting", "false")), json!(["SKIPPED", "SKIPPED", "SKIPPED"]));
     assert_eq!(statuses(("overwriteExisting", "true")), json!(["SUCCESS", "SUCCESS", "SKIPPED"]));
@@ -192,7 +195,7 @@ fn servers_are_imported_from_the_configured_registry() {
     until("the address is listed", || get("copied/remote")["backendEndpoints"] == backend);
 
     local["description"] = "changed".into();
-    put_direct(&source, &local, 81);
+    put_server_with_address(&source, &local, 81);
     assert_eq!(execute(("overwriteExisting", "true")).status, 409);
     for items in [Value::from(vec![json!({"name": "a"}); 501]), json!([{"name": ".."}])] {
         assert_eq!(call("validate", &[("selectedItems", &items.to_string())]).status, 400);

@@ -17,7 +17,7 @@ fn groups(list: &Value) -> Vec<String> {
 
 #[test]
 fn internal_configs_are_reachable_only_through_the_registry() {
-    let (node, name) = (shared(), "isolated");
+    let (node, name) = (shared_node(), "isolated");
     let (admin, writer) = (node.admin(0), node.user(0, name, &[("public:*:*", "rw")]));
     let prompt = Prompt(&admin, name);
     prompt.draft("1", "isolated-draft").data();
@@ -45,8 +45,8 @@ fn internal_configs_are_reachable_only_through_the_registry() {
 }
 
 #[test]
-fn bulk_tools_skip_projections_and_registry_writes_no_history() {
-    let (http, namespace) = (shared().admin(0), ("namespaceId", "isolated-bulk"));
+fn bulk_tools_skip_derived_configs_and_registry_writes_no_history() {
+    let (http, namespace) = (shared_node().admin(0), ("namespaceId", "isolated-bulk"));
     http.post("/v3/admin/core/namespace", &[namespace, ("namespaceName", "isolated-bulk")]).data();
     let prompt = Prompt(&http, "bulk");
     let release = |version| {
@@ -87,7 +87,7 @@ fn bulk_tools_skip_projections_and_registry_writes_no_history() {
 
 #[test]
 fn recreated_user_does_not_inherit_private_resources() {
-    let (node, name) = (shared(), "isolated-owner");
+    let (node, name) = (shared_node(), "isolated-owner");
     let all = [("public:*:*", "rw")];
     let (admin, owner) = (node.admin(0), node.user(0, name, &all));
     let other = node.user(0, "isolated-other", &all);
@@ -95,7 +95,7 @@ fn recreated_user_does_not_inherit_private_resources() {
     prompt.release("1", "isolated-secret").data();
     // Returns, for each read API, whether it exposes the resource.
     let is_visible = |http: &Http| {
-        let group = prompt.group("1");
+        let group = prompt.version_group("1");
         let query = json!({"group": group, "dataId": "content.json"});
         let list = |filter: Fields<'_>| {
             let fields = [&[("search", "blur"), ("includeInternal", "true")], filter].concat();
@@ -128,12 +128,12 @@ fn recreated_user_does_not_inherit_private_resources() {
 
 #[test]
 fn history_of_a_deleted_private_resource_stays_private() {
-    let (node, name) = (shared(), "isolated-history");
+    let (node, name) = (shared_node(), "isolated-history");
     let (admin, other) = (node.admin(0), node.user(0, name, &[("public:*:*", "rw")]));
     let prompt = Prompt(&admin, name);
     prompt.release("1", "isolated-past").data();
     prompt.send("PUT", "/scope", &[("scope", "PRIVATE")]).data();
-    // Delete through the config API: at this cluster version only that API writes history.
+    // Delete through the config API, the only API that writes history at this cluster version.
     let key = [("groupName", "nacos-ai-prompt"), ("dataId", "isolated-history.json")];
     admin.delete(CONFIG, &key).data();
     prompt.send("DELETE", "", &[]).data();
@@ -150,8 +150,8 @@ fn history_of_a_deleted_private_resource_stays_private() {
 }
 
 #[test]
-fn registry_write_ends_gray_releases_of_its_projections() {
-    let admin = shared().admin(0);
+fn registry_write_ends_gray_releases_of_its_derived_configs() {
+    let admin = shared_node().admin(0);
     let prompt = Prompt(&admin, "isolated-gray");
     let key = [("group", "nacos-ai-prompt"), ("dataId", "isolated-gray.json")];
     let read = || admin.get("/v1/cs/configs", &key);
@@ -171,7 +171,7 @@ fn registry_write_ends_gray_releases_of_its_projections() {
 
 #[test]
 fn fuzzy_watch_hides_private_prompts_of_other_users() {
-    let (fixture, namespace) = (shared(), ("namespaceId", "watched"));
+    let (fixture, namespace) = (shared_node(), ("namespaceId", "watched"));
     let (admin, watcher) = (fixture.admin(0), fixture.user(0, "watcher", &[("watched:*:*", "r")]));
     let publish = |key, scope| {
         let fields = [namespace, ("promptKey", key), ("template", "t"), ("scope", scope)];
@@ -207,7 +207,7 @@ fn fuzzy_watch_hides_private_prompts_of_other_users() {
 
 #[test]
 fn the_naming_routes_hide_the_endpoints_of_a_private_mcp_server() {
-    let (node, all) = (shared(), [("endpoints:*:*", "rw")]);
+    let (node, all) = (shared_node(), [("endpoints:*:*", "rw")]);
     let (owner, other) = (node.user(0, "mcp-owner", &all), node.user(0, "mcp-other", &all));
     let (namespace, group) = (("namespaceId", "endpoints"), ("groupName", "mcp-endpoints"));
     let server = crate::ai::mcp::server("hidden", "1", "mcp-sse").to_string();

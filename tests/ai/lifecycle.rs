@@ -20,7 +20,6 @@ impl Prompt<'_> {
         self.send("POST", &format!("/{transition}"), &[("version", version)])
     }
 
-    /// Publishes a version in one step.
     pub fn release(&self, version: &str, template: &str) -> Response {
         self.send("POST", "", &[("version", version), ("template", template)])
     }
@@ -38,22 +37,22 @@ impl Prompt<'_> {
         self.query(&[]).map(|prompt| template(&prompt))
     }
 
-    /// The template of the latest version in Nacos' layout.
+    /// The template of the latest version, read from the config in Nacos' layout.
     pub fn latest_in_config(&self) -> Option<String> {
-        self.template_in("nacos-ai-prompt", &format!("{}.json", self.1))
+        self.template_in_config("nacos-ai-prompt", &format!("{}.json", self.1))
     }
 
-    /// The template of a version in Nacos' layout.
+    /// The template of a version, read from the config in Nacos' layout.
     pub fn version_in_config(&self, version: &str) -> Option<String> {
-        self.template_in(&self.group(version), "content.json")
+        self.template_in_config(&self.version_group(version), "content.json")
     }
 
-    pub fn group(&self, version: &str) -> String {
+    pub fn version_group(&self, version: &str) -> String {
         let hex = |text: &str| text.bytes().map(|byte| format!("{byte:02x}")).collect::<String>();
         format!("prompt__enc.{}__enc.{}", hex(self.1), hex(version))
     }
 
-    fn template_in(&self, group: &str, data_id: &str) -> Option<String> {
+    fn template_in_config(&self, group: &str, data_id: &str) -> Option<String> {
         self.0.config(group, data_id).map(|json| template(&serde_json::from_str(&json).unwrap()))
     }
 
@@ -89,7 +88,7 @@ fn template(prompt: &Value) -> String {
 
 #[test]
 fn a_draft_is_invisible_until_it_is_submitted() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let prompt = Prompt(&http, "life-draft");
     assert_eq!(prompt.draft("1.0.0", "first").data(), "1.0.0");
     assert_eq!(prompt.draft("1.0.1", "another").status, 409);
@@ -115,7 +114,7 @@ fn a_draft_is_invisible_until_it_is_submitted() {
 
 #[test]
 fn latest_tracks_publications_and_falls_back_to_highest_version() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let prompt = Prompt(&http, "life-latest");
     for version in ["1.10.0", "1.9.0", "1.2.0"] {
         prompt.draft(version, version).data();
@@ -146,7 +145,7 @@ fn latest_tracks_publications_and_falls_back_to_highest_version() {
 
 #[test]
 fn labels_must_point_to_published_versions_and_cannot_change_latest() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let prompt = Prompt(&http, "life-labels");
     prompt.release("1.0.0", "one").data();
     prompt.release("2.0.0", "two").data();
@@ -165,7 +164,7 @@ fn labels_must_point_to_published_versions_and_cannot_change_latest() {
 
 #[test]
 fn oversized_metadata_is_rejected() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let prompt = Prompt(&http, "life-metadata");
     prompt.release("1.0.0", "one").data();
     prompt.send("PUT", "/biz-tags", &[("bizTags", "a, b")]).data();
@@ -179,7 +178,7 @@ fn oversized_metadata_is_rejected() {
 
 #[test]
 fn a_deleted_resource_leaves_only_a_tombstone_and_its_name_is_free() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let prompt = Prompt(&http, "life-delete");
     prompt.release("1.0.0", "one").data();
     prompt.draft("2.0.0", "two").data();

@@ -20,7 +20,7 @@ pub fn server(name: &str, version: &str, protocol: &str) -> Value {
     })
 }
 
-fn tools() -> Value {
+fn tools_spec() -> Value {
     let schema = json!({"type": "object", "properties": {"city": {"default": null}}});
     json!({"tools": [{"name": "forecast", "inputSchema": schema, "x-cost": 3}], "x-team": "a"})
 }
@@ -48,7 +48,7 @@ fn try_release(grpc: &Grpc, server: &Value, mut request: Value) -> Value {
 fn release(grpc: &Grpc, name: &str, version: &str) -> String {
     let server = server(name, version, "mcp-sse");
     let response =
-        expect_success(try_release(grpc, &server, json!({"toolSpecification": tools()})));
+        expect_success(try_release(grpc, &server, json!({"toolSpecification": tools_spec()})));
     response["mcpId"].as_str().unwrap().to_owned()
 }
 
@@ -61,14 +61,14 @@ fn query(grpc: &Grpc, name: &str, version: &str) -> Value {
     expect_success(try_query(grpc, name, version))["mcpServerDetailInfo"].take()
 }
 
-fn endpoint(grpc: &Grpc, kind: &str, name: &str, version: Option<&str>, port: u16) -> Value {
+fn call_endpoint(grpc: &Grpc, kind: &str, name: &str, version: Option<&str>, port: u16) -> Value {
     let request = json!({
         "mcpName": name, "type": kind, "version": version, "address": "127.0.0.1", "port": port,
     });
     grpc.call("McpServerEndpointRequest", request)
 }
 
-pub fn column(items: &Value, member: &str) -> Value {
+pub fn member_values(items: &Value, member: &str) -> Value {
     items.as_array().unwrap().iter().map(|item| item[member].clone()).collect()
 }
 
@@ -84,29 +84,29 @@ fn without_nulls(value: Value) -> Value {
 }
 
 fn backend_ports(grpc: &Grpc, name: &str, version: &str) -> Value {
-    column(&query(grpc, name, version)["backendEndpoints"], "port")
+    member_values(&query(grpc, name, version)["backendEndpoints"], "port")
 }
 
-pub fn config(http: &Http, group: &str, data_id: &str) -> Option<Value> {
+pub fn config_json(http: &Http, group: &str, data_id: &str) -> Option<Value> {
     http.config(group, data_id).map(|content| serde_json::from_str(&content).unwrap())
 }
 
 fn versions_file(http: &Http, id: &str) -> Option<Value> {
-    config(http, "mcp-server-versions", &format!("{id}-mcp-versions.json"))
+    config_json(http, "mcp-server-versions", &format!("{id}-mcp-versions.json"))
 }
 
 pub fn publish_config(http: &Http, group: &str, data_id: &str, content: &Value) {
     http.set_config(group, data_id, &content.to_string());
 }
 
-pub fn instances(http: &Http, group: &str, service: &str) -> Value {
+pub fn list_instances(http: &Http, group: &str, service: &str) -> Value {
     let service = [("groupName", group), ("serviceName", service)];
     http.get("/v3/client/ns/instance/list", &service).data()
 }
 
 /// Creates a server, or adds or replaces a version, with a fixed address.
 #[track_caller]
-pub fn put_direct(http: &Http, server: &Value, port: u16) {
+pub fn put_server_with_address(http: &Http, server: &Value, port: u16) {
     let name = server["name"].as_str().unwrap();
     let (server, endpoint) = (server.to_string(), direct_spec(port));
     let fields = [("serverSpecification", &*server), ("endpointSpecification", &endpoint)];
@@ -117,19 +117,19 @@ pub fn put_direct(http: &Http, server: &Value, port: u16) {
 }
 
 #[track_caller]
-fn transition(http: &Http, action: &str, name: &str, version: &str) -> Value {
+fn apply_transition(http: &Http, action: &str, name: &str, version: &str) -> Value {
     http.post(&format!("{MCP}/{action}"), &[("mcpName", name), ("version", version)]).data()
 }
 
 #[test]
 fn release_keeps_all_fields_and_new_version_becomes_latest() {
-    let (http, name) = (shared().admin(0), "mcp-release");
+    let (http, name) = (shared_node().admin(0), "mcp-release");
     let grpc = http.grpc();
     assert_eq!(try_query(&grpc, name, "")["errorCode"], 404);
     let mut first = server(name, "1.0.0", "mcp-sse");
     first["x-owner"] = json!({"team": "a"});
     let parts = json!({
-        "toolSpecification": tools(),
+        "toolSpecification": tools_spec(),
         "resourceSpecification": {"resources": [{"uri": "file:///a"}]},
     });
     let id = expect_success(try_release(&grpc, &first, parts.clone()))["mcpId"].take();
@@ -137,7 +137,7 @@ fn release_keeps_all_fields_and_new_version_becomes_latest() {
 
     let detail = query(&grpc, name, "");
     assert_eq!((&detail["id"], &detail["x-owner"]), (&id, &first["x-owner"]));
-    assert_eq!(detail["toolSpec"], tools());
+    assert_eq!(detail["toolSpec"], tools_spec());
     assert_eq!(detail["resourceSpec"], parts["resourceSpecification"]);
     assert_eq!(detail["capabilities"], json!(["TOOL", "RESOURCE"]));
     assert_eq!(detail["remoteServerConfig"]["serviceRef"]["serviceName"], "mcp-release::1.0.0");
@@ -145,7 +145,7 @@ fn release_keeps_all_fields_and_new_version_becomes_latest() {
     assert_eq!(release(&grpc, name, "0.9.0"), id);
     let (latest, old) = (query(&grpc, name, ""), query(&grpc, name, "1.0.0"));
     assert_eq!(latest["version"], "0.9.0");
-    assert_eq!(column(&latest["allVersions"], "is_latest"), json!([false, true]));
+    assert_eq!(member_values(&latest["allVersions"], "is_latest"), json!([false, true]));
     assert_eq!(old["versionDetail"]["is_latest"], false);
     assert_eq!(old["description"], "version 1.0.0");
     assert_eq!(try_query(&grpc, name, "3")["errorCode"], 404);
@@ -156,7 +156,7 @@ fn release_keeps_all_fields_and_new_version_becomes_latest() {
 
 #[test]
 fn release_writes_configs_in_nacos_layout_and_notifies_listeners() {
-    let (http, name) = (shared().admin(0), "mcp-layout");
+    let (http, name) = (shared_node().admin(0), "mcp-layout");
     let grpc = http.grpc();
     let id = release(&grpc, name, "1.0.0");
     let stored = |group: &str, data_id: &str| {
@@ -168,8 +168,8 @@ fn release_writes_configs_in_nacos_layout_and_notifies_listeners() {
     assert_eq!(versions["configTags"], "nacos.internal.config=mcp,mcpServerName=mcp-layout");
     assert_eq!((&versions["type"], &versions["appName"]), (&json!("json"), &json!(name)));
     assert_eq!(stored("mcp-tools", &tools_id)["configTags"], "nacos.internal.config=mcp");
-    assert_eq!(config(&http, "mcp-tools", &tools_id), Some(tools()));
-    let first = config(&http, "mcp-server", &format!("{id}-1.0.0-mcp-server.json")).unwrap();
+    assert_eq!(config_json(&http, "mcp-tools", &tools_id), Some(tools_spec()));
+    let first = config_json(&http, "mcp-server", &format!("{id}-1.0.0-mcp-server.json")).unwrap();
     assert_eq!(first["toolsDescriptionRef"], tools_id);
     assert_eq!(first["remoteServerConfig"]["serviceRef"]["groupName"], "mcp-endpoints");
 
@@ -182,81 +182,85 @@ fn release_writes_configs_in_nacos_layout_and_notifies_listeners() {
     assert_eq!(grpc.client.next_push(WAIT).unwrap().kind, "ConfigChangeNotifyRequest");
     let versions = versions_file(&http, &id).unwrap();
     assert_eq!(versions["latestPublishedVersion"], "2.0.0");
-    assert_eq!(column(&versions["versionDetails"], "version"), json!(["1.0.0", "2.0.0"]));
+    assert_eq!(member_values(&versions["versionDetails"], "version"), json!(["1.0.0", "2.0.0"]));
     let date = versions["versionDetails"][1]["release_date"].as_str().unwrap();
     assert!(date.len() == 20 && date.starts_with("20") && date.ends_with('Z'), "{date}");
 }
 
 #[test]
 fn endpoint_is_removed_when_its_connection_closes() {
-    let (http, name) = (shared().admin(0), "mcp-endpoint");
+    let (http, name) = (shared_node().admin(0), "mcp-endpoint");
     let (reader, provider) = (http.grpc(), http.grpc());
-    assert_eq!(endpoint(&provider, "registerEndpoint", name, None, 81)["errorCode"], 404);
+    assert_eq!(call_endpoint(&provider, "registerEndpoint", name, None, 81)["errorCode"], 404);
     release(&reader, name, "1");
-    let response = expect_success(endpoint(&provider, "registerEndpoint", name, Some("1"), 81));
+    let response =
+        expect_success(call_endpoint(&provider, "registerEndpoint", name, Some("1"), 81));
     assert_eq!(response["type"], "registerEndpoint");
     let expected = json!([{"address": "127.0.0.1", "port": 81, "path": "/mcp"}]);
     assert_eq!(query(&reader, name, "")["backendEndpoints"], expected);
-    let listed = instances(&http, "mcp-endpoints", "mcp-endpoint::1");
+    let listed = list_instances(&http, "mcp-endpoints", "mcp-endpoint::1");
     assert_eq!(listed[0]["metadata"], json!({"_mcp_server_version": "1"}));
     provider.client.kill();
     until("the endpoint is removed", || backend_ports(&reader, name, "") == json!([]));
 
     // The SDKs deregister without a version, even after the latest version has changed.
     let provider = http.grpc();
-    expect_success(endpoint(&provider, "registerEndpoint", name, None, 82));
+    expect_success(call_endpoint(&provider, "registerEndpoint", name, None, 82));
     release(&reader, name, "2");
-    expect_success(endpoint(&provider, "registerEndpoint", name, None, 83));
+    expect_success(call_endpoint(&provider, "registerEndpoint", name, None, 83));
     assert_eq!(backend_ports(&reader, name, "1"), json!([82]));
-    expect_success(endpoint(&provider, "deregisterEndpoint", name, None, 82));
+    expect_success(call_endpoint(&provider, "deregisterEndpoint", name, None, 82));
     assert_eq!(
         (backend_ports(&reader, name, "1"), backend_ports(&reader, name, "2")),
         (json!([]), json!([83]))
     );
 
-    assert_eq!(endpoint(&provider, "other", name, None, 82)["errorCode"], 400);
-    assert_eq!(endpoint(&provider, "registerEndpoint", name, None, 0)["errorCode"], 400);
-    assert_eq!(endpoint(&provider, "registerEndpoint", name, Some("3"), 82)["errorCode"], 404);
+    assert_eq!(call_endpoint(&provider, "other", name, None, 82)["errorCode"], 400);
+    assert_eq!(call_endpoint(&provider, "registerEndpoint", name, None, 0)["errorCode"], 400);
+    assert_eq!(call_endpoint(&provider, "registerEndpoint", name, Some("3"), 82)["errorCode"], 404);
     expect_success(try_release(&reader, &server("mcp-local", "1", "stdio"), json!({})));
-    assert_eq!(endpoint(&provider, "registerEndpoint", "mcp-local", None, 82)["errorCode"], 404);
+    assert_eq!(
+        call_endpoint(&provider, "registerEndpoint", "mcp-local", None, 82)["errorCode"],
+        404
+    );
 }
 
 fn register_http(http: &Http, name: &str, port: &str) -> Response {
     http.post(ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", port)])
 }
 
-fn heartbeat(http: &Http) -> Response {
+fn send_heartbeat(http: &Http) -> Response {
     http.put(&format!("{ENDPOINTS}/heartbeat"), &[])
 }
 
 #[test]
 fn http_client_re_registers_after_its_endpoint_is_removed() {
-    let (admin, name) = (shared().admin(0), "mcp-http");
-    let (grpc, http) = (admin.grpc(), shared().admin(0).with_header(CLIENT_ID, "client-1"));
+    let (admin, name) = (shared_node().admin(0), "mcp-http");
+    let (grpc, http) = (admin.grpc(), shared_node().admin(0).with_header(CLIENT_ID, "client-1"));
     release(&grpc, name, "1");
     assert_eq!(register_http(&admin, name, "81").status, 400);
-    assert_eq!((heartbeat(&http).status, heartbeat(&http).code()), (404, 50404));
+    assert_eq!((send_heartbeat(&http).status, send_heartbeat(&http).code()), (404, 50404));
     assert_eq!(register_http(&http, name, "81").data()["heartbeatIntervalMillis"], 5000);
     register_http(&http, name, "82").data();
-    heartbeat(&http).data();
+    send_heartbeat(&http).data();
     assert_eq!(backend_ports(&grpc, name, ""), json!([82]));
-    let other = shared().user(0, "mcp-http", &[("public:*:ai/*", "rw")]);
-    assert_eq!(heartbeat(&other.with_header(CLIENT_ID, "client-1")).code(), 50404);
+    let other = shared_node().user(0, "mcp-http", &[("public:*:ai/*", "rw")]);
+    assert_eq!(send_heartbeat(&other.with_header(CLIENT_ID, "client-1")).code(), 50404);
 
     let service = [("groupName", "mcp-endpoints"), ("serviceName", "mcp-http::1")];
     let instance = [service, [("ip", "127.0.0.1"), ("port", "82")]].concat();
     admin.delete("/v3/admin/ns/instance", &instance).data();
-    assert_eq!(heartbeat(&http).code(), 50404);
+    assert_eq!(send_heartbeat(&http).code(), 50404);
     register_http(&http, name, "82").data();
-    heartbeat(&http).data();
+    send_heartbeat(&http).data();
     http.delete(ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", "82")]).data();
     assert_eq!(backend_ports(&grpc, name, ""), json!([]));
-    assert_eq!(heartbeat(&http).code(), 50404);
+    assert_eq!(send_heartbeat(&http).code(), 50404);
 }
 
 #[test]
 fn the_endpoints_of_an_http_client_are_limited() {
-    let (http, name) = (shared().admin(0).with_header(CLIENT_ID, "full"), "mcp-full");
+    let (http, name) = (shared_node().admin(0).with_header(CLIENT_ID, "full"), "mcp-full");
     let grpc = http.grpc();
     release(&grpc, name, "1");
     // Filling the client's index directly is faster than releasing 100 servers.
@@ -275,14 +279,16 @@ fn the_endpoints_of_an_http_client_are_limited() {
 
 #[test]
 fn a_fixed_address_is_a_persistent_instance_and_is_deleted_with_its_version() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let (grpc, name, neighbour) = (http.grpc(), "mcp-fixed", "mcp-fixed-2");
-    put_direct(&http, &server(name, "1", "mcp-sse"), 80);
-    put_direct(&http, &server(name, "1", "mcp-sse"), 81);
-    put_direct(&http, &server(name, "2", "mcp-sse"), 82);
-    put_direct(&http, &server(neighbour, "1", "mcp-sse"), 83);
-    let listed = |service| instances(&http, "mcp-endpoints", service);
-    until("the address is replaced", || column(&listed("mcp-fixed::1"), "port") == json!([81]));
+    put_server_with_address(&http, &server(name, "1", "mcp-sse"), 80);
+    put_server_with_address(&http, &server(name, "1", "mcp-sse"), 81);
+    put_server_with_address(&http, &server(name, "2", "mcp-sse"), 82);
+    put_server_with_address(&http, &server(neighbour, "1", "mcp-sse"), 83);
+    let listed = |service| list_instances(&http, "mcp-endpoints", service);
+    until("the address is replaced", || {
+        member_values(&listed("mcp-fixed::1"), "port") == json!([81])
+    });
     assert_eq!(listed("mcp-fixed::1")[0]["ephemeral"], false);
     let service = [("groupName", "mcp-endpoints"), ("serviceName", "mcp-fixed::1")];
     let metadata = http.get("/v3/admin/ns/service", &service).data()["metadata"].take();
@@ -296,17 +302,17 @@ fn a_fixed_address_is_a_persistent_instance_and_is_deleted_with_its_version() {
     http.delete(MCP, &[("mcpId", &id)]).data();
     until("version 1 has no address", || listed("mcp-fixed::1") == json!([]));
     assert_eq!(versions_file(&http, &id), None);
-    assert_eq!(config(&http, "mcp-server", &format!("{id}-1-mcp-server.json")), None);
+    assert_eq!(config_json(&http, "mcp-server", &format!("{id}-1-mcp-server.json")), None);
     assert_eq!(http.delete(MCP, &[("mcpName", name)]).status, 404);
     assert_eq!(backend_ports(&grpc, neighbour, ""), json!([83]));
 }
 
 #[test]
 fn live_endpoints_survive_deletion_and_conflict_with_fixed_address() {
-    let (http, name) = (shared().admin(0), "mcp-live");
+    let (http, name) = (shared_node().admin(0), "mcp-live");
     let grpc = http.grpc();
     release(&grpc, name, "1");
-    expect_success(endpoint(&grpc, "registerEndpoint", name, None, 81));
+    expect_success(call_endpoint(&grpc, "registerEndpoint", name, None, 81));
     http.delete(MCP, &[("mcpName", name)]).data();
     release(&grpc, name, "1");
     assert_eq!(backend_ports(&grpc, name, ""), json!([81]));
@@ -319,7 +325,7 @@ fn live_endpoints_survive_deletion_and_conflict_with_fixed_address() {
 
 #[test]
 fn a_draft_is_invisible_until_it_is_submitted() {
-    let (http, name) = (shared().admin(0), "mcp-draft");
+    let (http, name) = (shared_node().admin(0), "mcp-draft");
     let (grpc, mut draft) = (http.grpc(), server(name, "1.0.0", "mcp-sse"));
     let id =
         expect_success(try_release(&grpc, &draft, json!({"createDraft": true})))["mcpId"].take();
@@ -334,12 +340,12 @@ fn a_draft_is_invisible_until_it_is_submitted() {
 
     assert_eq!(try_query(&grpc, name, "1.0.0")["errorCode"], 404);
     assert_eq!(versions_file(&http, id), None);
-    assert_eq!(instances(&http, "mcp-endpoints", "mcp-draft::1.0.0"), json!([]));
+    assert_eq!(list_instances(&http, "mcp-endpoints", "mcp-draft::1.0.0"), json!([]));
     let found = |path: &str, field| http.get(path, &[(field, name)]).data()["pageItems"].take();
     assert_eq!(found("/v3/client/ai/mcp/search", "query"), json!([]));
-    assert_eq!(column(&found(&format!("{MCP}/list"), "mcpName"), "id"), json!([id]));
+    assert_eq!(member_values(&found(&format!("{MCP}/list"), "mcpName"), "id"), json!([id]));
 
-    assert_eq!(transition(&http, "submit", name, "1.0.0")["status"], "online");
+    assert_eq!(apply_transition(&http, "submit", name, "1.0.0")["status"], "online");
     assert_eq!(query(&grpc, name, "")["description"], "edited");
     until("the address is listed", || backend_ports(&grpc, name, "") == json!([81]));
     assert_eq!(http.put(&format!("{MCP}/draft"), &fields).status, 404);
@@ -347,29 +353,29 @@ fn a_draft_is_invisible_until_it_is_submitted() {
     let second = server(name, "2.0.0", "stdio").to_string();
     http.post(&format!("{MCP}/draft"), &[("serverSpecification", &second)]).data();
     assert_eq!(
-        column(&versions_file(&http, id).unwrap()["versionDetails"], "version"),
+        member_values(&versions_file(&http, id).unwrap()["versionDetails"], "version"),
         json!(["1.0.0"])
     );
-    let statuses = column(&found(&format!("{MCP}/versions"), "mcpName"), "status");
+    let statuses = member_values(&found(&format!("{MCP}/versions"), "mcpName"), "status");
     assert_eq!(statuses, json!(["draft", "online"]));
 }
 
 #[test]
 fn latest_version_changes_by_lifecycle_transitions_not_labels() {
-    let (http, name) = (shared().admin(0), "mcp-latest");
+    let (http, name) = (shared_node().admin(0), "mcp-latest");
     let grpc = http.grpc();
     let [id, ..] = ["1.10.0", "1.9.0", "2.0.0"].map(|version| release(&grpc, name, version));
     let labels = r#"{"latest":"1.9.0","stable":"1.9.0"}"#;
     http.put(&format!("{MCP}/labels"), &[("mcpName", name), ("labels", labels)]).data();
     assert_eq!(query(&grpc, name, "")["version"], "2.0.0");
 
-    transition(&http, "offline", name, "2.0.0");
+    apply_transition(&http, "offline", name, "2.0.0");
     assert_eq!(query(&grpc, name, "")["version"], "1.10.0");
     assert_eq!(try_query(&grpc, name, "2.0.0")["errorCode"], 404);
     let versions = versions_file(&http, &id).unwrap();
-    assert_eq!(column(&versions["versionDetails"], "version"), json!(["1.10.0", "1.9.0"]));
-    transition(&http, "online", name, "2.0.0");
-    assert_eq!(query(&grpc, name, "")["toolSpec"], tools());
+    assert_eq!(member_values(&versions["versionDetails"], "version"), json!(["1.10.0", "1.9.0"]));
+    apply_transition(&http, "online", name, "2.0.0");
+    assert_eq!(query(&grpc, name, "")["toolSpec"], tools_spec());
 
     http.put(&format!("{MCP}/status"), &[("mcpName", name), ("enabled", "false")]).data();
     let mut next = server(name, "3.0.0", "stdio");
@@ -381,10 +387,10 @@ fn latest_version_changes_by_lifecycle_transitions_not_labels() {
 
 #[test]
 fn server_stored_by_nacos_is_served_extended_and_deleted() {
-    let (http, name) = (shared().admin(0), "mcp-foreign");
+    let (http, name) = (shared_node().admin(0), "mcp-foreign");
     let (grpc, mut stored) = (http.grpc(), server(name, "1.0.0", "stdio"));
     stored["toolsDescriptionRef"] = "old-1.0.0-mcp-tools.json".into();
-    publish_config(&http, "mcp-tools", "old-1.0.0-mcp-tools.json", &tools());
+    publish_config(&http, "mcp-tools", "old-1.0.0-mcp-tools.json", &tools_spec());
     publish_config(&http, "mcp-server", "old-1.0.0-mcp-server.json", &stored);
     let details = json!([{"version": "1.0.0", "release_date": "2025-06-01T10:00:00Z"}]);
     let versions =
@@ -392,37 +398,37 @@ fn server_stored_by_nacos_is_served_extended_and_deleted() {
     publish_config(&http, "mcp-server-versions", "old-mcp-versions.json", &versions);
 
     let detail = query(&grpc, name, "");
-    assert_eq!((&detail["id"], &detail["toolSpec"]), (&json!("old"), &tools()));
+    assert_eq!((&detail["id"], &detail["toolSpec"]), (&json!("old"), &tools_spec()));
     assert_eq!(detail["versionDetail"]["release_date"], "2025-06-01T10:00:00Z");
     let listed = http.get(&format!("{MCP}/list"), &[("mcpName", "P-FOREI"), ("search", "blur")]);
-    assert_eq!(column(&listed.data()["pageItems"], "version"), json!(["1.0.0"]));
+    assert_eq!(member_values(&listed.data()["pageItems"], "version"), json!(["1.0.0"]));
 
     assert_eq!(release(&grpc, name, "2.0.0"), "old");
-    assert_eq!(query(&grpc, name, "1.0.0")["toolSpec"], tools());
+    assert_eq!(query(&grpc, name, "1.0.0")["toolSpec"], tools_spec());
     let versions = versions_file(&http, "old").unwrap();
-    assert_eq!(column(&versions["versionDetails"], "version"), json!(["1.0.0", "2.0.0"]));
+    assert_eq!(member_values(&versions["versionDetails"], "version"), json!(["1.0.0", "2.0.0"]));
     http.delete(MCP, &[("mcpName", name)]).data();
     assert_eq!(try_query(&grpc, name, "")["errorCode"], 404);
-    assert_eq!(config(&http, "mcp-tools", "old-1.0.0-mcp-tools.json"), None);
+    assert_eq!(config_json(&http, "mcp-tools", "old-1.0.0-mcp-tools.json"), None);
 }
 
 #[test]
 fn longest_name_is_accepted_and_tools_are_enabled_by_default() {
-    let (http, name) = (shared().admin(0), "n".repeat(114));
+    let (http, name) = (shared_node().admin(0), "n".repeat(114));
     let tools = json!({"toolsMeta": {"a": {}, "b": {"enabled": false}}});
     let (server, parts) = (server(&name, "1", "mcp-sse"), json!({"toolSpecification": tools}));
     let id = expect_success(try_release(&http.grpc(), &server, parts))["mcpId"].take();
     let id = id.as_str().unwrap();
     assert_eq!(http.get(MCP, &[("mcpId", id)]).data()["name"], name);
-    let stored = config(&http, "mcp-tools", &format!("{id}-1-mcp-tools.json")).unwrap();
+    let stored = config_json(&http, "mcp-tools", &format!("{id}-1-mcp-tools.json")).unwrap();
     assert_eq!(stored["toolsMeta"], json!({"a": {"enabled": true}, "b": {"enabled": false}}));
 }
 
 #[test]
 fn client_http_api_releases_and_searches_servers() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     for (name, protocol, tools) in
-        [("mcp-search-a", "stdio", json!(null)), ("mcp-search-b", "mcp-sse", tools())]
+        [("mcp-search-a", "stdio", json!(null)), ("mcp-search-b", "mcp-sse", tools_spec())]
     {
         let (server, tools) = (server(name, "1", protocol).to_string(), tools.to_string());
         let fields = [("serverSpecification", &*server), ("toolSpecification", &tools)];
@@ -431,7 +437,7 @@ fn client_http_api_releases_and_searches_servers() {
     let search = |filter: (&str, &str)| {
         http.get("/v3/client/ai/mcp/search", &[("query", "MCP-search"), filter])
     };
-    let names = |filter| column(&search(filter).data()["pageItems"], "name");
+    let names = |filter| member_values(&search(filter).data()["pageItems"], "name");
     assert_eq!(names(("pageSize", "1")), json!(["mcp-search-a"]));
     assert_eq!(names(("protocolsAny", "mcp-sse")), json!(["mcp-search-b"]));
     assert_eq!(names(("capabilitiesAny", "tool")), json!(["mcp-search-b"]));
@@ -442,7 +448,7 @@ fn client_http_api_releases_and_searches_servers() {
 
 #[test]
 fn an_invalid_specification_is_rejected_and_stores_nothing() {
-    let (http, name) = (shared().admin(0), "mcp-invalid");
+    let (http, name) = (shared_node().admin(0), "mcp-invalid");
     let create = |change: &Value, endpoint: &str| {
         let mut server = server(name, "1", "mcp-sse");
         server.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
@@ -482,15 +488,18 @@ fn an_invalid_specification_is_rejected_and_stores_nothing() {
 
 #[test]
 fn a_reference_to_another_service_needs_the_permission_for_that_service() {
-    let grpc = shared().user(0, "mcp-only", &[("public:*:ai/*", "rw")]).grpc();
+    let grpc = shared_node().user(0, "mcp-only", &[("public:*:ai/*", "rw")]).grpc();
     let reference = json!({"type": "REF", "data": {"groupName": "G", "serviceName": "payments"}});
     let request = json!({"endpointSpecification": reference});
     let server = server("mcp-reference", "1", "mcp-sse");
     assert_eq!(try_release(&grpc, &server, request.clone())["errorCode"], 403);
-    expect_success(try_release(&shared().admin(0).grpc(), &server, request));
-    assert_eq!(endpoint(&grpc, "registerEndpoint", "mcp-reference", None, 81)["errorCode"], 403);
+    expect_success(try_release(&shared_node().admin(0).grpc(), &server, request));
+    assert_eq!(
+        call_endpoint(&grpc, "registerEndpoint", "mcp-reference", None, 81)["errorCode"],
+        403
+    );
     release(&grpc, "mcp-own-service", "1");
-    expect_success(endpoint(&grpc, "registerEndpoint", "mcp-own-service", None, 81));
+    expect_success(call_endpoint(&grpc, "registerEndpoint", "mcp-own-service", None, 81));
 }
 
 #[test]
@@ -505,11 +514,11 @@ fn concurrent_releases_on_three_nodes_share_one_id_and_lose_no_version() {
         threads.map(|thread| thread.join().unwrap())
     });
     assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
-    expect_success(endpoint(&clients[0], "registerEndpoint", name, Some("1"), 81));
+    expect_success(call_endpoint(&clients[0], "registerEndpoint", name, Some("1"), 81));
     register_http(&cluster.admin(0).with_header(CLIENT_ID, "a"), name, "82").data();
     for (node, grpc) in clients.iter().enumerate() {
         let http = cluster.admin(node).with_header(CLIENT_ID, "a");
-        until("the node accepts the heartbeat", || heartbeat(&http).status == 200);
+        until("the node accepts the heartbeat", || send_heartbeat(&http).status == 200);
         until("the versions file lists all versions", || {
             versions_file(&http, &ids[0]).is_some_and(|file| file["versionDetails"][2].is_object())
         });

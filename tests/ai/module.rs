@@ -6,7 +6,7 @@ use nacre_api::http_api::route::{Action, Route};
 use nacre_client::Profile;
 use serde_json::json;
 
-fn abilities(grpc: &Grpc) -> Vec<&str> {
+fn announced_abilities(grpc: &Grpc) -> Vec<&str> {
     let abilities = grpc.client.server_abilities().expect("an ability table");
     let is_ai = |name: &str| ["mcp", "agent", "rad"].iter().any(|it| name.starts_with(it));
     abilities.iter().filter(|(name, on)| **on && is_ai(name)).map(|(name, _)| &**name).collect()
@@ -21,9 +21,9 @@ fn type_and_code(grpc: &Grpc, kind: &str, body: &str) -> (String, i64) {
 
 #[test]
 fn only_supported_features_are_announced() {
-    let http = shared().user(0, "module-user", &[]);
+    let http = shared_node().user(0, "module-user", &[]);
     let grpc = http.grpc();
-    assert_eq!(abilities(&grpc), ["agent", "agentCardV1", "mcp", "mcpDraftRelease"]);
+    assert_eq!(announced_abilities(&grpc), ["agent", "agentCardV1", "mcp", "mcpDraftRelease"]);
     let capabilities = http.get("/v3/client/ai/capabilities", &[]).data();
     let expected =
         json!({ "radV1": false, "mcp": true, "skill": true, "prompt": true, "agentSpec": true });
@@ -34,7 +34,7 @@ fn only_supported_features_are_announced() {
     );
     let reply = http.post("/v3/client/ai/agents/watch", &[]);
     assert!(reply.status == 501 && reply.text().contains("not supported"), "{reply:?}");
-    let admin = shared().admin(0);
+    let admin = shared_node().admin(0);
     assert_eq!(admin.get("/v3/admin/ai/agents/list", &[]).status, 501);
     let pipelines = admin.get("/v3/admin/ai/pipelines/list", &[("resourceType", "skill")]);
     assert_eq!(pipelines.data()["totalCount"], 0);
@@ -42,7 +42,7 @@ fn only_supported_features_are_announced() {
 
 #[test]
 fn invalid_grpc_request_gets_an_error_in_its_matching_response_type() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let grpc = http.grpc();
     for body in
         ["", "null", "[]", "{", r#"{"promptKey":7}"#, r#"{"promptKey":"p","namespaceId":"a b"}"#]
@@ -59,7 +59,7 @@ fn invalid_grpc_request_gets_an_error_in_its_matching_response_type() {
 
 #[test]
 fn each_port_serves_its_own_routes_and_rejects_cross_site_writes() {
-    let node = shared();
+    let node = shared_node();
     let (console, registry) = (node.console(0), node.registry(0));
     console.get("/v3/console/ai/prompt/list", &[]).data();
     assert_eq!(console.get("/v3/admin/ai/prompt/list", &[]).status, 404);
@@ -77,7 +77,7 @@ fn disabled_registry_announces_no_abilities_and_returns_501() {
     for setting in ["nacos.extension.ai.enabled=false", "nacos.functionMode=naming"] {
         let node = Fixture::node(&[setting, "nacos.ai.mcp.registry.enabled=true"]);
         let (http, grpc) = (node.admin(0), node.admin(0).grpc());
-        assert_eq!(abilities(&grpc), [""; 0]);
+        assert_eq!(announced_abilities(&grpc), [""; 0]);
         assert_eq!(
             type_and_code(&grpc, "QueryPromptRequest", "{}"),
             ("QueryPromptResponse".into(), 501)

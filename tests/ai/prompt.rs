@@ -21,7 +21,7 @@ fn mirror_config(http: &Http, key: &str) -> Option<Value> {
 
 #[test]
 fn version_takes_precedence_over_label_and_label_over_latest() {
-    let (http, key) = (shared().admin(0), ("promptKey", "order"));
+    let (http, key) = (shared_node().admin(0), ("promptKey", "order"));
     for version in ["1.0.0", "2.0.0", "3.0.0"] {
         assert_eq!(publish(&http, "order", version, &format!("text {version}")).data(), true);
     }
@@ -53,7 +53,7 @@ fn version_takes_precedence_over_label_and_label_over_latest() {
 
 #[test]
 fn matching_md5_returns_304() {
-    let (http, key) = (shared().admin(0), ("promptKey", "cached"));
+    let (http, key) = (shared_node().admin(0), ("promptKey", "cached"));
     publish(&http, "cached", "1.0.0", "same").data();
     let first = http.get(CLIENT, &[key]).data();
     let md5 = first["md5"].as_str().unwrap();
@@ -69,7 +69,7 @@ fn matching_md5_returns_304() {
 
 #[test]
 fn only_published_versions_are_served_and_mirrored_to_configs() {
-    let (http, key) = (shared().admin(0), ("promptKey", "flow"));
+    let (http, key) = (shared_node().admin(0), ("promptKey", "flow"));
     let variables = ("variables", r#"[{"name":"who","defaultValue":"you"}]"#);
     let draft = [key, ("template", "typo"), ("description", "Greets"), ("bizTags", "a,b")];
     assert_eq!(http.post(&path("draft"), &draft).data(), "0.0.1");
@@ -86,7 +86,7 @@ fn only_published_versions_are_served_and_mirrored_to_configs() {
     assert_eq!(serde_json::from_str::<Value>(&content().unwrap()).unwrap(), prompt);
 
     let copy = [key, ("basedOnVersion", "0.0.1"), ("commitMsg", "copy")];
-    assert_eq!(shared().console(0).post("/v3/console/ai/prompt/draft", &copy).data(), "0.0.2");
+    assert_eq!(shared_node().console(0).post("/v3/console/ai/prompt/draft", &copy).data(), "0.0.2");
     let copy = http.get(&path("version"), &[key, ("version", "0.0.2")]).data();
     assert_eq!([&copy["template"], &copy["status"]], ["Hi {{who}}", "draft"]);
     http.post(&path("submit"), &[key]).data();
@@ -115,7 +115,7 @@ fn only_published_versions_are_served_and_mirrored_to_configs() {
 
 #[test]
 fn invalid_drafts_are_rejected() {
-    let (http, key) = (shared().admin(0), ("promptKey", "invalid"));
+    let (http, key) = (shared_node().admin(0), ("promptKey", "invalid"));
     let template = ("template", "text");
     for (fields, status, cause) in [
         (&[key][..], 400, "template"),
@@ -133,7 +133,7 @@ fn invalid_drafts_are_rejected() {
 
 #[test]
 fn names_are_escaped_in_a_download() {
-    let (http, key) = (shared().admin(0), "问\"; x=../y");
+    let (http, key) = (shared_node().admin(0), "问\"; x=../y");
     publish(&http, key, "1.0.0", "```\ncode\n```").data();
     let reply = http.get(&path("version/download"), &[("promptKey", key), ("version", "1.0.0")]);
     let (ascii, encoded) = ("____x_.._y_1.0.0", "%E9%97%AE%22%3B%20x%3D..%2Fy_1.0.0");

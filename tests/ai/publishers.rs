@@ -1,12 +1,12 @@
 //! MCP endpoints of HTTP clients.
 
 use crate::ai::mcp::server;
-use crate::ai::support::{Fixture, Http, Response, shared, until};
+use crate::ai::support::{Fixture, Http, Response, shared_node, until};
 use serde_json::Value;
 
 const ENDPOINTS: &str = "/v3/client/ai/mcp/endpoints";
 
-fn release(http: &Http, name: &str) {
+fn release_server(http: &Http, name: &str) {
     let specification = server(name, "1", "mcp-sse").to_string();
     let fields = [("mcpName", name), ("serverSpecification", &specification)];
     http.post("/v3/client/ai/mcp", &fields).data();
@@ -16,15 +16,15 @@ fn with_client_id(http: &Http, id: &str) -> Http {
     http.with_header("X-Nacos-Client-Id", id)
 }
 
-fn endpoint(http: &Http, method: &str, name: &str, port: &str) -> Response {
+fn call_endpoint(http: &Http, method: &str, name: &str, port: &str) -> Response {
     http.send(method, ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", port)])
 }
 
-fn heartbeat(http: &Http) -> Response {
+fn send_heartbeat(http: &Http) -> Response {
     http.put(&format!("{ENDPOINTS}/heartbeat"), &[])
 }
 
-fn ports(http: &Http, name: &str) -> Vec<Value> {
+fn endpoint_ports(http: &Http, name: &str) -> Vec<Value> {
     let server = http.get("/v3/client/ai/mcp", &[("mcpName", name)]).data();
     let endpoints = server["backendEndpoints"].as_array().into_iter().flatten();
     endpoints.map(|endpoint| endpoint["port"].clone()).collect()
@@ -32,11 +32,11 @@ fn ports(http: &Http, name: &str) -> Vec<Value> {
 
 #[test]
 fn a_client_removes_only_its_own_registration() {
-    let (admin, name) = (shared().admin(0), "publishers-shared");
+    let (admin, name) = (shared_node().admin(0), "publishers-shared");
     let other_user =
-        with_client_id(&shared().user(0, name, &[("public:*:ai/*", "rw")]), "publishers-y");
+        with_client_id(&shared_node().user(0, name, &[("public:*:ai/*", "rw")]), "publishers-y");
     let (x, y) = (with_client_id(&admin, "publishers-x"), with_client_id(&admin, "publishers-y"));
-    release(&admin, name);
+    release_server(&admin, name);
     let requests = [
         (&x, "POST", "81"),
         (&y, "POST", "81"),
@@ -49,26 +49,26 @@ fn a_client_removes_only_its_own_registration() {
         (&x, "DELETE", "82"),
     ];
     for (http, method, port) in requests {
-        endpoint(http, method, name, port).data();
+        call_endpoint(http, method, name, port).data();
     }
-    heartbeat(&y).data();
-    assert_eq!(heartbeat(&x).code(), 50404);
-    assert_eq!(ports(&admin, name), [81]);
-    endpoint(&y, "DELETE", name, "81").data();
-    assert!(ports(&admin, name).is_empty());
+    send_heartbeat(&y).data();
+    assert_eq!(send_heartbeat(&x).code(), 50404);
+    assert_eq!(endpoint_ports(&admin, name), [81]);
+    call_endpoint(&y, "DELETE", name, "81").data();
+    assert!(endpoint_ports(&admin, name).is_empty());
 }
 
 #[test]
-fn servers_of_one_client_may_share_an_address() {
-    let http = with_client_id(&shared().admin(0), "publishers-two");
+fn mcp_servers_of_one_client_may_share_an_address() {
+    let http = with_client_id(&shared_node().admin(0), "publishers-two");
     let names = ["publishers-first", "publishers-second"];
     for name in names {
-        release(&http, name);
-        endpoint(&http, "POST", name, "81").data();
+        release_server(&http, name);
+        call_endpoint(&http, "POST", name, "81").data();
     }
-    endpoint(&http, "DELETE", names[1], "81").data();
-    heartbeat(&http).data();
-    assert_eq!(names.map(|name| ports(&http, name).len()), [1, 0]);
+    call_endpoint(&http, "DELETE", names[1], "81").data();
+    send_heartbeat(&http).data();
+    assert_eq!(names.map(|name| endpoint_ports(&http, name).len()), [1, 0]);
 }
 
 #[test]
@@ -97,11 +97,11 @@ fn endpoints_count_against_the_quota_of_their_own_namespace() {
 fn endpoints_can_be_registered_without_a_quorum() {
     let (mut cluster, name) = (Fixture::cluster(&[]), "alone");
     let http = with_client_id(&cluster.admin(0), "x");
-    release(&http, name);
+    release_server(&http, name);
     cluster.servers.truncate(1);
-    until("the endpoint is registered", || endpoint(&http, "POST", name, "81").status == 200);
-    until("the endpoint is listed", || ports(&http, name) == [81]);
-    heartbeat(&http).data();
-    endpoint(&http, "DELETE", name, "81").data();
-    until("the endpoint is removed", || ports(&http, name).is_empty());
+    until("the endpoint is registered", || call_endpoint(&http, "POST", name, "81").status == 200);
+    until("the endpoint is listed", || endpoint_ports(&http, name) == [81]);
+    send_heartbeat(&http).data();
+    call_endpoint(&http, "DELETE", name, "81").data();
+    until("the endpoint is removed", || endpoint_ports(&http, name).is_empty());
 }

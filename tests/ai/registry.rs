@@ -1,6 +1,6 @@
 //! Tests of the standard MCP registry API.
 
-use crate::ai::mcp::{column, put_direct, server};
+use crate::ai::mcp::{member_values, put_server_with_address, server};
 use crate::ai::support::*;
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ const OFFICIAL_META: &str = "io.modelcontextprotocol.registry/official";
 
 #[test]
 fn pagination_lists_every_public_server_once() {
-    let (admin, registry) = (shared().admin(0), shared().registry(0));
+    let (admin, registry) = (shared_node().admin(0), shared_node().registry(0));
     let create = |path: &str, namespace: &str, name: &str| {
         let server = server(&format!("paged/{name}"), "1", "stdio").to_string();
         admin.post(path, &[("namespaceId", namespace), ("serverSpecification", &server)]).data();
@@ -34,7 +34,7 @@ fn pagination_lists_every_public_server_once() {
         while let Some(at) = cursor.filter(|_| pages.len() < 9) {
             let page =
                 registry.get(path, &[("search", "paged/"), ("limit", "2"), ("cursor", &at)]).json();
-            pages.push(column(&column(&page["servers"], "server"), "name"));
+            pages.push(member_values(&member_values(&page["servers"], "server"), "name"));
             cursor = page["metadata"]["nextCursor"].as_str().map(str::to_owned);
         }
         let expected = json!([["paged/a", "paged/b"], ["paged/c", "paged/d"], ["paged/e"]]);
@@ -57,8 +57,8 @@ fn pagination_lists_every_public_server_once() {
 
 #[test]
 fn served_version_lists_its_remotes_and_omits_secrets() {
-    let (admin, registry) = (shared().admin(0), shared().registry(0));
-    put_direct(&admin, &server("remote/a", "1", "mcp-sse"), 81);
+    let (admin, registry) = (shared_node().admin(0), shared_node().registry(0));
+    put_server_with_address(&admin, &server("remote/a", "1", "mcp-sse"), 81);
     let mut second = server("remote/a", "2", "mcp-streamable");
     let header = json!({"name": "X-Key", "value": "hidden", "isSecret": true});
     second["localServerConfig"] = json!({"env": "hidden"});
@@ -66,7 +66,7 @@ fn served_version_lists_its_remotes_and_omits_secrets() {
         "endpointType": "DIRECT", "endpointData": "gateway.invalid", "protocol": "https",
         "path": "/a", "headers": [header],
     }]);
-    put_direct(&admin, &second, 82);
+    put_server_with_address(&admin, &second, 82);
 
     let get = |rest: &str| registry.get(&format!("/v0/servers/remote%2Fa/{rest}"), &[]);
     let remotes = json!([{"type": "sse", "url": "http://127.0.0.1:81/mcp"}]);
@@ -78,14 +78,14 @@ fn served_version_lists_its_remotes_and_omits_secrets() {
     assert_eq!(latest["server"]["remotes"], json!([remote]));
     let all = get("versions");
     assert!(!all.text().contains("hidden"));
-    let official = column(&column(&all.json()["servers"], "_meta"), OFFICIAL_META);
-    assert_eq!(column(&official, "isLatest"), json!([true, false]));
+    let official = member_values(&member_values(&all.json()["servers"], "_meta"), OFFICIAL_META);
+    assert_eq!(member_values(&official, "isLatest"), json!([true, false]));
     assert_eq!(get("versions/3").status, 404);
 }
 
 #[test]
 fn a_deletion_between_pages_skips_no_server() {
-    let (admin, registry) = (shared().admin(0), shared().registry(0));
+    let (admin, registry) = (shared_node().admin(0), shared_node().registry(0));
     for name in ["moved/a", "moved/b", "moved/c"] {
         admin.post(MCP, &[("serverSpecification", &server(name, "1", "stdio").to_string())]).data();
     }

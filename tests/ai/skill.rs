@@ -3,7 +3,7 @@
 mod archives;
 mod cli;
 
-use crate::ai::mcp::column;
+use crate::ai::mcp::member_values;
 use crate::ai::support::*;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -20,7 +20,7 @@ fn path(suffix: &str) -> String {
 }
 
 /// Builds an uncompressed zip archive. Files that end with `.sh` are executable.
-pub fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
+pub fn zip_archive(files: &[(&str, &[u8])]) -> Vec<u8> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, bytes) in files {
         let options = SimpleFileOptions::default()
@@ -32,7 +32,7 @@ pub fn pack(files: &[(&str, &[u8])]) -> Vec<u8> {
     zip.finish().unwrap().into_inner()
 }
 
-fn unpack(reply: &Response) -> BTreeMap<String, Vec<u8>> {
+fn unzip(reply: &Response) -> BTreeMap<String, Vec<u8>> {
     assert_eq!(reply.status, 200, "{}", reply.text());
     let mut zip = ZipArchive::new(Cursor::new(&reply.body)).unwrap();
     let read = |index| {
@@ -46,7 +46,7 @@ fn unpack(reply: &Response) -> BTreeMap<String, Vec<u8>> {
 }
 
 /// Builds a `SKILL.md`. `more` holds additional front matter lines.
-fn markdown(name: &str, more: &str) -> Vec<u8> {
+fn skill_md(name: &str, more: &str) -> Vec<u8> {
     format!("---\nname: {name}\ndescription: About {name}\n{more}---\n# Rules\n").into_bytes()
 }
 
@@ -55,8 +55,8 @@ fn upload(http: &Http, fields: &[(&str, &str)], archive: &[u8]) -> Response {
 }
 
 fn publish(http: &Http, name: &str, files: &[(&str, &[u8])]) {
-    let main = markdown(name, "");
-    let archive = pack(&[&[("SKILL.md", &main[..])], files].concat());
+    let main = skill_md(name, "");
+    let archive = zip_archive(&[&[("SKILL.md", &main[..])], files].concat());
     assert_eq!(upload(http, &[], &archive).data(), name);
     http.post(&path("submit"), &[("skillName", name)]).data();
 }
@@ -67,12 +67,12 @@ fn set_public(http: &Http, name: &str) {
 
 #[test]
 fn download_has_nacos_headers_and_supports_conditional_requests() {
-    let (http, name) = (shared().admin(0), ("name", "headers"));
+    let (http, name) = (shared_node().admin(0), ("name", "headers"));
     let missing = http.get(CLIENT, &[name]);
     assert_eq!((missing.status, missing.code()), (404, 20004));
     publish(&http, "headers", &[("scripts/run.sh", b"one")]);
     let reply = http.get(CLIENT, &[name]);
-    assert_eq!(unpack(&reply)["headers/scripts/run.sh"], b"one");
+    assert_eq!(unzip(&reply)["headers/scripts/run.sh"], b"one");
     let md5 = reply.header("x-nacos-skill-md5").unwrap();
     let etag = format!("\"{md5}\"");
     for (header, expected) in [
@@ -86,7 +86,7 @@ fn download_has_nacos_headers_and_supports_conditional_requests() {
     ] {
         assert_eq!(reply.header(header), Some(expected));
     }
-    let by_etag = shared().admin(0).with_header("if-none-match", &etag).get(CLIENT, &[name]);
+    let by_etag = shared_node().admin(0).with_header("if-none-match", &etag).get(CLIENT, &[name]);
     for reply in [http.get(CLIENT, &[name, ("md5", md5)]), by_etag] {
         assert_eq!((reply.status, reply.body.len()), (304, 0));
         assert_eq!(reply.header("etag"), Some(etag.as_str()));
@@ -96,7 +96,7 @@ fn download_has_nacos_headers_and_supports_conditional_requests() {
 
     publish(&http, "headers", &[("scripts/run.sh", b"two")]);
     let script = |fields: &[(&str, &str)]| {
-        unpack(&http.get(CLIENT, fields)).remove("headers/scripts/run.sh").unwrap()
+        unzip(&http.get(CLIENT, fields)).remove("headers/scripts/run.sh").unwrap()
     };
     assert_eq!(script(&[name, ("md5", md5)]), b"two");
     assert_eq!(script(&[name, ("version", "0.0.1")]), b"one");
@@ -105,10 +105,10 @@ fn download_has_nacos_headers_and_supports_conditional_requests() {
 
 #[test]
 fn published_versions_have_nacos_layout() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     publish(&http, "ab", &[("a/b", b"text"), ("cipher-aes-x", b"plain"), ("bin", b"\xff")]);
     let config = |data_id| http.config("skill_enc.6162__enc.302e302e31", data_id);
-    assert_eq!(config("SKILL.md").unwrap().as_bytes(), markdown("ab", ""));
+    assert_eq!(config("SKILL.md").unwrap().as_bytes(), skill_md("ab", ""));
     assert_eq!(config("enc.612f62").as_deref(), Some("text"));
     assert_eq!(config("enc.6369706865722d6165732d78").as_deref(), Some("plain"));
     assert_eq!(config("bin").as_deref(), Some("/w=="));
@@ -123,10 +123,10 @@ fn published_versions_have_nacos_layout() {
 }
 
 #[test]
-fn upload_uses_first_unused_version_candidate() {
-    let (http, name) = (shared().admin(0), ("skillName", "versions"));
+fn upload_gets_the_first_unused_candidate_version() {
+    let (http, name) = (shared_node().admin(0), ("skillName", "versions"));
     let archive = |front: &str, meta: &str| {
-        pack(&[("SKILL.md", &markdown("versions", front)), ("_meta.json", meta.as_bytes())])
+        zip_archive(&[("SKILL.md", &skill_md("versions", front)), ("_meta.json", meta.as_bytes())])
     };
     let meta = r#"{"version":"3.0.0"}"#;
     let all = archive("version: 1.10\nmetadata:\n  version: '2.0.0'\n", meta);
@@ -144,16 +144,16 @@ fn upload_uses_first_unused_version_candidate() {
         let meta = http.get(ADMIN, &[name]).data();
         assert_eq!(meta["editingVersion"], expected);
         assert_eq!(meta["versions"].as_array().unwrap().len(), 6);
-        let files = unpack(&http.get(&path("version/download"), &[name, ("version", expected)]));
+        let files = unzip(&http.get(&path("version/download"), &[name, ("version", expected)]));
         assert_eq!(files["versions/_meta.json"], b"{}");
     }
 }
 
 #[test]
 fn editing_skill_card_keeps_resource_files() {
-    let (http, name) = (shared().admin(0), ("skillName", "cards"));
+    let (http, name) = (shared_node().admin(0), ("skillName", "cards"));
     publish(&http, "cards", &[("a/b.sh", b"1"), ("a_b.sh", b"2"), ("logo", b"\0\xff"), ("e", b"")]);
-    let before = unpack(&http.get(CLIENT, &[("name", "cards")]));
+    let before = unzip(&http.get(CLIENT, &[("name", "cards")]));
     assert_eq!(http.post(&path("draft"), &[name, ("basedOnVersion", "0.0.1")]).data(), "0.0.2");
     let mut card = http.get(&path("version"), &[name, ("version", "0.0.2")]).data();
     assert_eq!(card["resource"]["a_b__sh"]["type"], "a");
@@ -176,41 +176,41 @@ fn editing_skill_card_keeps_resource_files() {
     let mut expected = before;
     let main = "---\nname: \"cards\"\ndescription: \"About cards\"\n---\n\nOnly a body";
     expected.insert("cards/SKILL.md".into(), main.into());
-    assert_eq!(unpack(&http.get(CLIENT, &[("name", "cards")])), expected);
+    assert_eq!(unzip(&http.get(CLIENT, &[("name", "cards")])), expected);
 }
 
 #[test]
 fn batch_upload_stores_valid_entries_and_reports_the_rest() {
-    let http = shared().admin(0);
-    upload(&http, &[], &pack(&[("SKILL.md", &markdown("batch-draft", ""))])).data();
-    let archive = pack(&[
+    let http = shared_node().admin(0);
+    upload(&http, &[], &zip_archive(&[("SKILL.md", &skill_md("batch-draft", ""))])).data();
+    let archive = zip_archive(&[
         ("repo/LICENSE", b"text"),
         ("repo/.git/HEAD", b"text"),
         ("repo/docs/a/index.txt", b"text"),
-        ("repo/s/a/SKILL.md", &markdown("batch-good", "")),
+        ("repo/s/a/SKILL.md", &skill_md("batch-good", "")),
         ("repo/s/a/example/SKILL.md", b"not a skill of its own"),
         ("repo/s/b/SKILL.md", b"no front matter"),
-        ("repo/s/c/SKILL.md", &markdown("batch-draft", "")),
-        ("repo/s/d/SKILL.md", &markdown("batch-short", "version: 2\n")),
-        ("repo/s/e/SKILL.md", &markdown("batch-good", "")),
+        ("repo/s/c/SKILL.md", &skill_md("batch-draft", "")),
+        ("repo/s/d/SKILL.md", &skill_md("batch-short", "version: 2\n")),
+        ("repo/s/e/SKILL.md", &skill_md("batch-good", "")),
     ]);
     let names = || {
         let list = http.get(&path("list"), &[("skillName", "batch-"), ("search", "blur")]).data();
-        column(&list["pageItems"], "name")
+        member_values(&list["pageItems"], "name")
     };
     let checked = http.upload(&path("upload/precheck"), &[], "all.zip", &archive).data();
     let invalid = "INVALID_SKILL";
     let codes = ["NOT_A_SKILL", "READY", invalid, "DRAFT_EXISTS", "VERSION_ADJUSTED", invalid];
-    assert_eq!(column(&checked, "precheckCode"), json!(codes));
+    assert_eq!(member_values(&checked, "precheckCode"), json!(codes));
     assert_eq!([&checked[4]["entryPath"], &checked[4]["targetVersion"]], ["repo/s/d/", "2.0.0"]);
     assert_eq!(names(), json!(["batch-draft"]));
 
     let result = http.upload(&path("upload/batch"), &[], "all.zip", &archive).data();
     assert_eq!(result["succeeded"], json!(["batch-good", "batch-short"]));
     let failed = ["repo/docs", "repo/s/b", "batch-draft", "repo/s/e"];
-    assert_eq!(column(&result["failed"], "name"), json!(failed));
+    assert_eq!(member_values(&result["failed"], "name"), json!(failed));
     let codes = json!(["NOT_A_SKILL", null, invalid, "UPLOAD_FAILED", null, invalid]);
-    assert_eq!(column(&result["results"], "errorCode"), codes);
+    assert_eq!(member_values(&result["results"], "errorCode"), codes);
     assert_eq!(names(), json!(["batch-draft", "batch-good", "batch-short"]));
 }
 
@@ -233,7 +233,7 @@ fn private_skill_is_not_found_for_other_users() {
     assert_eq!(other.get("/v3/client/ai/skills/search", &[]).data()["totalCount"], 0);
     assert_eq!(other.get("/v3/client/ai/resources/search", &[]).data()["items"], json!([]));
     for (http, name) in [(&other, "secret"), (&reader, "new")] {
-        let archive = pack(&[("SKILL.md", &markdown(name, ""))]);
+        let archive = zip_archive(&[("SKILL.md", &skill_md(name, ""))]);
         assert_eq!(upload(http, &[("overwrite", "true")], &archive).status, 403);
         assert_eq!(upload(&anonymous, &[], &archive).status, 403);
         let checked = http.upload(&path("upload/precheck"), &[], "a.zip", &archive).data();
@@ -249,19 +249,19 @@ fn private_skill_is_not_found_for_other_users() {
         fixture.anonymous(0).with_header("accessToken", "wrong").get(CLIENT, &name).status,
         403
     );
-    assert_eq!(shared().anonymous(0).get(CLIENT, &name).status, 403);
+    assert_eq!(shared_node().anonymous(0).get(CLIENT, &name).status, 403);
 }
 
 #[test]
 fn discovery_serves_public_online_skills() {
-    let (http, registry) = (shared().admin(0), shared().registry(0));
+    let (http, registry) = (shared_node().admin(0), shared_node().registry(0));
     publish(&http, "wk-files", &[("docs/说明 1.html", b"<script>"), ("logo", b"\xff")]);
     for name in ["wk-single", "wk-private", "wk-disabled"] {
         publish(&http, name, &[]);
     }
     for name in ["wk-draft", "wk-single"] {
         let main = format!("---\nname: {name}\ndescription: Unpublished\n---\n");
-        upload(&http, &[], &pack(&[("SKILL.md", main.as_bytes())])).data();
+        upload(&http, &[], &zip_archive(&[("SKILL.md", main.as_bytes())])).data();
     }
     for name in ["wk-files", "wk-single", "wk-disabled", "wk-draft"] {
         set_public(&http, name);
@@ -275,8 +275,8 @@ fn discovery_serves_public_online_skills() {
         index["skills"].take()
     };
     let skills = own(get("agent-skills/index.json").json());
-    assert_eq!(column(&skills, "url"), json!(["wk-files.zip", "wk-single/SKILL.md"]));
-    assert_eq!(column(&skills, "type"), json!(["archive", "skill-md"]));
+    assert_eq!(member_values(&skills, "url"), json!(["wk-files.zip", "wk-single/SKILL.md"]));
+    assert_eq!(member_values(&skills, "type"), json!(["archive", "skill-md"]));
     assert_eq!(skills[1]["description"], "About wk-single");
     for skill in skills.as_array().unwrap() {
         let reply = get(&format!("agent-skills/{}", skill["url"].as_str().unwrap()));
@@ -288,7 +288,7 @@ fn discovery_serves_public_online_skills() {
         "sha256:4a149d8a2de1f53878abe2a102f3e01e58ce909dbd96e5477a8fd1c539261ea4"
     );
     let files = json!(["SKILL.md", "docs/说明 1.html", "logo"]);
-    assert_eq!(json!(unpack(&get("agent-skills/wk-files.zip")).keys().collect::<Vec<_>>()), files);
+    assert_eq!(json!(unzip(&get("agent-skills/wk-files.zip")).keys().collect::<Vec<_>>()), files);
     assert_eq!(own(get("skills/index.json").json())[0]["files"], files);
     assert_eq!(get("skills/wk-files/logo").body, b"\xff");
     let page = get("skills/wk-files/docs/%E8%AF%B4%E6%98%8E%201.html");
@@ -298,15 +298,15 @@ fn discovery_serves_public_online_skills() {
         assert_eq!(get(&format!("agent-skills/{file}")).status, 404, "{file}");
     }
     let found = registry.get("/registry/public/api/search", &[("q", "wk-")]).json();
-    assert_eq!(column(&found["skills"], "id"), json!(["wk-files", "wk-single"]));
+    assert_eq!(member_values(&found["skills"], "id"), json!(["wk-files", "wk-single"]));
 }
 
 #[test]
 fn a_resource_search_pages_through_all_types() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     publish(&http, "needle-a", &[]);
     publish(&http, "needle-b", &[]);
-    upload(&http, &[], &pack(&[("SKILL.md", &markdown("needle-draft", ""))])).data();
+    upload(&http, &[], &zip_archive(&[("SKILL.md", &skill_md("needle-draft", ""))])).data();
     http.put(&path("biz-tags"), &[("skillName", "needle-b"), ("bizTags", "x,y")]).data();
     let prompt = [("promptKey", "needle-p"), ("version", "1"), ("template", "text")];
     http.post("/v3/admin/ai/prompt", &prompt).data();
@@ -314,14 +314,14 @@ fn a_resource_search_pages_through_all_types() {
         http.get("/v3/client/ai/resources/search", &[&[("query", "NEEDLE")], fields].concat())
     };
     let first = search(&[("limit", "2")]).data();
-    assert_eq!(column(&first["items"], "resourceName"), json!(["needle-p", "needle-a"]));
+    assert_eq!(member_values(&first["items"], "resourceName"), json!(["needle-p", "needle-a"]));
     let second =
         search(&[("limit", "2"), ("cursor", first["nextCursor"].as_str().unwrap())]).data();
-    assert_eq!(column(&second["items"], "resourceName"), json!(["needle-b"]));
+    assert_eq!(member_values(&second["items"], "resourceName"), json!(["needle-b"]));
     assert_eq!(second["nextCursor"], Value::Null);
     assert_eq!(search(&[("tagsAll", "x"), ("tagsAll", "y")]).data()["items"], second["items"]);
     let prompts = search(&[("resourceTypes", "prompt")]).data();
-    assert_eq!(column(&prompts["items"], "resourceType"), json!(["prompt"]));
+    assert_eq!(member_values(&prompts["items"], "resourceType"), json!(["prompt"]));
     assert_eq!(search(&[("tagsAll", "x"); 33]).status, 400);
     for field in [("limit", "101"), ("cursor", "none"), ("resourceTypes", "lock")] {
         assert_eq!(search(&[field]).status, 400, "{field:?}");

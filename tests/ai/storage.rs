@@ -1,6 +1,6 @@
 //! The stored format, interrupted writes, damaged records, quotas and the config API.
 
-use crate::ai::addresses::{listed_versions, release};
+use crate::ai::addresses::{listed_versions, release_server};
 use crate::ai::lifecycle::Prompt;
 use crate::ai::mcp::direct_spec;
 use crate::ai::support::*;
@@ -19,7 +19,7 @@ fn store_interrupted_write<'a>(http: &'a Http, name: &'a str) -> Prompt<'a> {
         http.set_config("nacre-ai-content", &data_id, &content);
     }
     let prompt = Prompt(http, name);
-    http.set_config(&prompt.group("0.9.0"), "content.json", r#"{"template":"Hi"}"#);
+    http.set_config(&prompt.version_group("0.9.0"), "content.json", r#"{"template":"Hi"}"#);
     let record = FIXTURE.replace("fixture", name);
     http.set_config("nacre-ai-record", &format!("prompt.{name}.json"), &record);
     prompt
@@ -27,7 +27,7 @@ fn store_interrupted_write<'a>(http: &'a Http, name: &'a str) -> Prompt<'a> {
 
 #[test]
 fn retried_request_completes_an_interrupted_write() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     type Request = fn(&Prompt<'_>) -> Response;
     let requests: [(&str, Request); 2] = [
         ("store-release", |prompt| prompt.release("1.0.0", "Hello")),
@@ -52,7 +52,7 @@ fn retried_request_completes_an_interrupted_write() {
 
 #[test]
 fn an_unreadable_record_is_reported_and_never_overwritten() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let newer = FIXTURE.replace(r#""schemaVersion": 1"#, r#""schemaVersion": 2"#);
     for (name, content, reason) in [
         ("store-damaged", "{\"schemaVersion\":1,", "EOF"),
@@ -77,7 +77,7 @@ fn an_unreadable_record_is_reported_and_never_overwritten() {
 
 #[test]
 fn altered_content_is_not_served_and_can_be_deleted() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let prompt = Prompt(&http, "store-altered");
     prompt.release("1.0.0", "original").data();
     let id = prompt.record()["versions"][0]["content"]["id"].take();
@@ -91,7 +91,7 @@ fn altered_content_is_not_served_and_can_be_deleted() {
 
 #[test]
 fn large_whitespace_content_round_trips_in_parts() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let prompt = Prompt(&http, "store-large");
     let template = format!("é{}é", " ".repeat((2 << 20) + 100));
     prompt.draft("1.0.0", &template).data();
@@ -120,7 +120,8 @@ fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
 fn mcp_server_can_be_taken_offline_and_deleted_over_storage_quota() {
     let mut node = Fixture::node(&[]);
     let (http, name) = (node.admin(0), ("mcpName", "full"));
-    let [id, ..] = ["1", "2", "3"].map(|version| release(&http, "full", version, &direct_spec(81)));
+    let [id, ..] =
+        ["1", "2", "3"].map(|version| release_server(&http, "full", version, &direct_spec(81)));
     node.servers[0].kill();
     node.servers[0].add_arguments(&["-D", "nacre.quota.stored-bytes=*=1"]);
     node.servers[0].start_again();
@@ -139,9 +140,9 @@ fn mcp_server_can_be_taken_offline_and_deleted_over_storage_quota() {
 
 #[test]
 fn an_unrelated_config_is_neither_replaced_nor_removed() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let prompt = Prompt(&http, "store-taken");
-    let version_group = prompt.group("1");
+    let version_group = prompt.version_group("1");
     for (group, data_id) in
         [("nacos-ai-prompt", "store-taken.json"), (&*version_group, "content.json")]
     {
@@ -162,7 +163,7 @@ fn an_unrelated_config_is_neither_replaced_nor_removed() {
 
 #[test]
 fn config_lists_hide_encoded_groups_by_default() {
-    let http = shared().admin(0);
+    let http = shared_node().admin(0);
     let namespace = ("namespaceId", "store-lists");
     let release = [namespace, ("version", "1"), ("template", "text")];
     Prompt(&http, "listed").send("POST", "", &release).data();

@@ -1,12 +1,12 @@
-//! Tests that open subscriptions follow the scope of an MCP server in both directions.
+//! Tests that open subscriptions are updated when an MCP server becomes private or public.
 
 use crate::ai::support::*;
 use serde_json::{Value, json};
 use std::net::UdpSocket;
 
-/// Creates a public MCP server in its own namespace. Returns a reader and a setter of the scope.
-fn create(namespace: &'static str) -> (Http, impl Fn(&str)) {
-    let node = shared();
+/// Creates a public MCP server. Returns a read-only client and a function that sets its scope.
+fn create_public_server(namespace: &'static str) -> (Http, impl Fn(&str)) {
+    let node = shared_node();
     let (admin, id) = (node.admin(0), ("namespaceId", namespace));
     let server = crate::ai::mcp::server("m", "1", "mcp-sse").to_string();
     let endpoint = r#"{"type":"DIRECT","data":{"address":"127.0.0.1","port":"4711"}}"#;
@@ -22,8 +22,8 @@ fn next_push(grpc: &Grpc) -> Value {
     serde_json::from_slice(&grpc.client.next_push(WAIT).expect("a push").body).expect("JSON")
 }
 
-/// Checks the lists that a subscriber accepts. Like the Go SDK, it requires a higher revision.
-fn check_lists(set_scope: impl Fn(&str), next: impl Fn() -> Value) {
+/// Toggles the scope and checks the pushed lists. As in the Go SDK, revisions must increase.
+fn check_pushes_follow_scope(set_scope: impl Fn(&str), next: impl Fn() -> Value) {
     let mut revision = None;
     for (scope, expected) in [("PUBLIC", 1), ("PRIVATE", 0), ("PUBLIC", 1)] {
         set_scope(scope);
@@ -37,8 +37,8 @@ fn check_lists(set_scope: impl Fn(&str), next: impl Fn() -> Value) {
 }
 
 #[test]
-fn a_subscriber_has_the_endpoints_only_while_they_are_public() {
-    let (reader, set_scope) = create("scope-grpc");
+fn subscriber_sees_endpoints_only_while_they_are_public() {
+    let (reader, set_scope) = create_public_server("scope-grpc");
     let (grpc, request) = (
         reader.grpc(),
         json!({
@@ -47,12 +47,12 @@ fn a_subscriber_has_the_endpoints_only_while_they_are_public() {
         }),
     );
     assert_eq!(grpc.call("SubscribeServiceRequest", request)["resultCode"], 200);
-    check_lists(set_scope, || next_push(&grpc)["serviceInfo"].take());
+    check_pushes_follow_scope(set_scope, || next_push(&grpc)["serviceInfo"].take());
 }
 
 #[test]
-fn a_udp_subscriber_has_the_endpoints_only_while_they_are_public() {
-    let (reader, set_scope) = create("scope-udp");
+fn udp_subscriber_sees_endpoints_only_while_they_are_public() {
+    let (reader, set_scope) = create_public_server("scope-udp");
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
     socket.set_read_timeout(Some(WAIT)).expect("set a timeout");
     let port = socket.local_addr().expect("an address").port().to_string();
@@ -60,7 +60,7 @@ fn a_udp_subscriber_has_the_endpoints_only_while_they_are_public() {
         [("namespaceId", "scope-udp"), ("serviceName", "mcp-endpoints@@m::1"), ("udpPort", &port)];
     let reader = reader.with_header("user-agent", "Nacos-Java-Client:v1.4.8");
     assert_eq!(reader.get("/v1/ns/instance/list", &poll).status, 200);
-    check_lists(set_scope, || {
+    check_pushes_follow_scope(set_scope, || {
         let mut bytes = [0; 2_048];
         let length = socket.recv(&mut bytes).expect("a datagram");
         let push: Value = serde_json::from_slice(&bytes[..length]).expect("JSON");
@@ -69,8 +69,8 @@ fn a_udp_subscriber_has_the_endpoints_only_while_they_are_public() {
 }
 
 #[test]
-fn a_fuzzy_watch_has_the_names_only_while_they_are_public() {
-    let (reader, set_scope) = create("scope-fuzzy");
+fn fuzzy_watch_lists_services_only_while_they_are_public() {
+    let (reader, set_scope) = create_public_server("scope-fuzzy");
     let watch = |module: &str, group: &str, known: &[&str]| {
         let (grpc, request) = (
             reader.grpc(),

@@ -27,7 +27,7 @@ pub struct Fixture {
 }
 
 /// Returns the single node that concurrently running tests share. Its registry port is enabled.
-pub fn shared() -> Arc<Fixture> {
+pub fn shared_node() -> Arc<Fixture> {
     static SHARED: Mutex<Weak<Fixture>> = Mutex::new(Weak::new());
     let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
     shared.upgrade().unwrap_or_else(|| {
@@ -207,7 +207,6 @@ impl Http {
         self.request("POST", path).header("content-type", content_type).body(body).send()
     }
 
-    /// The content of a config in the default namespace.
     pub fn config(&self, group: &str, data_id: &str) -> Option<String> {
         if group.starts_with("nacre-ai-") {
             let stored = self.get(STORAGE, &[("groupName", group), ("dataId", data_id)]).data();

@@ -44,7 +44,7 @@ fn a_pipeline_proposes_and_rolls_out_an_approved_change() {
 }
 
 #[test]
-fn restoring_a_file_cancels_its_rollout() {
+fn reverting_a_file_cancels_its_rollout() {
     let (_server, cli) = start();
     let edit = |content| cli.write("configs/DEFAULT_GROUP/a", content);
     edit("good");

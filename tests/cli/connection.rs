@@ -1,7 +1,7 @@
 //! Authentication, TLS, context paths and environment variables.
 
 use crate::cli::support::{Cli, assert_contains};
-use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::server::{Directory, Server, free_port};
 use nacre_testkit::wait::until;
 use std::io::{Read, Write};
@@ -24,7 +24,7 @@ fn login_works_over_tls_with_a_context_path() {
     run_admin_command(&server, "user admin");
     run_admin_command(&server, "user add guest");
     server.kill();
-    server.add_arguments(&borrowed(&certificates.http()));
+    server.add_arguments(&as_strs(&certificates.http()));
     server.add_arguments(&["-D", "nacos.server.contextPath=/registry"]);
     server.respawn();
     until("the server listens", || TcpStream::connect(server.grpc_address()).is_ok());

@@ -97,7 +97,7 @@ fn pull_keeps_local_edits() {
 }
 
 #[test]
-fn prune_does_not_wipe_a_namespace() {
+fn prune_refuses_to_wipe_a_namespace() {
     let (_server, cli) = start();
     for name in ["a", "b", "c", "d"] {
         cli.write(&format!("d/G/{name}"), "1");

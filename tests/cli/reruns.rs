@@ -6,7 +6,7 @@ use std::process::Command;
 
 const APPLY: &str = "config apply ci/d --prune --source s";
 
-fn git(cli: &Cli, line: &str) {
+fn run_git(cli: &Cli, line: &str) {
     let mut git = Command::new("git");
     git.args(["-c", "user.name=ci", "-c", "user.email=ci@example.com"]).args(line.split(' '));
     git.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(cli.path(""));
@@ -17,10 +17,10 @@ fn git(cli: &Cli, line: &str) {
 
 /// Commits files of group `G` as a new branch.
 fn commit(cli: &Cli, branch: &str, files: &[(&str, &str)]) {
-    git(cli, &format!("-C repo checkout -b {branch}"));
+    run_git(cli, &format!("-C repo checkout -b {branch}"));
     files.iter().for_each(|(name, content)| cli.write(&format!("repo/d/G/{name}"), content));
-    git(cli, "-C repo add .");
-    git(cli, &format!("-C repo commit --allow-empty -m {branch}"));
+    run_git(cli, "-C repo add .");
+    run_git(cli, &format!("-C repo commit --allow-empty -m {branch}"));
 }
 
 fn clone_branch(cli: &Cli, branch: &str, depth: u32) {
@@ -28,15 +28,15 @@ fn clone_branch(cli: &Cli, branch: &str, depth: u32) {
         fs::remove_dir_all(cli.path("ci")).unwrap();
     }
     let url = format!("file://{}", cli.path("repo").display());
-    git(cli, &format!("clone --depth={depth} --branch {branch} {url} ci"));
+    run_git(cli, &format!("clone --depth={depth} --branch {branch} {url} ci"));
 }
 
 fn create_repository(cli: &Cli) {
-    git(cli, "init repo");
+    run_git(cli, "init repo");
     commit(cli, "first", &[("a", "1"), ("same", "1")]);
     commit(cli, "second", &[("a", "2"), ("b", "2")]);
-    git(cli, "-C repo checkout -b reverted");
-    git(cli, "-C repo revert --no-edit HEAD");
+    run_git(cli, "-C repo checkout -b reverted");
+    run_git(cli, "-C repo revert --no-edit HEAD");
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn apply_rejects_older_commit_but_accepts_revert() {
         assert_contains(&message, "G/a: this source has applied a newer commit");
         assert_contains(&message, "G/b: this source has applied a newer commit");
         assert_contains(&pipeline(0, "reverted", "").stdout, "1 updated, 1 deleted");
-        // This apply changes nothing, and must not make the second commit count as newer.
+        // This apply is a no-op, and must not make the second commit appear to be the newest.
         pipeline(0, "first", "");
         pipeline(5, "second", " --dry-run");
         assert_contains(&pipeline(0, "second", " --force").stdout, "1 created, 1 updated");
@@ -72,12 +72,12 @@ fn apply_rejects_skipped_or_diverged_commit() {
     clone_branch(&cli, "second", 1);
     cli.ok(APPLY);
     // The workspace and its state file are reused.
-    git(&cli, "-C ci fetch --depth=1 origin first");
-    git(&cli, "-C ci checkout FETCH_HEAD");
+    run_git(&cli, "-C ci fetch --depth=1 origin first");
+    run_git(&cli, "-C ci checkout FETCH_HEAD");
     cli.fails(1, "config diff ci/d --source s", "has applied a newer commit");
     cli.fails(5, APPLY, "has applied a newer commit");
 
-    git(&cli, "-C repo checkout first");
+    run_git(&cli, "-C repo checkout first");
     commit(&cli, "other", &[("a", "3")]);
     clone_branch(&cli, "other", 9);
     cli.fails(5, APPLY, "a commit that the checkout lacks");
@@ -100,7 +100,7 @@ fn without_git_reapplying_superseded_files_is_a_conflict() {
             fs::remove_dir_all(cli.path("ci")).unwrap();
         }
         // An empty repository keeps git from finding one that encloses the test directory.
-        git(&cli, "init ci");
+        run_git(&cli, "init ci");
         names.split(' ').for_each(|name| cli.write(&format!("ci/d/G/{name}"), "1"));
         cli.exits(code, &format!("{APPLY}{flags}"))
     };
@@ -111,7 +111,7 @@ fn without_git_reapplying_superseded_files_is_a_conflict() {
     pipeline(5, "a b", "");
     pipeline(0, "a b", " --revision 4");
     pipeline(5, "a", " --revision 3");
-    // A working copy that has applied the last version may edit it in any way.
+    // The working copy that applied the last version may change its files to any content.
     pipeline(0, "a b", "");
     fs::remove_file(cli.path("ci/d/G/b")).unwrap();
     assert_contains(&cli.ok(APPLY), "1 deleted");

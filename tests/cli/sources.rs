@@ -1,4 +1,4 @@
-//! Baselines on the server: drift in fresh checkouts, several sources, and atomic applies.
+//! Tests of server-side baselines: drift in fresh checkouts, several sources, and atomic applies.
 
 use crate::cli::support::{Cli, assert_contains, request, start};
 use nacre_shards::limits::BATCH_ITEMS_MAX;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::fs;
 
 /// Replaces a directory with these files of group `G`, as a pipeline's checkout does.
-fn checkout(cli: &Cli, directory: &str, files: &[(&str, &str)]) {
+fn write_checkout(cli: &Cli, directory: &str, files: &[(&str, &str)]) {
     if cli.path(directory).exists() {
         fs::remove_dir_all(cli.path(directory)).unwrap();
     }
@@ -28,7 +28,7 @@ fn suggested_args(message: &str, command: &str) -> String {
 #[test]
 fn apply_from_fresh_checkout_conflicts_with_server_edit() {
     let (mut server, cli) = start();
-    checkout(&cli, "d", &[("a", "20"), ("b", "1"), ("c", "1")]);
+    write_checkout(&cli, "d", &[("a", "20"), ("b", "1"), ("c", "1")]);
     cli.ok("config apply d");
     cli.put("a -g G", "200");
     cli.ok("config delete c -g G");
@@ -40,7 +40,7 @@ fn apply_from_fresh_checkout_conflicts_with_server_edit() {
     let restored = Server::start_in(home, &[], &[]);
     let pipelines = [&server, &restored].map(|it| cli.with("NACRE_SERVER", &it.address()));
     for (cli, resolution) in pipelines.iter().zip(["config pull", "config apply"]) {
-        checkout(cli, "d", &[("a", "20"), ("b", "2"), ("c", "1")]);
+        write_checkout(cli, "d", &[("a", "20"), ("b", "2"), ("c", "1")]);
         let diff: Value =
             serde_json::from_str(&cli.exits(1, "config diff d --json").stdout).unwrap();
         let changes = diff["changes"].as_array().unwrap().iter();
@@ -62,7 +62,7 @@ fn apply_from_fresh_checkout_conflicts_with_server_edit() {
         (json!(["a", "b"]), json!(["a", "b", "c"]))
     );
     assert_eq!(overwritten.get("a -g G"), "20");
-    checkout(&cli, "d", &[("a", "300"), ("b", "2")]);
+    write_checkout(&cli, "d", &[("a", "300"), ("b", "2")]);
     assert_contains(&adopted.ok("config apply d"), "1 updated");
 }
 
@@ -70,19 +70,19 @@ fn apply_from_fresh_checkout_conflicts_with_server_edit() {
 fn only_the_first_pull_records_baselines_on_the_server() {
     let (_server, cli) = start();
     cli.put("a -g G", "1");
-    checkout(&cli, "d", &[("a", "2")]);
+    write_checkout(&cli, "d", &[("a", "2")]);
     cli.exits(1, "config diff d");
     cli.fails(5, "config apply d", "not applied or pulled by this source");
-    checkout(&cli, "d", &[]);
+    write_checkout(&cli, "d", &[]);
     cli.ok("config pull d");
-    checkout(&cli, "d", &[("a", "2")]);
+    write_checkout(&cli, "d", &[("a", "2")]);
     cli.ok("config apply d");
 
     cli.put("a -g G", "hot fix");
     cli.put("foreign -g G", "1");
     cli.ok("config pull d");
     // The pulled files were not committed.
-    checkout(&cli, "d", &[("a", "2")]);
+    write_checkout(&cli, "d", &[("a", "2")]);
     cli.fails(5, "config apply d --prune", "G/a: changed on the server");
     cli.ok("config apply d --prune --force");
     assert_eq!(data_ids(&cli), json!(["a", "foreign"]));
@@ -90,9 +90,9 @@ fn only_the_first_pull_records_baselines_on_the_server() {
     // Pulling another group, or into a missing directory, records no baseline either.
     cli.put("x -g H", "1");
     cli.ok("config pull d -g H");
-    checkout(&cli, "d", &[]);
+    write_checkout(&cli, "d", &[]);
     cli.ok("config pull d");
-    checkout(&cli, "d", &[("a", "2")]);
+    write_checkout(&cli, "d", &[("a", "2")]);
     cli.fails(0, "config apply d --prune", "keeping 2 configs not applied or pulled");
 }
 
@@ -100,7 +100,7 @@ fn only_the_first_pull_records_baselines_on_the_server() {
 fn pulled_changes_conflict_with_other_checkouts_until_committed() {
     let (_server, cli) = start();
     let pipeline = |code, files: &[(&str, &str)]| {
-        checkout(&cli, "ci", files);
+        write_checkout(&cli, "ci", files);
         cli.start("config diff ci --source s", "").code();
         cli.exits(code, "config apply ci --source s --prune").stderr
     };
@@ -109,7 +109,7 @@ fn pulled_changes_conflict_with_other_checkouts_until_committed() {
     cli.put("a -g G", "hot fix");
     cli.ok("config delete b -g G");
     cli.put("c -g G", "1");
-    checkout(&cli, "d", &old);
+    write_checkout(&cli, "d", &old);
     cli.ok("config pull d --source s --prune");
     for _ in 0..2 {
         cli.fails(0, "config apply d --source s", "no baseline is recorded for 3 pulled configs");
@@ -147,7 +147,7 @@ fn prune_deletes_only_the_configs_of_its_source() {
     let (server, cli) = start();
     let clone = |directory: &str, url: &str, files: &[(&str, &str)]| {
         cli.write(&format!("{directory}/.git/config"), format!("[remote \"origin\"]\nurl = {url}"));
-        checkout(&cli, &format!("{directory}/configs"), files);
+        write_checkout(&cli, &format!("{directory}/configs"), files);
     };
     clone("one", "git@host:one.git", &[("a", "1"), ("b", "1"), ("shared", "1")]);
     clone("two", "git@host:two.git", &[("x", "1"), ("shared", "1")]);
@@ -180,9 +180,9 @@ fn prune_deletes_only_the_configs_of_its_source() {
 #[test]
 fn apply_identifies_source_by_name_not_by_files() {
     let (_server, cli) = start();
-    checkout(&cli, "first", &[("a", "1"), ("b", "1"), ("c", "1")]);
+    write_checkout(&cli, "first", &[("a", "1"), ("b", "1"), ("c", "1")]);
     cli.ok("config apply first");
-    checkout(&cli, "second", &[("a", "1"), ("b", "2")]);
+    write_checkout(&cli, "second", &[("a", "1"), ("b", "2")]);
     let message = cli.exits(5, "config apply second --prune").stderr;
     assert_eq!((data_ids(&cli), cli.get("b -g G")), (json!(["a", "b", "c"]), "1".into()));
     cli.ok(&format!("config apply second --prune {}", message.lines().last().unwrap().trim()));
@@ -190,7 +190,7 @@ fn apply_identifies_source_by_name_not_by_files() {
     // The first checkout has not seen the second one's change to `b`.
     cli.fails(5, "config apply first", "G/b: changed on the server by another checkout");
     for (directory, content) in [("third", "1"), ("fourth", "2")] {
-        checkout(&cli, directory, &[("x", content)]);
+        write_checkout(&cli, directory, &[("x", content)]);
         cli.ok(&format!("config apply {directory} --source named --prune"));
     }
     assert_eq!(data_ids(&cli), json!(["a", "b", "x"]));
@@ -240,9 +240,9 @@ fn directory_larger_than_one_batch_is_validated_before_any_write() {
 fn apply_warns_of_its_limits_below_cluster_version_4() {
     let mut server = Server::start_with(&["-D", "nacre.cluster.max-version=3"]);
     let cli = Cli::new(&server.address());
-    checkout(&cli, "d", &[("a", "1"), ("b", "1")]);
+    write_checkout(&cli, "d", &[("a", "1"), ("b", "1")]);
     cli.fails(0, "config apply d", "one at a time, not atomically");
-    checkout(&cli, "d", &[("a", "2"), ("b", "1")]);
+    write_checkout(&cli, "d", &[("a", "2"), ("b", "1")]);
     cli.fails(1, "config diff d", "drift cannot be detected");
     cli.fails(0, "config apply d", "may overwrite changes on the server in:\n  G/a");
 
@@ -252,6 +252,6 @@ fn apply_warns_of_its_limits_below_cluster_version_4() {
     server.start_again();
     cli.write("d/G/a", "3");
     assert_eq!(cli.exits(0, "config apply d").stderr, "");
-    checkout(&cli, "d", &[("a", "4"), ("b", "2")]);
+    write_checkout(&cli, "d", &[("a", "4"), ("b", "2")]);
     assert_contains(&cli.ok("config apply d"), "2 updated");
 }

@@ -2,7 +2,7 @@
 
 use crate::cli::support::{Cli, RunningCommand, assert_contains};
 use nacre_client::{Client, Profile};
-use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::http::{request, send};
 use nacre_testkit::server::{Directory, Server, binary, free_port};
 use nacre_testkit::wait::until;
@@ -64,9 +64,9 @@ fn a_blocked_standard_output_does_not_delay_the_shutdown() {
 }
 
 #[test]
-fn summary_reflects_the_settings() {
+fn startup_summary_reflects_the_settings() {
     let (port, certificates) = (free_port(), Certificates::generate());
-    let tls = borrowed(&certificates.http()).join(" ");
+    let tls = as_strs(&certificates.http()).join(" ");
     let text = startup_summary(&format!(
         "--host ::1 --port {port} {NO_CONSOLE_PORT} {tls} -D nacos.server.contextPath=/registry \
          -D nacos.core.auth.enabled=true"
@@ -154,7 +154,7 @@ fn starting_node_reports_down_and_reserves_its_ports() {
     assert_contains(&second.exits(6).stderr, &expected);
 }
 
-fn assert_one_serves(mut nodes: [Server; 2]) {
+fn assert_only_one_node_serves(mut nodes: [Server; 2]) {
     let has_exited = |node: &mut Server| node.wait_exit(Duration::ZERO).is_some();
     let serves = |node: &Server| node.log().contains("nacre serves");
     until("each node serves or exits", || nodes.iter_mut().all(|it| serves(it) || has_exited(it)));
@@ -167,13 +167,13 @@ fn assert_one_serves(mut nodes: [Server; 2]) {
 #[test]
 fn only_one_of_two_nodes_on_the_same_port_starts() {
     let port = free_port();
-    assert_one_serves([(); 2].map(|()| Server::spawn_on(port, &[])));
+    assert_only_one_node_serves([(); 2].map(|()| Server::spawn_on(port, &[])));
 }
 
 #[test]
-fn only_one_of_two_nodes_that_need_each_others_ports_starts() {
+fn only_one_of_two_nodes_with_overlapping_ports_starts() {
     let (first, second) = (free_port(), free_port());
-    assert_one_serves([(first, second), (second, first)].map(|(port, other)| {
+    assert_only_one_node_serves([(first, second), (second, first)].map(|(port, other)| {
         let dns = format!("nacre.dns.port={}", other + 1000);
         Server::spawn_on(port, &["-D", &dns])
     }));

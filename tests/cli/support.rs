@@ -84,7 +84,6 @@ impl Cli {
         serde_json::from_str(&self.ok(&format!("{line} --json"))).expect("JSON")
     }
 
-    /// Asserts the exit code and a part of the error message.
     #[track_caller]
     pub fn fails(&self, code: i32, line: &str, message: &str) {
         assert_contains(&self.exits(code, line).stderr, message);

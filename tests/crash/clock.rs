@@ -27,10 +27,10 @@ impl SkewedServer {
 
     fn start_with(seconds: i64, arguments: &[&str]) -> Option<Self> {
         let home = Directory::new("clock");
-        let library = shim::build(home.path(), "clock_shift.c")?;
+        let library = shim::build_library(home.path(), "clock_shift.c")?;
         let shift = home.path().join("shift");
         fs::write(&shift, seconds.to_string()).expect("set the clock");
-        let shift_path = shim::text(&shift);
+        let shift_path = shim::path_string(&shift);
         let environment = [("LD_PRELOAD", library.as_str()), ("NACRE_CLOCK_SHIFT", &shift_path)];
         Some(Self { server: Server::start_in(home, arguments, &environment), shift })
     }

@@ -1,5 +1,5 @@
-//! Configs whose content, type and data key are derived from key and number, so a query shows
-//! whether a value was ever written, and whether all of its parts come from one write.
+//! Test configs whose content, type and data key are derived from a key and a write number. A query
+//! therefore shows whether a value was ever written, and whether its parts come from one write.
 
 use nacre_client::{Client, ClientError, Profile};
 use nacre_loadgen::md5::Md5;
@@ -47,8 +47,8 @@ pub fn connect(address: SocketAddr) -> Result<Client, ClientError> {
     Ok(client)
 }
 
-/// Generates a write's content: mostly small, but larger for the rarely read [`LARGE_PREFIX`] keys.
-fn content(key: &str, number: u64) -> String {
+/// Generates a write's content. It is small, except for the rarely read [`LARGE_PREFIX`] keys.
+fn generate_content(key: &str, number: u64) -> String {
     let hash = mix(number ^ mix(key.len() as u64));
     let bytes = match hash % 32 {
         0 if key.starts_with(LARGE_PREFIX) => 800_000,
@@ -75,7 +75,7 @@ fn data_key(number: u64) -> String {
 
 /// Publishes value `number` of a key. With a condition, the current md5 must equal it.
 pub fn publish(client: &Client, key: &str, number: u64, condition: Option<&str>) -> Outcome {
-    publish_content(client, key, number, &content(key, number), condition)
+    publish_content(client, key, number, &generate_content(key, number), condition)
 }
 
 pub fn publish_sized(client: &Client, key: &str, number: u64, bytes: usize) -> Outcome {
@@ -133,13 +133,13 @@ pub fn query(client: &Client, key: &str) -> Result<Option<StoredConfig>, ClientE
         return Ok(None);
     }
     Ok(Some(
-        consistent_value(key, &response)
+        parse_consistent_value(key, &response)
             .unwrap_or_else(|| panic!("{key} is half visible: {response}")),
     ))
 }
 
 /// The write that all parts of a response come from, or `None` if they are inconsistent.
-fn consistent_value(key: &str, response: &Value) -> Option<StoredConfig> {
+fn parse_consistent_value(key: &str, response: &Value) -> Option<StoredConfig> {
     let content = response["content"].as_str()?;
     let number = content.lines().next()?.strip_prefix(key)?.strip_prefix('#')?.parse().ok()?;
     let md5 = Md5::default().hex(content.as_bytes());
@@ -161,14 +161,14 @@ fn value_mixed_from_two_writes_is_detected() {
         json!({"content": content, "md5": md5(content), "contentType": config_type(number),
             "encryptedDataKey": data_key(number)})
     };
-    let (old, new) = (content("k", 1), content("k", 2));
-    let found = consistent_value("k", &response(&old, 1)).map(|found| found.number);
+    let (old, new) = (generate_content("k", 1), generate_content("k", 2));
+    let found = parse_consistent_value("k", &response(&old, 1)).map(|found| found.number);
     assert_eq!(found, Some(1));
-    assert_eq!(consistent_value("k", &response(&old, 2)), None, "the type of another write");
-    assert_eq!(consistent_value("other", &response(&old, 1)), None);
+    assert_eq!(parse_consistent_value("k", &response(&old, 2)), None, "the type of another write");
+    assert_eq!(parse_consistent_value("other", &response(&old, 1)), None);
     let torn = format!("{}{}", &old[..12], &new[12..]);
-    assert_eq!(consistent_value("k", &response(&torn, 1)), None);
+    assert_eq!(parse_consistent_value("k", &response(&torn, 1)), None);
     let mut sum = response(&old, 1);
     sum["md5"] = md5(&new).into();
-    assert_eq!(consistent_value("k", &sum), None);
+    assert_eq!(parse_consistent_value("k", &sum), None);
 }

@@ -8,14 +8,14 @@ use nacre_testkit::server::Server;
 use std::fs;
 
 const DISK_BYTES: u64 = 64 << 20;
-/// Space next to the ballast file, unless a test needs less.
+/// Default free space that the ballast (filler) file leaves on the disk.
 const FREE_BYTES: u64 = 28 << 20;
-/// More publishes than fit next to the ballast file.
+/// More publishes than fit into the free space.
 const PUBLISHES_MAX: usize = 1_000;
 
 /// Mounts a disk that a ballast file fills except for `free_bytes`.
 fn mount_with_ballast(free_bytes: u64) -> Option<Mount> {
-    let mount = Mount::memory(DISK_BYTES)?;
+    let mount = Mount::tmpfs(DISK_BYTES)?;
     let ballast = vec![1; (DISK_BYTES - free_bytes) as usize];
     fs::write(mount.data().join("ballast"), ballast).expect("ballast");
     Some(mount)
@@ -37,8 +37,8 @@ fn check_rejects_until_space_is_freed(reserve_bytes: u64, resume_bytes: u64) {
     let mut server = start(&mount, reserve_bytes);
     let client = connect(server.grpc_address()).expect("connect");
     let mut published = PublishedConfigs::with_size(50_000);
-    assert_eq!(published.until_rejected(&client, PUBLISHES_MAX), FULL);
-    assert!(published.acknowledged() > 10, "there was some space");
+    assert_eq!(published.publish_until_rejected(&client, PUBLISHES_MAX), FULL);
+    assert!(published.acknowledged_count() > 10, "there was some space");
     until("the gauge", || metric(&server, "nacre_store_read_only") == 1.0);
     assert_eq!(metric(&server, "nacre_store_latched"), 0.0);
     assert_still_serves(&server, &published);
@@ -69,7 +69,7 @@ fn server_restarts_and_serves_reads_on_a_full_disk() {
     let mut server = start(&mount, 0);
     let mut published = PublishedConfigs::default();
     let client = connect(server.grpc_address()).expect("connect");
-    assert_eq!(published.until_rejected(&client, PUBLISHES_MAX), FULL);
+    assert_eq!(published.publish_until_rejected(&client, PUBLISHES_MAX), FULL);
     // Fill the disk to the last byte.
     let _ = fs::write(mount.data().join("more"), vec![1; DISK_BYTES as usize]);
     server.kill();

@@ -41,7 +41,7 @@ pub enum WriteOutcome {
 
 /// Checks the operations on one key that held `base` before them, and returns its last value in the
 /// order of writes. Unconditional writes are ordered by their numbers.
-pub fn check(base: u64, operations: &[Operation]) -> Result<u64, String> {
+pub fn check_linearizable(base: u64, operations: &[Operation]) -> Result<u64, String> {
     let (positions, last) = write_order(base, operations)?;
     let mut placed = Vec::new();
     for operation in operations {
@@ -58,7 +58,7 @@ pub fn check(base: u64, operations: &[Operation]) -> Result<u64, String> {
                 outcome: WriteOutcome::Done | WriteOutcome::Unknown,
                 ..
             } => {
-                // A write without a position had no effect, which is allowed if unacknowledged.
+                // A write missing from the write order had no effect; allowed if unacknowledged.
                 if let Some(position) = positions.get(&number) {
                     placed.push((operation, *position, true));
                 }
@@ -211,7 +211,7 @@ mod tests {
     #[test]
     fn checker_accepts_only_linearizable_single_writer_histories() {
         let writes = [put(1, 10, Some(20)), put(2, 30, Some(40)), put(3, 50, None)];
-        let with = |reads: &[Operation]| check(0, &[&writes[..], reads].concat());
+        let with = |reads: &[Operation]| check_linearizable(0, &[&writes[..], reads].concat());
         assert_eq!(with(&[]), Ok(2));
         assert_eq!(with(&[read(0, 5, 15), read(1, 12, 18), read(1, 25, 35)]), Ok(2));
         assert_eq!(with(&[read(2, 60, 70)]), Ok(2), "what nobody answered need not be");
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn checker_accepts_only_linearizable_cas_histories() {
         let chain = [cas(0, 7, WriteOutcome::Done, 10, 20), cas(7, 3, WriteOutcome::Done, 15, 40)];
-        let with = |more: &[Operation]| check(0, &[&chain[..], more].concat());
+        let with = |more: &[Operation]| check_linearizable(0, &[&chain[..], more].concat());
         assert_eq!(with(&[read(0, 12, 18), read(7, 12, 30), read(3, 41, 50)]), Ok(3));
         assert!(with(&[read(7, 41, 50)]).is_err(), "an acknowledged write is lost");
         assert!(with(&[cas(7, 5, WriteOutcome::Done, 15, 40)]).is_err(), "two won");

@@ -29,7 +29,7 @@ pub fn register(client: &Client, key: &str, number: u64) -> Outcome {
         Ok(response) => {
             let response = response.json().expect("answers are JSON");
             let message = response["message"].as_str().unwrap_or_default();
-            outcome(response["resultCode"] == 200, message)
+            write_outcome(response["resultCode"] == 200, message)
         }
         Err(error) => Outcome::Unknown(error.to_string()),
     }
@@ -42,12 +42,12 @@ pub fn set_metadata(address: SocketAddr, key: &str, number: u64) -> Outcome {
          &metadata=laid={number}"
     );
     match http::request(http, "PUT", &target).try_send() {
-        Ok(response) => outcome(response.status == 200, response.text().trim()),
+        Ok(response) => write_outcome(response.status == 200, response.text().trim()),
         Err(error) => Outcome::Unknown(error.to_string()),
     }
 }
 
-fn outcome(done: bool, message: &str) -> Outcome {
+fn write_outcome(done: bool, message: &str) -> Outcome {
     match message {
         _ if done => Outcome::Done,
         UNKNOWN => Outcome::Unknown(message.to_owned()),

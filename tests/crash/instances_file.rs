@@ -6,7 +6,7 @@ use nacre_testkit::server::Server;
 use std::fs;
 use std::path::PathBuf;
 
-fn path(server: &Server) -> PathBuf {
+fn instances_path(server: &Server) -> PathBuf {
     server.home().join("data/instances")
 }
 
@@ -18,7 +18,7 @@ fn register_and_save(server: &Server, provider: &Client, service: &str) {
     let own = instance("127.0.0.2", 80, &[]);
     provider.register(&ServiceName::public(service), &own).expect("register");
     let is_saved = |bytes: Vec<u8>| bytes.windows(service.len()).any(|it| it == service.as_bytes());
-    until("the instance is saved", || fs::read(path(server)).is_ok_and(is_saved));
+    until("the instance is saved", || fs::read(instances_path(server)).is_ok_and(is_saved));
 }
 
 fn is_listed(server: &Server, service: &str) -> bool {
@@ -27,16 +27,16 @@ fn is_listed(server: &Server, service: &str) -> bool {
 }
 
 #[test]
-fn a_damaged_chunk_is_reported_and_those_before_it_are_loaded() {
+fn damaged_chunk_is_reported_and_earlier_chunks_are_loaded() {
     let mut server = Server::start();
     let provider = connect(&server);
     register_and_save(&server, &provider, "first-service");
     register_and_save(&server, &provider, "second-service");
     server.kill();
-    let mut bytes = fs::read(path(&server)).expect("read the file");
+    let mut bytes = fs::read(instances_path(&server)).expect("read the file");
     let name_at = bytes.windows(6).position(|it| it == b"second").expect("the second service");
     bytes[name_at] ^= 1;
-    fs::write(path(&server), bytes).expect("damage the file");
+    fs::write(instances_path(&server), bytes).expect("damage the file");
     server.start_again();
     assert!(is_listed(&server, "first-service") && !is_listed(&server, "second-service"));
     until("the warning", || server.log().contains("the instances file is incomplete or damaged"));
@@ -47,7 +47,7 @@ fn a_file_that_is_emptied_while_the_node_runs_is_rewritten() {
     let mut server = Server::start();
     let provider = connect(&server);
     register_and_save(&server, &provider, "first-service");
-    fs::write(path(&server), "").expect("empty the file");
+    fs::write(instances_path(&server), "").expect("empty the file");
     register_and_save(&server, &provider, "second-service");
     assert_eq!(metric(&server, "nacre_instances_file_errors_total"), 1.0);
     server.kill();

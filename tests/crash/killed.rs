@@ -24,10 +24,10 @@ const STOPPING_MS_MAX: u64 = 60;
 const STARTING_MS_MAX: u64 = 120;
 /// The maximum number of consecutive kills during startup.
 const STARTS_MAX: u64 = 3;
-/// Keys from earlier rounds that are checked after each kill; after the last, all are.
+/// Number of keys from earlier rounds that are checked after each kill. The last checks all.
 const SPOT_CHECKS: u64 = 20;
 /// The maximum number of new keys to remember; above it, every second one is dropped.
-const SETTLED_MAX: usize = 100_000;
+const TRACKED_KEYS_MAX: usize = 100_000;
 /// One in this many kills comes right after a checkpoint, while the log is being purged.
 const CHECKPOINT_KILL_PERIOD: u64 = 12;
 const CHECKPOINTS: &str = "nacre_store_checkpoints_total";
@@ -74,7 +74,7 @@ fn acknowledged_writes_survive_sigkill() {
         let (started_at, mut trial) =
             (Instant::now(), KillTest::new(Random::new(random.next_u64())));
         for round in 0..count {
-            trial.round(round);
+            trial.run_round(round);
         }
         trial.finish(count);
         let seconds = started_at.elapsed().as_secs_f64();
@@ -126,7 +126,7 @@ impl KillTest {
         Self { random, server, context, last_values, final_values: Vec::new(), stats }
     }
 
-    fn round(&mut self, number: u64) {
+    fn run_round(&mut self, number: u64) {
         let round = Round::begin(self.context, number, &mut self.random);
         // The kill comes at a random moment, so there is no condition to wait for.
         std::thread::sleep(Duration::from_millis(self.random.below(WORK_MS_MAX)));
@@ -168,7 +168,7 @@ impl KillTest {
         for key in 0..KEYS {
             let key_operations = operations.iter().filter(|operation| operation.key == key);
             let key_operations: Vec<_> = key_operations.cloned().collect();
-            let last = history::check(self.last_values[key], &key_operations);
+            let last = history::check_linearizable(self.last_values[key], &key_operations);
             let name = key_name(key);
             self.last_values[key] =
                 last.unwrap_or_else(|reason| panic!("round {round}, {name}: {reason}"));
@@ -180,7 +180,7 @@ impl KillTest {
             self.stats.record_new_key(&new_key, found);
             self.final_values.push((new_key.key, found));
         }
-        if self.final_values.len() > SETTLED_MAX {
+        if self.final_values.len() > TRACKED_KEYS_MAX {
             let mut keep = false;
             self.final_values.retain(|_| {
                 keep = !keep;

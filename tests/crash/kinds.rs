@@ -19,7 +19,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// A group of one member.
+/// A Raft group with a single member.
 struct Node {
     replica: Rc<ReplicaHandle>,
     group: Group<Replica>,
@@ -95,7 +95,7 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     let expected = node.dump();
     assert_ne!(expected.0, empty.0, "{name}");
     let (meta, chunks) = node.backup().await;
-    // Recovered nodes must match the results of further commands on this uninterrupted node.
+    // This node is never interrupted; recovered nodes must give the same results as it does.
     let next = (node.put_examples(kind).await, node.dump(), node.backup().await.0.totals);
     node.group.stop().await;
 
@@ -149,7 +149,7 @@ async fn check_mixed_versions(kind: &Descriptor, root: &Path, oldest: u16) {
 }
 
 #[test]
-fn every_kind_survives_restart_snapshot_backup_and_mixed_versions() {
+fn every_resource_kind_survives_restart_snapshot_backup_and_mixed_versions() {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("kinds-{}", std::process::id()));
     executor::run(async {
         for kind in ALL {

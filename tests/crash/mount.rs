@@ -19,7 +19,7 @@ pub struct Mount {
 
 impl Mount {
     /// Mounts a tmpfs of `bytes` bytes; `None` (skip the test) if it cannot be mounted.
-    pub fn memory(bytes: u64) -> Option<Self> {
+    pub fn tmpfs(bytes: u64) -> Option<Self> {
         Self::new(|data| {
             let size = format!("size={bytes},mode=700");
             mount(&["-t", "tmpfs", "-o", &size, "nacre-test"], data)
@@ -27,12 +27,12 @@ impl Mount {
     }
 
     /// Mounts an ext4 image file of `bytes` bytes, which turns read-only at its first error.
-    pub fn disk(bytes: u64) -> Option<Self> {
+    pub fn ext4(bytes: u64) -> Option<Self> {
         Self::new(|data| {
-            let image = image(data);
+            let image = image_path(data);
             let file = fs::File::create(&image).expect("create an image");
             file.set_len(bytes).expect("size an image");
-            format(&image)?;
+            format_image(&image)?;
             mount_image(data)
         })
     }
@@ -47,11 +47,12 @@ impl Mount {
             mount(&["-t", "tmpfs", "-o", &size, "nacre-test"], &below)?;
             let file = fs::File::create(below.join("image")).expect("create an image");
             file.set_len(bytes).expect("size an image");
-            std::os::unix::fs::symlink(below.join("image"), image(data)).expect("name an image");
-            format(&image(data))?;
+            std::os::unix::fs::symlink(below.join("image"), image_path(data))
+                .expect("name an image");
+            format_image(&image_path(data))?;
             // Allocate all blocks, so that only those that are punched out later can fail.
             let mut fill = Command::new("fallocate");
-            fill.args(["--length", &bytes.to_string()]).arg(image(data));
+            fill.args(["--length", &bytes.to_string()]).arg(image_path(data));
             run(&mut fill)?;
             mount_image(data)
         })
@@ -73,13 +74,12 @@ impl Mount {
         self.home.clone()
     }
 
-    /// The mounted directory.
     pub fn data(&self) -> PathBuf {
         self.home.path().join("data")
     }
 
     /// Triggers a kernel file system error, as a broken disk would, which makes it read-only.
-    pub fn break_disk(&self) {
+    pub fn trigger_fs_error(&self) {
         let source = run(Command::new("findmnt").args(["-no", "SOURCE"]).arg(self.data()));
         let source = source.expect("findmnt tells the device of a mount");
         let device = source.trim().trim_start_matches("/dev/");
@@ -90,7 +90,7 @@ impl Mount {
 
     /// Punches out the blocks after the last nonzero byte of a file on a [`Mount::thin`]: writing
     /// them fails until [`Mount::restore_blocks`].
-    pub fn lose_end_of(&self, name: &str) {
+    pub fn fail_blocks_after(&self, name: &str) {
         let path = self.data().join(name);
         let bytes = fs::read(&path).expect("read a file");
         let last = bytes.iter().rposition(|byte| *byte != 0).expect("a file with contents");
@@ -110,7 +110,7 @@ impl Mount {
                 let length = ((to - from) * BLOCK_BYTES).to_string();
                 let mut punch = Command::new("fallocate");
                 punch.args(["--punch-hole", "--offset", &offset, "--length", &length]);
-                run(punch.arg(image(&self.data()))).expect("punch a hole");
+                run(punch.arg(image_path(&self.data()))).expect("punch a hole");
             }
         }
         let mut filler =
@@ -118,15 +118,14 @@ impl Mount {
         while filler.write_all(&[1; BLOCK_BYTES as usize]).is_ok() {}
     }
 
-    /// Makes all blocks writable again.
     pub fn restore_blocks(&self) {
         fs::remove_file(backing_dir(&self.data()).join("filler")).expect("remove the filler");
     }
 
     /// Simulates a power cut: mounts a copy of the disk image, without the page cache's data.
-    pub fn after_a_power_cut(&self) -> Self {
+    pub fn simulate_power_cut(&self) -> Self {
         let after = Self::new(|data| {
-            fs::copy(image(&self.data()), image(data)).expect("copy an image");
+            fs::copy(image_path(&self.data()), image_path(data)).expect("copy an image");
             mount_image(data)
         });
         after.expect("what could be mounted once")
@@ -139,10 +138,10 @@ impl Mount {
         // A mount namespace that another test has created meanwhile keeps the broken file system
         // mounted, and the same image file would be attached to it again.
         let copy = self.data().with_file_name("copy");
-        fs::copy(image(&self.data()), &copy).expect("copy an image");
-        fs::rename(copy, image(&self.data())).expect("replace an image");
+        fs::copy(image_path(&self.data()), &copy).expect("copy an image");
+        fs::rename(copy, image_path(&self.data())).expect("replace an image");
         // Exit code 1: errors were found and corrected, as expected.
-        let checked = Command::new("e2fsck").arg("-fp").arg(image(&self.data())).output();
+        let checked = Command::new("e2fsck").arg("-fp").arg(image_path(&self.data())).output();
         let checked = checked.expect("run e2fsck");
         assert!(matches!(checked.status.code(), Some(0 | 1)), "{checked:?}");
         assert!(mount_image(&self.data()).is_ok(), "mounted again");
@@ -161,7 +160,7 @@ impl Drop for Mount {
     }
 }
 
-fn image(data: &Path) -> PathBuf {
+fn image_path(data: &Path) -> PathBuf {
     data.with_file_name("image")
 }
 
@@ -170,13 +169,13 @@ fn backing_dir(data: &Path) -> PathBuf {
     data.with_file_name("below")
 }
 
-fn format(image: &Path) -> Result<(), String> {
+fn format_image(image: &Path) -> Result<(), String> {
     let result = run(Command::new("mkfs.ext4").args(["-q", "-b", "4096"]).arg(image));
     result.map(drop)
 }
 
 fn mount_image(data: &Path) -> Result<(), String> {
-    let image = image(data);
+    let image = image_path(data);
     let image = image.to_str().expect("paths of the build are text");
     mount(&["-t", "ext4", "-o", "loop,errors=remount-ro", image], data)
 }

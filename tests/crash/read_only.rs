@@ -10,7 +10,7 @@ const DISK_BYTES: u64 = 64 << 20;
 
 #[test]
 fn read_only_file_system_rejects_writes_until_repair_and_restart() {
-    let Some(mount) = Mount::disk(DISK_BYTES) else { return };
+    let Some(mount) = Mount::ext4(DISK_BYTES) else { return };
     let settings = ["-D", "nacre.store.reserve-bytes=1000000"];
     let mut server = Server::start_in(mount.home(), &settings, &[]);
     let client = connect(server.grpc_address()).expect("connect");
@@ -18,8 +18,8 @@ fn read_only_file_system_rejects_writes_until_repair_and_restart() {
     for _ in 0..20 {
         assert_eq!(published.publish_next(&client), Outcome::Done);
     }
-    mount.break_disk();
-    assert_eq!(published.until_rejected(&client, 20), FAILED);
+    mount.trigger_fs_error();
+    assert_eq!(published.publish_until_rejected(&client, 20), FAILED);
     until("the gauge", || metric(&server, "nacre_store_latched") == 1.0);
     assert_eq!(metric(&server, "nacre_store_read_only"), 0.0);
     assert_still_serves(&server, &published);

@@ -179,7 +179,7 @@ impl Writer {
                 0..=3 => self.write(&mut observations, self.index, None),
                 8..=9 => self.write(&mut observations, CONFIGS + self.index, None),
                 10..=11 => self.write(&mut observations, CONFIGS + WRITERS + self.index, None),
-                4..=5 => self.swap(&mut observations),
+                4..=5 => self.compare_and_swap(&mut observations),
                 _ => self.create_key(&mut observations),
             };
             if !is_responding {
@@ -210,7 +210,7 @@ impl Writer {
         matches!(outcome, Outcome::Done | Outcome::CasFailed)
     }
 
-    fn swap(&mut self, seen: &mut Observations) -> bool {
+    fn compare_and_swap(&mut self, seen: &mut Observations) -> bool {
         let key = WRITERS + self.random.below(SHARED_KEYS as u64) as usize;
         let Some((operation, md5)) = timed_read(self.context, &self.client, key) else {
             return false;

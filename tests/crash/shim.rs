@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// Compiles a C source of this directory. Without a C compiler, skips the test and returns `None`.
-pub fn build(dir: &Path, name: &str) -> Option<String> {
+pub fn build_library(dir: &Path, name: &str) -> Option<String> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash").join(name);
     let library = dir.join(name).with_extension("so");
     let mut compiler = Command::new("gcc");
@@ -13,7 +13,7 @@ pub fn build(dir: &Path, name: &str) -> Option<String> {
     match compiler.arg(&library).arg(source).output() {
         Ok(output) => {
             assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-            Some(text(&library))
+            Some(path_string(&library))
         }
         Err(error) => {
             skipped(&format!("gcc: {error}"));
@@ -22,6 +22,6 @@ pub fn build(dir: &Path, name: &str) -> Option<String> {
     }
 }
 
-pub fn text(path: &Path) -> String {
+pub fn path_string(path: &Path) -> String {
     path.to_str().expect("paths of the build are text").to_owned()
 }

@@ -36,7 +36,7 @@ impl PublishedConfigs {
         outcome
     }
 
-    pub fn until_rejected(&mut self, client: &Client, max_writes: usize) -> String {
+    pub fn publish_until_rejected(&mut self, client: &Client, max_writes: usize) -> String {
         for _ in 0..max_writes {
             if let Outcome::Rejected(message) = self.publish_next(client) {
                 return message;
@@ -45,7 +45,7 @@ impl PublishedConfigs {
         panic!("{max_writes} were not refused: {} acknowledged", self.acknowledged.len());
     }
 
-    pub fn acknowledged(&self) -> usize {
+    pub fn acknowledged_count(&self) -> usize {
         self.acknowledged.len()
     }
 

@@ -8,15 +8,14 @@ use crate::crash::store::{PublishedConfigs, assert_still_serves};
 use nacre_testkit::server::{Directory, Server};
 use std::fs;
 
-/// Size of the file system that will lose blocks.
 const DISK_BYTES: u64 = 64 << 20;
 
 #[test]
 fn failed_fsync_rejects_writes_until_a_restart() {
     let home = Directory::new("sync");
-    let Some(library) = shim::build(home.path(), "sync_fault.c") else { return };
+    let Some(library) = shim::build_library(home.path(), "sync_fault.c") else { return };
     let fault = home.path().join("fault");
-    let fault_path = shim::text(&fault);
+    let fault_path = shim::path_string(&fault);
     let environment = [("LD_PRELOAD", library.as_str()), ("NACRE_SYNC_FAULT", &fault_path)];
     let mut server = Server::start_in(home, &[], &environment);
     let client = connect(server.grpc_address()).expect("connect");
@@ -27,7 +26,7 @@ fn failed_fsync_rejects_writes_until_a_restart() {
     fs::write(&fault, "").expect("break fsync");
     // The fsync of this write failed, so its result is unknown.
     assert!(matches!(published.publish_next(&client), Outcome::Unknown(_)));
-    assert_eq!(published.until_rejected(&client, 20), FAILED);
+    assert_eq!(published.publish_until_rejected(&client, 20), FAILED);
     until("the gauge", || metric(&server, "nacre_store_latched") == 1.0);
     assert_eq!(metric(&server, "nacre_store_read_only"), 0.0);
     assert_still_serves(&server, &published);
@@ -55,9 +54,9 @@ fn restart_does_not_trust_page_cache_after_failed_fsync() {
     for _ in 0..5 {
         assert_eq!(published.publish_next(&client), Outcome::Done);
     }
-    mount.lose_end_of("raft/log.wal");
+    mount.fail_blocks_after("raft/log.wal");
     assert!(matches!(published.publish_next(&client), Outcome::Unknown(_)));
-    assert_eq!(published.until_rejected(&client, 20), FAILED);
+    assert_eq!(published.publish_until_rejected(&client, 20), FAILED);
     server.kill();
     mount.restore_blocks();
     server.start_again();
@@ -66,7 +65,7 @@ fn restart_does_not_trust_page_cache_after_failed_fsync() {
     for _ in 0..5 {
         assert_eq!(published.publish_next(&client), Outcome::Done);
     }
-    let after = mount.after_a_power_cut();
+    let after = mount.simulate_power_cut();
     server.kill();
     let server = Server::start_in(after.home(), &settings, &[]);
     published.check(&connect(server.grpc_address()).expect("connect"));

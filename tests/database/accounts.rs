@@ -6,7 +6,7 @@ use nacre_testkit::http::Response;
 use nacre_testkit::server::Server;
 
 pub fn namespaces_and_quotas_sync_both_ways(engine: &mut Engine) {
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     let names = || {
         let response = call(&node, "GET", "/nacos/v1/console/namespaces", "").json();
         let all = response["data"].as_array().expect("namespaces").clone();
@@ -41,7 +41,7 @@ pub fn login(node: &Server, name: &str, password: &str) -> Response {
 }
 
 pub fn users_and_permissions_sync_both_ways(engine: &mut Engine) {
-    let node = node(engine, &["nacos.core.auth.enabled=true"]);
+    let node = start_node(engine, &["nacos.core.auth.enabled=true"]);
     let created = call(&node, "POST", "/nacos/v3/auth/user/admin", "password=first-secret");
     assert_eq!(created.status, 200, "{}", created.text());
     assert_eq!(engine.sql("SELECT username, role FROM roles"), ["nacos\tROLE_ADMIN"]);
@@ -87,8 +87,8 @@ pub fn users_and_permissions_sync_both_ways(engine: &mut Engine) {
     until("she is gone", || login(&node, "eve", "bob-secret").status != 200);
 }
 
-pub fn a_restore_revokes_no_user(engine: &mut Engine) {
-    let node = node(engine, &["nacos.core.auth.enabled=true"]);
+pub fn restoring_the_user_tables_revokes_no_token(engine: &mut Engine) {
+    let node = start_node(engine, &["nacos.core.auth.enabled=true"]);
     let first = |form| call(&node, "POST", "/nacos/v3/auth/user/admin", form);
     assert_eq!(first("password=first-secret").status, 200);
     let token = |name| {

@@ -1,4 +1,4 @@
-//! The AI registry on two nodes that share a database, and see each other only by polling it.
+//! The AI registry on two nodes that share a database and learn of changes only by polling it.
 
 use crate::database::support::*;
 use nacre_testkit::database::Engine;
@@ -10,8 +10,8 @@ fn write(node: &Server, operation: &str, form: &str) {
     assert_eq!(response.status, 200, "{operation} {form}: {}", response.text());
 }
 
-pub fn ai_resources_are_written_on_nodes_that_lag(engine: &mut Engine) {
-    let nodes = [node(engine, &[]), node(engine, &[])];
+pub fn ai_writes_succeed_on_a_node_with_stale_state(engine: &mut Engine) {
+    let nodes = [start_node(engine, &[]), start_node(engine, &[])];
     let assert_latest = |version: &str| {
         let rows = engine.sql("SELECT content FROM config_info WHERE data_id = 'p.json'");
         let is_current = |row: &String| row.contains(&format!("text-{version}"));

@@ -15,7 +15,7 @@ fn run_nacre(arguments: &[&str], data: &Path) -> (String, bool) {
 }
 
 pub fn backup_warns_that_database_contents_are_excluded(engine: &mut Engine) {
-    let mut node = node(engine, &[]);
+    let mut node = start_node(engine, &[]);
     publish_ok(&node, "c", "one");
     let instance = "serviceName=kept&ip=127.0.0.1&port=1&ephemeral=false";
     assert_eq!(call(&node, "POST", "/nacos/v1/ns/instance", instance).text(), "ok");

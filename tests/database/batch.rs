@@ -14,7 +14,7 @@ fn item(action: &str, data_id: &str, base: &str) -> Value {
 }
 
 pub fn a_batch_is_one_transaction(engine: &mut Engine) {
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     publish_ok(&node, "a", "1");
     publish_ok(&node, "b", "1");
     let batch = |last: Value| {
@@ -49,7 +49,7 @@ pub fn a_batch_is_one_transaction(engine: &mut Engine) {
     assert!(policy.status == 400 && policy.text().contains("embedded store"), "{}", policy.text());
 }
 
-pub fn a_node_with_a_policy_does_not_start(engine: &mut Engine) {
+pub fn node_with_an_approval_policy_does_not_start(engine: &mut Engine) {
     let Node { mut server, admin, .. } = Node::start(&[]);
     let lines = format!("content-type: application/json\r\naccessToken: {admin}\r\n");
     let set = send_with(&server, "PUT", "/nacos/v3/admin/cs/policy", &lines, br#"{"name":"p"}"#);

@@ -12,7 +12,7 @@ use std::time::Duration;
 const MAX_PROPAGATION: Duration = Duration::from_secs(5);
 
 pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     let more = "&config_tags=a,b&desc=about&type=yaml&appName=shop";
     assert_eq!(publish(&node, "c", "one", more).text(), "true");
     let columns = "data_id, group_id, tenant_id, content, md5, app_name, c_desc, type, src_ip";
@@ -43,19 +43,19 @@ pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
 }
 
 pub fn external_changes_arrive_within_a_second(engine: &mut Engine) {
-    nacos::add(engine, "public", "old", "from before");
-    let node = node(engine, &[]);
+    nacos::insert_config(engine, "public", "old", "from before");
+    let node = start_node(engine, &[]);
     assert_eq!(read_config(&node, "old").as_deref(), Some("from before"));
     let mut waits = Vec::new();
     for round in 0..5 {
         let (name, text) = (format!("new-{round}"), format!("content-{round}"));
-        nacos::add(engine, "public", &name, &text);
+        nacos::insert_config(engine, "public", &name, &text);
         waits.push(wait_for_content(&node, &name, Some(&text)));
         let poll = listen(&node, &name, &text);
-        nacos::update(engine, "public", &name, "changed");
+        nacos::update_config(engine, "public", &name, "changed");
         waits.push(wait_for_content(&node, &name, Some("changed")));
         assert!(poll_response(poll).contains(&name), "who listens is told");
-        nacos::remove(engine, "public", &name);
+        nacos::delete_config(engine, "public", &name);
         waits.push(wait_for_content(&node, &name, None));
     }
     // Manual SQL edits, without a history row.
@@ -82,8 +82,8 @@ pub fn poll_response(mut poll: RawConnection) -> String {
     poll.response().expect("an answer to the poll").text().to_owned()
 }
 
-pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
-    let (one, other) = (node(engine, &[]), node(engine, &[]));
+pub fn nodes_see_each_others_writes(engine: &mut Engine) {
+    let (one, other) = (start_node(engine, &[]), start_node(engine, &[]));
     for round in 0..5 {
         let text = format!("v{round}");
         publish_ok(&one, "shared", &text);
@@ -126,7 +126,7 @@ pub fn nodes_see_each_other_through_the_database(engine: &mut Engine) {
 }
 
 pub fn gray_releases_sync_both_ways(engine: &mut Engine) {
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     publish_ok(&node, "c", "formal");
     nacos::add_beta(engine, "public", "c", "gray", "127.0.0.1");
     wait_for_content(&node, "c", Some("gray"));
@@ -163,19 +163,19 @@ pub fn gray_releases_sync_both_ways(engine: &mut Engine) {
     }
 }
 
-pub fn the_default_namespace_has_two_names(engine: &mut Engine) {
+pub fn empty_and_public_tenant_are_one_namespace(engine: &mut Engine) {
     // Nacos 2 uses only the empty name.
-    nacos::add(engine, "", "of-2", "one");
-    let both = node(engine, &[]);
+    nacos::insert_config(engine, "", "of-2", "one");
+    let both = start_node(engine, &[]);
     assert_eq!(read_config(&both, "of-2").as_deref(), Some("one"));
     publish_ok(&both, "of-2", "two");
     let rows = engine.sql("SELECT content FROM config_info WHERE data_id = 'of-2'");
     assert_eq!(rows, ["two", "two"], "under both names");
     let replaced = "SELECT content FROM his_config_info WHERE tenant_id = '' AND op_type = 'U'";
     assert_eq!(engine.sql(replaced), ["one"], "Nacos 2 can roll it back");
-    nacos::update(engine, "", "of-2", "three");
+    nacos::update_config(engine, "", "of-2", "three");
     wait_for_content(&both, "of-2", Some("three"));
-    nacos::remove(engine, "", "of-2");
+    nacos::delete_config(engine, "", "of-2");
     wait_for_content(&both, "of-2", None);
     remove(&both, "of-2");
     assert!(engine.sql("SELECT id FROM config_info").is_empty(), "the other row is gone too");
@@ -184,8 +184,8 @@ pub fn the_default_namespace_has_two_names(engine: &mut Engine) {
     assert_eq!(publish_with(&both, "betaIps: 127.0.0.1", "dataId=beta&content=b").text(), "true");
     nacos::remove_beta(engine, "", "beta");
     wait_for_content(&both, "beta", None);
-    let own = node(engine, &["nacos.config.namespace.compatible.mode=false"]);
-    nacos::add(engine, "", "unseen", "one");
+    let own = start_node(engine, &["nacos.config.namespace.compatible.mode=false"]);
+    nacos::insert_config(engine, "", "unseen", "one");
     wait_for_content(&both, "unseen", Some("one"));
     publish_ok(&own, "seen", "one");
     assert_eq!(read_config(&own, "unseen"), None);
@@ -193,9 +193,9 @@ pub fn the_default_namespace_has_two_names(engine: &mut Engine) {
 }
 
 pub fn history_is_read_from_the_table(engine: &mut Engine) {
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     publish_ok(&node, "c", "one");
-    nacos::update(engine, "public", "c", "two");
+    nacos::update_config(engine, "public", "c", "two");
     wait_for_content(&node, "c", Some("two"));
     assert_eq!(publish(&node, "c", "three", "&comment=why").text(), "true");
     let page = "/nacos/v1/cs/history?search=accurate&dataId=c&group=g&pageNo=1&pageSize=10";
@@ -218,7 +218,7 @@ pub fn history_is_read_from_the_table(engine: &mut Engine) {
 }
 
 pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut Engine) {
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     engine.sql("ALTER TABLE config_info ADD CONSTRAINT own CHECK (app_name <> 'forbidden')");
     assert_eq!(publish(&node, "c", "one", "&appName=forbidden").text(), "false");
     // The 1.x API returns only `false`, so check the reason through the 3.x API.
@@ -245,7 +245,7 @@ pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut Engine) {
     }
 }
 
-pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
+pub fn rows_written_by_nacos_are_served(engine: &mut Engine) {
     // Insert rows as Java does: omitted columns are NULL, and a long content takes a single row.
     let add = |name: &str, content: &str| {
         engine.sql(&format!(
@@ -257,7 +257,7 @@ pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
     const LONG_CONTENT_BYTES: usize = 9_000_000;
     add("bare", "'\u{1F41A} caf\u{e9}'");
     add("long", &format!("REPEAT('x', {LONG_CONTENT_BYTES})"));
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     assert_eq!(read_config(&node, "bare").as_deref(), Some("\u{1F41A} caf\u{e9}"));
     assert_eq!(read_config(&node, "long").map(|text| text.len()), Some(LONG_CONTENT_BYTES));
     let details = "/nacos/v1/cs/configs?show=all&dataId=bare&group=g";
@@ -276,7 +276,7 @@ pub fn rows_are_read_as_java_writes_them(engine: &mut Engine) {
 
 /// Nacos before 2.4 writes times in the zone of its URL, which is often not the database's.
 pub fn servers_whose_clocks_differ_see_each_others_changes(engine: &mut Engine) {
-    let both = node(engine, &[]);
+    let both = start_node(engine, &[]);
     let shifted = |hours: i32, statements: &str| {
         let time = match engine.kind() {
             Kind::MariaDb => format!("NOW() + INTERVAL {hours} HOUR"),
@@ -302,7 +302,7 @@ pub fn servers_whose_clocks_differ_see_each_others_changes(engine: &mut Engine) 
         );
         wait_for_content(&both, &name, Some("theirs"));
         // A newly started node serves the same content.
-        let other = node(engine, &[]);
+        let other = start_node(engine, &[]);
         assert_eq!(read_config(&other, &name).as_deref(), Some("theirs"));
         publish_ok(&both, &name, "ours again");
         wait_for_content(&other, &name, Some("ours again"));

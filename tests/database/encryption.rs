@@ -21,7 +21,7 @@ pub fn connections_use_the_configured_tls_mode(engine: &mut Engine) {
         log
     };
     let assert_works = |engine: &Engine, parameters: &str| {
-        let node = node(engine, &[&engine.url(parameters)]);
+        let node = start_node(engine, &[&engine.url(parameters)]);
         publish_ok(&node, "c", "one");
     };
     // If TLS is required, a server without TLS is rejected.
@@ -39,7 +39,7 @@ pub fn connections_use_the_configured_tls_mode(engine: &mut Engine) {
     assert_works(engine, modes[0]);
     assert_works(engine, &format!("{}&{ca_file}", modes[2]));
     if engine.kind() == Kind::PostgreSql {
-        let node = node(engine, &[&engine.url(modes[0])]);
+        let node = start_node(engine, &[&engine.url(modes[0])]);
         publish_ok(&node, "c", "two");
         let rows = engine.try_sql(
             "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) \
@@ -56,7 +56,7 @@ pub fn connections_use_the_configured_tls_mode(engine: &mut Engine) {
     // The certificate names another host.
     let elsewhere =
         |mode: &str| engine.url(&format!("{mode}&{ca_file}")).replace("127.0.0.1", OTHER_ADDRESS);
-    publish_ok(&node(engine, &[&elsewhere(modes[1])]), "c", "three");
+    publish_ok(&start_node(engine, &[&elsewhere(modes[1])]), "c", "three");
     let log = failed_start_log(&engine.settings(), &[&elsewhere(modes[2])]);
     assert!(log.contains("not valid for name"), "{log}");
 }

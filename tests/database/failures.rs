@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 const WRITERS: usize = 4;
 
-pub fn nothing_acknowledged_is_lost_when_the_database_dies(engine: &mut Engine) {
-    let node = &node(engine, &[]);
+pub fn acknowledged_writes_survive_a_database_crash(engine: &mut Engine) {
+    let node = &start_node(engine, &[]);
     publish_ok(node, "known", "one");
     let (is_stopped, mut acknowledged, mut rejected) = (&AtomicBool::new(false), HashMap::new(), 0);
     std::thread::scope(|scope| {
@@ -79,7 +79,7 @@ fn node_uses_the_writable_database_and_follows_a_failover() {
     }
     other.try_sql("SET GLOBAL read_only = 1").expect("make it a replica");
     let second = format!("db.url.1=jdbc:mysql://127.0.0.1:{}/nacos", other.port());
-    let node = node(&one, &["db.num=2", &second]);
+    let node = start_node(&one, &["db.num=2", &second]);
     publish_ok(&node, "c", "one");
     assert_eq!(one.sql("SELECT COUNT(*) FROM config_info"), ["2"]);
     // The databases swap roles. The replica has the same rows.

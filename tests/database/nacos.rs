@@ -28,7 +28,7 @@ fn history_insert_sql(
     )
 }
 
-pub fn add(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
+pub fn insert_config(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
     engine.sql(&format!(
         "BEGIN; INSERT INTO config_info (data_id, group_id, tenant_id, app_name, content, md5, \
          src_ip, src_user, gmt_create, gmt_modified, c_desc, c_use, effect, type, c_schema, \
@@ -39,7 +39,7 @@ pub fn add(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
     ));
 }
 
-pub fn update(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
+pub fn update_config(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
     engine.sql(&format!(
         "BEGIN; UPDATE config_info SET content = '{content}', md5 = '{}', src_ip = '10.0.0.9', \
          src_user = 'java', gmt_modified = NOW(), app_name = '' \
@@ -49,7 +49,7 @@ pub fn update(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
     ));
 }
 
-pub fn remove(engine: &Engine, tenant: &str, data_id: &str) {
+pub fn delete_config(engine: &Engine, tenant: &str, data_id: &str) {
     engine.sql(&format!(
         "BEGIN; DELETE FROM config_info \
          WHERE data_id = '{data_id}' AND group_id = 'g' AND tenant_id = '{tenant}'; {} COMMIT;",

@@ -11,7 +11,7 @@ fn history_rows(node: &Server, tenant: &str, data_id: &str) -> serde_json::Value
         .clone()
 }
 
-pub fn names_are_compared_exactly(engine: &mut Engine) {
+pub fn names_are_compared_exactly_under_any_collation(engine: &mut Engine) {
     if engine.kind() == Kind::MariaDb {
         // Make all columns case-insensitive, and drop the unique keys that would reject these
         // names.
@@ -31,7 +31,7 @@ pub fn names_are_compared_exactly(engine: &mut Engine) {
     }
     nacos::add_beta(engine, "Dev", "c", "hidden", "127.0.0.1");
     for tenant in ["Dev", "dev ", "dév"] {
-        nacos::add(engine, tenant, "c", "hidden");
+        nacos::insert_config(engine, tenant, "c", "hidden");
     }
     engine.sql(
         "INSERT INTO tenant_info (kp, tenant_id, tenant_name, gmt_create, gmt_modified) \
@@ -41,7 +41,7 @@ pub fn names_are_compared_exactly(engine: &mut Engine) {
          INSERT INTO roles VALUES ('bob', 'Ops'), ('bob', 'ops'); \
          INSERT INTO permissions VALUES ('ops', 'Dev:*:*', 'r'), ('ops', 'dev:*:*', 'r')",
     );
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     let succeeds = |method: &str, target: &str| {
         let response = call(&node, method, &format!("/nacos/{target}"), "");
         assert_eq!(response.status, 200, "{target}: {}", response.text());
@@ -66,7 +66,7 @@ pub fn names_are_compared_exactly(engine: &mut Engine) {
 }
 
 pub fn history_lists_changes_regardless_of_author_name(engine: &mut Engine) {
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     let authors =
         ["nacos_namespace_migrate", "nacos_namespace_migrate%20", "NACOS_namespace_migrate"];
     for tenant in ["public", "dev"] {

@@ -31,7 +31,7 @@ fn downgrade_schema(engine: &Engine) {
     ));
 }
 
-pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
+pub fn older_nacos_schema_works_before_and_after_migration(engine: &mut Engine) {
     downgrade_schema(engine);
     engine.sql(
         "INSERT INTO config_info (data_id, group_id, tenant_id, content, md5) \
@@ -41,7 +41,7 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
          VALUES ('beta', 'g', '', 'for some', 'x', '127.0.0.1,10.0.0.1'), \
          ('stopped', 'g', '', 'for some', 'x', '127.0.0.1')",
     );
-    let mut first = node(engine, &[]);
+    let mut first = start_node(engine, &[]);
     assert_eq!(read_config(&first, "old").as_deref(), Some("from 1.4"));
     assert_eq!(read_config(&first, "beta").as_deref(), Some("for some"), "a release under way");
     let log = first.log_tail();
@@ -84,12 +84,12 @@ pub fn tables_of_an_older_nacos_are_used_and_extended(engine: &mut Engine) {
     engine.run_file("-2.1");
     engine.run_file("-2.5");
     first.terminate();
-    let second = node(engine, &[]);
+    let second = start_node(engine, &[]);
     assert!(!second.log_tail().contains("older Nacos"), "{}", second.log_tail());
     assert_eq!(read_config(&second, "beta").as_deref(), Some("for some"));
     assert_eq!(release(&second).text(), "true");
     assert_eq!(read_config(&second, "old").as_deref(), Some("gray"));
-    assert_grays_in_old_tables(engine, &second);
+    assert_gray_releases_in_old_tables(engine, &second);
 }
 
 fn stop_gray_release(node: &Server, query: &str) {
@@ -98,7 +98,7 @@ fn stop_gray_release(node: &Server, query: &str) {
 }
 
 /// At startup, Nacos copies the old tables into `config_info_gray`.
-fn assert_grays_in_old_tables(engine: &Engine, node: &Server) {
+fn assert_gray_releases_in_old_tables(engine: &Engine, node: &Server) {
     let rows = |table: &str, rule: &str| {
         engine
             .sql(&format!("SELECT data_id, tenant_id, content, {rule} FROM {table} ORDER BY 1, 2"))

@@ -13,7 +13,7 @@ fn every_form_of_the_tz_variable_is_accepted() {
             ("CST-8", Some(8)),
             ("", Some(0)),
         ] {
-            let node = node_with_variable(engine, ("TZ", zone));
+            let node = start_node_with_env(engine, ("TZ", zone));
             publish_ok(&node, "c", "one");
             let offset = engine.sql(
                 "SELECT DISTINCT CAST(EXTRACT(EPOCH FROM gmt_modified - \
@@ -38,9 +38,9 @@ fn no_setting_or_prepared_statement_outlasts_a_transaction() {
              AS 'SELECT COUNT(*) = 0 FROM pg_prepared_statements'",
         );
         engine.sql("ALTER TABLE config_info ADD CHECK (unprepared())");
-        let node = node(engine, &[&engine.url("currentSchema=public")]);
+        let node = start_node(engine, &[&engine.url("currentSchema=public")]);
         publish_ok(&node, "c", "one");
-        nacos::update(engine, "public", "c", "two");
+        nacos::update_config(engine, "public", "c", "two");
         wait_for_content(&node, "c", Some("two"));
         let idle = "SELECT query FROM pg_stat_activity \
                     WHERE application_name = 'nacre' AND state = 'idle'";
@@ -51,7 +51,7 @@ fn no_setting_or_prepared_statement_outlasts_a_transaction() {
 #[test]
 fn quotas_are_stored_in_tables_without_defaults() {
     with_tables(Kind::PostgreSql, |engine| {
-        let node = node(engine, &[]);
+        let node = start_node(engine, &[]);
         for (table, scope) in [("tenant_capacity", "tenant"), ("group_capacity", "group")] {
             engine.sql(&format!(
                 "ALTER TABLE {table} ALTER usage DROP DEFAULT, ALTER max_history_count DROP DEFAULT"
@@ -66,6 +66,6 @@ fn quotas_are_stored_in_tables_without_defaults() {
 fn naming_mode_does_not_read_the_config_tables() {
     with_tables(Kind::PostgreSql, |engine| {
         engine.sql("ALTER TABLE his_config_info RENAME COLUMN nid TO unreadable");
-        wait_for_poll(engine, &node(engine, &["nacos.functionMode=naming"]));
+        wait_for_poll(engine, &start_node(engine, &["nacos.functionMode=naming"]));
     });
 }

@@ -5,7 +5,7 @@ use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind};
 
 /// Inserts a row without history. `tenant` and `content` are SQL expressions.
-fn insert(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
+fn insert_row(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
     engine.sql(&format!(
         "INSERT INTO config_info (data_id, group_id, tenant_id, content) \
          VALUES ('{data_id}', 'g', {tenant}, {content})"
@@ -13,19 +13,19 @@ fn insert(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
 }
 
 pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
-    let mut node = node(engine, &[]);
+    let mut node = start_node(engine, &[]);
     for name in ["plain", "restored", "half", "diverged"] {
         publish_ok(&node, name, "ours");
     }
     assert_eq!(publish_with(&node, "betaIps: 127.0.0.1", "dataId=beta&content=b").text(), "true");
     remove(&node, "restored");
     node.terminate();
-    insert(engine, "''", "restored", "'from a dump'");
-    nacos::remove(engine, "", "half");
+    insert_row(engine, "''", "restored", "'from a dump'");
+    nacos::delete_config(engine, "", "half");
     nacos::remove_beta(engine, "", "beta");
-    nacos::update(engine, "", "diverged", "theirs");
-    nacos::add(engine, "", "of-2", "two");
-    nacos::add(engine, "public", "of-3", "three");
+    nacos::update_config(engine, "", "diverged", "theirs");
+    nacos::insert_config(engine, "", "of-2", "two");
+    nacos::insert_config(engine, "public", "of-3", "three");
 
     let before = engine.dump();
     assert!(before.contains("from a dump"), "{before}");
@@ -57,11 +57,11 @@ pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
 }
 
 pub fn a_deletion_by_nacos_2_is_served_without_a_write(engine: &mut Engine) {
-    let mut node = node(engine, &[]);
+    let mut node = start_node(engine, &[]);
     let names = ["deleted", "published", "restored"];
     names.iter().for_each(|name| publish_ok(&node, name, "ours"));
     assert_eq!(status_code(&node), Some(0));
-    names.iter().for_each(|name| nacos::remove(engine, "", name));
+    names.iter().for_each(|name| nacos::delete_config(engine, "", name));
     for name in names {
         wait_for_content(&node, name, None);
     }
@@ -75,7 +75,7 @@ pub fn a_deletion_by_nacos_2_is_served_without_a_write(engine: &mut Engine) {
 
     remove(&node, "deleted");
     publish_ok(&node, "published", "again");
-    insert(engine, "''", "restored", "'ours'");
+    insert_row(engine, "''", "restored", "'ours'");
     wait_for_content(&node, "restored", Some("ours"));
     let rows = engine.sql("SELECT content FROM config_info ORDER BY content");
     assert_eq!(rows, ["again", "again", "ours", "ours"]);
@@ -85,23 +85,23 @@ pub fn a_deletion_by_nacos_2_is_served_without_a_write(engine: &mut Engine) {
 }
 
 pub fn a_restored_row_survives_a_restart(engine: &mut Engine) {
-    insert(engine, "''", "c", "'precious'");
-    let (mut node, other) = (node(engine, &[]), node(engine, &[]));
+    insert_row(engine, "''", "c", "'precious'");
+    let (mut node, other) = (start_node(engine, &[]), start_node(engine, &[]));
     remove(&node, "c");
-    insert(engine, "''", "c", "'restored'");
+    insert_row(engine, "''", "c", "'restored'");
     wait_for_content(&node, "c", Some("restored"));
     wait_for_content(&other, "c", Some("restored"));
     node.terminate();
     node.start_again();
     assert_eq!(read_config(&node, "c").as_deref(), Some("restored"));
     // Removing a duplicate row must not delete the config, despite an old deletion in history.
-    nacos::remove(engine, "", "c");
+    nacos::delete_config(engine, "", "c");
     for _ in 0..2 {
         wait_for_poll(engine, &node);
         wait_for_poll(engine, &other);
     }
-    insert(engine, "'public'", "c", "'again'");
-    insert(engine, "''", "c", "'again'");
+    insert_row(engine, "'public'", "c", "'again'");
+    insert_row(engine, "''", "c", "'again'");
     wait_for_poll(engine, &node);
     engine.sql("DELETE FROM config_info WHERE tenant_id = ''");
     wait_for_poll(engine, &node);
@@ -110,7 +110,7 @@ pub fn a_restored_row_survives_a_restart(engine: &mut Engine) {
 }
 
 pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
-    let mut node = node(engine, &[]);
+    let mut node = start_node(engine, &[]);
     let mut names = Vec::new();
     let columns = ["", ", md5 = md5('edited')", ", md5 = md5('edited'), gmt_modified = NOW()"];
     for tenant in ["", "public"] {
@@ -147,7 +147,7 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
     let details = "/nacos/v1/cs/configs?show=all&dataId=c0&group=g";
     until("the type is served", || call(&node, "GET", details, "").json()["type"] == "yaml");
 
-    // Different edits of both rows are reported, and a publish keeps both in history.
+    // Conflicting edits of a config's two rows are reported; a publish keeps both in history.
     engine.sql("UPDATE config_info SET content = CONCAT('in-', tenant_id) WHERE data_id = 'c1'");
     until("the conflict is named", || status(&node).contains("conflicting rows"));
     publish_ok(&node, "c1", "resolved");
@@ -156,16 +156,16 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
     assert_eq!(engine.sql(kept), ["in-", "in-public"]);
 }
 
-pub fn invalid_rows_are_named_and_affect_no_others(engine: &mut Engine) {
+pub fn invalid_rows_are_reported_and_affect_no_others(engine: &mut Engine) {
     if engine.kind() == Kind::PostgreSql {
         let unchecked = "DROP DATABASE nacos; \
                          CREATE DATABASE nacos OWNER nacos ENCODING 'SQL_ASCII' TEMPLATE template0";
         engine.try_sql(unchecked).expect("make a database that accepts any bytes");
         engine.create_tables();
     }
-    insert(engine, "NULL", "no-tenant", "'x'");
-    insert(engine, "'public'", "good", "'fine'");
-    insert(engine, "'public'", "odd-time", "'timeless'");
+    insert_row(engine, "NULL", "no-tenant", "'x'");
+    insert_row(engine, "'public'", "good", "'fine'");
+    insert_row(engine, "'public'", "odd-time", "'timeless'");
     engine.sql(
         "INSERT INTO config_info_gray (data_id, group_id, tenant_id, content, gray_name, \
          gray_rule) VALUES ('good', 'g', 'public', 'x', 'broken', 'not json'); \
@@ -174,18 +174,18 @@ pub fn invalid_rows_are_named_and_affect_no_others(engine: &mut Engine) {
     let problems = ["\"no-tenant\"", "invalid UTF-8", "gray release \"broken\"", "role \"ops\""];
     if engine.kind() == Kind::PostgreSql {
         engine.sql("UPDATE config_info SET gmt_modified = 'infinity' WHERE data_id = 'odd-time'");
-        insert(engine, "'public'", "binary", "E'a\\xff'");
+        insert_row(engine, "'public'", "binary", "E'a\\xff'");
     } else {
         engine.sql(
             "SET sql_mode = ''; \
              UPDATE config_info SET gmt_modified = 0 WHERE data_id = 'odd-time'; \
              ALTER TABLE config_info MODIFY content longblob NOT NULL",
         );
-        insert(engine, "'public'", "binary", "x'61ff'");
-        insert(engine, "'public'", "large", "REPEAT('x', 2000000)");
+        insert_row(engine, "'public'", "binary", "x'61ff'");
+        insert_row(engine, "'public'", "large", "REPEAT('x', 2000000)");
         engine.try_sql("SET GLOBAL max_allowed_packet = 1048576").expect("lower the limit");
     }
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     assert_eq!(read_config(&node, "good").as_deref(), Some("fine"));
     assert_eq!(read_config(&node, "odd-time").as_deref(), Some("timeless"));
     let report = status(&node);
@@ -209,7 +209,7 @@ pub fn invalid_rows_are_named_and_affect_no_others(engine: &mut Engine) {
 }
 
 pub fn a_restore_does_not_delete_configs_from_clients(engine: &mut Engine) {
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     for number in 0..12 {
         publish_ok(&node, &format!("c{number}"), "dumped");
     }
@@ -229,7 +229,7 @@ pub fn a_restore_does_not_delete_configs_from_clients(engine: &mut Engine) {
         publish_with(&node, "betaIps: 127.0.0.1", "dataId=c1&content=gray").text() == "true"
     });
     // After the restore, the history table reuses IDs that the node has already seen.
-    nacos::remove(engine, "", "c2");
+    nacos::delete_config(engine, "", "c2");
     wait_for_content(&node, "c2", None);
     remove(&node, "c2");
     until("no problem is left", || !status(&node).contains("PROBLEMS"));

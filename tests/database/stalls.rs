@@ -13,18 +13,18 @@ const LOCK_ROW: &str = "BEGIN; UPDATE config_info SET app_name = 'x' \
     WHERE data_id = 'locked' AND group_id = 'g' AND tenant_id = 'public'";
 
 pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
-    let long_timeout = node(engine, &[&engine.url(&engine.socket_timeout(600))]);
-    let short_timeout = node(engine, &[&engine.url(&engine.socket_timeout(3))]);
+    let long_timeout = start_node(engine, &[&engine.url(&engine.socket_timeout(600))]);
+    let short_timeout = start_node(engine, &[&engine.url(&engine.socket_timeout(3))]);
     publish_ok(&long_timeout, "locked", "before");
     thread::scope(|scope| {
         let lock = engine.open_session(LOCK_ROW);
         let waiting = scope.spawn(|| publish_ok(&long_timeout, "locked", "after"));
-        // This write takes its whole timeout, so the other write is blocked by the time it returns.
+        // By the time this write times out, the other one is waiting for the lock too.
         let rejected = publish(&short_timeout, "locked", "never", "");
         assert_eq!(rejected.status, 503, "{}", rejected.text());
         publish_ok(&long_timeout, "other", "ours");
-        nacos::add(engine, "dev", "unrelated", "x");
-        nacos::update(engine, "public", "other", "theirs");
+        nacos::insert_config(engine, "dev", "unrelated", "x");
+        nacos::update_config(engine, "public", "other", "theirs");
         wait_for_content(&long_timeout, "other", Some("theirs"));
         assert!(!waiting.is_finished());
         drop(lock);
@@ -37,7 +37,7 @@ pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
 }
 
 pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
-    let node = node(engine, &[&engine.url(&engine.socket_timeout(3))]);
+    let node = start_node(engine, &[&engine.url(&engine.socket_timeout(3))]);
     publish_ok(&node, "c", "one");
     let lock = |table: &str| match engine.kind() {
         Kind::MariaDb => engine.open_session(&format!("LOCK TABLES {table} WRITE")),
@@ -62,16 +62,16 @@ pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
     until("the report ends", || !status(&node).contains("is locked"));
 }
 
-pub fn an_sql_edit_moves_no_listener_backwards(engine: &mut Engine) {
-    nacos::add(engine, "", "c0", "old");
-    nacos::add(engine, "", "c1", "old");
+pub fn sql_edit_never_sends_listeners_older_content(engine: &mut Engine) {
+    nacos::insert_config(engine, "", "c0", "old");
+    nacos::insert_config(engine, "", "c1", "old");
     // With 2,025 more rows, a pass over the table takes three polls.
     engine.sql(
         "INSERT INTO config_info (data_id, group_id, tenant_id, content) \
          WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 45) \
          SELECT CONCAT(a.i, '-', b.i), 'g', 'dev', 'x' FROM n a, n b",
     );
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     // Simulate a client that has seen each edit on another node. The stale MD5 of `c1` makes the
     // node respond immediately.
     let listen = |md5: &str| {
@@ -94,21 +94,21 @@ pub fn an_sql_edit_moves_no_listener_backwards(engine: &mut Engine) {
 
 pub fn a_stalled_database_times_out_and_recovers(engine: &mut Engine) {
     let relay = Relay::start(engine, None);
-    let node = node(engine, &[&relay.url(engine, &engine.socket_timeout(2))]);
+    let node = start_node(engine, &[&relay.url(engine, &engine.socket_timeout(2))]);
     until("a write is accepted", || publish(&node, "c", "one", "").text() == "true");
     relay.stall(true);
     assert_eq!(publish(&node, "c", "never", "").status, 503);
     until("the timeout is reported", || status(&node).contains("within socketTimeout"));
     assert_eq!(read_config(&node, "c").as_deref(), Some("one"));
-    nacos::add(engine, "public", "meanwhile", "x");
+    nacos::insert_config(engine, "public", "meanwhile", "x");
     relay.stall(false);
     wait_for_content(&node, "meanwhile", Some("x"));
     assert_eq!(engine.sql("SELECT DISTINCT content FROM config_info WHERE data_id = 'c'"), ["one"]);
     until("writes are accepted again", || publish(&node, "c", "two", "").text() == "true");
 }
 
-pub fn logins_work_after_a_late_database(engine: &mut Engine) {
-    let mut node = node(engine, &["nacos.core.auth.enabled=true"]);
+pub fn logins_work_after_a_slow_database_start(engine: &mut Engine) {
+    let mut node = start_node(engine, &["nacos.core.auth.enabled=true"]);
     assert_eq!(call(&node, "POST", "/nacos/v3/auth/user/admin", "password=secret-1").status, 200);
     let token = login(&node, "nacos", "secret-1").json()["accessToken"].clone();
     node.terminate();
@@ -129,7 +129,7 @@ fn read_only_variable_is_understood_as_an_enum() {
     crate::database::with_tables(Kind::MariaDb, |engine| {
         for (word, status) in [("'OFF'             ", 200), ("'NO_LOCK_NO_ADMIN'", 503)] {
             let relay = Relay::start(engine, Some(("@@global.read_only", word)));
-            let node = node(engine, &[&relay.url(engine, "useSSL=false")]);
+            let node = start_node(engine, &[&relay.url(engine, "useSSL=false")]);
             assert_eq!(publish(&node, "c", "one", "").status, status, "{word}");
         }
     });

@@ -26,7 +26,7 @@ pub fn startup_keeps_one_copy_of_large_contents(engine: &mut Engine) {
         )
     };
     engine.sql(&(0..ROWS).map(insert).collect::<String>());
-    let node = node(engine, &[]);
+    let node = start_node(engine, &[]);
     assert_eq!(read_config(&node, "c7").map(|text| text.len() as u64), Some(CONTENT_BYTES));
     let (peak, contents) = (node.peak_bytes(), ROWS * CONTENT_BYTES);
     eprintln!("{contents} bytes of contents, at most {peak} resident");
@@ -41,7 +41,7 @@ pub fn every_address_of_the_host_is_tried(engine: &mut Engine) {
     let settings: Vec<_> =
         engine.settings().iter().map(|it| it.replace("127.0.0.1", "database")).collect();
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let mut node = Server::spawn_as(binary, free_port(), &arguments);
+    let mut node = Server::spawn_with_binary(binary, free_port(), &arguments);
     node.wait();
     publish_ok(&node, "key", "value");
 }
@@ -68,7 +68,7 @@ pub fn failed_startup_logs_the_cause(engine: &mut Engine) {
 }
 
 pub fn a_panic_in_the_client_only_drops_the_connection(engine: &mut Engine) {
-    let node = node_with_variable(engine, ("NACRE_FAILPOINT_PANIC", "database"));
+    let node = start_node_with_env(engine, ("NACRE_FAILPOINT_PANIC", "database"));
     assert!(node.log_tail().contains("internal error in database"), "{}", node.log_tail());
     publish_ok(&node, "c", "one");
 }

@@ -7,14 +7,14 @@ use nacre_testkit::server::{Directory, Server};
 pub use nacre_testkit::wait::{WAIT, until};
 use std::time::Duration;
 
-pub fn node(engine: &Engine, more: &[&str]) -> Server {
+pub fn start_node(engine: &Engine, more: &[&str]) -> Server {
     let settings = engine.settings();
     let mut arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     arguments.extend(more.iter().flat_map(|setting| ["-D", setting]));
     Server::start_with(&arguments)
 }
 
-pub fn node_with_variable(engine: &Engine, variable: (&str, &str)) -> Server {
+pub fn start_node_with_env(engine: &Engine, variable: (&str, &str)) -> Server {
     let settings = engine.settings();
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     Server::start_in(Directory::new("node"), &arguments, &[variable])

@@ -6,11 +6,11 @@ use nacre_testkit::database::Kind;
 use std::time::UNIX_EPOCH;
 
 #[test]
-fn writes_are_in_the_time_zone_of_the_url() {
+fn timestamps_are_written_in_the_time_zone_of_the_jdbc_url() {
     crate::database::with_tables(Kind::MariaDb, |engine| {
         engine.try_sql("SET GLOBAL time_zone = '+00:00'").expect("set the server's zone");
         let shanghai = || engine.sql("SELECT UTC_TIMESTAMP(3) + INTERVAL 8 HOUR").remove(0);
-        let node = node(engine, &[&engine.url("serverTimezone=Asia/Shanghai")]);
+        let node = start_node(engine, &[&engine.url("serverTimezone=Asia/Shanghai")]);
         assert!(node.log_tail().contains("serverTimezone is ahead"), "{}", node.log_tail());
         let last_poll = shanghai();
         publish_ok(&node, "c", "one");
@@ -39,7 +39,7 @@ fn a_wrong_clock_is_reported() {
     crate::database::with_tables(Kind::MariaDb, |engine| {
         let behind = "SET GLOBAL init_connect = 'SET timestamp = UNIX_TIMESTAMP() - 7200'";
         engine.try_sql(behind).expect("set the clock of new sessions");
-        let node = node(engine, &[]);
+        let node = start_node(engine, &[]);
         assert!(status(&node).contains("clock is more than 10 s behind"), "{}", status(&node));
         publish_ok(&node, "c", "one");
     });

@@ -30,9 +30,9 @@ fn cancellations_at_a_low_rate_are_allowed() {
     let mut wire = TestConnection::new();
     for number in 0..20_000u32 {
         wire.now_ms += 20;
-        wire.send(unary(4 * number + 1, b"x"));
+        wire.send(unary_call(4 * number + 1, b"x"));
         wire.reply(4 * number + 1, b"y");
-        wire.send(unary(4 * number + 3, b"x"));
+        wire.send(unary_call(4 * number + 3, b"x"));
         wire.send(frame(RST_STREAM, 0, 4 * number + 3, &8u32.to_be_bytes()));
         wire.send(window_update(0, 100));
         wire.out.clear();
@@ -44,10 +44,10 @@ fn flood_of_stream_errors_closes_the_connection() {
     let provocations: [fn(u32) -> Vec<u8>; 6] = [
         |stream| [call(stream, "/unary"), window_update(stream, 0)].concat(),
         |stream| [call(stream, "/unary"), window_update(stream, 0x7fff_ffff)].concat(),
-        |stream| [unary(stream, b"x"), frame(DATA, 0, stream, b"more")].concat(),
+        |stream| [unary_call(stream, b"x"), frame(DATA, 0, stream, b"more")].concat(),
         |stream| [call(stream, "/unary"), frame(PRIORITY, 0, stream, &[0; 4])].concat(),
-        |stream| [unary(stream, b"x"), call(stream, "/unary")].concat(),
-        |stream| frame(HEADERS, END_HEADERS, stream, &block(&[(":method", "POST")])),
+        |stream| [unary_call(stream, b"x"), call(stream, "/unary")].concat(),
+        |stream| frame(HEADERS, END_HEADERS, stream, &header_block(&[(":method", "POST")])),
     ];
     for provoke in provocations {
         let mut wire = TestConnection::new();
@@ -64,7 +64,7 @@ fn flood_of_stream_errors_closes_the_connection() {
 #[test]
 fn provoked_reset_cancels_the_call_in_the_service() {
     let mut wire = TestConnection::new();
-    wire.send([unary(1, b"x"), frame(DATA, 0, 1, b"more")].concat());
+    wire.send([unary_call(1, b"x"), frame(DATA, 0, 1, b"more")].concat());
     assert_eq!(wire.take_events(), ["message 1 x", "reset 1"]);
 }
 
@@ -85,7 +85,7 @@ fn continuation_flood_closes_the_connection() {
 #[test]
 fn header_bomb_closes_the_connection() {
     let mut wire = TestConnection::new();
-    let mut bomb = block(&head_fields("/unary"));
+    let mut bomb = header_block(&head_fields("/unary"));
     hpack::encode::indexed_literal(&mut bomb, b"x", &[b'a'; 4_000]);
     bomb.extend([0xbe; 200]);
     let error = wire.try_send(frame(HEADERS, END_HEADERS, 1, &bomb)).unwrap_err();
@@ -95,7 +95,7 @@ fn header_bomb_closes_the_connection() {
 
 #[test]
 fn header_bomb_of_long_names_is_not_expanded() {
-    // 4,000 three-byte fields whose name is an entry of 4,000 bytes.
+    // Send 4,000 three-byte fields, each of which refers to a 4,000-byte name in the HPACK table.
     let mut wire = TestConnection::new();
     let mut bomb = Vec::new();
     hpack::encode::indexed_literal(&mut bomb, &[b'a'; 4_000], b"");
@@ -110,7 +110,7 @@ fn header_bomb_of_long_names_is_not_expanded() {
 #[test]
 fn one_byte_window_updates_close_the_connection() {
     let mut wire = TestConnection::new();
-    wire.send([setting(4, 0), call(1, "/bidi")].concat());
+    wire.send([settings_frame(4, 0), call(1, "/bidi")].concat());
     wire.push(1, &[7; 60_000]);
     let (accepted, closed) = wire.flood(|_| window_update(1, 1));
     assert_eq!((accepted, closed.reason), (10_000, Reason::IdleFrameFlood));
@@ -120,16 +120,16 @@ fn one_byte_window_updates_close_the_connection() {
 fn oversized_headers_get_431_and_keep_the_connection() {
     let mut wire = TestConnection::new();
     let long = "a".repeat(9_000);
-    wire.send(call_with(1, "/unary", &[("x", &long[..7_000])]));
-    wire.send(last_message(1, b"fits"));
-    let mut block = block(&head_fields("/unary"));
+    wire.send(call_headers_with(1, "/unary", &[("x", &long[..7_000])]));
+    wire.send(final_data_frame(1, b"fits"));
+    let mut block = header_block(&head_fields("/unary"));
     for _ in 0..2 {
-        block.extend(super::support::block(&[("x", &long[..8_100])]));
+        block.extend(super::support::header_block(&[("x", &long[..8_100])]));
     }
     let (first, second) = block.split_at(10_000);
     wire.send([frame(HEADERS, 0, 3, first), frame(CONTINUATION, END_HEADERS, 3, second)].concat());
     assert_eq!(wire.take_frames(), ["HEADERS 3 end :status=431", "RST_STREAM 3 NO_ERROR"]);
-    wire.send(unary(5, b"goes on"));
+    wire.send(unary_call(5, b"goes on"));
     assert_eq!(wire.take_events(), ["message 1 fits", "message 5 goes on"]);
     assert_eq!(wire.codec.http2.counters.header_lists_too_large, 1);
 }
@@ -144,7 +144,7 @@ fn table_size_update_flood_is_a_compression_error() {
 
 #[test]
 fn ping_and_settings_floods_close_the_connection() {
-    for flood in [frame(PING, 0, 0, &[7; 8]), frame(SETTINGS, 0, 0, &[]), setting(4, 1)] {
+    for flood in [frame(PING, 0, 0, &[7; 8]), frame(SETTINGS, 0, 0, &[]), settings_frame(4, 1)] {
         let mut wire = TestConnection::new();
         let (accepted, closed) = wire.flood(|_| flood.clone());
         assert!((900..1_100).contains(&accepted), "{accepted}");
@@ -167,11 +167,11 @@ fn one_ping_per_push_is_allowed() {
 }
 
 #[test]
-fn unread_acknowledgements_close_the_connection() {
+fn unread_ping_acks_close_the_connection() {
     let mut wire = TestConnection::new();
     let mut reason = None;
     for number in 0..1_000_000u64 {
-        // Slow enough not to exhaust the budget for PING.
+        // Send slowly enough to stay within the PING rate limit.
         wire.now_ms += 20;
         if let Err(closed) = wire.try_send(frame(PING, 0, 0, &number.to_be_bytes())) {
             reason = Some(closed.reason);
@@ -185,7 +185,7 @@ fn unread_acknowledgements_close_the_connection() {
 #[test]
 fn unread_error_responses_close_the_connection() {
     let mut wire = TestConnection::new();
-    let fields = block(&head_fields("/nowhere"));
+    let fields = header_block(&head_fields("/nowhere"));
     let request = |stream| frame(HEADERS, END_HEADERS | END_STREAM, stream, &fields);
     let (accepted, closed) = wire.flood(|number| request(2 * number + 1));
     assert_eq!(closed.reason, Reason::Unread);
@@ -236,12 +236,12 @@ fn more_streams_than_allowed_are_refused_and_counted() {
         wire.send(call(2 * number + 1, "/unary"));
     }
     assert!(wire.take_frames().is_empty());
-    wire.send([call(513, "/unary"), last_message(513, b"refused")].concat());
+    wire.send([call(513, "/unary"), final_data_frame(513, b"refused")].concat());
     assert_eq!(wire.take_frames(), ["RST_STREAM 513 REFUSED_STREAM"]);
-    wire.send(last_message(1, b"x"));
+    wire.send(final_data_frame(1, b"x"));
     wire.reply(1, b"y");
     wire.take_frames();
-    wire.send(unary(515, b"room again"));
+    wire.send(unary_call(515, b"room again"));
     assert_eq!(wire.take_events(), ["message 1 x", "message 515 room again"]);
     assert_eq!(wire.codec.http2.counters.streams_refused, 1);
     let (accepted, closed) = wire.flood(|number| call(517 + 2 * number, "/unary"));
@@ -251,7 +251,7 @@ fn more_streams_than_allowed_are_refused_and_counted() {
 
 #[test]
 fn interned_header_limit_rejects_only_new_strings() {
-    let mut limits = limits();
+    let mut limits = test_limits();
     limits.http2.atom_bytes_max = 3_000;
     let mut wire = TestConnection::with_limits(limits);
     let indexed = |fields: &[(&str, &str)]| {
@@ -262,7 +262,7 @@ fn interned_header_limit_rejects_only_new_strings() {
         block
     };
     let good = indexed(&head_fields("/unary"));
-    wire.send([frame(HEADERS, END_HEADERS, 1, &good), last_message(1, b"x")].concat());
+    wire.send([frame(HEADERS, END_HEADERS, 1, &good), final_data_frame(1, b"x")].concat());
     let long = "a".repeat(3_000);
     let bad = [good.clone(), indexed(&[("x", &long)])].concat();
     let error = wire.try_send(frame(HEADERS, END_HEADERS, 3, &bad)).unwrap_err();
@@ -272,7 +272,7 @@ fn interned_header_limit_rejects_only_new_strings() {
         PREFACE,
         &frame(SETTINGS, 0, 0, &[]),
         &frame(HEADERS, END_HEADERS, 1, &good),
-        &last_message(1, b"known texts cost nothing"),
+        &final_data_frame(1, b"known texts cost nothing"),
     ]
     .concat();
     let TestConnection { codec, out, service, now_ms, .. } = &mut wire;
@@ -284,24 +284,24 @@ fn interned_header_limit_rejects_only_new_strings() {
 #[test]
 fn missing_preface_times_out() {
     for sent in [&b""[..], &PREFACE[..10], PREFACE] {
-        let mut wire = TestConnection::before_preface(limits());
+        let mut wire = TestConnection::before_preface(test_limits());
         wire.send(sent);
         assert_eq!(wire.connection.next_check(&wire.codec), Some(wire.now_ms + 5_000));
         wire.now_ms += 4_999;
-        wire.check().unwrap();
+        wire.check_timeouts().unwrap();
         wire.now_ms += 1;
-        assert_eq!(wire.check().unwrap_err().reason, Reason::PrefaceTimeout);
+        assert_eq!(wire.check_timeouts().unwrap_err().reason, Reason::PrefaceTimeout);
     }
 }
 
 #[test]
 fn unacknowledged_settings_time_out() {
-    let mut wire = TestConnection::before_preface(limits());
+    let mut wire = TestConnection::before_preface(test_limits());
     wire.send([PREFACE, &frame(SETTINGS, 0, 0, &[])].concat());
     wire.now_ms += 14_999;
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     wire.now_ms += 1;
-    assert_eq!(wire.check().unwrap_err().reason, Reason::SettingsTimeout);
+    assert_eq!(wire.check_timeouts().unwrap_err().reason, Reason::SettingsTimeout);
     assert_eq!(wire.take_frames().pop().unwrap(), "GOAWAY 0 SETTINGS_TIMEOUT settings_timeout");
 }
 
@@ -318,7 +318,7 @@ fn incomplete_frames_and_header_blocks_time_out() {
         wire.send(start);
         assert_eq!(wire.connection.next_check(&wire.codec), Some(wire.now_ms + 10_000));
         wire.now_ms += 10_000;
-        assert_eq!(wire.check().unwrap_err().reason, Reason::FrameTimeout);
+        assert_eq!(wire.check_timeouts().unwrap_err().reason, Reason::FrameTimeout);
     }
 }
 
@@ -329,23 +329,23 @@ fn continuation_frames_do_not_extend_the_timeout() {
     for _ in 0..9 {
         wire.now_ms += 1_000;
         wire.send(frame(CONTINUATION, 0, 1, b"\x86"));
-        wire.check().unwrap();
+        wire.check_timeouts().unwrap();
     }
     wire.now_ms += 1_000;
-    assert_eq!(wire.check().unwrap_err().reason, Reason::FrameTimeout);
+    assert_eq!(wire.check_timeouts().unwrap_err().reason, Reason::FrameTimeout);
 }
 
 #[test]
 fn steady_upload_with_partial_frames_does_not_time_out() {
     let mut wire = TestConnection::new();
     wire.send(call(1, "/bidi"));
-    let bytes = frame(DATA, 0, 1, &message(&[7; 16_000]));
+    let bytes = frame(DATA, 0, 1, &grpc_message(&[7; 16_000]));
     let stream = bytes.repeat(40);
     wire.send(&stream[..100]);
     for chunk in stream[100..].chunks(bytes.len()) {
         wire.now_ms += 3_000;
         wire.send(chunk);
-        wire.check().unwrap();
+        wire.check_timeouts().unwrap();
     }
 }
 
@@ -353,13 +353,13 @@ fn steady_upload_with_partial_frames_does_not_time_out() {
 fn idle_connection_is_pinged_and_then_closed() {
     let mut wire = TestConnection::new();
     wire.now_ms = wire.connection.next_check(&wire.codec).unwrap();
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     assert_eq!(wire.take_frames(), ["PING nacrekpa"]);
     wire.now_ms = wire.connection.next_check(&wire.codec).unwrap();
     wire.send(frame(PING, ACK, 0, b"nacrekpa"));
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     wire.now_ms = wire.connection.next_check(&wire.codec).unwrap();
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     wire.now_ms += 20_000;
-    assert_eq!(wire.check().unwrap_err().reason, Reason::KeepAlive);
+    assert_eq!(wire.check_timeouts().unwrap_err().reason, Reason::KeepAlive);
 }

@@ -8,16 +8,16 @@ const OK_HEAD: &str = ":status=200 content-type=application/grpc grpc-encoding=i
 
 #[test]
 fn server_sends_settings_first_and_acks_client_settings() {
-    let mut wire = TestConnection::before_preface(limits());
+    let mut wire = TestConnection::before_preface(test_limits());
     assert_eq!(wire.take_frames(), ["SETTINGS", "WINDOW_UPDATE 0 983041"]);
-    wire.send([PREFACE, &setting(4, 100)].concat());
+    wire.send([PREFACE, &settings_frame(4, 100)].concat());
     assert_eq!(wire.take_frames(), ["SETTINGS ack"]);
 }
 
 #[test]
 fn unary_call_gets_headers_data_and_trailers() {
     let mut wire = TestConnection::new();
-    wire.send(unary(1, b"hello"));
+    wire.send(unary_call(1, b"hello"));
     assert_eq!(wire.take_events(), ["message 1 hello"]);
     assert_eq!(wire.reply(1, b"good day"), Outcome::Written);
     let frames = wire.take_frames();
@@ -37,7 +37,7 @@ fn unary_call_gets_headers_data_and_trailers() {
 fn later_responses_use_indexed_headers_and_trailers() {
     let mut wire = TestConnection::new();
     for stream in [1, 3, 5] {
-        wire.send(unary(stream, b""));
+        wire.send(unary_call(stream, b""));
         wire.reply(stream, b"");
     }
     let sizes: Vec<usize> = {
@@ -55,9 +55,9 @@ fn later_responses_use_indexed_headers_and_trailers() {
 #[test]
 fn responses_skip_hpack_indexing_if_peer_table_is_too_small() {
     let mut wire = TestConnection::new();
-    wire.send(setting(1, 100));
+    wire.send(settings_frame(1, 100));
     for stream in [1, 3] {
-        wire.send(unary(stream, b"x"));
+        wire.send(unary_call(stream, b"x"));
         wire.reply(stream, b"y");
         let frames = wire.take_frames();
         assert!(frames.contains(&format!("HEADERS {stream} {OK_HEAD}")));
@@ -68,7 +68,7 @@ fn responses_skip_hpack_indexing_if_peer_table_is_too_small() {
 #[test]
 fn empty_data_frame_can_end_a_request() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/unary"), frame(DATA, 0, 1, &message(b"hello"))].concat());
+    wire.send([call(1, "/unary"), frame(DATA, 0, 1, &grpc_message(b"hello"))].concat());
     assert!(wire.take_events().is_empty());
     let progress = wire.send([]);
     assert!(progress.incomplete);
@@ -80,7 +80,8 @@ fn empty_data_frame_can_end_a_request() {
 #[test]
 fn request_is_assembled_from_single_bytes() {
     let mut wire = TestConnection::new();
-    let parts = [unary(1, b"slow"), call(3, "/bidi"), frame(DATA, 0, 3, &message(b"too"))];
+    let parts =
+        [unary_call(1, b"slow"), call(3, "/bidi"), frame(DATA, 0, 3, &grpc_message(b"too"))];
     for (number, part) in parts.iter().enumerate() {
         for (position, byte) in part.iter().enumerate() {
             // Part 1 is the HEADERS frame of a stream whose first message has not arrived yet.
@@ -96,7 +97,7 @@ fn bidi_stream_exchanges_messages_until_both_sides_end() {
     let mut wire = TestConnection::new();
     wire.send(call(1, "/bidi"));
     assert_eq!(wire.take_frames(), [format!("HEADERS 1 {OK_HEAD}")], "before there is a message");
-    let (one, two) = (message(b"one"), message(b"two"));
+    let (one, two) = (grpc_message(b"one"), grpc_message(b"two"));
     wire.send(frame(DATA, 0, 1, &[&one[..], &two[..3]].concat()));
     assert_eq!(wire.take_events(), ["message 1 one"]);
     wire.send(frame(DATA, 0, 1, &two[3..]));
@@ -116,7 +117,7 @@ fn stream_is_incomplete_until_its_first_message() {
     // Without TCP_NODELAY, a client sends the message only after our kernel acks the headers.
     let mut wire = TestConnection::new();
     assert!(wire.send(call(1, "/bidi")).incomplete);
-    assert!(!wire.send(frame(DATA, 0, 1, &message(b"setup"))).incomplete);
+    assert!(!wire.send(frame(DATA, 0, 1, &grpc_message(b"setup"))).incomplete);
     assert!(wire.send(call(3, "/bidi")).incomplete);
     assert!(!wire.send(frame(RST_STREAM, 0, 3, &8u32.to_be_bytes())).incomplete);
     assert!(!wire.send(frame(RST_STREAM, 0, 1, &8u32.to_be_bytes())).incomplete);
@@ -137,7 +138,7 @@ fn stream_without_responses_gets_headers_and_trailers() {
 #[test]
 fn unknown_method_is_unimplemented_and_keeps_the_connection() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/a/b"), last_message(1, b"x"), unary(3, b"y")].concat());
+    wire.send([call(1, "/a/b"), final_data_frame(1, b"x"), unary_call(3, b"y")].concat());
     assert_eq!(wire.take_events(), ["message 3 y"]);
     assert_eq!(
         wire.take_frames(),
@@ -158,7 +159,7 @@ fn non_grpc_requests_get_http_responses() {
             (":path", path),
             ("content-type", content_type),
         ];
-        frame(HEADERS, END_HEADERS | END_STREAM, stream, &block(&fields))
+        frame(HEADERS, END_HEADERS | END_STREAM, stream, &header_block(&fields))
     };
     wire.send(request(1, "POST", "/unary", "application/json"));
     wire.send(request(3, "PUT", "/unary", "application/grpc"));
@@ -200,7 +201,7 @@ fn oversized_message_is_rejected_by_its_length_prefix() {
     let credits = wire.take_frames();
     assert!(credits.iter().all(|line| line.starts_with("WINDOW_UPDATE")), "{credits:?}");
     assert!(credits.len() >= 2 * 762 * 16_384 / (1 << 20) - 2);
-    wire.send(unary(3, b"still here"));
+    wire.send(unary_call(3, b"still here"));
     assert_eq!(wire.take_events(), ["message 3 still here"]);
     assert_eq!(wire.codec.counters.messages_too_large, 1);
     assert_eq!(wire.connection.streams(), 1);
@@ -209,7 +210,7 @@ fn oversized_message_is_rejected_by_its_length_prefix() {
 #[test]
 fn message_of_maximum_size_is_accepted() {
     let mut wire = TestConnection::new();
-    let body = message(&vec![7; 10_485_760]);
+    let body = grpc_message(&vec![7; 10_485_760]);
     wire.send(call(1, "/unary"));
     for chunk in body.chunks(16_384) {
         wire.send(frame(DATA, 0, 1, chunk));
@@ -223,7 +224,7 @@ fn message_of_maximum_size_is_accepted() {
 #[test]
 fn buffered_requests_are_limited_per_connection_and_core() {
     for connection in [true, false] {
-        let mut limits = limits();
+        let mut limits = test_limits();
         let budget = match connection {
             true => &mut limits.connection_body_bytes_max,
             false => &mut limits.core_body_bytes_max,
@@ -244,15 +245,15 @@ fn buffered_requests_are_limited_per_connection_and_core() {
 
 #[test]
 fn invalid_message_framing_returns_internal() {
-    let bad_flag = [&[2][..], &message(b"x")[1..]].concat();
-    let compressed = [&[1][..], &message(b"x")[1..]].concat();
-    let two = [message(b"x"), message(b"y")].concat();
+    let bad_flag = [&[2][..], &grpc_message(b"x")[1..]].concat();
+    let compressed = [&[1][..], &grpc_message(b"x")[1..]].concat();
+    let two = [grpc_message(b"x"), grpc_message(b"y")].concat();
     let cases: [(&str, &[u8]); 5] = [
         ("flag", &bad_flag),
         ("no grpc-encoding", &compressed),
         ("more than one message", &two),
         ("no message", &[]),
-        ("ends inside", &message(b"xyz")[..7]),
+        ("ends inside", &grpc_message(b"xyz")[..7]),
     ];
     for (expected, body) in cases {
         let mut wire = TestConnection::new();
@@ -274,7 +275,7 @@ fn invalid_message_framing_returns_internal() {
 #[test]
 fn malformed_stream_is_reported_to_the_service_as_reset() {
     let mut wire = TestConnection::new();
-    let open = frame(DATA, 0, 1, &message(b"a"));
+    let open = frame(DATA, 0, 1, &grpc_message(b"a"));
     wire.send([call(1, "/bidi"), open, frame(DATA, 0, 1, &[9, 0, 0, 0, 0])].concat());
     assert_eq!(wire.take_events(), ["message 1 a", "reset 1"]);
     assert!(wire.take_frames()[1].contains("grpc-status=13"));
@@ -291,9 +292,9 @@ fn gzip(data: &[u8]) -> Vec<u8> {
 #[test]
 fn gzip_requests_are_inflated_within_the_message_limit() {
     let mut wire = TestConnection::new();
-    let encoded = |stream| call_with(stream, "/unary", &[("grpc-encoding", "gzip")]);
+    let encoded = |stream| call_headers_with(stream, "/unary", &[("grpc-encoding", "gzip")]);
     wire.send([encoded(1), frame(DATA, END_STREAM, 1, &gzip(b"squeezed"))].concat());
-    wire.send([encoded(3), frame(DATA, END_STREAM, 3, &message(b"not squeezed"))].concat());
+    wire.send([encoded(3), frame(DATA, END_STREAM, 3, &grpc_message(b"not squeezed"))].concat());
     wire.send([encoded(5), frame(DATA, 0, 5, &gzip(b"late end"))].concat());
     wire.send(frame(DATA, END_STREAM, 5, &[]));
     let expected = ["message 1 squeezed", "message 3 not squeezed", "message 5 late end"];
@@ -309,7 +310,7 @@ fn gzip_requests_are_inflated_within_the_message_limit() {
 #[test]
 fn unsupported_grpc_encoding_returns_unimplemented() {
     let mut wire = TestConnection::new();
-    wire.send(call_with(1, "/unary", &[("grpc-encoding", "zstd")]));
+    wire.send(call_headers_with(1, "/unary", &[("grpc-encoding", "zstd")]));
     let frames = wire.take_frames();
     assert!(frames[0].contains("grpc-accept-encoding=identity,gzip grpc-status=12"), "{frames:?}");
     assert_eq!(wire.codec.counters.encodings_unknown, 1);
@@ -318,17 +319,17 @@ fn unsupported_grpc_encoding_returns_unimplemented() {
 #[test]
 fn expired_call_ends_with_deadline_exceeded() {
     let mut wire = TestConnection::new();
-    wire.send(call_with(1, "/unary", &[("grpc-timeout", "500m")]));
-    wire.send(last_message(1, b"x"));
-    wire.send(call_with(3, "/unary", &[("grpc-timeout", "1S")]));
+    wire.send(call_headers_with(1, "/unary", &[("grpc-timeout", "500m")]));
+    wire.send(final_data_frame(1, b"x"));
+    wire.send(call_headers_with(3, "/unary", &[("grpc-timeout", "1S")]));
     wire.take_frames();
     let due = wire.connection.next_check(&wire.codec).unwrap();
     assert_eq!(due, wire.now_ms + 500);
     wire.now_ms = due - 1;
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     assert!(wire.take_frames().is_empty());
     wire.now_ms = due;
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     let frames = wire.take_frames();
     assert!(
         frames[0].starts_with("HEADERS 1 end") && frames[0].contains("grpc-status=4"),
@@ -339,7 +340,7 @@ fn expired_call_ends_with_deadline_exceeded() {
     assert_eq!(wire.reply(1, b"late"), Outcome::Gone);
     wire.now_ms = wire.connection.next_check(&wire.codec).unwrap();
     assert_eq!(wire.now_ms, due + 500);
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     let frames = wire.take_frames();
     assert!(
         frames[0].contains("grpc-status=4") && frames[1] == "RST_STREAM 3 CANCEL",
@@ -351,15 +352,15 @@ fn expired_call_ends_with_deadline_exceeded() {
 #[test]
 fn unfinished_request_times_out() {
     let mut wire = TestConnection::new();
-    wire.send(unary(1, b"x"));
+    wire.send(unary_call(1, b"x"));
     wire.reply(1, b"y");
-    wire.send([call(3, "/unary"), frame(DATA, 0, 3, &message(b"x"))].concat());
+    wire.send([call(3, "/unary"), frame(DATA, 0, 3, &grpc_message(b"x"))].concat());
     wire.send(call(5, "/nowhere"));
     wire.send(call(7, "/bidi"));
     wire.take_frames();
     wire.now_ms += 60_000;
     assert!(wire.connection.next_check(&wire.codec).unwrap() <= wire.now_ms);
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     let frames = wire.take_frames();
     assert!(frames[0].starts_with("HEADERS 3 end") && frames[0].contains("grpc-status=4"));
     assert_eq!(frames[1..], ["RST_STREAM 3 CANCEL", "RST_STREAM 5 CANCEL"]);
@@ -369,18 +370,18 @@ fn unfinished_request_times_out() {
 #[test]
 fn unfinished_stream_message_times_out() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/bidi"), frame(DATA, 0, 1, &message(b"a"))].concat());
+    wire.send([call(1, "/bidi"), frame(DATA, 0, 1, &grpc_message(b"a"))].concat());
     wire.now_ms += 100_000;
-    wire.check().unwrap();
-    wire.send(frame(DATA, 0, 1, &message(b"abc")[..6]));
+    wire.check_timeouts().unwrap();
+    wire.send(frame(DATA, 0, 1, &grpc_message(b"abc")[..6]));
     let due = wire.now_ms + 60_000;
     assert!(wire.connection.next_check(&wire.codec).unwrap() <= due);
     wire.now_ms = due - 1;
     wire.send(frame(DATA, 0, 1, b"b"));
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     assert_eq!((wire.codec.body_bytes(), wire.connection.streams()), (7, 1));
     wire.now_ms = due;
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     assert!(wire.take_frames().iter().any(|frame| frame.contains("grpc-status=4")));
     assert_eq!(wire.take_events(), ["message 1 a", "reset 1"]);
     assert_eq!((wire.codec.body_bytes(), wire.connection.streams()), (0, 0));
@@ -389,8 +390,8 @@ fn unfinished_stream_message_times_out() {
 #[test]
 fn cancelled_call_is_reported_to_the_service_as_reset() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/unary"), frame(DATA, 0, 1, &message(b"abc")[..6])].concat());
-    wire.send(unary(3, b"x"));
+    wire.send([call(1, "/unary"), frame(DATA, 0, 1, &grpc_message(b"abc")[..6])].concat());
+    wire.send(unary_call(3, b"x"));
     for stream in [1, 3] {
         wire.send(frame(RST_STREAM, 0, stream, &8u32.to_be_bytes()));
     }
@@ -402,12 +403,12 @@ fn cancelled_call_is_reported_to_the_service_as_reset() {
 #[test]
 fn goaway_completes_open_calls_and_refuses_new_ones() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/bidi"), unary(3, b"x"), call(5, "/unary")].concat());
+    wire.send([call(1, "/bidi"), unary_call(3, b"x"), call(5, "/unary")].concat());
     wire.take_frames();
     wire.connection.go_away("app_requested", &mut wire.out);
-    wire.send(unary(7, b"too late"));
+    wire.send(unary_call(7, b"too late"));
     assert_eq!(wire.reply(3, b"y"), Outcome::Written);
-    wire.send(last_message(5, b"z"));
+    wire.send(final_data_frame(5, b"z"));
     wire.reply(5, b"w");
     wire.connection.reset_bidi(&mut wire.codec, &mut wire.out);
     let frames = wire.take_frames();

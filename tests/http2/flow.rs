@@ -21,7 +21,7 @@ fn data_bytes(lines: &[String], stream: u32) -> Vec<String> {
 #[test]
 fn large_response_is_split_into_frames_and_waits_for_the_window() {
     let mut wire = TestConnection::new();
-    wire.send(unary(1, b"x"));
+    wire.send(unary_call(1, b"x"));
     let body = Bytes::from(vec![b'b'; 100_000]);
     assert_eq!(send_shared(&mut wire, 1, &body, true), Outcome::Queued);
     // A window of 65,535 bytes: three full frames and a remainder.
@@ -48,7 +48,7 @@ fn blocked_streams_are_served_round_robin() {
     let mut wire = TestConnection::new();
     let body = Bytes::from(vec![b'b'; 200_000]);
     for stream in [1, 3, 5] {
-        wire.send(unary(stream, b"x"));
+        wire.send(unary_call(stream, b"x"));
         send_shared(&mut wire, stream, &body, true);
     }
     wire.take_frames();
@@ -65,14 +65,14 @@ fn initial_window_change_can_make_stream_windows_negative() {
     let body = Bytes::from(vec![b'b'; 993]);
     assert_eq!(send_shared(&mut wire, 1, &body, false), Outcome::Written);
     wire.take_frames();
-    wire.send(setting(4, 500));
+    wire.send(settings_frame(4, 500));
     assert_eq!(send_shared(&mut wire, 1, &body, false), Outcome::Queued);
     assert_eq!(wire.take_frames(), ["SETTINGS ack"]);
     wire.send(window_update(1, 500));
     assert!(wire.take_frames().is_empty(), "from -500 to 0");
-    wire.send(setting(4, 600));
+    wire.send(settings_frame(4, 600));
     assert_eq!(wire.take_frames(), ["SETTINGS ack", "DATA 1 (100 bytes)"]);
-    wire.send(setting(4, 5_000));
+    wire.send(settings_frame(4, 5_000));
     assert_eq!(wire.take_frames(), ["SETTINGS ack", "DATA 1 (900 bytes)"]);
     assert_eq!(wire.connection.pending_bytes(), 0);
 }
@@ -80,7 +80,7 @@ fn initial_window_change_can_make_stream_windows_negative() {
 #[test]
 fn buffered_pushes_keep_their_order() {
     let mut wire = TestConnection::new();
-    wire.send([setting(4, 8), call(1, "/bidi")].concat());
+    wire.send([settings_frame(4, 8), call(1, "/bidi")].concat());
     assert_eq!(wire.push(1, b"first"), Outcome::Queued);
     assert_eq!(wire.push(1, b"second"), Outcome::Queued);
     wire.connection.finish(1, &mut wire.codec, &mut wire.out);
@@ -94,7 +94,7 @@ fn buffered_pushes_keep_their_order() {
 #[test]
 fn full_socket_blocks_data_despite_open_windows() {
     let mut wire = TestConnection::new();
-    wire.send([setting(4, 1 << 30), window_update(0, 1 << 30), call(1, "/bidi")].concat());
+    wire.send([settings_frame(4, 1 << 30), window_update(0, 1 << 30), call(1, "/bidi")].concat());
     wire.take_frames();
     let body = Bytes::from(vec![b'b'; 1 << 20]);
     assert_eq!(send_shared(&mut wire, 1, &body, false), Outcome::Queued);
@@ -117,7 +117,7 @@ fn full_socket_blocks_data_despite_open_windows() {
 #[test]
 fn exceeding_connection_or_core_buffer_closes_the_connection() {
     for connection in [true, false] {
-        let mut limits = limits();
+        let mut limits = test_limits();
         match connection {
             true => limits.http2.pending_bytes_max = 10_000,
             false => limits.http2.core_pending_bytes_max = 10_000,
@@ -128,7 +128,7 @@ fn exceeding_connection_or_core_buffer_closes_the_connection() {
 
 fn assert_closed_above_10_000_buffered_bytes(limits: nacre_transport::grpc::Limits) {
     let mut wire = TestConnection::with_limits(limits);
-    wire.send([setting(4, 0), call(1, "/bidi")].concat());
+    wire.send([settings_frame(4, 0), call(1, "/bidi")].concat());
     let body = || Bytes::from(vec![b'b'; 4_000]);
     assert_eq!(send_shared(&mut wire, 1, &body(), false), Outcome::Queued);
     assert_eq!(send_shared(&mut wire, 1, &body(), false), Outcome::Queued);
@@ -143,34 +143,34 @@ fn assert_closed_above_10_000_buffered_bytes(limits: nacre_transport::grpc::Limi
 #[test]
 fn stalled_output_times_out_and_progress_resets_the_timer() {
     let mut wire = TestConnection::new();
-    wire.send([setting(4, 0), call(1, "/bidi")].concat());
+    wire.send([settings_frame(4, 0), call(1, "/bidi")].concat());
     wire.push(1, b"never read");
     for _ in 0..3 {
         wire.now_ms += 29_999;
-        wire.check().unwrap();
+        wire.check_timeouts().unwrap();
         wire.send(window_update(1, 1));
     }
     wire.take_frames();
     let due = wire.connection.next_check(&wire.codec).unwrap();
     assert_eq!(due, wire.now_ms + 30_000);
     wire.now_ms = due;
-    assert_eq!(wire.check().unwrap_err().reason, Reason::TooSlow);
+    assert_eq!(wire.check_timeouts().unwrap_err().reason, Reason::TooSlow);
     assert_eq!(wire.take_frames(), ["GOAWAY 1 ENHANCE_YOUR_CALM too_slow"]);
 }
 
 #[test]
 fn an_unread_stream_is_reset_and_the_other_streams_continue() {
     let mut wire = TestConnection::new();
-    wire.send([setting(4, 0), call(1, "/bidi"), call(3, "/bidi")].concat());
+    wire.send([settings_frame(4, 0), call(1, "/bidi"), call(3, "/bidi")].concat());
     wire.push(1, b"never read");
     wire.take_frames();
     wire.take_events();
     wire.now_ms += 30_000;
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     assert_eq!(wire.take_frames(), ["RST_STREAM 1 ENHANCE_YOUR_CALM"]);
     assert_eq!(wire.take_events(), ["reset 1"]);
     wire.now_ms += 30_000;
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
 }
 
 #[test]
@@ -179,20 +179,20 @@ fn stalled_socket_is_closed_as_too_slow() {
     wire.codec.set_now(wire.now_ms);
     wire.connection.set_backlog(1_000, &mut wire.codec, &mut wire.out);
     wire.now_ms += 29_999;
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     wire.codec.set_now(wire.now_ms);
     wire.connection.set_backlog(999, &mut wire.codec, &mut wire.out);
     wire.now_ms += 29_999;
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
     wire.now_ms += 1;
-    assert_eq!(wire.check().unwrap_err().reason, Reason::TooSlow);
+    assert_eq!(wire.check_timeouts().unwrap_err().reason, Reason::TooSlow);
 }
 
 /// Other responses' HEADERS bypass an exhausted window, but must not reset the DATA stall timer.
 #[test]
-fn frames_without_flow_control_do_not_count_as_progress() {
+fn headers_frames_do_not_reset_the_data_stall_timer() {
     let mut wire = TestConnection::new();
-    wire.send([setting(4, 0), call(1, "/bidi")].concat());
+    wire.send([settings_frame(4, 0), call(1, "/bidi")].concat());
     wire.push(1, b"never read");
     wire.now_ms += 29_999;
     for bytes in [60, 0] {
@@ -200,13 +200,13 @@ fn frames_without_flow_control_do_not_count_as_progress() {
         wire.connection.set_backlog(bytes, &mut wire.codec, &mut wire.out);
     }
     wire.now_ms += 1;
-    assert_eq!(wire.check().unwrap_err().reason, Reason::TooSlow);
+    assert_eq!(wire.check_timeouts().unwrap_err().reason, Reason::TooSlow);
 }
 
 #[test]
 fn reset_stream_frees_its_buffered_output() {
     let mut wire = TestConnection::new();
-    wire.send([setting(4, 0), unary(1, b"x"), unary(3, b"y")].concat());
+    wire.send([settings_frame(4, 0), unary_call(1, b"x"), unary_call(3, b"y")].concat());
     let body = Bytes::from(vec![b'b'; 4_000]);
     send_shared(&mut wire, 1, &body, true);
     send_shared(&mut wire, 3, &body, true);
@@ -223,7 +223,7 @@ fn window_update_is_sent_at_half_the_window() {
     let mut wire = TestConnection::new();
     wire.send(call(1, "/bidi"));
     wire.take_frames();
-    let chunk = frame(DATA, 0, 1, &message(&[7; 16_379]));
+    let chunk = frame(DATA, 0, 1, &grpc_message(&[7; 16_379]));
     for _ in 0..31 {
         wire.send(&chunk);
     }
@@ -236,7 +236,7 @@ fn window_update_is_sent_at_half_the_window() {
 fn padding_counts_for_flow_control_and_is_stripped() {
     let mut wire = TestConnection::new();
     wire.send(call(1, "/unary"));
-    let body = [&[200][..], &message(b"padded"), &[0; 200]].concat();
+    let body = [&[200][..], &grpc_message(b"padded"), &[0; 200]].concat();
     let bytes = frame(DATA, PADDED | END_STREAM, 1, &body);
     for byte in &bytes {
         wire.send([*byte]);
@@ -260,11 +260,11 @@ fn padding_counts_for_flow_control_and_is_stripped() {
 #[test]
 fn cancelling_a_waiting_response_stops_the_progress_timer() {
     let mut wire = TestConnection::new();
-    wire.send([setting(4, 0), unary(1, b"x")].concat());
+    wire.send([settings_frame(4, 0), unary_call(1, b"x")].concat());
     assert_eq!(send_shared(&mut wire, 1, &Bytes::from_static(b"waits"), true), Outcome::Queued);
     wire.send(frame(RST_STREAM, 0, 1, &8u32.to_be_bytes()));
     wire.now_ms += 30_000;
-    wire.check().unwrap();
+    wire.check_timeouts().unwrap();
 }
 
 /// gRPC clients estimate the bandwidth with PINGs while they receive.

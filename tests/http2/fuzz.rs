@@ -50,11 +50,11 @@ fn random_frame(random: &mut SeededRng, open: &mut u32) -> Vec<u8> {
             *open += 2;
             let path = ["/unary", "/bidi", "/nowhere", "/health"][random.below(4)];
             let more = [("grpc-encoding", "gzip"), ("grpc-timeout", "1m"), ("content-length", "9")];
-            call_with(*open, path, &more[..random.below(6).saturating_sub(2)])
+            call_headers_with(*open, path, &more[..random.below(6).saturating_sub(2)])
         }
         4..=9 => {
             let bytes = random_bytes(random, 40);
-            let mut body = message(&bytes);
+            let mut body = grpc_message(&bytes);
             if random.below(6) == 0 && !body.is_empty() {
                 let at = random.below(body.len());
                 body[at] ^= 1 << random.below(8);
@@ -65,7 +65,7 @@ fn random_frame(random: &mut SeededRng, open: &mut u32) -> Vec<u8> {
         }
         10 => frame(DATA, END_STREAM, stream, &[]),
         11 => window_update(stream, random.below(100_000) as u32),
-        12 => setting(random.below(8) as u16, random.below(100_000) as u32),
+        12 => settings_frame(random.below(8) as u16, random.below(100_000) as u32),
         13 => frame(SETTINGS, ACK, 0, &[]),
         14 => frame(PING, random.below(2) as u8, 0, &[7; 8]),
         15 => frame(RST_STREAM, 0, stream, &8u32.to_be_bytes()),
@@ -73,7 +73,7 @@ fn random_frame(random: &mut SeededRng, open: &mut u32) -> Vec<u8> {
         17 => {
             let mut block = Vec::new();
             hpack::encode::indexed_literal(&mut block, b"x-a", &random_bytes(random, 50));
-            let fields = super::support::block(&head_fields("/unary"));
+            let fields = super::support::header_block(&head_fields("/unary"));
             *open += 2;
             let first = frame(HEADERS, 0, *open, &fields);
             [first, frame(CONTINUATION, END_HEADERS, *open, &block)].concat()
@@ -86,8 +86,9 @@ fn random_frame(random: &mut SeededRng, open: &mut u32) -> Vec<u8> {
 }
 
 /// Feeds chunks to a server. Returns its output, its service events and the close reason.
-fn serve(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Option<&'static str>) {
-    let mut small = Limits { connection_body_bytes_max: 200, message_bytes_max: 100, ..limits() };
+fn feed_chunks(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Option<&'static str>) {
+    let mut small =
+        Limits { connection_body_bytes_max: 200, message_bytes_max: 100, ..test_limits() };
     small.http2.pending_bytes_max = 10_000;
     small.http2.atom_bytes_max = 2_000;
     let mut codec = Codec::new(small);
@@ -139,8 +140,8 @@ fn split_randomly<'a>(bytes: &'a [u8], random: &mut SeededRng) -> Vec<&'a [u8]> 
 
 fn assert_independent_of_chunking(bytes: &[u8], random: &mut SeededRng) {
     let reply_seed = random.next();
-    let whole = serve(&[bytes], reply_seed);
-    let chunked = serve(&split_randomly(bytes, random), reply_seed);
+    let whole = feed_chunks(&[bytes], reply_seed);
+    let chunked = feed_chunks(&split_randomly(bytes, random), reply_seed);
     assert_eq!(Decoder::new().lines(&whole.0), Decoder::new().lines(&chunked.0));
     assert_eq!((whole.1, whole.2), (chunked.1, chunked.2));
 }
@@ -239,7 +240,7 @@ fn grpc_messages_survive_any_framing() {
         let mut expected = Vec::new();
         for _ in 0..random.below(6) {
             let bytes = random_bytes(random, 90);
-            body.extend(message(&bytes));
+            body.extend(grpc_message(&bytes));
             expected.push(bytes);
         }
         let mut wire = TestConnection::new();
@@ -258,7 +259,6 @@ fn grpc_messages_survive_any_framing() {
         let seen: Vec<Vec<u8>> = wire.service.messages.drain(..).map(|entry| entry.2).collect();
         assert_eq!(seen, expected);
         assert_eq!(wire.take_events().pop().unwrap(), "half-closed 1");
-        // Also send random bytes as a request body.
         let body = random_bytes(random, 60);
         wire.send([call(3, "/unary"), frame(DATA, END_STREAM, 3, &body)].concat());
         wire.reply(3, b"x");

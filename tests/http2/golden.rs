@@ -18,7 +18,7 @@ fn from_hex(hex: &str) -> Vec<u8> {
 type Frame = (u8, u8, u32, Vec<u8>);
 
 /// HEADERS and DATA frames, sorted by stream.
-fn frames(mut bytes: &[u8]) -> Vec<Frame> {
+fn parse_frames(mut bytes: &[u8]) -> Vec<Frame> {
     let mut all: Vec<Frame> = Vec::new();
     while !bytes.is_empty() {
         let length = u32::from_be_bytes([0, bytes[0], bytes[1], bytes[2]]) as usize;
@@ -44,7 +44,7 @@ fn frames(mut bytes: &[u8]) -> Vec<Frame> {
     frames
 }
 
-fn messages(mut payload: &[u8]) -> Vec<&[u8]> {
+fn split_messages(mut payload: &[u8]) -> Vec<&[u8]> {
     let mut messages = Vec::new();
     while !payload.is_empty() {
         let length = u32::from_be_bytes(payload[1..5].try_into().unwrap()) as usize;
@@ -58,7 +58,7 @@ fn messages(mut payload: &[u8]) -> Vec<&[u8]> {
 fn replay(capture: &str, chunk_size: usize) {
     let lines: Vec<(&str, Vec<u8>)> =
         capture.lines().map(|line| (&line[..1], from_hex(&line[2..]))).collect();
-    let mut codec = Codec::new(super::support::limits());
+    let mut codec = Codec::new(super::support::test_limits());
     let mut connection = Connection::new(0);
     let (mut out, mut service, mut expected) =
         (Vec::new(), RecordingService::default(), Vec::new());
@@ -79,7 +79,7 @@ fn replay(capture: &str, chunk_size: usize) {
         let stream = u32::from_be_bytes(frame[5..9].try_into().unwrap());
         let trailers = |next: &(&str, Vec<u8>)| next.0 == "S" && next.1[3..5] == [1, 5];
         let last = lines.get(position + 1).is_some_and(trailers);
-        for message in messages(&frame[9..]) {
+        for message in split_messages(&frame[9..]) {
             let message = Message::from_slice(message);
             let outcome = match last {
                 true => connection.reply(stream, message, &mut codec, &mut out),
@@ -90,7 +90,7 @@ fn replay(capture: &str, chunk_size: usize) {
     }
     assert!(sent > 10);
     assert_eq!(service.messages.len(), sent, "every message of the client arrived");
-    assert_eq!(frames(&out), frames(&expected));
+    assert_eq!(parse_frames(&out), parse_frames(&expected));
     connection.release(&mut codec);
 }
 

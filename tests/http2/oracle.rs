@@ -8,7 +8,7 @@ use nacre_transport::http2::hpack::{Block, encode};
 use nacre_transport::http2::{self, Event};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
-use super::support::{RecordingService, limits, message};
+use super::support::{RecordingService, grpc_message, test_limits};
 
 /// A small random number generator; a failed test prints its seed.
 pub struct SeededRng(pub u64);
@@ -79,14 +79,14 @@ async fn serve_headers(mut io: DuplexStream, responses: Vec<Fields>) -> Vec<Fiel
     seen
 }
 
-fn run(test: impl Future<Output = ()>) {
+fn block_on(test: impl Future<Output = ()>) {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(test);
 }
 
 #[test]
 fn headers_interoperate_with_h2_in_both_directions() {
     for seed in 0..20 {
-        run(async move {
+        block_on(async move {
             let mut random = SeededRng(seed);
             let sent: Vec<Fields> = (0..100).map(|_| random_fields(&mut random)).collect();
             let responses: Vec<Fields> = (0..100).map(|_| random_fields(&mut random)).collect();
@@ -134,7 +134,7 @@ fn headers_interoperate_with_h2_in_both_directions() {
 }
 
 async fn serve_echo(mut io: DuplexStream) {
-    let mut codec = Codec::new(limits());
+    let mut codec = Codec::new(test_limits());
     let mut connection = Connection::new(0);
     let (mut out, mut buffer, mut service) =
         (Vec::new(), vec![0; 16_384], RecordingService::default());
@@ -177,7 +177,7 @@ async fn echo_call(mut send: client::SendRequest<Bytes>, seed: u64) {
         .header("te", "trailers");
     send = send.ready().await.unwrap();
     let (response, mut stream) = send.send_request(request.body(()).unwrap(), false).unwrap();
-    let mut rest = Bytes::from(message(&body));
+    let mut rest = Bytes::from(grpc_message(&body));
     while !rest.is_empty() {
         stream.reserve_capacity(rest.len().min(1 + random.below(30_000)));
         let capacity =
@@ -192,7 +192,7 @@ async fn echo_call(mut send: client::SendRequest<Bytes>, seed: u64) {
         received.extend_from_slice(&chunk);
         response.flow_control().release_capacity(chunk.len()).unwrap();
     }
-    assert!(received == message(&body), "seed {seed}");
+    assert!(received == grpc_message(&body), "seed {seed}");
     let trailers = response.trailers().await.unwrap().unwrap();
     assert_eq!(trailers["grpc-status"], "0");
 }
@@ -200,7 +200,7 @@ async fn echo_call(mut send: client::SendRequest<Bytes>, seed: u64) {
 #[test]
 fn messages_survive_any_window_and_chunk_size() {
     for seed in 0..6u64 {
-        run(async move {
+        block_on(async move {
             let (near, far) = tokio::io::duplex(10_000);
             let client = async move {
                 let mut builder = client::Builder::new();

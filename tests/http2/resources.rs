@@ -1,6 +1,6 @@
 //! Memory of an idle connection.
 
-use super::support::{END_HEADERS, HEADERS, RecordingService, frame, last_message};
+use super::support::{END_HEADERS, HEADERS, RecordingService, final_data_frame, frame};
 use nacre_transport::grpc::{Codec, Connection, Kind, Message};
 use nacre_transport::http2::hpack::encode;
 
@@ -42,7 +42,7 @@ fn idle_connection_with_an_open_stream_stays_small() {
         include_str!("data/go-nacos-sdk-2.3.2.hex"),
     ];
     for capture in captures {
-        let mut codec = Codec::new(super::support::limits());
+        let mut codec = Codec::new(super::support::test_limits());
         let mut connection = replay(capture, &mut codec);
         assert_eq!(connection.streams(), 1);
         let total = size_of::<Connection>() + connection.heap_bytes();
@@ -64,12 +64,12 @@ fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
     let mut wire = super::support::TestConnection::new();
     let mut atom_count = 0;
     for number in 0..500u32 {
-        let mut block = super::support::block(&super::support::head_fields("/unary"));
+        let mut block = super::support::header_block(&super::support::head_fields("/unary"));
         let timeout = format!("{}u", 29_994_383 - number);
         encode::indexed_literal(&mut block, b"grpc-timeout", timeout.as_bytes());
         let stream = 2 * number + 1;
         wire.send(frame(HEADERS, END_HEADERS, stream, &block));
-        wire.send(last_message(stream, b"x"));
+        wire.send(final_data_frame(stream, b"x"));
         wire.reply(stream, b"y");
         atom_count = wire.codec.http2.atoms.len();
     }
@@ -78,7 +78,7 @@ fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
     let total = size_of::<Connection>() + wire.connection.heap_bytes();
     assert!(total <= IDLE_FULL_TABLE_BYTES_MAX, "{total}");
     // Refer to the oldest entry in the table: 77 entries of 12 + 9 + 32 bytes fit into 4,096.
-    let mut block = super::support::block(&super::support::head_fields("/unary"));
+    let mut block = super::support::header_block(&super::support::head_fields("/unary"));
     block.push(0x80 | 127);
     block.push(61 + 77 - 127);
     wire.send(frame(HEADERS, END_HEADERS, 2_001, &block));
@@ -94,7 +94,7 @@ fn memory_is_released_after_a_burst() {
     wire.connection.shrink();
     let before = wire.connection.heap_bytes();
     for stream in (3..400).step_by(2) {
-        wire.send(super::support::unary(stream, &[7; 1_000]));
+        wire.send(super::support::unary_call(stream, &[7; 1_000]));
     }
     for stream in (3..400).step_by(2) {
         wire.reply(stream, b"done");

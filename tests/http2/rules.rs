@@ -4,14 +4,14 @@ use super::support::*;
 use nacre_transport::grpc::Reason;
 
 fn headers_frame(stream: u32, fields: &[(&str, &str)]) -> Vec<u8> {
-    frame(HEADERS, END_HEADERS | END_STREAM, stream, &block(fields))
+    frame(HEADERS, END_HEADERS | END_STREAM, stream, &header_block(fields))
 }
 
 /// Sends `bytes` on a connection with an open bidirectional stream 1 and a complete unary request
 /// on stream 3. Returns the server's last frame.
 fn response_to(bytes: &[u8]) -> String {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/bidi"), unary(3, b"x")].concat());
+    wire.send([call(1, "/bidi"), unary_call(3, b"x")].concat());
     let _ = wire.try_send(bytes);
     wire.take_frames().pop().unwrap_or_default()
 }
@@ -38,9 +38,9 @@ fn connection_errors_send_goaway() {
         ("SETTINGS on a stream", frame(SETTINGS, 0, 1, &[]), "PROTOCOL_ERROR"),
         ("SETTINGS of 5 bytes", frame(SETTINGS, 0, 0, &[0; 5]), "FRAME_SIZE_ERROR"),
         ("SETTINGS ack with payload", frame(SETTINGS, ACK, 0, &[0; 6]), "FRAME_SIZE_ERROR"),
-        ("a window setting over 2^31-1", setting(4, 1 << 31), "FLOW_CONTROL_ERROR"),
-        ("a small frame size", setting(5, 16_383), "PROTOCOL_ERROR"),
-        ("ENABLE_PUSH 2", setting(2, 2), "PROTOCOL_ERROR"),
+        ("a window setting over 2^31-1", settings_frame(4, 1 << 31), "FLOW_CONTROL_ERROR"),
+        ("a small frame size", settings_frame(5, 16_383), "PROTOCOL_ERROR"),
+        ("ENABLE_PUSH 2", settings_frame(2, 2), "PROTOCOL_ERROR"),
         ("PUSH_PROMISE", frame(5, END_HEADERS, 1, &word(2)), "PROTOCOL_ERROR"),
         ("PING on a stream", frame(PING, 0, 1, &[0; 8]), "PROTOCOL_ERROR"),
         ("PING of 7 bytes", frame(PING, 0, 0, &[0; 7]), "FRAME_SIZE_ERROR"),
@@ -97,7 +97,7 @@ fn stream_errors_keep_the_connection_open() {
         ),
     ];
     for (name, bytes, expected) in cases {
-        let after = [&bytes[..], &unary(9, b"y")].concat();
+        let after = [&bytes[..], &unary_call(9, b"y")].concat();
         assert_eq!(response_to(&after), *expected, "{name}");
     }
 }
@@ -136,8 +136,8 @@ fn malformed_headers_reset_the_stream() {
 
 #[test]
 fn content_length_must_match_the_body() {
-    let head = call_with(5, "/unary", &[("content-length", "8")]);
-    let body = message(b"abc");
+    let head = call_headers_with(5, "/unary", &[("content-length", "8")]);
+    let body = grpc_message(b"abc");
     let good = [&head[..], &frame(DATA, 0, 5, &body[..4]), &frame(DATA, 1, 5, &body[4..])].concat();
     let mut wire = TestConnection::new();
     wire.send(&good);
@@ -146,15 +146,15 @@ fn content_length_must_match_the_body() {
         let bad = [&head[..], &frame(DATA, END_STREAM, 5, bytes)].concat();
         assert_eq!(response_to(&bad), "RST_STREAM 5 PROTOCOL_ERROR");
     }
-    let trailers = frame(HEADERS, END_HEADERS | END_STREAM, 5, &block(&[("a", "b")]));
+    let trailers = frame(HEADERS, END_HEADERS | END_STREAM, 5, &header_block(&[("a", "b")]));
     assert_eq!(response_to(&[&head[..], &trailers].concat()), "RST_STREAM 5 PROTOCOL_ERROR");
 }
 
 #[test]
 fn trailers_of_the_client_end_the_request() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/unary"), frame(DATA, 0, 1, &message(b"x"))].concat());
-    wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 1, &block(&[("a", "b")])));
+    wire.send([call(1, "/unary"), frame(DATA, 0, 1, &grpc_message(b"x"))].concat());
+    wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 1, &header_block(&[("a", "b")])));
     assert_eq!(wire.take_events(), ["message 1 x"]);
 }
 
@@ -162,7 +162,7 @@ fn trailers_of_the_client_end_the_request() {
 fn closed_stream_rejects_only_data_and_headers() {
     let response_after_close = |after: &[u8]| {
         let mut wire = TestConnection::new();
-        wire.send(unary(1, b"x"));
+        wire.send(unary_call(1, b"x"));
         wire.reply(1, b"y");
         wire.take_frames();
         let _ = wire.try_send(after);
@@ -182,8 +182,8 @@ fn in_flight_frames_for_a_reset_stream_are_dropped() {
     wire.send(window_update(1, 0));
     assert_eq!(wire.take_frames(), ["RST_STREAM 1 PROTOCOL_ERROR"]);
     assert_eq!(wire.take_events(), ["reset 1"]);
-    wire.send(frame(DATA, 0, 1, &message(b"x")));
-    wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 1, &block(&[("a", "b")])));
+    wire.send(frame(DATA, 0, 1, &grpc_message(b"x")));
+    wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 1, &header_block(&[("a", "b")])));
     assert!(wire.take_frames().is_empty() && wire.take_events().is_empty());
     assert_eq!(wire.codec.http2.counters.frames_late, 2);
 }
@@ -198,13 +198,13 @@ fn unknown_frames_and_flags_are_ignored() {
 #[test]
 fn fragmented_header_block_is_reassembled() {
     let mut wire = TestConnection::new();
-    let block = block(&head_fields("/unary"));
+    let block = header_block(&head_fields("/unary"));
     let mut bytes = frame(HEADERS, 0, 1, &block[..10]);
     for chunk in block[10..].chunks(7) {
         bytes.extend(frame(CONTINUATION, 0, 1, chunk));
     }
     bytes.extend(frame(CONTINUATION, END_HEADERS, 1, b""));
-    bytes.extend(last_message(1, b"pieces"));
+    bytes.extend(final_data_frame(1, b"pieces"));
     for chunk in bytes.chunks(5) {
         wire.send(chunk);
     }
@@ -214,7 +214,7 @@ fn fragmented_header_block_is_reassembled() {
 #[test]
 fn the_first_bytes_must_be_the_preface_and_settings() {
     let first = |bytes: &[u8]| {
-        let mut wire = TestConnection::before_preface(limits());
+        let mut wire = TestConnection::before_preface(test_limits());
         wire.take_frames();
         let reason = wire.try_send(bytes).unwrap_err().reason;
         assert!(wire.take_frames()[0].starts_with("GOAWAY 0 PROTOCOL_ERROR"));

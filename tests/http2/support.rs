@@ -34,7 +34,7 @@ pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 /// A header block of literals without indexing.
-pub fn block(fields: &[(&str, &str)]) -> Vec<u8> {
+pub fn header_block(fields: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     for (name, value) in fields {
         block.push(0);
@@ -57,31 +57,30 @@ pub fn head_fields(path: &str) -> Vec<(&str, &str)> {
     ]
 }
 
-/// Builds the HEADERS frame that starts a gRPC call.
 pub fn call(stream: u32, path: &str) -> Vec<u8> {
-    frame(HEADERS, END_HEADERS, stream, &block(&head_fields(path)))
+    frame(HEADERS, END_HEADERS, stream, &header_block(&head_fields(path)))
 }
 
-pub fn call_with(stream: u32, path: &str, more: &[(&str, &str)]) -> Vec<u8> {
+pub fn call_headers_with(stream: u32, path: &str, more: &[(&str, &str)]) -> Vec<u8> {
     let mut fields = head_fields(path);
     fields.extend_from_slice(more);
-    frame(HEADERS, END_HEADERS, stream, &block(&fields))
+    frame(HEADERS, END_HEADERS, stream, &header_block(&fields))
 }
 
-pub fn message(bytes: &[u8]) -> Vec<u8> {
+pub fn grpc_message(bytes: &[u8]) -> Vec<u8> {
     [&[0][..], &(bytes.len() as u32).to_be_bytes(), bytes].concat()
 }
 
 /// Builds a DATA frame with one message and END_STREAM.
-pub fn last_message(stream: u32, bytes: &[u8]) -> Vec<u8> {
-    frame(DATA, END_STREAM, stream, &message(bytes))
+pub fn final_data_frame(stream: u32, bytes: &[u8]) -> Vec<u8> {
+    frame(DATA, END_STREAM, stream, &grpc_message(bytes))
 }
 
-pub fn unary(stream: u32, bytes: &[u8]) -> Vec<u8> {
-    [call(stream, "/unary"), last_message(stream, bytes)].concat()
+pub fn unary_call(stream: u32, bytes: &[u8]) -> Vec<u8> {
+    [call(stream, "/unary"), final_data_frame(stream, bytes)].concat()
 }
 
-pub fn setting(id: u16, value: u32) -> Vec<u8> {
+pub fn settings_frame(id: u16, value: u32) -> Vec<u8> {
     let payload = [&id.to_be_bytes()[..], &value.to_be_bytes()].concat();
     frame(SETTINGS, 0, 0, &payload)
 }
@@ -125,7 +124,6 @@ impl Service for RecordingService {
     }
 }
 
-/// A connection under test, with a clock that the test sets.
 pub struct TestConnection {
     pub codec: Codec,
     pub connection: Connection,
@@ -147,7 +145,7 @@ impl Drop for TestConnection {
     }
 }
 
-pub fn limits() -> Limits {
+pub fn test_limits() -> Limits {
     let health = PlainPath { path: b"/health".into(), body: bytes::Bytes::from_static(b"UP") };
     Limits { plain_paths: vec![health], ..Limits::default() }
 }
@@ -173,7 +171,7 @@ impl TestConnection {
     }
 
     pub fn new() -> Self {
-        Self::with_limits(limits())
+        Self::with_limits(test_limits())
     }
 
     pub fn try_send(&mut self, bytes: impl AsRef<[u8]>) -> Result<Progress, Closed> {
@@ -200,7 +198,7 @@ impl TestConnection {
         panic!("200,000 frames were borne");
     }
 
-    pub fn check(&mut self) -> Result<(), Closed> {
+    pub fn check_timeouts(&mut self) -> Result<(), Closed> {
         let Self { connection, codec, out, service, now_ms, .. } = self;
         connection.check(*now_ms, codec, out, service)
     }

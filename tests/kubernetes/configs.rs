@@ -93,7 +93,7 @@ impl SyncFixture {
         message
     }
 
-    /// Sets an annotation to the last token in a status message.
+    /// Resolves a conflict by setting `annotation` to the token at the end of a status message.
     fn resolve(&self, annotation: &str, message: &str) {
         let token = message.trim_end_matches(')').rsplit([' ', '=']).next();
         let patch = json!({"metadata": {"annotations": {annotation: token}}});
@@ -188,7 +188,7 @@ fn assert_restore_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Pa
 }
 
 #[test]
-fn a_restored_backup_reverts_nothing() {
+fn restoring_a_backup_reverts_nothing_in_kubernetes() {
     assert_restore_reverts_nothing(
         |data, to| run(Command::new(binary()).arg("backup").arg(to).arg("--data").arg(data)),
         |from, data| run(Command::new(binary()).arg("restore").arg(from).arg("--data").arg(data)),
@@ -196,7 +196,7 @@ fn a_restored_backup_reverts_nothing() {
 }
 
 #[test]
-fn a_restored_disk_snapshot_reverts_nothing() {
+fn restoring_a_disk_snapshot_reverts_nothing_in_kubernetes() {
     let copy = |from: &Path, to: &Path| run(Command::new("cp").arg("-a").args([from, to]));
     assert_restore_reverts_nothing(copy, copy);
 }
@@ -214,7 +214,7 @@ fn disk_rollback_masked_by_later_writes_loses_nothing() {
     );
     sync.wait_for("added", Some("new"));
     sync.wait_for("deleted", None);
-    // An invalid spec suspends the sync until the log is longer than the one that was lost.
+    // An invalid spec suspends the sync until the Raft log has grown beyond its lost length.
     let scope = |scope| json!({"spec": {"strategy": {"scope": scope}}});
     sync.restart(|data, kube| {
         kube.patch(CONFIGURATIONS, "all", &scope("none"));
@@ -234,7 +234,7 @@ fn disk_rollback_masked_by_later_writes_loses_nothing() {
 }
 
 #[test]
-fn overlapping_resource_inherits_an_existing_conflict() {
+fn overlapping_resource_inherits_an_unresolved_conflict() {
     let Some(mut sync) = SyncFixture::start("preferServer", &json!({"a": "old"})) else { return };
     let copy = sync.node.home().join("copy");
     sync.restart(|data, _| run(Command::new("cp").arg("-a").args([data, &copy])));
@@ -378,7 +378,7 @@ fn rapid_publishes_are_not_reverted() {
         assert_eq!(sync.config(APP, "n"), Some(number.to_string()));
         number += 1;
         sync.publish(APP, "n", &number.to_string());
-        // Each event starts a pass while the watch cache is still behind.
+        // Each watch event starts a sync pass while the watch cache is still stale.
         let touch = json!({"metadata": {"annotations": {"touched": number.to_string()}}});
         sync.kube.patch(CONFIGURATIONS, "all", &touch);
         synced.insert(sync.data()["n"].to_string());

@@ -1,11 +1,11 @@
 //! Watches, outages and kubeconfig options.
 
 use crate::kubernetes::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
-use crate::kubernetes::incoming::{IMPORT, LIST_COUNT, wait_for};
+use crate::kubernetes::incoming::{IMPORT, LIST_COUNT, wait_for_instances};
 use crate::kubernetes::relay::Relay;
 use crate::kubernetes::support::{
-    Namespace, SERVICES, addresses, counter, instance_list, status, until, wait_for_alert,
-    wait_for_log,
+    Namespace, SERVICES, counter_value, healthy_addresses, instance_list, status, until,
+    wait_for_alert, wait_for_log,
 };
 use serde_json::json;
 
@@ -35,17 +35,17 @@ fn objects_are_listed_again_after_a_lost_connection() {
     let relay = start_relay(&kube);
     let node = kube.start(&["enabled=true", "namespaces=*=prod", "selector=paged=yes"]);
     let port = node.http_port();
-    wait_for(port, "orders", &["192.0.2.1"]);
-    wait_for(port, "users", &["192.0.2.1"]);
+    wait_for_instances(port, "orders", &["192.0.2.1"]);
+    wait_for_instances(port, "users", &["192.0.2.1"]);
     let (before, lists) =
-        (instance_list(port, "prod", "orders")["hosts"].take(), counter(port, LIST_COUNT));
+        (instance_list(port, "prod", "orders")["hosts"].take(), counter_value(port, LIST_COUNT));
     relay.interrupt();
     wait_for_alert(&node, "2 Kubernetes watches are failing");
     kube.set_endpoints("users", &["192.0.2.3"]);
     relay.resume();
-    wait_for(port, "users", &["192.0.2.3"]);
-    until("both kinds were listed again", || counter(port, LIST_COUNT) >= lists + 2);
-    let lists = counter(port, LIST_COUNT);
+    wait_for_instances(port, "users", &["192.0.2.3"]);
+    until("both kinds were listed again", || counter_value(port, LIST_COUNT) >= lists + 2);
+    let lists = counter_value(port, LIST_COUNT);
     // Compaction discards the deletion events, so the node must list the objects again.
     relay.interrupt();
     kube.delete(SERVICES, "users");
@@ -53,10 +53,10 @@ fn objects_are_listed_again_after_a_lost_connection() {
     kube.delete(SERVICES, "a1");
     kube.api.compact();
     relay.resume();
-    wait_for(port, "users", &[]);
-    until("it was listed again", || counter(port, LIST_COUNT) > lists);
+    wait_for_instances(port, "users", &[]);
+    until("it was listed again", || counter_value(port, LIST_COUNT) > lists);
     assert_eq!(instance_list(port, "prod", "orders")["hosts"], before);
-    assert!(addresses(port, "prod", "unlabelled").is_empty());
+    assert!(healthy_addresses(port, "prod", "unlabelled").is_empty());
 }
 
 #[test]
@@ -66,21 +66,21 @@ fn imported_instances_are_kept_during_an_api_server_outage() {
     let relay = start_relay(&kube);
     let mut node = kube.start(&IMPORT);
     let port = node.http_port();
-    wait_for(port, "orders", &["192.0.2.1", "192.0.2.2"]);
+    wait_for_instances(port, "orders", &["192.0.2.1", "192.0.2.2"]);
     relay.interrupt();
-    until("the outage is noticed", || counter(port, FAILURES) > 0);
+    until("the outage is noticed", || counter_value(port, FAILURES) > 0);
     wait_for_alert(&node, "Kubernetes watches are failing");
-    assert_eq!(addresses(port, "prod", "orders").len(), 2);
+    assert_eq!(healthy_addresses(port, "prod", "orders").len(), 2);
     node.kill();
     node.start_again();
-    assert_eq!(addresses(port, "prod", "orders").len(), 2, "from the first response on");
+    assert_eq!(healthy_addresses(port, "prod", "orders").len(), 2, "from the first response on");
     kube.set_endpoints("orders", &["192.0.2.2"]);
     relay.resume();
-    wait_for(port, "orders", &["192.0.2.2"]);
+    wait_for_instances(port, "orders", &["192.0.2.2"]);
     node.kill();
     kube.delete(SERVICES, "orders");
     node.start_again();
-    wait_for(port, "orders", &[]);
+    wait_for_instances(port, "orders", &[]);
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn sync_recovers_after_a_panic() {
     kube.add_service("orders", &["192.0.2.1"]);
     let node = kube.start_with(&IMPORT, &[("NACRE_FAILPOINT_PANIC", "kubernetes")]);
     wait_for_log(&node, "internal error in kubernetes");
-    wait_for(node.http_port(), "orders", &["192.0.2.1"]);
+    wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
     until("the alert is cleared", || status(&node).is_ok());
 }
 
@@ -100,7 +100,7 @@ fn forbidden_namespace_does_not_block_other_namespaces() {
     other.add_service("users", &["192.0.2.2"]);
     let namespaces = format!("namespaces=NS=prod,{}=prod", other.name);
     let mut node = kube.start(&["enabled=true", &namespaces]);
-    wait_for(node.http_port(), "users", &["192.0.2.2"]);
+    wait_for_instances(node.http_port(), "users", &["192.0.2.2"]);
     node.kill();
     let binding = json!({
         "metadata": {"name": "limited"},
@@ -113,9 +113,9 @@ fn forbidden_namespace_does_not_block_other_namespaces() {
     kube.write_kubeconfig(json!({}), &json!({"token": ADMIN_TOKEN, "as": "limited"}));
     kube.set_endpoints("orders", &["192.0.2.3"]);
     node.start_again();
-    wait_for(node.http_port(), "orders", &["192.0.2.3"]);
+    wait_for_instances(node.http_port(), "orders", &["192.0.2.3"]);
     wait_for_alert(&node, &format!("in namespace {}: HTTP 403", other.name));
-    assert_eq!(addresses(node.http_port(), "prod", "users"), ["192.0.2.2:8080"]);
+    assert_eq!(healthy_addresses(node.http_port(), "prod", "users"), ["192.0.2.2:8080"]);
 }
 
 #[test]
@@ -137,6 +137,6 @@ fn tls_server_name_and_proxy_url_are_used() {
     ] {
         kube.write_kubeconfig(cluster, &json!({"token": NACRE_TOKEN}));
         let node = kube.start(&IMPORT);
-        wait_for(node.http_port(), "orders", &["192.0.2.1"]);
+        wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
     }
 }

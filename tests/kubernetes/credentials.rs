@@ -1,9 +1,9 @@
 //! Credentials: rotation, impersonation and `exec` plugins.
 
 use crate::kubernetes::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
-use crate::kubernetes::incoming::{IMPORT, wait_for};
+use crate::kubernetes::incoming::{IMPORT, wait_for_instances};
 use crate::kubernetes::support::{
-    Namespace, addresses, status, until, wait_for_alert, wait_for_log,
+    Namespace, healthy_addresses, status, until, wait_for_alert, wait_for_log,
 };
 use nacre_testkit::certificates::Certificates;
 use serde_json::json;
@@ -27,7 +27,7 @@ fn invalid_credentials_are_reported_and_reloaded() {
     kube.write_kubeconfig(json!({}), &user);
     wait_for_alert(&node, "HTTP 401: Unauthorized");
     fs::write(&token_file, format!("{NACRE_TOKEN}\n")).expect("write the token");
-    wait_for(node.http_port(), "orders", &["192.0.2.1"]);
+    wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
     until("the alert is cleared", || status(&node).is_ok());
     assert!(!node.log_tail().contains("panic"));
 }
@@ -40,7 +40,7 @@ fn rotated_kubeconfig_token_is_used() {
     let node = kube.start(&IMPORT);
     wait_for_log(&node, "HTTP 401: Unauthorized");
     kube.write_kubeconfig(json!({}), &json!({"token": NACRE_TOKEN}));
-    wait_for(node.http_port(), "orders", &["192.0.2.1"]);
+    wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
 }
 
 #[test]
@@ -50,9 +50,9 @@ fn impersonation_limits_the_permissions() {
     kube.write_kubeconfig(json!({}), &json!({"token": ADMIN_TOKEN, "as": "nobody"}));
     let node = kube.start(&IMPORT);
     wait_for_alert(&node, "HTTP 403");
-    assert!(addresses(node.http_port(), "prod", "orders").is_empty());
+    assert!(healthy_addresses(node.http_port(), "prod", "orders").is_empty());
     kube.write_kubeconfig(json!({}), &json!({"token": ADMIN_TOKEN, "as": "nacre"}));
-    wait_for(node.http_port(), "orders", &["192.0.2.1"]);
+    wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
 }
 
 /// Uses a shell script as the plugin. `$DIR` is the test's directory.
@@ -83,7 +83,7 @@ fn an_exec_plugin_is_run_again_after_a_401() {
     use_plugin(&kube, r#"echo "$KUBERNETES_EXEC_INFO" >"$DIR/info"; cat "$DIR/output""#);
     wait_for_log(&node, "HTTP 401");
     set_token(NACRE_TOKEN);
-    wait_for(node.http_port(), "orders", &["192.0.2.1"]);
+    wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
     let info = || fs::read_to_string(file("info")).unwrap_or_default();
     until("the plugin got its input", || info().contains(r#""interactive":false"#));
 }
@@ -97,7 +97,7 @@ fn an_exec_plugin_that_hangs_is_killed() {
     use_plugin(&kube, &format!("{hang_once}; echo '{output}'"));
     let node = kube.start(&IMPORT);
     wait_for_log(&node, "timed out after 15s and was killed");
-    wait_for(node.http_port(), "orders", &["192.0.2.1"]);
+    wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
     let pid = fs::read_to_string(kube.directory.path().join("pid")).expect("the plugin's pid");
     assert!(!fs::exists(format!("/proc/{}", pid.trim())).expect("read /proc"));
 }

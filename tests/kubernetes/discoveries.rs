@@ -2,8 +2,8 @@
 
 use crate::kubernetes::outgoing::{exported_addresses, register};
 use crate::kubernetes::support::{
-    DISCOVERIES, Namespace, SERVICES, addresses_in, instance_list_in, request_ok, service, until,
-    wait_for_alert,
+    DISCOVERIES, Namespace, SERVICES, healthy_addresses_in, instance_list_in, request_ok,
+    service_manifest, until, wait_for_alert,
 };
 use serde_json::json;
 
@@ -18,7 +18,8 @@ fn a_service_discovery_imports_services_and_reports_them() {
     kube.add(DISCOVERIES, "foreign", json!({"spec": {"nacosServer": {"namespace": "other"}}}));
     kube.add(DISCOVERIES, "invalid", json!({"spec": {"services": 7}}));
     let node = kube.start(&["resources=NS=prod"]);
-    let has = |service: &str| addresses_in(node.http_port(), ["prod", "DEFAULT_GROUP", service]);
+    let has =
+        |service: &str| healthy_addresses_in(node.http_port(), ["prod", "DEFAULT_GROUP", service]);
     until("the service is imported", || has("orders") == ["192.0.2.1:8080"]);
     let status = |name: &str| kube.get(DISCOVERIES, name)["status"].take();
     until("it is ready", || {
@@ -39,7 +40,7 @@ fn deleted_imported_service_is_not_republished_to_kubernetes() {
     kube.add_service("orders", &["192.0.2.1"]);
     kube.add(DISCOVERIES, "all", json!({"spec": {"nacosServer": {"namespace": "prod"}}}));
     let node = kube.start(&["resources=NS=prod", "publish=prod=NS"]);
-    let orders = || addresses_in(node.http_port(), ["prod", "DEFAULT_GROUP", "orders"]);
+    let orders = || healthy_addresses_in(node.http_port(), ["prod", "DEFAULT_GROUP", "orders"]);
     until("the service is imported", || orders().len() == 1);
     kube.delete(SERVICES, "orders");
     until("its instances are removed", || orders().is_empty());
@@ -47,7 +48,7 @@ fn deleted_imported_service_is_not_republished_to_kubernetes() {
     until("a later change is published", || exported_addresses(&kube, "later") == ["192.0.2.9"]);
     register(&node, "zulu", "192.0.2.9");
     until("the next one is published", || exported_addresses(&kube, "zulu") == ["192.0.2.9"]);
-    kube.add(SERVICES, "orders", service());
+    kube.add(SERVICES, "orders", service_manifest());
     until("the new Service is imported", || orders().len() == 1);
 }
 

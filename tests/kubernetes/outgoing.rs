@@ -1,8 +1,8 @@
 //! nacre services are published as Kubernetes Services.
 
 use crate::kubernetes::support::{
-    Namespace, SERVICES, SLICES, addresses, request_ok, run_command, service, status, until,
-    wait_for_alert,
+    Namespace, SERVICES, SLICES, healthy_addresses, request_ok, run_command, service_manifest,
+    status, until, wait_for_alert,
 };
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
@@ -53,7 +53,7 @@ fn instances_become_endpoints_and_are_removed() {
     assert_eq!((&spec["clusterIP"], &spec["ports"][0]["port"]), (&json!("None"), &json!(8080)));
     assert_eq!(kube.get(SLICES, SLICE)["metadata"]["labels"]["service.kubernetes.io/headless"], "");
     kube.add_service("theirs", &["192.0.2.7"]);
-    until("it is imported", || addresses(node.http_port(), "prod", "theirs").len() == 1);
+    until("it is imported", || healthy_addresses(node.http_port(), "prod", "theirs").len() == 1);
     let added = json!({"labels": {"team": "shop"}, "annotations": {"note": "kept"}});
     kube.patch(SLICES, SLICE, &json!({ "metadata": added }));
     deregister(&node, "Order.Service", "192.0.2.2");
@@ -97,7 +97,7 @@ fn the_endpoints_of_a_private_mcp_server_are_not_published() {
 fn objects_of_other_owners_are_never_changed() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
-    let mut other = service();
+    let mut other = service_manifest();
     other["metadata"]["labels"]["nacre/owner"] = json!("another");
     kube.add(SERVICES, "users", other);
     let foreign = || {

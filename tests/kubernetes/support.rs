@@ -120,12 +120,12 @@ impl Namespace {
 
     /// Creates a Service with one slice.
     pub fn add_service(&self, name: &str, addresses: &[&str]) {
-        self.add(SERVICES, name, service());
-        self.add(SLICES, &format!("{name}-1"), slice(name, addresses));
+        self.add(SERVICES, name, service_manifest());
+        self.add(SLICES, &format!("{name}-1"), slice_manifest(name, addresses));
     }
 
     pub fn set_endpoints(&self, name: &str, addresses: &[&str]) {
-        self.patch(SLICES, &format!("{name}-1"), &slice(name, addresses));
+        self.patch(SLICES, &format!("{name}-1"), &slice_manifest(name, addresses));
     }
 
     /// Whether the node's metrics report a problem with this object and reason.
@@ -163,12 +163,12 @@ pub fn request_ok(node: &Server, method: &str, target: &str) {
     send_ok(node, method, &format!("/nacos/v1/{target}"));
 }
 
-pub fn service() -> Value {
+pub fn service_manifest() -> Value {
     json!({"metadata": {"labels": {"app": "shop"}}, "spec": {"ports": [{"port": 80}]}})
 }
 
 /// A slice of a service with port 8080. Endpoints whose address ends with `!` are not ready.
-pub fn slice(service: &str, addresses: &[&str]) -> Value {
+pub fn slice_manifest(service: &str, addresses: &[&str]) -> Value {
     let endpoint = |text: &&str| {
         let address = text.trim_end_matches('!');
         json!({"addresses": [address], "conditions": {"ready": address == *text}})
@@ -194,12 +194,12 @@ pub fn instance_list_in(port: u16, [namespace, group, service]: [&str; 3]) -> Va
 }
 
 /// The sorted healthy instances, as `ip:port`, of a service in the group `KUBERNETES`.
-pub fn addresses(port: u16, namespace: &str, service: &str) -> Vec<String> {
-    addresses_in(port, [namespace, "KUBERNETES", service])
+pub fn healthy_addresses(port: u16, namespace: &str, service: &str) -> Vec<String> {
+    healthy_addresses_in(port, [namespace, "KUBERNETES", service])
 }
 
 /// The sorted healthy instances, as `ip:port`, of a service given by namespace, group and name.
-pub fn addresses_in(port: u16, name: [&str; 3]) -> Vec<String> {
+pub fn healthy_addresses_in(port: u16, name: [&str; 3]) -> Vec<String> {
     let list = instance_list_in(port, name);
     let hosts = list["hosts"].as_array().map_or(&[][..], Vec::as_slice);
     let healthy = hosts.iter().filter(|host| host["healthy"] == true);
@@ -211,6 +211,6 @@ pub fn addresses_in(port: u16, name: [&str; 3]) -> Vec<String> {
 }
 
 /// Reads a counter metric; 0 if it is absent. `name` includes the labels.
-pub fn counter(port: u16, name: &str) -> u64 {
+pub fn counter_value(port: u16, name: &str) -> u64 {
     metric(port, name).unwrap_or_default() as u64
 }

@@ -1,7 +1,7 @@
 //! Tests of API server throttling and overload. A plain HTTP proxy injects the error responses and
 //! forwards all other requests to the real server.
 
-use crate::kubernetes::incoming::{IMPORT, wait_for};
+use crate::kubernetes::incoming::{IMPORT, wait_for_instances};
 use crate::kubernetes::support::{Namespace, until, wait_for_alert, wait_for_log};
 use nacre_testkit::http::mock::{CLOSE, MockServer};
 use serde_json::json;
@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// The arrival times of the lists and watches of Services.
-type Arrivals = Arc<Mutex<Vec<Instant>>>;
+type RequestTimes = Arc<Mutex<Vec<Instant>>>;
 
 enum Reply {
     Forward,
@@ -20,8 +20,8 @@ enum Reply {
 
 /// Starts the proxy. `reply` decides the response to each request for Services, given its index and
 /// whether it is a watch. Forwarded watches end immediately.
-fn start_proxy(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> Arrivals {
-    let (api, arrivals) = (kube.api, Arrivals::default());
+fn start_proxy(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> RequestTimes {
+    let (api, arrivals) = (kube.api, RequestTimes::default());
     let (shared, mut held) = (arrivals.clone(), Vec::new());
     let front = MockServer::start(move |request| {
         let path = &request.target;
@@ -51,7 +51,7 @@ fn start_proxy(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> Arrivals {
 }
 
 /// The time between the first request and a later one.
-fn time_until(arrivals: &Arrivals, number: usize) -> Duration {
+fn time_to_request(arrivals: &RequestTimes, number: usize) -> Duration {
     until("the request arrives", || arrivals.lock().unwrap().len() > number);
     let arrivals = arrivals.lock().unwrap();
     arrivals[number] - arrivals[0]
@@ -66,8 +66,8 @@ fn retry_after_is_honoured() {
         _ => Reply::Forward,
     });
     let node = kube.start(&IMPORT);
-    wait_for(node.http_port(), "orders", &["192.0.2.1"]);
-    assert!(time_until(&arrivals, 1) > Duration::from_millis(2_900));
+    wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
+    assert!(time_to_request(&arrivals, 1) > Duration::from_millis(2_900));
     wait_for_log(&node, "HTTP 429");
 }
 
@@ -77,7 +77,7 @@ fn watches_that_end_immediately_are_reopened_with_backoff() {
     let arrivals = start_proxy(&kube, |_, _| Reply::Forward);
     let _node = kube.start(&IMPORT);
     // Expect a list, a watch and four retries (after 0.25, 0.5, 1 and 2 s), or a 1 s watch.
-    assert!(time_until(&arrivals, 5) > Duration::from_millis(1_500));
+    assert!(time_to_request(&arrivals, 5) > Duration::from_millis(1_500));
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn repeatedly_expiring_watch_is_relisted_with_backoff() {
         false => Reply::Forward,
     });
     let node = kube.start(&IMPORT);
-    assert!(time_until(&arrivals, 6) > Duration::from_millis(1_500));
+    assert!(time_to_request(&arrivals, 6) > Duration::from_millis(1_500));
     wait_for_alert(&node, "HTTP 410");
 }
 

@@ -21,7 +21,6 @@ const DEFAULT_SEED: u64 = 1;
 /// Each round runs every step once, in a random order.
 const ROUNDS: usize = 6;
 
-/// The configs that all writers edit.
 const SHARED_IDS: [&str; 3] = ["a.txt", "b.txt", "c.txt"];
 
 /// A running `nacre bridge`; killed on drop.
@@ -44,7 +43,7 @@ struct Scenario {
     edits: Vec<(Store, &'static str, String)>,
     /// The contents that were published with an explicit overwrite.
     overwrites: BTreeSet<String>,
-    /// Configs that only their creator writes: the writer, the store, and whether each must exist.
+    /// For each single-writer config: the writer, the store, and whether it must exist.
     private: BTreeMap<String, (&'static str, Store, bool)>,
     /// Per writer: the shared config that it has read for its next step, and the content it saw.
     last_reads: BTreeMap<&'static str, (&'static str, String)>,
@@ -60,7 +59,7 @@ fn concurrent_writers_never_undo_acknowledged_changes() {
         .map_or(DEFAULT_SEED, |it| it.parse().expect("a number"));
     println!("NACRE_WRITERS_SEED={seed}");
     let mut run = Scenario::new(kube, seed);
-    let _bridge = run.connect();
+    let _bridge = run.set_up_shared_configs();
     for _ in 0..ROUNDS {
         let mut steps = steps::ALL.to_vec();
         while !steps.is_empty() {
@@ -72,7 +71,7 @@ fn concurrent_writers_never_undo_acknowledged_changes() {
     // Also check before resolving conflicts, which would restore a lost line.
     run.assert_nothing_lost();
     until("all stores have the same contents", || {
-        SHARED_IDS.map(|id| run.resolve(id)) == [true; 3]
+        SHARED_IDS.map(|id| run.merge_versions(id)) == [true; 3]
     });
     run.assert_nothing_lost();
 }
@@ -100,7 +99,7 @@ impl Scenario {
     }
 
     /// Creates the shared configs in all stores, and checks that changes flow between them.
-    fn connect(&mut self) -> Bridge {
+    fn set_up_shared_configs(&mut self) -> Bridge {
         assert!(self.apply(&self.repository), "the first apply");
         for id in SHARED_IDS {
             assert!(self.replace(Store::Old, id, None, "start\n"));
@@ -136,7 +135,7 @@ impl Scenario {
     }
 
     /// Merges the stores' versions as an operator would. Returns whether they were already equal.
-    fn resolve(&self, id: &str) -> bool {
+    fn merge_versions(&self, id: &str) -> bool {
         let contents = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
         let mut seen = BTreeSet::new();
         let lines = contents.iter().flat_map(|content| content.split_inclusive('\n'));

@@ -31,7 +31,7 @@ fn section(page: &str, heading: &str) -> String {
     rest.split("\n## ").next().unwrap_or_default().to_owned()
 }
 
-fn steps(page: &str) -> Vec<Step> {
+fn parse_steps(page: &str) -> Vec<Step> {
     let command = |line: &str| {
         let (command, comment) = line.split_once(" # ").unwrap_or((line, ""));
         Step::Run { command: command.trim().to_owned(), comment: comment.trim().to_owned() }
@@ -128,7 +128,7 @@ impl Sandbox {
     }
 
     fn run_page(&mut self, page: &str) {
-        let steps = steps(page);
+        let steps = parse_steps(page);
         assert!(!steps.is_empty(), "the page has no commands");
         for step in steps {
             match step {

@@ -1,6 +1,6 @@
 //! An SDK client discovers and calls an application that `nacre agent` registers.
 
-use crate::sdk::judge::SdkDriver;
+use crate::sdk::driver::SdkDriver;
 use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::prepared::has_sdk;
 use nacre_testkit::server::Server;

@@ -8,7 +8,7 @@ use std::thread::scope;
 
 use serde_json::{Value, json};
 
-use crate::sdk::judge::SdkDriver;
+use crate::sdk::driver::SdkDriver;
 use nacre_testkit::http;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::prepared::has_sdk;
@@ -79,14 +79,14 @@ impl Cluster {
         response.unwrap_or_else(|error| panic!("{method} {path} {fields:?}: {error}"))
     }
 
-    /// The fields of a driver's `connect` operations.
-    fn login(&self, node: usize, user: &str) -> Value {
+    /// The JSON fields that a driver needs to connect to `node` as `user`.
+    fn connect_fields(&self, node: usize, user: &str) -> Value {
         json!({"server": self.addresses[node], "username": user, "password": PASSWORD})
     }
 
     fn client(&self, sdk: &str, node: usize, user: &str) -> SdkDriver {
         let mut driver = SdkDriver::start_ai(sdk);
-        driver.call_ok("connect_ai", self.login(node, user));
+        driver.call_ok("connect_ai", self.connect_fields(node, user));
         driver
     }
 }
@@ -121,12 +121,13 @@ fn clients_use_the_registry_of_a_cluster() {
     });
 
     // Only Java is tested across a restart, because Python re-registers only every 30 s.
-    let before = java.each_ref().map(|clients| clients.publisher(cluster).expect("a publisher"));
+    let before =
+        java.each_ref().map(|clients| clients.publisher_connection(cluster).expect("a publisher"));
     nodes.nodes[PROVIDER_NODE].kill();
     nodes.nodes[PROVIDER_NODE].start_again();
     for (mut clients, before) in java.into_iter().zip(before) {
         until("a new connection registers the endpoint", || {
-            clients.publisher(cluster).is_some_and(|publisher| publisher != before)
+            clients.publisher_connection(cluster).is_some_and(|publisher| publisher != before)
         });
         clients.wait_for_endpoints();
         clients.check_endpoints_removed_with_provider();

@@ -3,7 +3,7 @@
 //!
 //! Set `NACRE_AVAILABILITY` for a longer run (`docs/instance-availability.md`).
 
-use crate::sdk::judge::{Instance, SdkDriver, instance_set};
+use crate::sdk::driver::{Instance, SdkDriver, instance_set};
 use nacre_client::{Client, Profile, ServiceName};
 use nacre_testkit::testbed::endpoint::{Endpoint, HTTP_PORT};
 use nacre_testkit::testbed::network::Link;
@@ -101,7 +101,7 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
                 }
             });
         }
-        disrupt(&mut bed, &plan, started_at);
+        restart_and_partition(&mut bed, &plan, started_at);
         drop(stop);
         let losses = watchers.into_iter().flat_map(|watcher| watcher.join().expect("a watcher"));
         (losses.collect::<Vec<_>>(), writer.join().expect("the writer"))
@@ -121,7 +121,7 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
     println!("{} services stayed listed; {} writes were kept", services.len(), acknowledged.len());
 }
 
-fn disrupt(bed: &mut Testbed, plan: &Plan, started_at: Instant) {
+fn restart_and_partition(bed: &mut Testbed, plan: &Plan, started_at: Instant) {
     let pause = |period| assert_throughout(period, || {});
     let report = |bed: &Testbed, what: &str| {
         let series = "nacre_connections{module=\"naming\"}";

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::sdk::judge::{GROUP, SdkDriver, driver_dir};
+use crate::sdk::driver::{GROUP, SdkDriver, driver_dir};
 use nacre_testkit::http::send;
 use nacre_testkit::prepared::has_sdk;
 use nacre_testkit::server::{Directory, Server};

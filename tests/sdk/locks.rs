@@ -1,6 +1,6 @@
 //! The lock clients of Java 3.1 and 3.2, which send no owner and neither wait nor renew.
 
-use crate::sdk::judge::SdkDriver;
+use crate::sdk::driver::SdkDriver;
 use nacre_testkit::http::{self, metric};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::prepared::has_sdk;

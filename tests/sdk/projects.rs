@@ -140,7 +140,7 @@ fn seata_registers_is_discovered_and_reloads_its_config() {
 }
 
 /// Runs nacos-cli, whose `run` script sets the host to 127.0.0.1.
-fn cli(server: &Server, arguments: &str) -> (bool, String) {
+fn run_cli(server: &Server, arguments: &str) -> (bool, String) {
     let home = Directory::new(CLI);
 
     fs::write(home.path().join("content"), "greeting: hello").expect("write the content");
@@ -157,7 +157,7 @@ fn cli_manages_configs(server: &Server, credentials: &str) {
         ("config-get app.yaml CLI", "greeting: hello"),
         ("config-list --group CLI", "app.yaml"),
     ] {
-        let (succeeded, output) = cli(server, &format!("{command} {credentials}"));
+        let (succeeded, output) = run_cli(server, &format!("{command} {credentials}"));
         assert!(succeeded && output.contains(expected), "{command}: {output}");
     }
 }
@@ -179,6 +179,6 @@ fn nacos_cli_logs_in() {
     let (created, output) = run("curl", &["-fsS", &url, "-d", "password=cli-pass"]);
     assert!(created, "{output}");
     cli_manages_configs(&server, "-u nacos -p cli-pass");
-    let (succeeded, output) = cli(&server, "config-get app.yaml CLI -u nacos -p wrong");
+    let (succeeded, output) = run_cli(&server, "config-get app.yaml CLI -u nacos -p wrong");
     assert!(!succeeded && !output.contains("greeting"), "{output}");
 }

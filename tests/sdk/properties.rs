@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::sdk::judge::{Instance, Instances, SdkDriver, instance_set};
+use crate::sdk::driver::{Instance, Instances, SdkDriver, instance_set};
 use nacre_testkit::server::Server;
 
-/// Number of attempts in [`queries_right_after_subscribe`]. The hang it guards against occurred in
-/// one of every two or three.
+/// Number of attempts in [`queries_right_after_subscribe`]. The hang that it tests for occurred in
+/// every second or third attempt.
 const ATTEMPTS: u32 = 8;
 /// Calls per round of [`calls_within_a_millisecond`]. Rounds repeat for up to `RETRY_PERIOD`,
-/// because other tests may slow some down.
+/// because concurrent tests may slow some rounds down.
 const CALLS: u64 = 200;
 const RETRY_PERIOD: Duration = Duration::from_secs(60);
 const CALL_US_P50_MAX: u64 = 1_000;
@@ -99,7 +99,6 @@ pub fn queries_right_after_subscribe(sdk: &str) {
     }
 }
 
-/// After an unsubscribe a client gets no more pushes, while another subscriber still does.
 pub fn gets_no_push_after_unsubscribe(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -137,11 +136,11 @@ pub fn is_removed_on_disconnect(sdk: &str) {
 }
 
 /// After a server crash and restart, the SDK restores its registrations and subscriptions.
-pub fn redoes_after_restart(sdk: &str) {
+pub fn reregisters_after_restart(sdk: &str) {
     check_redo(sdk, |_| ());
 }
 
-/// Like [`redoes_after_restart`], but the server stays down until the SDK has noticed. Python
+/// Like [`reregisters_after_restart`], but the server stays down until the SDK has noticed. Python
 /// 2.0.11 needs that: it treats the 301 that every server returns for the HealthCheck of an unknown
 /// connection as success. So it misses a restart between two of its checks, 5 s apart, until the
 /// application's next call.

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::sdk::judge::{Instance, SdkDriver};
+use crate::sdk::driver::{Instance, SdkDriver};
 use nacre_testkit::http::{self, metric, send, send_ok};
 use nacre_testkit::server::Server;
 
@@ -12,7 +12,6 @@ use nacre_testkit::server::Server;
 const SHORT_TTL_S: u32 = 2;
 /// Lifetime of tokens that an SDK renews during the test, in seconds.
 const RENEWED_TTL_S: u32 = 20;
-/// Lifetime of tokens that must not expire, in seconds.
 const LONG_TTL_S: u32 = 18_000;
 /// The retry interval. More frequent logins would be throttled as password guessing.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::sdk::judge::{Instance, SdkDriver, instance_set};
+use crate::sdk::driver::{Instance, SdkDriver, instance_set};
 use nacre_testkit::nodes::Nodes;
 
 /// Longest time until an SDK works again after the node it used was killed.

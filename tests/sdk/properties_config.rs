@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use nacre_client::{Client, Profile};
 use serde_json::{Value, json};
 
-use crate::sdk::judge::{GROUP, SdkDriver, is_rust};
+use crate::sdk::driver::{GROUP, SdkDriver, is_rust};
 use nacre_testkit::http::{get_json, metric};
 use nacre_testkit::prepared::has_sdk;
 use nacre_testkit::server::Server;
@@ -28,7 +28,6 @@ pub fn works_before_and_after_a_crash(sdk: &str) {
     run_on(sdk, Server::start());
 }
 
-/// Runs [`works_before_and_after_a_crash`] on a given server.
 pub fn run_on(sdk: &str, mut server: Server) {
     let mut clients = Clients {
         writer: SdkDriver::connect_config(sdk, &server),
@@ -140,7 +139,7 @@ impl Clients {
 }
 
 /// A fuzzy watch reports existing, created and removed configs, also after a server crash.
-pub fn watches_patterns(sdk: &str) {
+pub fn fuzzy_watch_reports_changes(sdk: &str) {
     let mut server = Server::start();
     let mut writer = SdkDriver::connect_config(sdk, &server);
     let mut watcher = SdkDriver::connect_config(sdk, &server);

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use nacre_client::{Client, Profile};
 use serde_json::{Value, json};
 
-use crate::sdk::judge::{GROUP, Instance, Instances, SdkDriver, instance_set};
+use crate::sdk::driver::{GROUP, Instance, Instances, SdkDriver, instance_set};
 use nacre_testkit::http::metric;
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
@@ -54,7 +54,7 @@ pub fn is_notified_of_add_change_and_removal(sdk: &str) {
 }
 
 /// The SDK requests and acknowledges UDP pushes, so changes arrive between its 10 s polls.
-pub fn is_notified_by_datagram(sdk: &str) {
+pub fn is_notified_by_udp_push(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
     let mut consumer = SdkDriver::connect(sdk, &server);
@@ -160,7 +160,7 @@ fn wait_for_long_poll(server: &Server) {
 }
 
 /// After the server was killed and started again, heartbeats restore the registered instances.
-pub fn redoes_after_restart(sdk: &str) {
+pub fn reregisters_after_restart(sdk: &str) {
     let mut server = Server::start();
     let mut survivor = SdkDriver::connect(sdk, &server);
     let instance = Instance::new(1, "survivor");

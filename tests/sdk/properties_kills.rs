@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::sdk::judge::{GROUP, Instance, SdkDriver, instance_set, is_rust};
+use crate::sdk::driver::{GROUP, Instance, SdkDriver, instance_set, is_rust};
 use nacre_testkit::server::Server;
 
 /// Number of kills, unless `NACRE_SDK_KILLS` is set. Each takes Python up to 30 s to recover.
@@ -81,7 +81,7 @@ fn call_until_stable(
     let mut failed_for = Duration::ZERO;
     let mut last_failure = None;
     for number in 0.. {
-        for (op, request) in calls(number) {
+        for (op, request) in workload_calls(number) {
             let outcome = worker.call(op, request);
             if outcome.as_ref().is_ok_and(|result| is_valid_result(op, result)) {
                 continue;
@@ -104,7 +104,7 @@ fn call_until_stable(
     unreachable!("it returns or panics")
 }
 
-fn calls(number: u32) -> [(&'static str, Value); 4] {
+fn workload_calls(number: u32) -> [(&'static str, Value); 4] {
     let service = json!({"service": "orders", "group": GROUP});
     let config = json!({"data_id": "shared", "group": GROUP});
     let (mut instance, mut content) = (service.clone(), config.clone());

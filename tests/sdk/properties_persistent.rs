@@ -1,7 +1,7 @@
 //! Persistent instances as SDKs use them, Java over gRPC and Go over HTTP (`naming.md` 3.3, 17),
 //! and changes that an operator makes to instances of both kinds (`naming.md` 10, 11).
 
-use crate::sdk::judge::{Instance, Instances, SdkDriver, instance_set};
+use crate::sdk::driver::{Instance, Instances, SdkDriver, instance_set};
 use crate::sdk::properties_auth::until;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::http::send_ok;
@@ -11,7 +11,7 @@ use nacre_testkit::server::Server;
 const ORDERS: &str = "serviceName=JUDGED@@orders";
 
 /// Persistent instances survive their client's exit and a server crash, until deregistered.
-pub fn outlive_client_and_crash(sdk: &str) {
+pub fn instances_outlive_their_client_and_a_server_crash(sdk: &str) {
     let mut server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
     let mut consumer = SdkDriver::connect(sdk, &server);
@@ -93,16 +93,16 @@ pub fn http_checks_change_health_both_ways(sdk: &str) {
     let check = format!("checkPort=80&useInstancePort4Check=true&healthChecker={checker}");
     request_ok(&server, "PUT", &format!("/v1/ns/cluster?{ORDERS}&clusterName=DEFAULT&{check}"));
     driver.subscribe("orders");
-    driver.wait_health_of("orders", peer.port(), true);
+    driver.wait_port_health("orders", peer.port(), true);
     for (status, healthy) in [(500, false), (200, true)] {
         peer.set_status(status);
-        driver.wait_health_of("orders", peer.port(), healthy);
+        driver.wait_port_health("orders", peer.port(), healthy);
     }
 }
 
 /// Metadata that an operator writes for an instance overrides what its client registered, however
 /// often the client registers again (`naming.md` 11).
-pub fn metadata_written_later_overrides(sdk: &str) {
+pub fn operator_metadata_overrides_registered_metadata(sdk: &str) {
     let server = Server::start();
     for persistent in [false, true] {
         let mut driver = SdkDriver::connect(sdk, &server);

@@ -1,7 +1,7 @@
 //! SDKs that use TLS, on a server that requires client certificates.
 
-use crate::sdk::judge::{Instance, SdkDriver, instance_set};
-use nacre_testkit::certificates::{Certificates, borrowed};
+use crate::sdk::driver::{Instance, SdkDriver, instance_set};
+use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::server::Server;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Enables TLS in each SDK: system properties for Java, whose paths need a `file:` prefix, and
 /// environment variables for Go.
-fn environment(certificates: &Certificates) -> Vec<(String, String)> {
+fn tls_environment(certificates: &Certificates) -> Vec<(String, String)> {
     let settings = [
         ("enable", "true".to_owned()),
         ("mutualAuth", "true".to_owned()),
@@ -31,11 +31,11 @@ fn environment(certificates: &Certificates) -> Vec<(String, String)> {
 }
 
 /// A client provides a service over TLS and a subscriber is notified, also after a server crash.
-pub fn speaks_tls(sdk: &str) {
+pub fn works_over_tls(sdk: &str) {
     let certificates = Certificates::generate();
-    let mut server = Server::start_with(&borrowed(&certificates.mutual_grpc()));
+    let mut server = Server::start_with(&as_strs(&certificates.mutual_grpc()));
     let connect = || {
-        let mut driver = SdkDriver::start_with(sdk, &environment(&certificates));
+        let mut driver = SdkDriver::start_with(sdk, &tls_environment(&certificates));
         driver.call_ok("connect", json!({"server": server.address()}));
         driver
     };

@@ -1,6 +1,6 @@
 //! Clients behind nginx and Envoy, with the configurations in `tuning/proxies`.
 
-use crate::sdk::judge::{Instance, SdkDriver, instance_set};
+use crate::sdk::driver::{Instance, SdkDriver, instance_set};
 use nacre_testkit::prepared::{has_sdk, has_tool, run};
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server, free_port};

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-/// The directory of the pages that are cited by name alone.
+/// The directory of the pages that are cited by file name alone.
 const DOCS_DIR: &str = "docs";
 
 /// Pages whose sections have numbers and cite each other.

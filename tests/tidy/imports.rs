@@ -75,8 +75,8 @@ const CYCLE_FILES_MAX: usize = 6;
 
 type Path = Vec<String>;
 
-/// Reads the path or tree of paths at the start of a text. Returns the length read.
-fn read_tree(text: &str, before: &Path, found: &mut Vec<Path>) -> usize {
+/// Parses the `use` path or tree at the start of `text`. Returns the number of bytes consumed.
+fn parse_use_tree(text: &str, before: &Path, found: &mut Vec<Path>) -> usize {
     let mut path = before.clone();
     let mut at = 0;
     loop {
@@ -89,7 +89,7 @@ fn read_tree(text: &str, before: &Path, found: &mut Vec<Path>) -> usize {
                 if text[at..].starts_with('}') {
                     break;
                 }
-                let read = read_tree(&text[at..], &path, found);
+                let read = parse_use_tree(&text[at..], &path, found);
                 at += read.max(1);
                 if let Some(alias) = text[at..].strip_prefix(" as ") {
                     let name =
@@ -117,7 +117,7 @@ fn is_identifier_char(char: char) -> bool {
 }
 
 /// All paths in a file that begin with `crate` or `super`, as paths from the crate's root.
-fn paths(module: &Path, text: &str) -> Vec<Path> {
+fn crate_paths(module: &Path, text: &str) -> Vec<Path> {
     let is_code = |line: &&str| !line.trim_start().starts_with("//");
     let code = text.lines().filter(is_code).collect::<Vec<_>>().join("\n");
     let mut found = Vec::new();
@@ -128,7 +128,7 @@ fn paths(module: &Path, text: &str) -> Vec<Path> {
                 continue;
             }
             let mut paths = Vec::new();
-            read_tree(&code[at..], &Path::new(), &mut paths);
+            parse_use_tree(&code[at..], &Path::new(), &mut paths);
             for path in paths {
                 let ups = path.iter().take_while(|name| *name == "super").count();
                 let kept = module.len().saturating_sub(ups);
@@ -164,7 +164,7 @@ fn imports(modules: &BTreeMap<Path, String>) -> BTreeMap<&Path, BTreeSet<&Path>>
         longest.map(|(resolve, _)| resolve)
     };
     let to_entry = |(module, text): (_, &String)| {
-        let imported = paths(module, text);
+        let imported = crate_paths(module, text);
         let others = imported.iter().filter_map(resolve).filter(|other| *other != module);
         (module, others.collect())
     };
@@ -226,7 +226,8 @@ fn import_cycles_stay_small() {
 fn nested_use_trees_are_parsed() {
     let module = vec!["a".to_owned(), "b".to_owned()];
     let text = "use crate::{c, d::{self, E as F, g::h}};\nuse super::i::J;\nlet k = crate::l::m();";
-    let found: BTreeSet<_> = paths(&module, text).iter().map(|path| path.join("::")).collect();
+    let found: BTreeSet<_> =
+        crate_paths(&module, text).iter().map(|path| path.join("::")).collect();
     let expected = ["c", "d", "d::E", "d::g::h", "a::i::J", "l::m"].map(str::to_owned);
     assert_eq!(found, BTreeSet::from(expected));
 }

@@ -75,7 +75,7 @@ impl Source {
     }
 }
 
-fn collect(dir: &Path, into: &mut Vec<Source>) {
+fn collect_sources(dir: &Path, into: &mut Vec<Source>) {
     let mut entries: Vec<_> = fs::read_dir(dir).expect("a readable folder").flatten().collect();
     entries.sort_by_key(std::fs::DirEntry::path);
     for entry in entries {
@@ -83,7 +83,7 @@ fn collect(dir: &Path, into: &mut Vec<Source>) {
         let name = entry.file_name();
         if path.is_dir() {
             if name != "target" && name != "node_modules" && name != "sdk" {
-                collect(&path, into);
+                collect_sources(&path, into);
             }
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let relative = path.strip_prefix(root()).expect("below the root");
@@ -98,7 +98,7 @@ fn collect(dir: &Path, into: &mut Vec<Source>) {
 fn sources() -> Vec<Source> {
     let mut all = Vec::new();
     for dir in ["proto", "shards", "src", "bench", "loadgen", "tests"] {
-        collect(&root().join(dir), &mut all);
+        collect_sources(&root().join(dir), &mut all);
     }
     assert!(all.len() > 10, "the walk found no sources");
     all
@@ -198,7 +198,7 @@ fn lines_and_files_are_within_length_limits() {
 
 /// Returns (name, first line, line count) of each function. Assumes rustfmt's layout: a function
 /// ends at the closing brace with its own indentation.
-fn functions(text: &str) -> Vec<(String, usize, usize)> {
+fn find_functions(text: &str) -> Vec<(String, usize, usize)> {
     let lines: Vec<&str> = text.lines().collect();
     let mut found = Vec::new();
     for (at, line) in lines.iter().enumerate() {
@@ -238,7 +238,7 @@ fn functions(text: &str) -> Vec<(String, usize, usize)> {
 fn functions_are_within_the_length_limit() {
     let mut violations = Vec::new();
     for source in sources() {
-        for (name, line, length) in functions(&source.text) {
+        for (name, line, length) in find_functions(&source.text) {
             let allowed = FUNCTION_EXCEPTIONS
                 .iter()
                 .find(|(path, function, ..)| *path == source.path && *function == name)

@@ -8,19 +8,19 @@ const RULES: &str = include_str!("../../tuning/prometheus/alerts.yml");
 const RULES_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tuning/prometheus");
 
 /// The name of the alert or metric at the start of `text`.
-fn identifier(text: &str) -> &str {
+fn leading_identifier(text: &str) -> &str {
     text.split(|next: char| !next.is_ascii_alphanumeric() && next != '_').next().unwrap_or_default()
 }
 
 fn alerts_in(text: &str) -> BTreeSet<&str> {
-    text.match_indices("Nacre").map(|(start, _)| identifier(&text[start..])).collect()
+    text.match_indices("Nacre").map(|(start, _)| leading_identifier(&text[start..])).collect()
 }
 
 /// Every series selector of nacre in the rules, with its label matchers.
-pub fn selectors() -> BTreeSet<String> {
+pub fn series_selectors() -> BTreeSet<String> {
     let selector = |(start, _)| {
         let rest = &RULES[start..];
-        let name = identifier(rest);
+        let name = leading_identifier(rest);
         match rest[name.len()..].starts_with('{') {
             true => rest[..=rest.find('}').expect("a closing brace")].to_owned(),
             false => name.to_owned(),

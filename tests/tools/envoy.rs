@@ -194,7 +194,7 @@ impl Traffic {
 }
 
 /// Calls the HTTP API for an instance of `orders`.
-pub fn instance(server: &Server, method: &str, port: u16, more: &str) {
+pub fn change_instance(server: &Server, method: &str, port: u16, more: &str) {
     let query = format!("serviceName=orders&ip=127.0.0.1&port={port}&ephemeral=false{more}");
     let target = format!("http://{}/nacos/v1/ns/instance?{query}", server.address());
     let curl = Command::new("curl").args(["-sS", "--fail", "-X", method, &target]).output();
@@ -210,24 +210,24 @@ fn check_serves_during_changes(api: &str) {
     }
     let mut server = Server::start();
     let [first, second, third] = [start_backend(), start_backend(), start_backend()];
-    instance(&server, "POST", first, "");
+    change_instance(&server, "POST", first, "");
     let envoy = Envoy::start(&server, api);
     envoy.wait_for_endpoints(&[(first, 1, "")]);
     until("a route", || get_text(envoy.port, "/").filter(|body| body == "fine"));
     let traffic = Traffic::start(envoy.port);
     let mut slowest = Duration::ZERO;
     for _ in 0..10 {
-        instance(&server, "POST", second, "&weight=3");
+        change_instance(&server, "POST", second, "&weight=3");
         slowest = slowest.max(envoy.wait_for_endpoints(&[(first, 1, ""), (second, 3, "")]));
-        instance(&server, "POST", third, "&metadata=zone%3Db");
+        change_instance(&server, "POST", third, "&metadata=zone%3Db");
         slowest = slowest.max(envoy.wait_for_endpoints(&[
             (first, 1, ""),
             (second, 3, ""),
             (third, 1, "b"),
         ]));
-        instance(&server, "DELETE", second, "");
+        change_instance(&server, "DELETE", second, "");
         slowest = slowest.max(envoy.wait_for_endpoints(&[(first, 1, ""), (third, 1, "b")]));
-        instance(&server, "DELETE", third, "");
+        change_instance(&server, "DELETE", third, "");
         slowest = slowest.max(envoy.wait_for_endpoints(&[(first, 1, "")]));
     }
     println!("{api}: the slowest of 40 changes was seen after {slowest:?}");
@@ -240,7 +240,7 @@ fn check_serves_during_changes(api: &str) {
     traffic.wait_for_requests(100);
     server.start_again();
     until("envoy is back", || (envoy.stat("control_plane.connected_state") == 1).then_some(()));
-    instance(&server, "POST", second, "");
+    change_instance(&server, "POST", second, "");
     envoy.wait_for_endpoints(&[(first, 1, ""), (second, 1, "")]);
     assert_eq!(modified(), before, "a restart changes no cluster");
     traffic.wait_for_requests(100);

@@ -10,13 +10,12 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// A running `health.py`.
-struct Peer {
+struct HealthServer {
     _child: Process,
     port: u16,
 }
 
-impl Peer {
+impl HealthServer {
     fn start(arguments: &[&str]) -> Self {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
         let mut command = Command::new(root.join("target/tools/grpcio"));
@@ -41,7 +40,7 @@ fn instances_that_opt_in_are_checked_over_grpc() {
     if !has_tool("grpcio") {
         return;
     }
-    let (peer, without) = (Peer::start(&[]), Peer::start(&["without"]));
+    let (peer, without) = (HealthServer::start(&[]), HealthServer::start(&["without"]));
     let server = Server::start();
     // Each instance's port, the service to check, and the expected health.
     let expected = [(1, "up", true), (2, "down", false), (3, "unknown", false), (4, "", true)];

@@ -28,7 +28,7 @@ const NONCONFORMING_NAMES: [&str; 4] = [
 ];
 
 /// The output of `promtool check metrics` for a page; empty if nothing is wrong.
-fn promtool(server: &Server, path: &str) -> String {
+fn promtool_problems(server: &Server, path: &str) -> String {
     let page = send_ok(server, "GET", path);
     let body = page.text();
     let mut tool = Command::new("promtool")
@@ -72,8 +72,8 @@ fn promtool_accepts_the_metrics() {
     }
     let server = Server::start();
     let _client = generate_events(&server);
-    assert_eq!(promtool(&server, "/nacos/metrics"), "");
-    let output = promtool(&server, "/nacos/actuator/prometheus");
+    assert_eq!(promtool_problems(&server, "/nacos/metrics"), "");
+    let output = promtool_problems(&server, "/nacos/actuator/prometheus");
     for line in output.lines() {
         let name = line.split(' ').next().unwrap_or_default();
         assert!(NONCONFORMING_NAMES.contains(&name), "{line}");
@@ -183,7 +183,7 @@ fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
     let deadline = Instant::now() + WAIT;
     let mut empty = dashboard_queries();
     assert!(empty.len() > 50, "{}", empty.len());
-    empty.extend(alerts::selectors());
+    empty.extend(alerts::series_selectors());
     // Each node has its own series of backups in the shared directory.
     empty.push(r#"count(nacre_backup_retained{job="nacre"} == 1) == 3"#.to_owned());
     while !empty.is_empty() {

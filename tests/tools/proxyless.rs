@@ -1,7 +1,7 @@
 //! Proxyless gRPC clients (`xds:///orders`) call a service while its instances change and the
 //! server is killed. No call may fail. `proxyless.py` documents the clients' output format.
 
-use crate::tools::envoy::instance;
+use crate::tools::envoy::change_instance;
 use crate::tools::has_tool;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::Server;
@@ -108,25 +108,25 @@ fn check_discovery(tool: &str, script: &[&str]) {
     let ports = client.read_line();
     let ports: Vec<u16> = ports.split(' ').map(|port| port.parse().expect("a port")).collect();
     let [first, second, third] = ports[..] else { panic!("{ports:?}") };
-    instance(&server, "POST", first, "");
+    change_instance(&server, "POST", first, "");
     client.begin();
     client.wait_for_servers(&[first]);
-    instance(&server, "POST", second, "&weight=3");
+    change_instance(&server, "POST", second, "&weight=3");
     client.wait_for_servers(&[first, second]);
     let share = client.response_share(second);
     assert!((0.6..0.9).contains(&share), "{share} of the calls for 3 of 4 parts of the weight");
-    instance(&server, "PUT", second, "&weight=2&metadata=zone%3Db");
-    instance(&server, "POST", third, "&metadata=zone%3Db");
+    change_instance(&server, "PUT", second, "&weight=2&metadata=zone%3Db");
+    change_instance(&server, "POST", third, "&metadata=zone%3Db");
     client.wait_for_servers(&[first, second, third]);
-    instance(&server, "DELETE", first, "");
+    change_instance(&server, "DELETE", first, "");
     client.wait_for_servers(&[second, third]);
-    instance(&server, "PUT", second, "&metadata=zone%3Dc");
-    instance(&server, "DELETE", third, "");
+    change_instance(&server, "PUT", second, "&metadata=zone%3Dc");
+    change_instance(&server, "DELETE", third, "");
     client.wait_for_servers(&[second]);
     server.kill();
     client.wait_for_servers(&[second]);
     server.start_again();
-    instance(&server, "POST", first, "");
+    change_instance(&server, "POST", first, "");
     client.wait_for_servers(&[first, second]);
 }
 

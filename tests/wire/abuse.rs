@@ -25,17 +25,16 @@ const ATTACKS: usize = 4;
 const GROWTH_BYTES_MAX: u64 = 2 << 20;
 /// Interval at which a client with a closed window sends requests.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
-/// Frames written in one system call.
 const CHUNK_FRAMES: u32 = 200;
 /// The test fails if the server accepts this many frames without closing the connection.
 const FRAMES_MAX: u32 = 2_000_000;
 
-fn closed_series(reason: &str) -> String {
+fn closed_metric(reason: &str) -> String {
     format!("nacre_http2_closed_total{{reason=\"{reason}\"}}")
 }
 
-/// Runs one class of attack: `opening` once, then frames of `flood` until the server closes.
-fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
+/// Sends `opening` once, then frames from `flood` until the server closes the connection.
+fn run_flood(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     // Use two shards, so that the warm-up reaches the buffers of all of them.
     let server = Server::start_with(&["-D", "nacre.shards=2"]);
     let honest = WellBehavedClient::start(&server);
@@ -50,12 +49,12 @@ fn attack(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     assert!(after.iter().min().unwrap() <= &REACTION_MAX, "{after:?}");
     assert!(growth < GROWTH_BYTES_MAX, "{growth} bytes");
     until("the counter names the reason", || {
-        reasons.iter().map(|reason| metric(&server, &closed_series(reason))).sum::<f64>()
+        reasons.iter().map(|reason| metric(&server, &closed_metric(reason))).sum::<f64>()
             >= (WARMUP_ATTACKS + ATTACKS) as f64
     });
 }
 
-/// Attacks on a new connection; returns how long the server kept it open.
+/// Runs the attack on a new connection. Returns how long the server kept the connection open.
 fn time_until_closed(server: &Server, opening: &[u8], flood: &impl Fn(u32) -> Vec<u8>) -> Duration {
     let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     peer.socket().set_write_timeout(Some(WAIT)).unwrap();
@@ -63,7 +62,7 @@ fn time_until_closed(server: &Server, opening: &[u8], flood: &impl Fn(u32) -> Ve
     let mut sent = peer.send(opening);
     let mut number = 0;
     while sent.is_ok() && number < FRAMES_MAX && !has_ended(&mut peer) {
-        // Not `flat_map`: copying byte by byte takes an unoptimized test most of the allowed time.
+        // Avoid `flat_map`: in a debug build, bytewise copying would use most of the time limit.
         let chunk = (number..number + CHUNK_FRAMES).map(flood).collect::<Vec<_>>().concat();
         number += CHUNK_FRAMES;
         sent = peer.send(&chunk);
@@ -109,7 +108,7 @@ impl WellBehavedClient {
         Self { stopped, latencies, thread: Some(thread) }
     }
 
-    /// The 99th percentile of the latencies from the previous call until `extra` from now.
+    /// The p99 latency of the health checks from the previous call until `extra` from now.
     fn p99_latency(&self, extra: Duration) -> Duration {
         let deadline = Instant::now() + extra;
         let mut all = vec![self.latencies.recv_timeout(WAIT).expect("it goes on")];
@@ -147,7 +146,7 @@ fn stream_id(number: u32) -> u32 {
 
 #[test]
 fn rapid_reset_closes_the_connection() {
-    attack(&["reset_flood"], &[], |number| {
+    run_flood(&["reset_flood"], &[], |number| {
         let stream = stream_id(number);
         [call_headers(stream), frame(kind::RST_STREAM, 0, stream, &8u32.to_be_bytes())].concat()
     });
@@ -155,7 +154,7 @@ fn rapid_reset_closes_the_connection() {
 
 #[test]
 fn resets_provoked_by_zero_window_update_close_the_connection() {
-    attack(&["provoked_resets"], &[], |number| {
+    run_flood(&["provoked_resets"], &[], |number| {
         let stream = stream_id(number);
         [call_headers(stream), frame(kind::WINDOW_UPDATE, 0, stream, &[0; 4])].concat()
     });
@@ -163,7 +162,7 @@ fn resets_provoked_by_zero_window_update_close_the_connection() {
 
 #[test]
 fn resets_provoked_by_window_overflow_close_the_connection() {
-    attack(&["provoked_resets"], &[], |number| {
+    run_flood(&["provoked_resets"], &[], |number| {
         let stream = stream_id(number);
         let most = 0x7fff_ffffu32.to_be_bytes();
         [call_headers(stream), frame(kind::WINDOW_UPDATE, 0, stream, &most)].concat()
@@ -173,7 +172,7 @@ fn resets_provoked_by_window_overflow_close_the_connection() {
 #[test]
 fn resets_provoked_by_data_after_end_stream_close_the_connection() {
     // Each round also starts a call, which must be cancelled when its stream is reset.
-    attack(&["provoked_resets", "stream_closed"], &[], |number| {
+    run_flood(&["provoked_resets", "stream_closed"], &[], |number| {
         let stream = stream_id(number);
         let call = unary_frames(stream, "ServerCheckRequest", b"{}");
         [call, frame(kind::DATA, 0, stream, b"more")].concat()
@@ -182,7 +181,7 @@ fn resets_provoked_by_data_after_end_stream_close_the_connection() {
 
 #[test]
 fn resets_provoked_by_invalid_priority_close_the_connection() {
-    attack(&["provoked_resets", "frame_size_error"], &[], |number| {
+    run_flood(&["provoked_resets", "frame_size_error"], &[], |number| {
         let stream = stream_id(number);
         [call_headers(stream), frame(kind::PRIORITY, 0, stream, &[0; 4])].concat()
     });
@@ -191,14 +190,14 @@ fn resets_provoked_by_invalid_priority_close_the_connection() {
 #[test]
 fn continuation_flood_closes_the_connection() {
     let opening = frame(kind::HEADERS, 0, 1, b"");
-    attack(&["continuation_flood"], &opening, |_| frame(kind::CONTINUATION, 0, 1, b""));
+    run_flood(&["continuation_flood"], &opening, |_| frame(kind::CONTINUATION, 0, 1, b""));
 }
 
 #[test]
 fn full_continuation_frames_close_the_connection() {
     let opening = frame(kind::HEADERS, 0, 1, &[0x82; 16_000]);
     let more = [0x82; 16_000];
-    attack(&["header_block_too_large"], &opening, |_| frame(kind::CONTINUATION, 0, 1, &more));
+    run_flood(&["header_block_too_large"], &opening, |_| frame(kind::CONTINUATION, 0, 1, &more));
 }
 
 #[test]
@@ -208,7 +207,7 @@ fn hpack_bomb_closes_the_connection() {
     block.extend([0x40, 1, b'x', 0x7f, 0xa1, 0x1e]);
     block.extend([b'a'; 4_000]);
     block.extend([0xbe; 4_000]);
-    attack(&["header_bomb"], &[], |number| {
+    run_flood(&["header_bomb"], &[], |number| {
         frame(kind::HEADERS, flag::END_HEADERS, stream_id(number), &block)
     });
 }
@@ -216,41 +215,41 @@ fn hpack_bomb_closes_the_connection() {
 #[test]
 fn table_size_update_flood_closes_the_connection() {
     let block = [0x20; 1_000];
-    attack(&["compression_error"], &[], |number| {
+    run_flood(&["compression_error"], &[], |number| {
         frame(kind::HEADERS, flag::END_HEADERS, stream_id(number), &block)
     });
 }
 
 #[test]
 fn settings_flood_closes_the_connection() {
-    attack(&["control_flood"], &[], |_| frame(kind::SETTINGS, 0, 0, &[0, 4, 0, 0, 0xff, 0xff]));
+    run_flood(&["control_flood"], &[], |_| frame(kind::SETTINGS, 0, 0, &[0, 4, 0, 0, 0xff, 0xff]));
 }
 
 #[test]
 fn ping_flood_closes_the_connection() {
-    attack(&["control_flood"], &[], |number| {
+    run_flood(&["control_flood"], &[], |number| {
         frame(kind::PING, 0, 0, &u64::from(number).to_be_bytes())
     });
 }
 
 #[test]
 fn priority_flood_closes_the_connection() {
-    attack(&["idle_frame_flood"], &[], |_| frame(kind::PRIORITY, 0, 1, &[0, 0, 0, 5, 9]));
+    run_flood(&["idle_frame_flood"], &[], |_| frame(kind::PRIORITY, 0, 1, &[0, 0, 0, 5, 9]));
 }
 
 #[test]
 fn window_update_flood_closes_the_connection() {
-    attack(&["idle_frame_flood"], &[], |_| frame(kind::WINDOW_UPDATE, 0, 0, &[0, 0, 0, 1]));
+    run_flood(&["idle_frame_flood"], &[], |_| frame(kind::WINDOW_UPDATE, 0, 0, &[0, 0, 0, 1]));
 }
 
 #[test]
 fn empty_data_flood_closes_the_connection() {
-    attack(&["empty_data_flood"], &call_headers(1), |_| frame(kind::DATA, 0, 1, b""));
+    run_flood(&["empty_data_flood"], &call_headers(1), |_| frame(kind::DATA, 0, 1, b""));
 }
 
 #[test]
 fn subscriber_with_zero_window_uses_bounded_memory_and_is_dropped() {
-    // The peer is silent during the changes below, and must not be ejected for that.
+    // The peer is idle during the changes below, and must not be disconnected for being idle.
     let server = Server::start_with(&["-D", "nacre.connection.idle-ms=600000"]);
     let (publisher, healthy) = (client(&server), client(&server));
     let service = service("window");
@@ -263,10 +262,10 @@ fn subscriber_with_zero_window_uses_bounded_memory_and_is_dropped() {
     healthy.subscribe(&service, "").unwrap();
     until_metric(&server, r#"nacos_naming_subscriber{version="v2"}"#, 2.0);
     let padding = "x".repeat(900);
-    // Waiting for each push keeps the server from sending one for several changes.
+    // Wait for each push, so that the server does not coalesce several changes into one.
     let change = |number: u16| {
         publisher.register(&service, &instance("10.0.0.1", number, &[("p", &padding)])).unwrap();
-        healthy.wait_service(WAIT, |info| port_of(info) == i64::from(number)).unwrap();
+        healthy.wait_service(WAIT, |info| instance_port(info) == i64::from(number)).unwrap();
     };
     (1..200).for_each(change);
     let before = server.anonymous_bytes();
@@ -283,7 +282,7 @@ fn subscriber_with_zero_window_uses_bounded_memory_and_is_dropped() {
         stream += 2;
         std::thread::sleep(REQUEST_INTERVAL);
     }
-    until_metric(&server, &closed_series("too_slow"), 1.0);
+    until_metric(&server, &closed_metric("too_slow"), 1.0);
     until_metric(&server, r#"nacre_connections_closed_total{reason="too_slow"}"#, 1.0);
     assert_eq!(metric(&server, r#"nacre_connections_closed_total{reason="protocol"}"#), 0.0);
     healthy.health_check().unwrap();
@@ -295,10 +294,10 @@ fn half_open_sockets_block_no_client_and_time_out() {
     let server = Server::start();
     let (mut silent, mut honest) = (Vec::new(), None);
     until("a client is served before the silent sockets time out", || {
-        let timed_out = metric(&server, &closed_series("preface_timeout"));
+        let timed_out = metric(&server, &closed_metric("preface_timeout"));
         silent = (0..SOCKETS).map(|_| TcpStream::connect(server.grpc_address()).unwrap()).collect();
         honest.insert(client(&server)).health_check().unwrap();
-        metric(&server, &closed_series("preface_timeout")) == timed_out
+        metric(&server, &closed_metric("preface_timeout")) == timed_out
     });
     for mut socket in silent {
         socket.set_read_timeout(Some(WAIT)).unwrap();
@@ -309,7 +308,7 @@ fn half_open_sockets_block_no_client_and_time_out() {
             response.windows(4).any(|part| part == [0, 0, 8, kind::GOAWAY]) || response.len() > 9
         );
     }
-    until_metric(&server, &closed_series("preface_timeout"), SOCKETS as f64);
+    until_metric(&server, &closed_metric("preface_timeout"), SOCKETS as f64);
     honest.expect("a client").health_check().unwrap();
 }
 
@@ -321,7 +320,7 @@ fn non_http2_connection_is_closed_immediately() {
         peer.send(bytes).unwrap();
         peer.expect_close(WAIT).unwrap();
     }
-    until_metric(&server, &closed_series("bad_preface"), 2.0);
+    until_metric(&server, &closed_metric("bad_preface"), 2.0);
 }
 
 #[test]
@@ -442,6 +441,6 @@ fn client_that_never_reads_uses_bounded_memory() {
 }
 
 /// The port of the only instance; 0 before there is one.
-fn port_of(info: &nacre_proto::client::ServiceInfo) -> i64 {
+fn instance_port(info: &nacre_proto::client::ServiceInfo) -> i64 {
     info.hosts.first().map_or(0, |host| host.port)
 }

@@ -114,7 +114,7 @@ fn lists_are_public_but_writes_require_an_administrator() {
     let auth = AuthServer::start();
     let mut http = RawConnection::connect(&auth.server);
     let put = format!("{NODES_PATH}?product=shop&ips=10.0.0.1");
-    let writer = auth.user("writer", "public:*:*", "rw");
+    let writer = auth.create_user("writer", "public:*:*", "rw");
     for lines in [String::new(), format!("accessToken: {writer}\r\n")] {
         assert_eq!(http.request_with("POST", &put, &lines, b"").status, 403);
         assert_eq!(http.request_with("DELETE", &put, &lines, b"").status, 403);

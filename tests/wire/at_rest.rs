@@ -72,7 +72,7 @@ impl MockKms {
         }));
     }
 
-    fn setting(&self) -> String {
+    fn kms_setting(&self) -> String {
         format!("nacre.data.kms=unix:{}", self.socket.display())
     }
 }
@@ -109,12 +109,12 @@ fn serves_secret(server: &Server) -> bool {
 
 #[test]
 fn directory_and_backup_contain_no_plaintext() {
-    let scratch = scratch("at-rest");
+    let scratch = scratch_dir("at-rest");
     let mut service = MockKms::start(scratch.path());
-    let setting = service.setting();
+    let setting = service.kms_setting();
     let mut server = Server::start_with(&["-D", &setting]);
     publish(&server);
-    let dir = data(&server);
+    let dir = data_dir(&server);
     let backup = scratch.path().join("backup");
     tool(&dir, &["backup", backup.to_str().unwrap()]).expect_ok();
     // The KMS rotates its key; no restart is needed.
@@ -164,15 +164,15 @@ fn directory_and_backup_contain_no_plaintext() {
 
 #[test]
 fn encryption_enabled_by_flag_survives_restore_and_reset() {
-    let scratch = scratch("at-rest-replace");
+    let scratch = scratch_dir("at-rest-replace");
     let mut service = MockKms::start(scratch.path());
     let mut server = Server::start();
     publish(&server);
-    let (dir, backup) = (data(&server), scratch.path().join("backup"));
+    let (dir, backup) = (data_dir(&server), scratch.path().join("backup"));
     let backup = backup.to_str().unwrap();
     tool(&dir, &["backup", backup]).expect_ok();
     server.terminate();
-    server.add_arguments(&["-D", &service.setting()]);
+    server.add_arguments(&["-D", &service.kms_setting()]);
     server.start_again();
     server.terminate();
 
@@ -191,22 +191,22 @@ fn encryption_enabled_by_flag_survives_restore_and_reset() {
     assert!(serves_secret(&server));
 
     let empty = scratch.path().join("empty");
-    tool(&empty, &["restore", backup, "-D", &service.setting()]).expect_ok();
+    tool(&empty, &["restore", backup, "-D", &service.kms_setting()]).expect_ok();
     assert_eq!(leaking_files(&empty, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
 }
 
 #[test]
 fn damaged_key_file_allows_restore_and_reset_and_keeps_encryption() {
-    let scratch = scratch("at-rest-damaged");
+    let scratch = scratch_dir("at-rest-damaged");
     let service = MockKms::start(scratch.path());
     let mut server = Server::start();
     publish(&server);
-    let dir = data(&server);
+    let dir = data_dir(&server);
     let backups = ["plain", "encrypted"].map(|name| scratch.path().join(name));
     let [plain, encrypted] = backups.each_ref().map(|path| path.to_str().unwrap());
     tool(&dir, &["backup", plain]).expect_ok();
     server.terminate();
-    tool(&dir, &["restore", "--replace", plain, "-D", &service.setting()]).expect_ok();
+    tool(&dir, &["restore", "--replace", plain, "-D", &service.kms_setting()]).expect_ok();
     tool(&dir, &["backup", encrypted]).expect_ok();
     let damage = || fs::write(dir.join("raft/data.key"), "junk").expect("damage the key");
 
@@ -220,7 +220,7 @@ fn damaged_key_file_allows_restore_and_reset_and_keeps_encryption() {
     server.respawn();
     let exit = server.wait_exit(nacre_testkit::wait::WAIT);
     assert_eq!(exit.and_then(|status| status.code()), Some(5), "{}", server.log_tail());
-    server.add_arguments(&["-D", &service.setting()]);
+    server.add_arguments(&["-D", &service.kms_setting()]);
     server.start_again();
     publish(&server);
     server.terminate();
@@ -229,16 +229,16 @@ fn damaged_key_file_allows_restore_and_reset_and_keeps_encryption() {
 
 #[test]
 fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
-    let scratch = scratch("at-rest-scheduled");
+    let scratch = scratch_dir("at-rest-scheduled");
     let mut service = MockKms::start(scratch.path());
     let backups = scratch.path().join("backups");
-    let mut server = scheduled::start_with_backups(&backups, 1, &["-D", &service.setting()]);
+    let mut server = scheduled::start_with_backups(&backups, 1, &["-D", &service.kms_setting()]);
     publish(&server);
     scheduled::wait_for_backups(&server, 2);
     // If the KMS is unavailable, the backup fails instead of being written in plaintext.
     service.server = None;
     until_metric(&server, "nacre_backup_failing", 1.0);
-    tool(&data(&server), &["status"]).assert_exit(1, "key service");
+    tool(&data_dir(&server), &["status"]).assert_exit(1, "key service");
     server.terminate();
     assert_eq!(leaking_files(&backups, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     service.listen();
@@ -250,7 +250,7 @@ fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
 
 #[test]
 fn plaintext_directory_is_encrypted_at_startup() {
-    let scratch = scratch("at-rest-later");
+    let scratch = scratch_dir("at-rest-later");
     let service = MockKms::start(scratch.path());
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let response =
@@ -259,12 +259,12 @@ fn plaintext_directory_is_encrypted_at_startup() {
     let token = crate::wire::auth::log_in(&server, "nacos", "first-secret");
     let path = format!("{CONFIG_PATH}&content={SECRET}");
     assert_eq!(crate::wire::auth::send(&server, "POST", &path, "", &token).status, 200);
-    let dir = data(&server);
+    let dir = data_dir(&server);
     until("the key of tokens is copied", || dir.join("token.key").exists());
     let key = fs::read(dir.join("token.key")).expect("the key of tokens");
     server.terminate();
     assert!(!leaking_files(&dir, &[SECRET.as_bytes()]).is_empty());
-    server.add_arguments(&["-D", &service.setting()]);
+    server.add_arguments(&["-D", &service.kms_setting()]);
     server.start_again();
     let read = crate::wire::auth::send(&server, "GET", CONFIG_PATH, "", &token);
     assert_eq!(read.text(), SECRET, "also with the token of before");
@@ -276,22 +276,22 @@ fn plaintext_directory_is_encrypted_at_startup() {
 
 #[test]
 fn a_panic_in_the_key_service_client_fails_only_that_call() {
-    let scratch = scratch("at-rest-panic");
+    let scratch = scratch_dir("at-rest-panic");
     let service = MockKms::start(scratch.path());
-    let server = crate::wire::jobs::with_failpoint("kms", &["-D", &service.setting()]);
+    let server = crate::wire::jobs::server_with_failpoint("kms", &["-D", &service.kms_setting()]);
     assert!(server.log().contains("internal error in kms"), "{}", server.log());
     publish(&server);
 }
 
 #[test]
 fn appended_instances_are_encrypted_and_loaded() {
-    let scratch = scratch("at-rest-instances");
+    let scratch = scratch_dir("at-rest-instances");
     let kms = MockKms::start(scratch.path());
     let mut server = Server::start();
     let provider = client(&server);
     register_and_save(&server, &provider, SECRET, "127.0.1.1");
     server.kill();
-    server.add_arguments(&["-D", &kms.setting()]);
+    server.add_arguments(&["-D", &kms.kms_setting()]);
     server.start_again();
     assert_eq!(
         listed_addresses(&server, SECRET),
@@ -304,7 +304,7 @@ fn appended_instances_are_encrypted_and_loaded() {
     provider.register(&service(SECRET), &instance("127.0.1.2", 80, &[])).expect("register");
     until_metric(&server, "nacre_instances_file_written_bytes_total", written + 1.0);
     server.kill();
-    assert_eq!(leaking_files(&data(&server), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    assert_eq!(leaking_files(&data_dir(&server), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     server.start_again();
     assert_eq!(listed_addresses(&server, SECRET), ["127.0.1.1:80", "127.0.1.2:80"]);
 }

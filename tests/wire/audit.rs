@@ -3,7 +3,7 @@
 use crate::wire::auth::{AuthServer, FORBIDDEN, grpc};
 use crate::wire::config_files::{ADMIN, create_namespace, import, publish_ok};
 use crate::wire::support::*;
-use crate::wire::tool::{data, tool, tool_with};
+use crate::wire::tool::{data_dir, run_tool_with, tool};
 use nacre_api::http_api::consul;
 use nacre_api::http_api::route::{Action, Label, Route};
 use nacre_client::Profile;
@@ -96,10 +96,10 @@ const QUERY: &str = "namespaceId=dev&tenant=dev&group=G&groupName=G&dataId=d&con
 fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
     let proxy = ["-D", "nacre.http.trusted-proxies=127.0.0.1"];
     let auth = AuthServer::start_with(&[&JSON_LOG[..], &proxy].concat());
-    let reader = auth.user("reader", "dev:*:*", "r");
+    let reader = auth.create_user("reader", "dev:*:*", "r");
     let mut records = AuditReader::from_now(&auth.server);
     let (mut http, mut checked) = (RawConnection::connect(&auth.server), 0);
-    for (index, row) in rows_with_ai().iter().enumerate() {
+    for (index, row) in routes_with_ai().iter().enumerate() {
         // Vary the client address, because a single one would hit the rate limit.
         let from = format!("192.0.2.{}", index % 200);
         for method in methods(row.verb) {
@@ -204,7 +204,7 @@ fn an_import_has_a_record_for_each_config() {
 fn sdk_writes_are_recorded_and_have_an_author() {
     let auth = AuthServer::start_with(&JSON_LOG);
     let (writer, reader) =
-        (auth.user("writer", "dev:*:*", "rw"), auth.user("reader", "dev:*:*", "r"));
+        (auth.create_user("writer", "dev:*:*", "rw"), auth.create_user("reader", "dev:*:*", "r"));
     let mut records = AuditReader::from_now(&auth.server);
     let config = json!({"tenant": "dev", "group": "G", "dataId": "d", "content": "hidden"});
     let instance = json!({
@@ -256,7 +256,7 @@ fn typed_writes_are_recorded() {
     let register =
         RegisterInstanceRequest { service: Some(service), instance: Some(instance), lease_ms: 0 };
     let (auth, open) = (AuthServer::start_with(&JSON_LOG), Server::start_with(&JSON_LOG));
-    let reader = auth.user("reader", "dev:*:*", "r");
+    let reader = auth.create_user("reader", "dev:*:*", "r");
     let (mut records, mut anonymous) =
         (AuditReader::from_now(&auth.server), AuditReader::from_now(&open));
     for (path, message, object) in [
@@ -281,9 +281,9 @@ fn admin_socket_commands_are_recorded() {
     let server = Server::start_with(&JSON_LOG);
     let mut records = AuditReader::from_now(&server);
     let user = format!("uid:{}", rustix::process::geteuid().as_raw());
-    tool_with(&data(&server), &["user", "add", "u"], "hidden-1\n").expect_ok();
+    run_tool_with(&data_dir(&server), &["user", "add", "u"], "hidden-1\n").expect_ok();
     records.expect(&json!({"api": "admin", "user": user, "operation": "user.create"}));
-    tool(&data(&server), &["cluster", "remove", "127.0.0.1:1"]);
+    tool(&data_dir(&server), &["cluster", "remove", "127.0.0.1:1"]);
     let object = "member/127.0.0.1:1";
     records.expect(&json!({"operation": "member.remove", "object": object, "result": "rejected"}));
 }
@@ -324,8 +324,8 @@ fn logins_and_credential_baselines_are_not_recorded() {
         assert_eq!(auth.send("POST", path, "username=hidden", "a.b.c").status, 403);
     }
     assert!(records.take().is_empty());
-    // Make one more write, so that the first administrator's credential baselines, proposed
-    // earlier, have been applied.
-    auth.user("reader", "dev:*:*", "r");
+    // Write once more, so that the earlier proposal of the first administrator's credential
+    // baselines has been applied.
+    auth.create_user("reader", "dev:*:*", "r");
     assert!(!auth.server.log().contains("switch/batch"), "{}", auth.server.log());
 }

@@ -1,7 +1,7 @@
 //! Authentication and permissions over gRPC and HTTP (`auth.md` 15), on the real server.
 
 use crate::wire::support::*;
-use crate::wire::tool::{data, tool_with};
+use crate::wire::tool::{data_dir, run_tool_with};
 use nacre_client::{Client, Profile};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{self, Response, send_with};
@@ -14,7 +14,6 @@ pub const FORBIDDEN: &str = "Code: 403, Message: authorization failed!.";
 
 pub struct AuthServer {
     pub server: Server,
-    /// The administrator's token.
     pub admin: String,
 }
 
@@ -44,7 +43,7 @@ impl AuthServer {
     }
 
     /// Creates a user with one role and one permission; returns the user's token.
-    pub fn user(&self, name: &str, resource: &str, action: &str) -> String {
+    pub fn create_user(&self, name: &str, resource: &str, action: &str) -> String {
         let password = format!("{name}-pw");
         self.admin_ok(
             "POST",
@@ -90,7 +89,7 @@ pub fn grpc(client: &Client, kind: &str, body: &Value, headers: &[(&str, &str)])
 fn grpc_and_http_enforce_permissions() {
     let auth = AuthServer::start();
     let (server, admin) = (&auth.server, &auth.admin);
-    let dev = auth.user("dev", "dev:*:*", "r");
+    let dev = auth.create_user("dev", "dev:*:*", "r");
     let client = client_as(server, Profile::module("config"));
     let publish = json!({"dataId": "d", "group": "G", "tenant": "dev", "content": "x"});
     let query = json!({"dataId": "d", "group": "G", "tenant": "dev"});
@@ -128,7 +127,7 @@ fn grpc_and_http_enforce_permissions() {
 fn per_request_password_authenticates() {
     let auth = AuthServer::start();
     let server = &auth.server;
-    auth.user("dev", "dev:*:*", "rw");
+    auth.create_user("dev", "dev:*:*", "rw");
     let client = client_as(server, Profile::module("naming"));
     let body = json!({"namespace": "dev", "groupName": "G", "serviceName": "s"});
     let valid = [("username", "dev"), ("password", "dev-pw")];
@@ -158,7 +157,7 @@ fn user_changes_apply_immediately_and_survive_a_restart() {
     let admin = auth.admin.clone();
     let again = post(&auth.server, "/nacos/v3/auth/user/admin", "password=second", "");
     assert_eq!((again.status, &again.json()["code"]), (200, &409.into()));
-    let bob = auth.user("bob", "dev:*:*", "rw");
+    let bob = auth.create_user("bob", "dev:*:*", "rw");
     let page = "pageNo=1&pageSize=10";
     let users = send(&auth.server, "GET", &format!("/nacos/v3/auth/user/list?{page}"), "", &admin);
     let page_json = users.json();
@@ -217,7 +216,7 @@ fn authentication_bypass_attempts_fail() {
     let response = send_with(server, "POST", "/nacos/v3/auth/user/admin", first, b"password=x");
     assert_eq!(response.status, 403);
     // Each request names a permitted resource in one parameter, and another one in a second.
-    let bob = auth.user("bob", "dev:G:naming/mine", "r");
+    let bob = auth.create_user("bob", "dev:G:naming/mine", "r");
     for (query, status) in [
         ("serviceName=mine&groupName=G&namespaceId=dev", 200),
         ("serviceName=G@@mine&groupName=H&namespaceId=dev", 200),
@@ -279,7 +278,7 @@ fn any_login_succeeds_if_authentication_is_disabled() {
 #[test]
 fn long_polls_and_row_ids_are_authorized_per_config() {
     let auth = AuthServer::start();
-    let dev = auth.user("dev", "dev:*:*", "rw");
+    let dev = auth.create_user("dev", "dev:*:*", "rw");
     let AuthServer { server, admin } = &auth;
     let configs = "/nacos/v1/cs/configs";
     for namespace in ["dev", "prod"] {
@@ -342,11 +341,11 @@ fn control_character_in_user_name_is_named_in_the_error() {
 #[test]
 fn only_the_one_time_token_makes_an_existing_user_the_administrator() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
-    tool_with(&data(&server), &["user", "add", "nacos"], "own-secret\n").expect_ok();
+    run_tool_with(&data_dir(&server), &["user", "add", "nacos"], "own-secret\n").expect_ok();
     let first = |form: &str| post(&server, "/nacos/v3/auth/user/admin", form, "").status;
     assert_eq!(first("password=other-secret"), 403);
     log_in(&server, "nacos", "own-secret");
-    let file = data(&server).join("first-administrator.token");
+    let file = data_dir(&server).join("first-administrator.token");
     let token = std::fs::read_to_string(file).expect("the one-time token");
     assert_eq!(first(&format!("password=other-secret&token={}", token.trim())), 200);
     log_in(&server, "nacos", "other-secret");

@@ -223,7 +223,7 @@ fn authentication_is_enabled_separately_for_each_api_scope() {
 #[test]
 fn headers_and_path_spellings_do_not_bypass_authorization() {
     let auth = AuthServer::start();
-    let dev = auth.user("dev", "dev:*:*", "r");
+    let dev = auth.create_user("dev", "dev:*:*", "r");
     let tricks = [
         "user-agent: Nacos-Server\r\n",
         "user-agent: nacos-server:v2.0.3\r\n",
@@ -334,7 +334,7 @@ struct IsolationFixture {
 impl IsolationFixture {
     fn start() -> Self {
         let auth = AuthServer::start();
-        let dev = auth.user("dev", "dev:*:*", "rw");
+        let dev = auth.create_user("dev", "dev:*:*", "rw");
         let config = client_as(&auth.server, Profile::module("config"));
         let naming = client(&auth.server);
         let fixture = Self { auth, dev, config, naming, received: Vec::new() };
@@ -412,7 +412,7 @@ impl IsolationFixture {
     }
 }
 
-/// Users of one namespace see nothing of another, however its name is spelled (see Nacos 3.2.3).
+/// A user cannot read another namespace, however its name is spelled (see Nacos 3.2.3).
 #[test]
 fn namespaces_are_isolated() {
     let mut fixture = IsolationFixture::start();

@@ -35,8 +35,8 @@ impl AuthServer {
 fn namespace_permissions_are_enforced() {
     let auth = AuthServer::start();
     auth.create_namespaces(&["dev", "prod"]);
-    let writer = auth.user("writer", "dev:*:*", "rw");
-    let reader = auth.user("reader", "dev:*:*", "r");
+    let writer = auth.create_user("writer", "dev:*:*", "rw");
+    let reader = auth.create_user("reader", "dev:*:*", "r");
     let config = "cs/config?dataId=d&groupName=G&namespaceId=dev";
     let service = "ns/service?serviceName=s&groupName=G&namespaceId=dev";
     for path in [&format!("{config}&content=x"), service] {
@@ -75,7 +75,7 @@ fn namespace_permissions_are_enforced() {
 #[test]
 fn group_and_name_permissions_are_enforced() {
     let auth = AuthServer::start();
-    let apps = auth.user("apps", "dev:G:config/app*", "rw");
+    let apps = auth.create_user("apps", "dev:G:config/app*", "rw");
     for (data_id, group, status) in [("app-1", "G", 200), ("other", "G", 403), ("app-1", "H", 403)]
     {
         let path =
@@ -96,7 +96,7 @@ fn users_see_only_readable_namespaces() {
         ("old", ":*:*", "rw", &["public"]),
         ("deaf", "dev:*:*", "w", &[]),
     ] {
-        let token = auth.user(name, resource, action);
+        let token = auth.create_user(name, resource, action);
         assert_eq!(auth.namespace_ids(&token), expected, "{name}");
         assert_eq!(auth.console_data("core/namespace/exist?customNamespaceId=prod", &token), true);
         assert_eq!(
@@ -120,9 +120,9 @@ fn cloning_requires_permissions_on_both_namespaces() {
         let path = format!("{api}/cs/config/clone?targetNamespaceId=to&policy=OVERWRITE");
         send_with(&auth.server, "POST", &path, &lines, body.as_bytes())
     };
-    let source = auth.user("source", "from:*:*", "rw");
-    let target = auth.user("target", "to:*:*", "rw");
-    let both = auth.user("both", "from:*:*", "r");
+    let source = auth.create_user("source", "from:*:*", "rw");
+    let target = auth.create_user("target", "to:*:*", "rw");
+    let both = auth.create_user("both", "from:*:*", "r");
     auth.admin_ok("POST", "/nacos/v3/auth/permission", "role=of-both&resource=to:*:*&action=w");
     for api in [CONSOLE, "/nacos/v3/admin"] {
         for (token, status) in [(&source, 403), (&target, 403), (&both, 200)] {

@@ -62,7 +62,6 @@ uid: twin
 userPassword: twins
 ";
 
-/// `slapd`, killed on drop.
 pub struct Slapd {
     child: Process,
     pub port: u16,

@@ -31,13 +31,13 @@ const ALL_CALLERS: [Caller; 5] = [
     Caller::Administrator,
 ];
 
-fn tokens(auth: &AuthServer) -> [(Caller, String); 5] {
+fn caller_tokens(auth: &AuthServer) -> [(Caller, String); 5] {
     ALL_CALLERS.map(|caller| {
         let token = match caller {
             Caller::Anonymous => String::new(),
-            Caller::OtherNamespace => auth.user("elsewhere", "prod:*:*", "rw"),
-            Caller::ReadOnly => auth.user("reader", "dev:*:*", "r"),
-            Caller::ReadWrite => auth.user("writer", "dev:*:*", "rw"),
+            Caller::OtherNamespace => auth.create_user("elsewhere", "prod:*:*", "rw"),
+            Caller::ReadOnly => auth.create_user("reader", "dev:*:*", "r"),
+            Caller::ReadWrite => auth.create_user("writer", "dev:*:*", "rw"),
             Caller::Administrator => auth.admin.clone(),
         };
         (caller, token)
@@ -99,7 +99,7 @@ fn grpc_case(kind: Kind) -> Option<(&'static str, Value, bool)> {
 #[test]
 fn every_grpc_request_checks_its_permission() {
     let auth = AuthServer::start();
-    let tokens = tokens(&auth);
+    let tokens = caller_tokens(&auth);
     let clients = ["naming", "config"]
         .map(|module| (module, client_as(&auth.server, Profile::module(module))));
     let mut checked = 0;
@@ -123,8 +123,8 @@ fn every_grpc_request_checks_its_permission() {
     assert_eq!(health["resultCode"], 200, "{health}");
 }
 
-/// Routes without login: login, first administrator, health, state, server list, nameless metrics.
-fn is_open(path: &str) -> bool {
+/// Whether a route needs no login, such as health, state and the server list.
+fn is_public(path: &str) -> bool {
     const OPEN: [&str; 17] = [
         "/metrics",
         "/actuator",
@@ -204,7 +204,7 @@ fn needs_only_login(path: &str) -> bool {
 /// Whether a caller must be allowed, derived from the permission that the route declares.
 fn should_allow(row: &Route, method: &str, caller: Caller) -> bool {
     let is_own_password = ["/v1/auth", "/v1/auth/users", "/v3/auth/user"].contains(&row.path);
-    if is_open(row.path) || caller == Caller::Administrator {
+    if is_public(row.path) || caller == Caller::Administrator {
         return true;
     }
     if caller == Caller::Anonymous {
@@ -242,7 +242,7 @@ const POLL_PARAMS: &str = "&Listening-Configs=d%02G%02x%02dev%01";
 #[test]
 fn every_http_route_checks_its_permission() {
     let auth = AuthServer::start();
-    let mut connections = tokens(&auth).map(|(caller, token)| {
+    let mut connections = caller_tokens(&auth).map(|(caller, token)| {
         let lines = if token.is_empty() { token } else { format!("accessToken: {token}\r\n") };
         (caller, lines, RawConnection::connect(&auth.server))
     });

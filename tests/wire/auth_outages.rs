@@ -62,7 +62,7 @@ fn hung_ldap_server_does_not_block_local_logins() {
     };
     // All four logins wait for the LDAP server concurrently.
     let pending: Vec<_> = (0..4).map(begin).collect();
-    auth.user("local", "dev:*:*", "r");
+    auth.create_user("local", "dev:*:*", "r");
     for (mut http, connection) in pending {
         drop(connection);
         assert_eq!(http.response().expect("a response").status, 503);
@@ -92,7 +92,7 @@ fn a_hung_provider_times_out_and_local_logins_work() {
     let (listener, port) = hung_service();
     let auth = AuthServer::start_with(&setting_args(&oidc_settings(port)));
     let _request = accept(&listener);
-    auth.user("local", "dev:*:*", "r");
+    auth.create_user("local", "dev:*:*", "r");
     assert_eq!(auth.send("GET", CONFIG_PATH, "", PROVIDER_TOKEN).status, 503);
 }
 

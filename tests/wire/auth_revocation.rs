@@ -1,6 +1,6 @@
 //! Revocation, isolation between groups and well-known passwords on the built-in store.
 
-use crate::wire::tool::{data, tool_with};
+use crate::wire::tool::{data_dir, run_tool_with};
 use nacre_testkit::auth_checks::revocation::{self, is_accepted, is_revoked};
 use nacre_testkit::auth_checks::{Node, matrix, unbound_token};
 use nacre_testkit::server::{Directory, Server};
@@ -29,12 +29,13 @@ fn a_reader_of_one_group_sees_no_other() {
 fn revocations_survive_backup_and_restore() {
     let node = Node::start(&[]);
     let revoked = [node.create_user("bob", "dev:*:*", "r"), unbound_token("bob")];
-    tool_with(&data(&node.server), &["user", "password", "bob"], "second-secret\n").expect_ok();
+    run_tool_with(&data_dir(&node.server), &["user", "password", "bob"], "second-secret\n")
+        .expect_ok();
     let valid = node.login("bob", "second-secret");
     let home = Directory::new("restored");
     let backup = home.path().join("backup").display().to_string();
-    tool_with(&data(&node.server), &["backup", &backup], "").expect_ok();
-    tool_with(&home.path().join("data"), &["restore", &backup], "").expect_ok();
+    run_tool_with(&data_dir(&node.server), &["backup", &backup], "").expect_ok();
+    run_tool_with(&home.path().join("data"), &["restore", &backup], "").expect_ok();
     let arguments = Node::arguments();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let restored = Node { server: Server::start_in(home, &arguments, &[]), admin: node.admin };

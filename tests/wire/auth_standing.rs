@@ -40,13 +40,13 @@ fn listen(client: &Client, token: &str, data_id: &str, md5: &str) -> Value {
     grpc(client, "ConfigBatchListenRequest", &body, &[("accessToken", token)])
 }
 
-fn port_of(push: &Push) -> Option<i64> {
+fn pushed_port(push: &Push) -> Option<i64> {
     let body: Value = serde_json::from_slice(&push.body).ok()?;
     body["serviceInfo"]["hosts"][0]["port"].as_i64()
 }
 
 fn wait_for_port(client: &Client, port: i64) {
-    let is_match = |push: &Push| push.kind == SERVICE_PUSH && port_of(push) == Some(port);
+    let is_match = |push: &Push| push.kind == SERVICE_PUSH && pushed_port(push) == Some(port);
     client
         .wait_push(WAIT, SERVICE_PUSH, is_match)
         .unwrap_or_else(|error| panic!("port {port}: {error}"));
@@ -70,7 +70,7 @@ fn assert_no_push(clients: &[Client], kinds: &[&str]) {
     }
 }
 
-fn clients(auth: &AuthServer, module: &str) -> Vec<Client> {
+fn connect_clients(auth: &AuthServer, module: &str) -> Vec<Client> {
     (0..CONNECTIONS).map(|_| client_as(&auth.server, Profile::module(module))).collect()
 }
 
@@ -84,8 +84,8 @@ struct Fixture {
 impl Fixture {
     fn start() -> Self {
         let auth = AuthServer::start();
-        let reader = auth.user("reader", "dev:*:*", "r");
-        let writer = auth.user("writer", "dev:*:*", "rw");
+        let reader = auth.create_user("reader", "dev:*:*", "r");
+        let writer = auth.create_user("writer", "dev:*:*", "rw");
         Self { auth, reader, writer }
     }
 
@@ -102,7 +102,7 @@ fn subscribers_are_notified_only_while_permitted() {
     let fixture = Fixture::start();
     let writer = client(&fixture.auth.server);
     let permitted = client(&fixture.auth.server);
-    let readers = clients(&fixture.auth, "naming");
+    let readers = connect_clients(&fixture.auth, "naming");
     register(&writer, &fixture.writer, "s", 1);
     let subscribe = |client: &Client, token: &str| {
         let response =
@@ -146,7 +146,7 @@ fn listeners_are_notified_only_while_permitted() {
     let fixture = Fixture::start();
     let writer = client_as(&fixture.auth.server, Profile::module("config"));
     let permitted = client_as(&fixture.auth.server, Profile::module("config"));
-    let readers = clients(&fixture.auth, "config");
+    let readers = connect_clients(&fixture.auth, "config");
     let all_readers = || readers.iter().map(|reader| (reader, &fixture.reader));
     for (client, token) in all_readers().chain([(&permitted, &fixture.writer)]) {
         assert_eq!(listen(client, token, "d", "")["resultCode"], 200);
@@ -218,7 +218,7 @@ fn fuzzy_watches_end_when_permission_is_revoked() {
     ] {
         let writer = client_as(&fixture.auth.server, Profile::module(module));
         let permitted = client_as(&fixture.auth.server, Profile::module(module));
-        let readers = clients(&fixture.auth, module);
+        let readers = connect_clients(&fixture.auth, module);
         let begin = |client: &Client, token: &str| {
             let response = grpc(client, kind, &watch, &[("accessToken", token)]);
             assert_eq!(response["resultCode"], 200, "{response}");

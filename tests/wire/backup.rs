@@ -38,7 +38,7 @@ fn run_writer(server: &Server, writer: usize, done: &AtomicUsize, stop: &AtomicB
 #[test]
 fn backup_under_load_is_a_consistent_snapshot() {
     let server = Server::start();
-    let scratch = scratch("backup");
+    let scratch = scratch_dir("backup");
     let backup = scratch.path().join("backup");
     fs::create_dir(&backup).expect("an empty directory is as good as none");
     let done: [AtomicUsize; WRITERS] = Default::default();
@@ -50,7 +50,7 @@ fn backup_under_load_is_a_consistent_snapshot() {
         }
         until("some are written", || done.iter().all(|done| done.load(Ordering::SeqCst) >= 20));
         let before = done.each_ref().map(|done| done.load(Ordering::SeqCst));
-        let output = tool(&data(&server), &["backup", backup.to_str().expect("text")]);
+        let output = tool(&data_dir(&server), &["backup", backup.to_str().expect("text")]);
         // The writers continue after the backup.
         let after = done.each_ref().map(|done| done.load(Ordering::SeqCst));
         until("more are written", || {
@@ -74,8 +74,8 @@ fn backup_under_load_is_a_consistent_snapshot() {
             restored_count >= before,
             "writer {writer}: {restored_count} of {before} acknowledged before"
         );
-        // A consistent snapshot has nothing after the last number. The writer's marker config holds
-        // that number, or the previous one if the marker's update was still in progress.
+        // A consistent snapshot has no config after a writer's last number. The writer's marker
+        // config holds that number, or the previous one if its update was still in progress.
         let last = content(&client, &format!("last-{writer}")).expect("a mark");
         let last: usize = last.parse().expect("a number");
         assert!(
@@ -88,7 +88,7 @@ fn backup_under_load_is_a_consistent_snapshot() {
     }
     // The restored node has new node and cluster IDs, and writes to it are durable.
     let ids = |server: &Server| {
-        let store = tool(&data(server), &["inspect", "--json"]).json();
+        let store = tool(&data_dir(server), &["inspect", "--json"]).json();
         (store["node"].clone(), store["cluster"].clone())
     };
     let (node, cluster) = ids(&server);
@@ -112,7 +112,7 @@ fn offline_backup_works_and_corruption_is_detected() {
     }
     // After a kill the data is only in the log.
     server.kill();
-    let (data, scratch) = (data(&server), scratch("stopped"));
+    let (data, scratch) = (data_dir(&server), scratch_dir("stopped"));
     let read = || ["log.wal", "state.redb"].map(|name| fs::read(data.join("raft").join(name)));
     let files = read().map(Result::unwrap);
     let backup = scratch.path().join("backup");
@@ -155,7 +155,7 @@ fn offline_backup_works_and_corruption_is_detected() {
 #[test]
 fn stale_backup_warns_on_restore_and_stale_flag_is_checksummed() {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/wire/data/stale-backup");
-    let scratch = scratch("stale");
+    let scratch = scratch_dir("stale");
     let [restored, edited] = ["data", "edited"].map(|name| scratch.path().join(name));
     tool(&restored, &["verify", fixture.to_str().expect("text")]).assert_exit(7, "may be stale");
     tool(&fixture, &["verify"]).assert_exit(7, "may be stale");
@@ -176,10 +176,10 @@ fn restore_and_recover_as_root_keep_the_directory_owner() {
     if !rustix::process::geteuid().is_root() {
         return nacre_testkit::skip::skipped("only root can change the owner of a file");
     }
-    let (server, scratch) = (Server::start(), scratch("owner"));
+    let (server, scratch) = (Server::start(), scratch_dir("owner"));
     let [backup, target, outside] = ["backup", "data", "outside"].map(|it| scratch.path().join(it));
     let backup = backup.to_str().expect("text");
-    tool(&data(&server), &["backup", backup]).expect_ok();
+    tool(&data_dir(&server), &["backup", backup]).expect_ok();
     fs::create_dir(&target).expect("create the directory");
     fs::write(&outside, "").expect("write the file");
     chown(&target, Some(OWNER), Some(OWNER)).expect("change the owner");

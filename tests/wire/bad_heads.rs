@@ -39,7 +39,7 @@ impl RawRequest {
     }
 }
 
-fn typed_body(name: &str, bytes: &[u8]) -> (String, Vec<u8>) {
+fn body_case(name: &str, bytes: &[u8]) -> (String, Vec<u8>) {
     (name.to_owned(), bytes.to_vec())
 }
 
@@ -49,20 +49,20 @@ fn malformed_bodies() -> Vec<(String, Vec<u8>)> {
     let part = |at: usize| format!("--x\r\ncontent-disposition: form-data; name=p{at}\r\n\r\n\r\n");
     let many: String = (0..65).map(part).collect::<String>() + "--x--";
     vec![
-        typed_body(FORM, b"x=%"),
-        typed_body(FORM, b"x=%g0"),
-        typed_body(FORM, b"x=\xff\xfe"),
-        typed_body(FORM, b"x=\0"),
-        typed_body("application/x-www-form-urlencoded;charset=GBK", b"\xc4\xe3=\xba\xc3"),
-        typed_body(FORM, "&x=1".repeat(1_100).as_bytes()),
-        typed_body(PARTS, b"no parts"),
-        typed_body(PARTS, b""),
-        typed_body(PARTS, b"--x\r\n\r\n\r\n--x--"),
-        typed_body(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\nunfinished"),
-        typed_body(PARTS, b"--y\r\ncontent-disposition: form-data; name=a\r\n\r\n1\r\n--y--"),
-        typed_body(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\n\xff\r\n--x--"),
-        typed_body(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\n\0\r\n--x--"),
-        typed_body(PARTS, many.as_bytes()),
+        body_case(FORM, b"x=%"),
+        body_case(FORM, b"x=%g0"),
+        body_case(FORM, b"x=\xff\xfe"),
+        body_case(FORM, b"x=\0"),
+        body_case("application/x-www-form-urlencoded;charset=GBK", b"\xc4\xe3=\xba\xc3"),
+        body_case(FORM, "&x=1".repeat(1_100).as_bytes()),
+        body_case(PARTS, b"no parts"),
+        body_case(PARTS, b""),
+        body_case(PARTS, b"--x\r\n\r\n\r\n--x--"),
+        body_case(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\nunfinished"),
+        body_case(PARTS, b"--y\r\ncontent-disposition: form-data; name=a\r\n\r\n1\r\n--y--"),
+        body_case(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\n\xff\r\n--x--"),
+        body_case(PARTS, b"--x\r\ncontent-disposition: form-data; name=a\r\n\r\n\0\r\n--x--"),
+        body_case(PARTS, many.as_bytes()),
     ]
 }
 
@@ -89,7 +89,7 @@ fn badly_framed_bodies() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 /// Whether a body of [`LARGE_BYTES`] may be valid: configs can be that long.
-fn takes_content(row: &Route, method: &str) -> bool {
+fn accepts_config_content(row: &Route, method: &str) -> bool {
     if row.path.contains("/ai/") {
         return row.operation.body_bytes_max >= LARGE_BYTES;
     }
@@ -110,7 +110,7 @@ pub fn send_bad_bodies(server: &Server) -> Vec<String> {
     let mut accepted = Vec::new();
     let mut http = RawConnection::connect(server);
     let (bodies, frames) = (malformed_bodies(), badly_framed_bodies());
-    for row in rows_with_ai().iter().filter(|row| row.label != Label::Inner) {
+    for row in routes_with_ai().iter().filter(|row| row.label != Label::Inner) {
         for method in methods(row.verb) {
             let target = format!("{}?{VALID_PARAMS}", row.path_with("/nacos"));
             for (kind, body) in &bodies {
@@ -138,7 +138,7 @@ pub fn send_bad_bodies(server: &Server) -> Vec<String> {
                     accepted.push(format!("{method} {} frame {at}: {response:?}", row.path));
                 }
             }
-            if !takes_content(row, method) {
+            if !accepts_config_content(row, method) {
                 let announced = head(&format!("content-length: {LARGE_BYTES}\r\n"));
                 let response = RawRequest::send(server, announced.as_bytes());
                 if response.as_ref().is_none_or(|response| response.status != 413) {
@@ -160,7 +160,7 @@ fn oversized_bodies_are_rejected_on_config_routes() {
     let form = "content-type: application/x-www-form-urlencoded\r\n";
     let mut content = b"content=".to_vec();
     content.resize(content.len() + LARGE_BYTES, b'x');
-    for row in rows().iter().filter(|row| takes_content(row, methods(row.verb)[0])) {
+    for row in rows().iter().filter(|row| accepts_config_content(row, methods(row.verb)[0])) {
         // These routes have no form field `content`.
         if ["/import", "/batch", "/change"].iter().any(|end| row.path.ends_with(end)) {
             continue;
@@ -201,7 +201,7 @@ fn compressed_body_is_not_parsed_as_a_form() {
     }
 }
 
-/// Such a request gets a 400, 414 or 431, is not executed, and its connection is closed.
+/// A request with a malformed head gets 400, 414 or 431, is not executed, and is disconnected.
 #[test]
 fn malformed_heads_are_rejected_with_the_reason() {
     let server = Server::start();

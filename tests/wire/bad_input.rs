@@ -76,10 +76,9 @@ const FLAG_PARAMS: [&str; 13] = [
 const STRUCTURED_PARAMS: [&str; 7] =
     ["metadata", "selector", "healthChecker", "instances", "beat", "Listening-Configs", "ips"];
 
-/// The names of the seeded objects.
 const NAMING_PARAMS: &str =
     "serviceName=seeded&groupName=DEFAULT_GROUP&ip=192.0.2.1&clusterName=DEFAULT";
-/// The seeded config's name. GET only: writes parse nothing but names, so they would succeed.
+/// The seeded config's name. Sent only with GET, because a write with a valid name would succeed.
 const CONFIG_PARAMS: &str = "dataId=seeded&group=DEFAULT_GROUP";
 const VALID_PARAMS: &str = "port=8080&weight=2&pageNo=1&pageSize=9&protectThreshold=0.5&checkPort=80\
                      &healthy=true&valid=true&ephemeral=true&enabled=false&metadata=a%3Db\
@@ -237,7 +236,7 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
     }
 }
 
-/// True for node-wide status and lists, and for logins (authentication is disabled here).
+/// Whether a route ignores its query: node-wide status and lists, and logins (auth is off here).
 fn ignores_query(path: &str, method: &str) -> bool {
     let ends = |ends: &[&str]| ends.iter().any(|end| path.ends_with(end));
     path.contains("/health/")
@@ -381,7 +380,7 @@ impl SeededServer {
 fn send_bad_queries(server: &Server) -> (Vec<String>, usize) {
     let (mut problems, mut requests) = (Vec::new(), 0);
     let mut http = RawConnection::connect(server);
-    for row in &rows_with_ai() {
+    for row in &routes_with_ai() {
         for method in methods(row.verb) {
             let queries = bad_queries(method);
             requests += queries.len();

@@ -34,12 +34,12 @@ const NUMBERS: [&str; 12] = [
 ];
 
 /// Values to try in one field: the most dangerous ones, and a few others chosen by the seed.
-struct Values {
+struct BoundaryValues {
     random: Random,
     strings: Vec<String>,
 }
 
-impl Values {
+impl BoundaryValues {
     fn new() -> Self {
         let seed = std::env::var("NACRE_BOUNDARY_SEED").map_or(1, |seed| seed.parse().unwrap());
         println!("NACRE_BOUNDARY_SEED={seed}");
@@ -90,8 +90,11 @@ fn pick(random: &mut Random, values: &[String], always: usize) -> Vec<String> {
 }
 
 /// Runs `send` against a server with parameter validation enabled, and one with it disabled.
-fn run_with_checks_on_and_off(send: impl Fn(&Server, &mut Values) -> usize, requests_min: usize) {
-    let mut values = Values::new();
+fn run_with_checks_on_and_off(
+    send: impl Fn(&Server, &mut BoundaryValues) -> usize,
+    requests_min: usize,
+) {
+    let mut values = BoundaryValues::new();
     for is_checked in [true, false] {
         let setting = format!("nacos.core.param.check.enabled={is_checked}");
         let server = Server::start_with(&["-D", &setting, "-D", "nacre.memory.limit=1GiB"]);
@@ -101,6 +104,6 @@ fn run_with_checks_on_and_off(send: impl Fn(&Server, &mut Values) -> usize, requ
     }
 }
 
-fn abbreviated(text: &str) -> String {
+fn abbreviate(text: &str) -> String {
     format!("{:?} ({} bytes)", text.chars().take(40).collect::<String>(), text.len())
 }

@@ -35,19 +35,19 @@ fn items(base: &str, content: &str) -> Value {
     json!([{ "action": "publish", "groupName": "g", "dataId": "a", "baseMd5": base, "content": content }])
 }
 
-fn act(node: &Node, token: &str, change: &Value, action: &str) -> Response {
+fn send_action(node: &Node, token: &str, change: &Value, action: &str) -> Response {
     let (id, digest) = (&change["id"], change["digest"].as_str().unwrap());
     let query = format!("namespaceId=dev&id={id}&digest={digest}&action={action}");
     node.send("POST", &format!("/v3/admin/cs/change/action?{query}"), token)
 }
 
-fn config(node: &Node) -> Value {
+fn get_config(node: &Node) -> Value {
     node.admin_ok("GET", CONFIG).data()
 }
 
 /// Sends the requests with which a route could write config `a`, and returns the responses.
 fn attempt_writes(node: &Node, method: &str, path: &str, archive: &[u8]) -> String {
-    let id = config(node)["id"].to_string().replace('"', "");
+    let id = get_config(node)["id"].to_string().replace('"', "");
     let query = format!(
         "namespaceId=dev&tenant=dev&namespace=dev&targetNamespaceId=dev&group=g&groupName=g\
          &dataId=a&content=x&desc=x&ids={id}&policy=OVERWRITE&srcUser=robot&src_user=robot\
@@ -74,7 +74,7 @@ fn attempt_writes(node: &Node, method: &str, path: &str, archive: &[u8]) -> Stri
 }
 
 #[test]
-fn every_write_path_obeys_a_policy() {
+fn every_write_path_enforces_the_approval_policy() {
     /// Parts of the paths of the config module's write routes that do not write a config directly.
     const OTHER_WRITES: [&str; 6] =
         ["/cs/change", "/cs/policy", "/capacity", "/ops/", "/listener", "/review"];
@@ -162,14 +162,17 @@ fn a_change_is_reviewed_published_and_reverted_with_webhook_events() {
     let change = node.send("GET", &format!("{CHANGE}&id=1"), &author).data();
     assert_eq!(change["actions"], json!(["withdraw", "edit"]));
     for action in ["approve", "publish", "bypass&comment=x", "delete"] {
-        assert_eq!([&author, &outsider].map(|it| act(&node, it, &change, action).status), [403; 2]);
+        assert_eq!(
+            [&author, &outsider].map(|it| send_action(&node, it, &change, action).status),
+            [403; 2]
+        );
     }
-    assert_eq!(act(&node, &node.admin, &change, "bypass").status, 400);
-    assert_eq!(act(&node, &node.admin, &change, "approve").data()["state"], "approved");
-    assert_eq!(act(&node, &author, &change, "publish").data()["state"], "completed");
-    assert_eq!(config(&node)["content"], "1");
-    assert_eq!(act(&node, &author, &change, "revert").data()["reverts"], 1);
-    assert_eq!(config(&node)["content"], "0");
+    assert_eq!(send_action(&node, &node.admin, &change, "bypass").status, 400);
+    assert_eq!(send_action(&node, &node.admin, &change, "approve").data()["state"], "approved");
+    assert_eq!(send_action(&node, &author, &change, "publish").data()["state"], "completed");
+    assert_eq!(get_config(&node)["content"], "1");
+    assert_eq!(send_action(&node, &author, &change, "revert").data()["reverts"], 1);
+    assert_eq!(get_config(&node)["content"], "0");
     let (written, created, completed) =
         ("publishOrUpdateByHttp", "change.created", "change.completed");
     for action in
@@ -181,7 +184,7 @@ fn a_change_is_reviewed_published_and_reverted_with_webhook_events() {
 }
 
 #[test]
-fn a_good_rollout_completes_and_one_that_stops_its_client_is_rolled_back() {
+fn healthy_rollout_completes_and_failing_rollout_is_rolled_back() {
     let node = Node::start(&[]);
     node.admin_ok("POST", &format!("{CONFIG}&content=0"));
     let name = json!({ "tenant": "dev", "group": "g", "dataId": "a", "md5": "" });
@@ -201,7 +204,7 @@ fn a_good_rollout_completes_and_one_that_stops_its_client_is_rolled_back() {
         let stages = json!([{ "clients": 1, "bakeSeconds": bake_seconds }, { "percent": 50, "bakeSeconds": 1 }]);
         let draft = json!({ "items": items(base, content), "plan": { "stages": stages } });
         let mut change = send_json(&node, "POST", CHANGE, &node.admin, &draft).data();
-        act(&node, &node.admin, &change, "publish").data();
+        send_action(&node, &node.admin, &change, "publish").data();
         until(state, || {
             clients.retain(|client| read(client) != "crash");
             change = node.admin_ok("GET", &format!("{CHANGE}&id={}", change["id"])).data();
@@ -222,7 +225,10 @@ fn closed_changes_do_not_fill_the_storage_quota() {
     for content in (1..=9).map(|digit| digit.to_string().repeat(10_000)) {
         let draft = json!({ "items": items(&base, &content) });
         let change = send_json(&node, "POST", CHANGE, &node.admin, &draft).data();
-        assert_eq!(act(&node, &node.admin, &change, "publish").data()["state"], "completed");
+        assert_eq!(
+            send_action(&node, &node.admin, &change, "publish").data()["state"],
+            "completed"
+        );
         base = content;
     }
 }

@@ -19,9 +19,9 @@ const WELL_KNOWN_KEY_BYTES: &[u8] = b"ThisIsMyCustomSecretKey012345678";
 const CLUSTER_SECRET: (&str, &str) = ("NACRE_CLUSTER_SECRET", "a secret of the cluster");
 
 /// A directory with the layout of the container image.
-struct Home(Directory);
+struct ImageHome(Directory);
 
-impl Home {
+impl ImageHome {
     fn new(files: &[(&str, &str)]) -> Self {
         let home = Directory::new("check-config");
         for (name, text) in files {
@@ -42,7 +42,7 @@ impl Home {
         command.args(arguments).envs(environment.iter().copied()).output().expect("run nacre")
     }
 
-    fn report(&self, arguments: &[&str], environment: &[(&str, &str)]) -> Value {
+    fn json_report(&self, arguments: &[&str], environment: &[(&str, &str)]) -> Value {
         let output = self.run(&[&["check-config", "--json"], arguments].concat(), environment);
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         serde_json::from_slice(&output.stdout).expect("JSON")
@@ -58,13 +58,13 @@ fn assert_entry(report: &Value, list: &str, parts: &[&str]) {
 #[test]
 #[cfg(feature = "sql")]
 fn the_report_has_values_and_sources_but_no_secrets_and_writes_nothing() {
-    let home = Home::with_properties(
+    let home = ImageHome::with_properties(
         "server.port=1000\nspring.sql.init.platform=mysql\ndb.url[0]=jdbc:mysql://[::1]/n\n\
          db.password.0=SECRET\nmy.key=SECRET\ndb.url.1=jdbc:mysql://u:SECRET@h/n\n\
          nacos.core.auth.server.identity.value=SECRET\n",
     );
     let environment = [("DB_USER_0", "me"), ("JAVA_OPT", "-Xmx1g -Ddb.password=SECRET")];
-    let report = home.report(&["--port", "2000"], &environment);
+    let report = home.json_report(&["--port", "2000"], &environment);
     assert_eq!(report["node"]["grpc"], "127.0.0.1:3000 (plaintext)");
     assert_eq!(report["node"]["storage"], "mysql at [::1]:3306, database n");
     assert_entry(&report, "settings", &["nacos.server.main.port", "2000", "--port"]);
@@ -84,7 +84,7 @@ fn the_report_has_values_and_sources_but_no_secrets_and_writes_nothing() {
 
 #[test]
 fn invalid_settings_fail_as_they_do_at_startup() {
-    let home = Home::new(&[]);
+    let home = ImageHome::new(&[]);
     for (arguments, part) in [
         (["--port", "x"], "invalid value"),
         (["--config", "absent"], "failed to load the settings file absent"),
@@ -128,7 +128,11 @@ fn settings_without_effect_cause_warnings() {
         ("server.port=1\r\nnacos.server.main.port=2", "server.port is set more than once"),
         ("nacre.http.hosts=a\\\nnacos.core.auth.enabled=true", "previous value: line 2"),
     ] {
-        assert_entry(&Home::with_properties(properties).report(&[], &[]), "warnings", &[warning]);
+        assert_entry(
+            &ImageHome::with_properties(properties).json_report(&[], &[]),
+            "warnings",
+            &[warning],
+        );
     }
 }
 
@@ -144,7 +148,7 @@ fn files_that_only_nacos_reads_cause_warnings() {
     ];
     let mut files = unread.map(|name| (name, "a,b")).to_vec();
     files.push(("data/conf/application.properties", "nacos.standalone=true"));
-    let report = Home::new(&files).report(&[], &[]);
+    let report = ImageHome::new(&files).json_report(&[], &[]);
     for name in unread {
         assert_entry(&report, "warnings", &[&format!("{name} is ignored")]);
     }
@@ -163,7 +167,7 @@ fn tls_settings_from_the_nacos_guide_take_effect() {
         format!("trustCollectionChainPath={ca}"),
     ];
     let properties = lines.map(|line| format!("nacos.remote.server.rpc.tls.{line}\n")).concat();
-    let report = Home::with_properties(&properties).report(&[], &[]);
+    let report = ImageHome::with_properties(&properties).json_report(&[], &[]);
     assert_eq!(report["node"]["grpc"], "127.0.0.1:9848 (TLS)");
     assert_entry(&report, "settings", &["mutualAuthEnable", "true"]);
     assert_entry(&report, "settings", &["trustCollectionCertFile", &ca]);
@@ -179,7 +183,7 @@ fn the_variables_of_nacos_images_are_used_or_reported() {
         ("PREFER_HOST_MODE", "hostname"),
         CLUSTER_SECRET,
     ];
-    let report = Home::new(&[]).report(&["--host", "127.0.0.2"], &environment);
+    let report = ImageHome::new(&[]).json_report(&["--host", "127.0.0.2"], &environment);
     assert_eq!(report["node"]["cluster"], "127.0.0.1:8848, 127.0.0.2:8848, 127.0.0.3:8848");
     assert_entry(&report, "ignored", &["NACOS_AUTH_TOKEN", "publicly known"]);
     assert_entry(&report, "ignored", &["PREFER_HOST_MODE"]);
@@ -189,7 +193,7 @@ fn the_variables_of_nacos_images_are_used_or_reported() {
 fn a_cluster_replaces_a_well_known_token_key_with_a_generated_one() {
     let ports = [(); 3].map(|()| free_port());
     let members = ports.map(|port| format!("127.0.0.1:{port}")).join("\\n");
-    let home = Home::with_properties(&format!(
+    let home = ImageHome::with_properties(&format!(
         "nacos.core.auth.enabled=true\n{TOKEN_KEY}={WELL_KNOWN_KEY}\nnacos.member.list={members}\n\
          nacre.cluster.secret={}\nnacos.naming.data.warmup=true",
         CLUSTER_SECRET.1
@@ -237,8 +241,8 @@ fn plugin_keys_of_nacos_3_3_take_precedence() {
         "config-change.fileformatcheck.enabled=true",
     ];
     let properties = lines.map(|line| format!("nacos.plugin.{line}\n")).concat();
-    let report =
-        Home::with_properties(&(properties + "db.url.0=jdbc:mysql://old/n")).report(&[], &[]);
+    let report = ImageHome::with_properties(&(properties + "db.url.0=jdbc:mysql://old/n"))
+        .json_report(&[], &[]);
     assert_eq!(report["node"]["storage"], "mysql at new:3306, database n");
     assert_entry(&report, "settings", &["db.user.0", "indexed"]);
     assert_entry(&report, "settings", &["db.password.0", "(not shown)"]);
@@ -257,7 +261,7 @@ fn variables_without_the_expected_effect_cause_warnings() {
         ("", ("NACOS_PLUGIN_OTHER_ENABLED", "true")),
         (postgres, ("TZ", "GMT+8")),
     ] {
-        let report = Home::with_properties(properties).report(&[], &[variable]);
+        let report = ImageHome::with_properties(properties).json_report(&[], &[variable]);
         assert_entry(&report, "warnings", &[variable.0]);
     }
 }
@@ -274,7 +278,7 @@ fn a_mistake_in_the_file_does_not_reveal_a_secret() {
         "nacos.core.auth.plugin.nacos.token.secret.key=\nSECRET+a==",
         "server.ssl.certificate=c\nserver.ssl.certificate-private-key=-----BEGIN KEY-----SECRET",
     ] {
-        let output = Home::with_properties(properties).run(&["check-config"], &[]);
+        let output = ImageHome::with_properties(properties).run(&["check-config"], &[]);
         let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
         assert!(text.contains("(not shown)") && !text.contains("SECRET"), "{text}");
     }

@@ -175,7 +175,6 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
         (&subscribers[0]["clientId"], &subscribers[0]["agent"]),
         (&json!(id(&second)), &json!(agent))
     );
-    // A client that has left is not listed.
     second.close().unwrap();
     until("the second left", || {
         let remaining = get_data(&server, &format!("{V3}/service/publisher/list?{query}"));

@@ -198,7 +198,7 @@ fn beta_is_served_only_to_listed_addresses() {
     assert_eq!(seen.get("encryptedDataKey"), None);
     assert_eq!(content(&other, "beta").as_deref(), Some("formal"));
     assert_eq!(listen(&other, "beta", json!(""), &md5), json!([]));
-    // Stopping the beta restores the formal content; stopping it again succeeds.
+    // Stopping the beta restores the regular content; stopping it again succeeds.
     for _ in 0..2 {
         assert_eq!(remove(&writer, "beta", Some("beta"))["resultCode"], 200);
     }

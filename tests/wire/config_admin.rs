@@ -25,7 +25,7 @@ fn data_ids(page: &Value) -> Vec<&str> {
     items.iter().map(|item| item["dataId"].as_str().expect("a dataId")).collect()
 }
 
-/// As in Nacos, a client that does not respond within a second is left out.
+/// As in Nacos, a client that does not respond within a second is omitted from the result.
 #[test]
 fn client_metrics_are_requested_and_merged() {
     const METRIC_REQUEST: &str = "ClientConfigMetricRequest";
@@ -124,7 +124,7 @@ fn lists_are_searched_and_paged() {
 }
 
 #[test]
-fn details_are_shown_and_configs_are_deleted_by_id() {
+fn config_details_are_shown_and_deletion_by_id_works() {
     let server = shared_server();
     let more = "type=json&desc=about&use=u&effect=e&schema=s&config_tags=a,b&src_user=me";
     publish_ok(&server, "details", "d1", "%7B%7D", more);
@@ -178,7 +178,7 @@ fn details_are_shown_and_configs_are_deleted_by_id() {
 }
 
 #[test]
-fn betas_are_shown_and_stopped() {
+fn beta_releases_can_be_read_and_stopped() {
     let server = shared_server();
     publish_ok(&server, "betas", "b", "for+all", "");
     let name = "dataId=b&group=G&groupName=G&tenant=betas&namespaceId=betas";
@@ -452,7 +452,6 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
             (400, 10_000)
         );
     }
-    // Without an id the server generates one.
     let before = get_data(&server, &format!("{v2}/list")).as_array().map(Vec::len);
     assert_eq!(
         send_ok(&server, "POST", &format!("{v1}?customNamespaceId=&namespaceName=made")).text(),
@@ -468,7 +467,7 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
     assert_eq!(get_data(&server, exist), false);
 }
 
-/// Needs its own server: the switches apply to all clients.
+/// Needs its own server, because the switches apply to all clients.
 #[test]
 fn switches_published_over_grpc_apply_to_long_polls() {
     let server = Server::start();

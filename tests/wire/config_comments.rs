@@ -1,6 +1,6 @@
 //! Tests of the comments that can be attached to a config publish.
 
-use crate::wire::tool::{data, scratch, tool};
+use crate::wire::tool::{data_dir, scratch_dir, tool};
 use nacre_shards::config::entry::url_encode;
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::{Directory, Server};
@@ -25,7 +25,7 @@ fn comments(server: &Server) -> Value {
 }
 
 fn cluster_version(server: &Server) -> Value {
-    tool(&data(server), &["status", "--json"]).json()["cluster_version"].take()
+    tool(&data_dir(server), &["status", "--json"]).json()["cluster_version"].take()
 }
 
 #[test]
@@ -36,10 +36,10 @@ fn comments_survive_trimming_a_restart_and_a_restore() {
     publish(&server, "2", text);
     publish(&server, "3", "");
     send_ok(&server, "POST", &format!("{GRAY}&comment=canary"));
-    let directory = scratch("comments");
+    let directory = scratch_dir("comments");
     send_ok(&server, "POST", "/nacos/v1/cs/configs?group=g&dataId=d&content=4&comment=v1");
     let backup = directory.path().join("backup");
-    tool(&data(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
+    tool(&data_dir(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
     server.kill();
     server.start_again();
     let home = Directory::new("comments-restored");

@@ -26,7 +26,7 @@ pub fn content(server: &Server, namespace: &str, data_id: &str) -> Option<String
     (response.status == 200).then(|| response.text().to_owned())
 }
 
-pub fn detail(server: &Server, namespace: &str, data_id: &str) -> Value {
+pub fn config_detail(server: &Server, namespace: &str, data_id: &str) -> Value {
     let path = format!("{ADMIN}?dataId={data_id}&groupName=G&namespaceId={namespace}");
     send_ok(server, "GET", &path).json()["data"].clone()
 }
@@ -76,7 +76,7 @@ fn export_is_imported_with_each_conflict_policy() {
     let result = code_and_data(&import(&server, &path("ABORT"), &file.body));
     assert_eq!(result, (0, json!({"succCount": 3, "skipCount": 0})));
     assert_eq!(content(&server, "files-to", "b").as_deref(), Some("\u{4f60}"));
-    let imported = detail(&server, "files-to", "a.yaml");
+    let imported = config_detail(&server, "files-to", "a.yaml");
     assert_eq!((&imported["type"], &imported["desc"]), (&json!("yaml"), &json!("it's \"a\"")));
     assert_eq!(imported["appName"], "shop");
 
@@ -197,15 +197,15 @@ fn v1_and_console_routes_export_and_import() {
         code_and_data(&import(&server, &to, &v2.body)),
         (200, json!({"succCount": 1, "skipCount": 0}))
     );
-    let imported = detail(&server, "files-v1-to", "a.yaml");
+    let imported = config_detail(&server, "files-v1-to", "a.yaml");
     assert_eq!((&imported["configTags"], &imported["type"]), (&json!("x,y"), &json!("yaml")));
     let old = send_ok(&server, "GET", &format!("{CONFIGS}?export=true&tenant=files-v1"));
     assert_eq!(
         code_and_data(&import(&server, &to, &old.body)),
         (200, json!({"succCount": 2, "skipCount": 0}))
     );
-    assert_eq!(detail(&server, "files-v1-to", "a.yaml")["appName"], "shop");
-    let ids = [detail(&server, "files-v1", "b")["id"].clone()];
+    assert_eq!(config_detail(&server, "files-v1-to", "a.yaml")["appName"], "shop");
+    let ids = [config_detail(&server, "files-v1", "b")["id"].clone()];
     let ids = ids[0].as_str().expect("an id");
     let path = format!("/v3/console/cs/config/export2?namespaceId=files-v1&ids={ids}");
     let one = send_ok(&server, "GET", &path);
@@ -243,7 +243,7 @@ fn configs_are_cloned() {
     publish_ok(&server, "clone-from", "a", "one", "type=json&desc=about");
     publish_ok(&server, "clone-from", "b", "two", "");
     let id = |data_id: &str| {
-        let detail = detail(&server, "clone-from", data_id);
+        let detail = config_detail(&server, "clone-from", data_id);
         detail["id"].as_str().expect("an id").to_owned()
     };
     let post = |path: &str, body: &Value| {
@@ -255,7 +255,7 @@ fn configs_are_cloned() {
                       {"cfgId": id("b"), "dataId": "b2", "group": "G"}]);
     assert_eq!(code_and_data(&post(&v1, &body)), (200, json!({"succCount": 2, "skipCount": 0})));
     assert_eq!(content(&server, "clone-to", "b2").as_deref(), Some("two"));
-    let cloned = detail(&server, "clone-to", "a");
+    let cloned = config_detail(&server, "clone-to", "a");
     assert_eq!((&cloned["type"], &cloned["desc"]), (&json!("json"), &json!("about")));
     let admin = format!("{ADMIN}/clone?namespaceId=clone-to&policy=SKIP");
     let body = json!([{"configId": id("a"), "targetDataId": "a", "targetGroupName": "G"}]);
@@ -265,7 +265,7 @@ fn configs_are_cloned() {
     let body = json!([{"cfgId": id("b"), "dataId": "a", "group": null}]);
     assert_eq!(code_and_data(&post(console, &body)), (0, json!({"succCount": 1, "skipCount": 0})));
     assert_eq!(content(&server, "clone-to", "a").as_deref(), Some("two"));
-    let md5 = |data_id| detail(&server, "clone-from", data_id)["md5"].take();
+    let md5 = |data_id| config_detail(&server, "clone-from", data_id)["md5"].take();
     let reviewed = |target: &str, source_md5: Value, cas_md5: Value| {
         let item =
             json!({"cfgId": id("a"), "dataId": target, "sourceMd5": source_md5, "casMd5": cas_md5});

@@ -46,7 +46,6 @@ fn poll_record(data_id: &str, md5: &str, tenant: &str) -> String {
     format!("{data_id}%02G%02{md5}{tenant}%01")
 }
 
-/// Sends a poll without waiting for the response.
 pub fn send_poll(server: &Server, records: &str, headers: &str) -> RawConnection {
     let mut http = RawConnection::connect(server);
     let body = format!("Listening-Configs={records}&");

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 const ROUTE_PREFIX: &str = "/nacos/v3/console/nacre";
 
 /// Encodes a form, percent-encoding every byte of the values.
-fn form(values: &[(&str, &str)]) -> String {
+fn encode_form(values: &[(&str, &str)]) -> String {
     let encoded = |text: &str| text.bytes().map(|byte| format!("%{byte:02x}")).collect::<String>();
     let pair = |(name, value): &(&str, &str)| format!("{name}={}", encoded(value));
     values.iter().map(pair).collect::<Vec<_>>().join("&")
@@ -25,8 +25,8 @@ fn request_data(
     token: &str,
 ) -> Value {
     let (target, body) = match method {
-        "POST" => (path.to_owned(), form(values)),
-        _ => (format!("{path}?{}", form(values)), String::new()),
+        "POST" => (path.to_owned(), encode_form(values)),
+        _ => (format!("{path}?{}", encode_form(values)), String::new()),
     };
     let response = crate::wire::auth::send(server, method, &target, &body, token);
     assert_eq!(response.status, 200, "{method} {path} {values:?}: {}", response.text());
@@ -139,7 +139,7 @@ fn merge_result_is_unaffected_by_process_pauses() {
 }
 
 /// Creates the namespaces `here` and `there` with some configs, and a user who reads only `here`.
-fn two_namespaces() -> (AuthServer, String) {
+fn start_with_two_namespaces() -> (AuthServer, String) {
     let auth = AuthServer::start();
     for id in ["here", "there"] {
         let path = "/nacos/v3/console/core/namespace";
@@ -157,7 +157,7 @@ fn two_namespaces() -> (AuthServer, String) {
     }
     let service = "namespaceId=there&serviceName=pay-api";
     auth.admin_ok("POST", "/nacos/v3/console/ns/service", service);
-    let reader = auth.user("reader", "here:*:*", "r");
+    let reader = auth.create_user("reader", "here:*:*", "r");
     (auth, reader)
 }
 
@@ -169,7 +169,7 @@ fn config_names(rows: &Value) -> Vec<String> {
 
 #[test]
 fn search_covers_only_readable_configs() {
-    let (auth, reader) = two_namespaces();
+    let (auth, reader) = start_with_two_namespaces();
     let find = |values: &[(&str, &str)], token: &str| {
         request_data(&auth.server, "GET", &format!("{ROUTE_PREFIX}/find"), values, token)
     };
@@ -207,7 +207,7 @@ fn search_covers_only_readable_configs() {
 
 #[test]
 fn namespace_comparison_lists_differing_configs() {
-    let (auth, reader) = two_namespaces();
+    let (auth, reader) = start_with_two_namespaces();
     let path = format!("{ROUTE_PREFIX}/compare");
     let sides = [("namespaceId", "here"), ("with", "there")];
     let state = |row: &Value| {
@@ -230,7 +230,7 @@ fn namespace_comparison_lists_differing_configs() {
         [("only-here", true, false), ("only-there", false, true), ("pay.yaml", true, true)];
     assert_eq!(found, expected.map(|(name, here, there)| (name.to_owned(), here, there)));
     assert_eq!(same, 1);
-    let rejected = auth.send("GET", &format!("{path}?{}", form(&sides)), "", &reader);
+    let rejected = auth.send("GET", &format!("{path}?{}", encode_form(&sides)), "", &reader);
     assert_eq!(rejected.status, 403, "{}", rejected.text());
     let rejected = auth.send(
         "POST",
@@ -275,7 +275,7 @@ fn review_is_limited_to_one_mib() {
     for values in
         [[("content", &longer), ("before", &longest)], [("content", &longest), ("before", &longer)]]
     {
-        let body = form(&values.map(|(name, text)| (name, text.as_str())));
+        let body = encode_form(&values.map(|(name, text)| (name, text.as_str())));
         let target = format!("{ROUTE_PREFIX}/review?namespaceId=public&groupName=G&dataId=long");
         let response = crate::wire::auth::send(&server, "POST", &target, &body, "");
         assert_eq!(response.status, 400, "{}", response.text());
@@ -314,7 +314,7 @@ fn filters_ignore_case_only_on_request() {
 #[test]
 fn gray_releases_of_deleted_configs_are_listed() {
     const CONFIG: &str = "/nacos/v3/console/cs/config";
-    let (auth, reader) = two_namespaces();
+    let (auth, reader) = start_with_two_namespaces();
     for name in ["here&dataId=same", "here&dataId=pay.yaml", "there&dataId=same"] {
         auth.admin_ok("POST", CONFIG, &format!("namespaceId={name}&groupName=G&content=x&tag=t"));
     }
@@ -341,7 +341,7 @@ fn ignoring_case_does_not_widen_a_permission() {
         let config = format!("groupName={group}&dataId={data_id}&content=x");
         auth.admin_ok("POST", "/nacos/v3/console/cs/config", &config);
     }
-    let reader = auth.user("reader", "public:dev:*", "r");
+    let reader = auth.create_user("reader", "public:dev:*", "r");
     for route in ["list", "export2"] {
         let target = format!("/nacos/v3/console/cs/config/{route}?groupName=dev&ignoreCase=true");
         let visible = |token| {
@@ -367,7 +367,7 @@ fn readable_configs_are_sorted_compared_and_exported() {
     ] {
         auth.admin_ok("POST", "/nacos/v3/console/cs/config", &format!("{config}&content=1"));
     }
-    let reader = auth.user("reader", "p*:team-*:*", "r");
+    let reader = auth.create_user("reader", "p*:team-*:*", "r");
     let get = |target: &str| auth.send("GET", &format!("{ROUTE_PREFIX}/{target}"), "", &reader);
     for (query, expected) in [
         ("groupName=TEAM*&ignoreCase=true", "231"),

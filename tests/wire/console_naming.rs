@@ -56,7 +56,7 @@ fn health_row_reports_the_liveness_source() {
 }
 
 #[test]
-fn failed_check_reports_its_reason() {
+fn failed_health_check_reports_its_reason() {
     let mut port = Port::open();
     let server = Server::start();
     let params = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
@@ -228,7 +228,7 @@ fn group_scoped_user_lists_only_readable_services() {
         let service = format!("groupName={group}&serviceName={name}");
         auth.admin_ok("POST", "/nacos/v3/console/ns/service", &service);
     }
-    let reader = auth.user("reader", "public:team-*:*", "r");
+    let reader = auth.create_user("reader", "public:team-*:*", "r");
     for name in ["", "PAY", "p.y"] {
         let query = format!("serviceNameParam={name}&ignoreCase=true&pageSize=1&pageNo=2");
         let target = format!("/nacos/v3/console/nacre/services?{query}");
@@ -265,8 +265,8 @@ fn users_can_query_their_own_permissions() {
     let auth = AuthServer::start();
     let namespace = "/v3/console/core/namespace?customNamespaceId=prod&namespaceName=prod";
     assert_eq!(auth.send("POST", namespace, "", &auth.admin).status, 200);
-    let reader = auth.user("reader", "prod:*:*", "r");
-    let group_user = auth.user("part", "prod:G:*", "rw");
+    let reader = auth.create_user("reader", "prod:*:*", "r");
+    let group_user = auth.create_user("part", "prod:G:*", "rw");
     let me = |token: &str, more: &str| {
         let response = auth.send("GET", &format!("/v3/console/nacre/me{more}"), "", token);
         (response.status, response.json()["data"].take())
@@ -297,7 +297,8 @@ fn users_can_query_their_own_permissions() {
 #[test]
 fn only_writers_see_the_password_of_a_health_check() {
     let auth = AuthServer::start();
-    let (reader, writer) = (auth.user("r", "public:*:*", "r"), auth.user("w", "public:*:*", "rw"));
+    let (reader, writer) =
+        (auth.create_user("r", "public:*:*", "r"), auth.create_user("w", "public:*:*", "rw"));
     // The service detail lists only clusters that have an instance.
     let provider = "/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port=1";
     assert_eq!(auth.send("POST", provider, "", &writer).text(), "ok");

@@ -68,7 +68,7 @@ fn deregister(server: &Server, id: &str, token: &str) -> Response {
 }
 
 /// The application ports in a service's entries.
-fn ports(server: &Server, service_and_query: &str) -> Vec<u64> {
+fn service_ports(server: &Server, service_and_query: &str) -> Vec<u64> {
     let entries = send_ok(server, "GET", &format!("/v1/health/service/{service_and_query}")).json();
     let entries = entries.as_array().expect("a list").iter();
     let mut ports: Vec<_> = entries.map(|it| it["Service"]["Port"].as_u64().unwrap()).collect();
@@ -116,13 +116,13 @@ fn health_follows_the_check_url_and_wakes_blocking_queries() {
     let target = health_state_path(&["orders", "unknown"]);
     let mut latest = send_ok(&server, "GET", &target);
     assert_eq!(latest.json()[0]["Status"], "critical");
-    assert_eq!(ports(&server, "orders?passing=1"), [0; 0]);
+    assert_eq!(service_ports(&server, "orders?passing=1"), [0; 0]);
     for (status, expected, passing) in [(204, "passing", 1), (500, "critical", 0)] {
         let mut watcher = watch(&server, &target, &latest, "");
         sidecar.set_status(status);
         latest = watcher.response().expect("a response");
         assert_eq!(latest.json()[0]["Status"], expected);
-        assert_eq!(ports(&server, "orders?cached=&passing=1").len(), passing);
+        assert_eq!(service_ports(&server, "orders?cached=&passing=1").len(), passing);
     }
     let entry = &send_ok(&server, "GET", "/v1/health/service/orders").json()[0]["Service"];
     let expected = json!({
@@ -154,7 +154,10 @@ fn a_query_blocks_until_its_own_result_changes() {
     register(&server, &registration("orders", 1, 2));
     let first = watcher.response().expect("a response");
     assert_eq!(first.json()[0]["ServiceID"], "orders-2");
-    assert_eq!((ports(&server, "orders"), ports(&server, "orders?dc=dev")), (vec![1], vec![9]));
+    assert_eq!(
+        (service_ports(&server, "orders"), service_ports(&server, "orders?dc=dev")),
+        (vec![1], vec![9])
+    );
 
     // Dapr reloads a service only if Node, ServiceID or Status differs.
     let mut watcher = watch(&server, &target, &first, "");
@@ -166,7 +169,7 @@ fn a_query_blocks_until_its_own_result_changes() {
     assert_eq!(consul_index(&outdated), consul_index(&second));
 
     register(&server, &registration("orders", 3, 2));
-    assert_eq!(ports(&server, "orders"), [3], "the same ID with another application port");
+    assert_eq!(service_ports(&server, "orders"), [3], "the same ID with another application port");
 }
 
 #[test]
@@ -181,7 +184,7 @@ fn instances_of_other_apis_and_hosts_are_not_changed() {
     nacos("POST", "port=2&metadata=DAPR_PORT=50002");
     nacos("POST", "port=3&metadata=DAPR_PORT=50002&enabled=false");
     nacos("POST", "port=4&metadata=DAPR_PORT=50002&weight=0");
-    assert_eq!(ports(&server, "orders?passing=1"), [2]);
+    assert_eq!(service_ports(&server, "orders?passing=1"), [2]);
     let taken = registration("orders", 2, 9).to_string();
     assert_response(&send(&server, "PUT", REGISTER, "", &taken), 409, "another API");
     assert_response(&deregister(&server, "orders-127.0.0.1-2", ""), 404, "unknown service ID");
@@ -196,7 +199,7 @@ fn instances_of_other_apis_and_hosts_are_not_changed() {
     assert_response(&deregister(&server, "orders?dc=dev", ""), 404, "unknown service ID");
     assert_response(&deregister(&server, "orders", ""), 200, "");
     assert_response(&deregister(&server, "orders", ""), 409, "ambiguous");
-    assert_eq!(ports(&server, "orders"), [1, 2, 12, 13]);
+    assert_eq!(service_ports(&server, "orders"), [1, 2, 12, 13]);
 
     send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=sdk&ip=127.0.0.1&port=1");
     let ephemeral = registration("sdk", 2, 3).to_string();
@@ -271,8 +274,8 @@ fn permissions_ownership_and_audit_apply() {
     let log = ["-D", "nacre.log=warn,nacre::audit=info"];
     let auth = AuthServer::start_with(&[ENABLED, log].concat());
     let (server, sidecar) = (&auth.server, Port::closed());
-    auth.user("orders", "public:DEFAULT_GROUP:naming/orders", "rw");
-    auth.user("reader", "public:*:*", "r");
+    auth.create_user("orders", "public:DEFAULT_GROUP:naming/orders", "rw");
+    auth.create_user("reader", "public:*:*", "r");
     let (writer, reader) = ("orders:orders-pw", "reader:reader-pw");
     let body = |app| registration(app, 1, sidecar.number()).to_string();
     let id = format!("orders-{}", sidecar.number());
@@ -345,7 +348,7 @@ fn instance_quota_and_watch_limits_are_enforced() {
     until_metric(&server, ROW_LIMIT_SERIES, 2.0);
     let brief = || http::send(&server, "GET", &format!("{target}&wait=1ms"));
     assert_response(&brief(), 503, "too many services are watched");
-    assert_eq!(ports(&server, "orders"), [1]);
+    assert_eq!(service_ports(&server, "orders"), [1]);
     drop(watchers);
     until("disconnecting frees the watches", || brief().status == 200);
 }
@@ -382,15 +385,15 @@ fn only_dead_sidecars_are_removed() {
     let failed = r#"nacre_health_probes_total{outcome="failed"}"#;
     until_metric(&server, failed, 3.0);
     register(&server, &registration("orders", 3, dead.number()));
-    until("the dead sidecar is removed", || !ports(&server, "orders").contains(&3));
-    assert_eq!(ports(&server, "orders"), [1, 2, dead.number().into()]);
+    until("the dead sidecar is removed", || !service_ports(&server, "orders").contains(&3));
+    assert_eq!(service_ports(&server, "orders"), [1, 2, dead.number().into()]);
 
     // Register another service whose check uses the failing sidecar's address.
     let check = json!({"TCP": format!("127.0.0.1:{}", failing.port()), "Status": "passing"});
     register(&server, &with_field(registration("billing", 4, 0), "/Checks/0", check));
-    until("the replaced sidecar is removed", || !ports(&server, "orders").contains(&2));
-    assert_eq!(ports(&server, "orders"), [1, dead.number().into()]);
-    assert_eq!(ports(&server, "billing"), [4]);
+    until("the replaced sidecar is removed", || !service_ports(&server, "orders").contains(&2));
+    assert_eq!(service_ports(&server, "orders"), [1, dead.number().into()]);
+    assert_eq!(service_ports(&server, "billing"), [4]);
 }
 
 #[test]
@@ -410,7 +413,7 @@ fn registrations_checks_and_indexes_survive_a_restart() {
     let latest = watcher.response().expect("a response");
     assert_eq!(latest.json()[0]["Status"], "passing");
     assert_response(&deregister(&server, &format!("early-{}", sidecar.port()), ""), 200, "");
-    assert_eq!(ports(&server, "early"), [0; 0]);
+    assert_eq!(service_ports(&server, "early"), [0; 0]);
 }
 
 #[test]
@@ -432,7 +435,7 @@ fn every_node_of_a_cluster_serves_the_same_registrations() {
     let addresses: Vec<_> = nodes.iter().map(|node| json!(node.address())).collect();
     until("a leader", || addresses.contains(&http::get_json(&nodes[2], "/v1/status/leader")));
 
-    // The first node bootstraps the cluster, so it usually leads.
+    // The first node bootstraps the cluster, so this usually kills the leader.
     nodes[0].kill();
     register(&nodes[1], &passing(2));
     let mut status = 503;
@@ -443,6 +446,6 @@ fn every_node_of_a_cluster_serves_the_same_registrations() {
     assert_ne!(status, 409);
     nodes[0].start_again();
     for node in nodes {
-        until("every node lists the survivor", || ports(node, "orders") == [2]);
+        until("every node lists the survivor", || service_ports(node, "orders") == [2]);
     }
 }

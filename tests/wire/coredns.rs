@@ -45,7 +45,7 @@ fn plugin_sees_only_readable_services() {
         let instance = format!("serviceName={service}&ip=10.0.0.1&port=80");
         auth.admin_ok("POST", "/nacos/v3/client/ns/instance", &instance);
     }
-    let token = auth.user("of-a", "public:*:naming/a", "r");
+    let token = auth.create_user("of-a", "public:*:naming/a", "r");
     let get = |call: &str, token: &str| auth.send("GET", &format!("{API}/{call}"), "", token);
     for call in ["allDomNames", "srvIPXT?dom=a"] {
         assert_eq!(get(call, "").status, 403, "{call}");

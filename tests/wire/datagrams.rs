@@ -10,7 +10,7 @@ use std::net::UdpSocket;
 
 const JAVA_AGENT: &str = "user-agent: Nacos-Java-Client:v1.4.8\r\n";
 
-fn socket(ip: &str) -> UdpSocket {
+fn bind_udp(ip: &str) -> UdpSocket {
     let socket = UdpSocket::bind((ip, 0)).expect("a port");
     socket.set_read_timeout(Some(WAIT)).expect("set a timeout");
     socket
@@ -42,7 +42,7 @@ fn next_datagram(socket: &UdpSocket) -> Option<(u64, usize)> {
     Some((number, list["hosts"].as_array().expect("hosts").len()))
 }
 
-fn ack(socket: &UdpSocket, number: u64) {
+fn send_ack(socket: &UdpSocket, number: u64) {
     let text = format!("{{\"type\": \"push-ack\", \"lastRefTime\":\"{number}\", \"data\":\"\"}}");
     socket.send(text.as_bytes()).expect("send an ack");
 }
@@ -58,7 +58,7 @@ fn register(server: &Server, service: &str, last_octet: usize) {
 #[test]
 fn polling_client_is_notified_of_changes() {
     let server = Server::start();
-    let client = socket("127.0.0.1");
+    let client = bind_udp("127.0.0.1");
     let port = client.local_addr().unwrap().port();
     assert_eq!(
         poll(&server, "udp_told", port, JAVA_AGENT)["hosts"].as_array().map(Vec::len),
@@ -66,13 +66,13 @@ fn polling_client_is_notified_of_changes() {
     );
     let (number, hosts) = next_datagram(&client).expect("one after the subscription");
     assert_eq!(hosts, 0);
-    ack(&client, number);
+    send_ack(&client, number);
     // The list becomes long enough to be compressed.
     for last in 1..=5 {
         register(&server, "udp_told", last);
         loop {
             let (number, hosts) = next_datagram(&client).expect("one for each change");
-            ack(&client, number);
+            send_ack(&client, number);
             if hosts == last {
                 break;
             }
@@ -84,7 +84,7 @@ fn polling_client_is_notified_of_changes() {
 #[test]
 fn only_clients_that_support_udp_push_get_datagrams() {
     let server = Server::start();
-    let client = socket("127.0.0.1");
+    let client = bind_udp("127.0.0.1");
     let port = client.local_addr().unwrap().port();
     for agent in ["user-agent: Nacos-Python-Client:v1.0.0\r\n", "user-agent: curl/8.0\r\n", ""] {
         poll(&server, "udp_unknown", port, agent);
@@ -100,7 +100,7 @@ fn only_clients_that_support_udp_push_get_datagrams() {
 #[test]
 fn datagrams_cannot_be_directed_at_another_address() {
     let server = Server::start();
-    let victim = socket("127.0.0.3");
+    let victim = bind_udp("127.0.0.3");
     let port = victim.local_addr().unwrap().port();
     victim.set_read_timeout(Some(QUIET)).unwrap();
     poll(&server, "udp_aimed", port, JAVA_AGENT);
@@ -111,7 +111,7 @@ fn datagrams_cannot_be_directed_at_another_address() {
 #[test]
 fn datagrams_stop_without_acknowledgements() {
     let server = Server::start();
-    let client = socket("127.0.0.1");
+    let client = bind_udp("127.0.0.1");
     let port = client.local_addr().unwrap().port();
     poll(&server, "udp_mute", port, JAVA_AGENT);
     for last in 1..=60 {

@@ -15,7 +15,6 @@ const AAAA: u16 = 28;
 const SRV: u16 = 33;
 const OPT: u16 = 41;
 
-/// Response codes.
 const NO_ERROR: u8 = 0;
 const SERVFAIL: u8 = 2;
 const NXDOMAIN: u8 = 3;
@@ -81,14 +80,14 @@ impl DnsResponse {
     }
 
     /// The last octets of the IPv4 addresses, sorted.
-    fn hosts(&self) -> Vec<u8> {
+    fn octets(&self) -> Vec<u8> {
         let mut hosts: Vec<_> = self.record_data(0, A).iter().map(|data| data[3]).collect();
         hosts.sort_unstable();
         hosts
     }
 }
 
-fn query(name: &str, kind: u16, edns_bytes: Option<u16>) -> Vec<u8> {
+fn encode_query(name: &str, kind: u16, edns_bytes: Option<u16>) -> Vec<u8> {
     let mut bytes = vec![0xab, 0xcd, 1, 0, 0, 1, 0, 0, 0, 0, 0, u8::from(edns_bytes.is_some())];
     for label in name.split('.') {
         bytes.push(label.len() as u8);
@@ -134,14 +133,14 @@ impl Node {
     }
 
     fn resolve(&self, name: &str, kind: u16) -> DnsResponse {
-        self.send(&query(name, kind, Some(4_096)))
+        self.send(&encode_query(name, kind, Some(4_096)))
     }
 
     /// Pipelines several queries on one connection.
     fn send_over_tcp(&self, queries: &[Vec<u8>]) -> Vec<DnsResponse> {
         let mut stream = TcpStream::connect(self.dns).expect("connect");
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
-        let framed = queries.iter().flat_map(|query| framed(query));
+        let framed = queries.iter().flat_map(|query| length_prefixed(query));
         stream.write_all(&framed.collect::<Vec<_>>()).expect("send");
         queries
             .iter()
@@ -169,7 +168,7 @@ impl Node {
     }
 }
 
-fn framed(message: &[u8]) -> Vec<u8> {
+fn length_prefixed(message: &[u8]) -> Vec<u8> {
     [&(message.len() as u16).to_be_bytes()[..], message].concat()
 }
 
@@ -203,11 +202,11 @@ fn the_endpoints_of_a_private_mcp_server_are_not_resolved() {
     let resolve =
         |name| node.resolve_when_ready(&format!("{name}--1.mcp-endpoints.public.nacos"), A);
     nacre_testkit::wait::until("both resolve", || {
-        ["open", "hidden"].into_iter().all(|name| resolve(name).hosts() == [7])
+        ["open", "hidden"].into_iter().all(|name| resolve(name).octets() == [7])
     });
     send("PUT", "/v3/admin/ai/mcp/scope", &[("mcpName", "hidden"), ("scope", "PRIVATE")]);
     nacre_testkit::wait::until("it is hidden", || resolve("hidden").code == NXDOMAIN);
-    assert_eq!(resolve("open").hosts(), [7]);
+    assert_eq!(resolve("open").octets(), [7]);
 }
 
 #[test]
@@ -224,12 +223,12 @@ fn healthy_instances_resolve_by_any_spelling_and_stay_current() {
         "ORDER_service.default_group.Nacos",
         "order-service.default-group.public.nacos",
     ] {
-        until(name, || node.resolve(name, A).hosts() == [1]);
+        until(name, || node.resolve(name, A).octets() == [1]);
         let v6: IpAddr = "2001:db8::5".parse().unwrap();
         let IpAddr::V6(v6) = v6 else { unreachable!() };
         assert_eq!(node.resolve(name, AAAA).record_data(0, AAAA), [v6.octets()]);
     }
-    until("another group", || node.resolve("order-service.other.dev_1.nacos", A).hosts() == [6]);
+    until("another group", || node.resolve("order-service.other.dev_1.nacos", A).octets() == [6]);
     let none = node.resolve("order-service.other.dev_1.nacos", AAAA);
     assert_eq!(
         (none.code, none.record_data(0, AAAA).len(), none.record_data(1, SOA).len()),
@@ -237,13 +236,13 @@ fn healthy_instances_resolve_by_any_spelling_and_stay_current() {
     );
     // The service is watched, so a change is visible without waiting for an expiry.
     node.register("Order.Service", "ip=10.0.0.7");
-    until("a new one", || node.resolve("order-service.nacos", A).hosts() == [1, 7]);
+    until("a new one", || node.resolve("order-service.nacos", A).octets() == [1, 7]);
     send_ok(
         &node.server,
         "DELETE",
         "/nacos/v1/ns/instance?serviceName=Order.Service&ip=10.0.0.1&port=80",
     );
-    until("one less", || node.resolve("order-service.nacos", A).hosts() == [7]);
+    until("one less", || node.resolve("order-service.nacos", A).octets() == [7]);
     let response = node.resolve("order-service.nacos", A);
     assert!((1..=30).contains(&response.records[0].2), "{response:?}");
     until_metric(&node.server, r#"nacre_dns_answers_total{code="noerror"}"#, 5.0);
@@ -260,8 +259,8 @@ fn srv_targets_are_resolvable() {
         assert_eq!(response.record_data(0, SRV), [&expected[..]]);
         assert_eq!(response.record_data(2, A), [[10, 0, 0, 9]], "the address comes along");
     }
-    assert_eq!(node.resolve("10.0.0.9.nacos", A).hosts(), [9]);
-    assert_eq!(node.resolve("_http._tcp.srv.nacos", A).hosts(), [0; 0]);
+    assert_eq!(node.resolve("10.0.0.9.nacos", A).octets(), [9]);
+    assert_eq!(node.resolve("_http._tcp.srv.nacos", A).octets(), [0; 0]);
 }
 
 #[test]
@@ -287,7 +286,7 @@ fn nxdomain_is_returned_only_after_warm_up_and_for_absent_names() {
     }
     // The service resolves as soon as it is registered.
     node.register("nobody", "ip=10.0.0.1");
-    until("it came", || node.resolve("nobody.nacos", A).hosts() == [1]);
+    until("it came", || node.resolve("nobody.nacos", A).octets() == [1]);
 }
 
 #[test]
@@ -305,7 +304,7 @@ fn bracketed_addresses_and_host_names_are_resolved() {
 }
 
 #[test]
-fn an_alias_in_the_zone_is_followed_once() {
+fn cname_within_the_zone_is_followed_once() {
     let node = Node::start(&[]);
     node.register("target", "ip=127.0.0.4");
     for (service, host, addresses) in [
@@ -325,7 +324,7 @@ fn an_alias_in_the_zone_is_followed_once() {
 fn responses_echo_do_and_cd_bits_and_errors_have_an_opt_record() {
     let node = Node::start(&[]);
     for (opcode, code) in [(0, NO_ERROR), (5, NOTIMP)] {
-        let mut query = query("nacos", SOA, Some(4_096));
+        let mut query = encode_query("nacos", SOA, Some(4_096));
         let do_at = query.len() - 4;
         (query[2], query[3], query[do_at]) = (opcode << 3, 0x10, 0x80);
         let response = node.send(&query);
@@ -347,13 +346,13 @@ fn parent_domains_of_served_names_return_noerror() {
 fn services_with_colliding_names_are_both_omitted() {
     let node = Node::start(&[]);
     node.register("twin.a", "ip=10.0.0.1");
-    until("one of them", || node.resolve("twin-a.nacos", A).hosts() == [1]);
+    until("one of them", || node.resolve("twin-a.nacos", A).octets() == [1]);
     node.register("Twin-A", "ip=10.0.0.2");
     until("both", || node.resolve("twin-a.nacos", A).code == SERVFAIL);
     assert!(node.server.log_tail().contains("public@@DEFAULT_GROUP@@Twin-A"));
     send_ok(&node.server, "DELETE", "/nacos/v1/ns/instance?serviceName=Twin-A&ip=10.0.0.2&port=80");
     send_ok(&node.server, "DELETE", "/nacos/v1/ns/service?serviceName=Twin-A");
-    until("one again", || node.resolve("twin-a.nacos", A).hosts() == [1]);
+    until("one again", || node.resolve("twin-a.nacos", A).octets() == [1]);
 }
 
 #[test]
@@ -362,8 +361,8 @@ fn long_lists_are_truncated_over_udp_and_complete_over_tcp() {
     for host in 1..=200 {
         node.register("crowd", &format!("ip=10.0.0.{host}"));
     }
-    let crowd_query = |bytes| query("crowd.nacos", A, bytes);
-    until("all of them", || node.send_over_tcp(&[crowd_query(None)])[0].hosts().len() == 200);
+    let crowd_query = |bytes| encode_query("crowd.nacos", A, bytes);
+    until("all of them", || node.send_over_tcp(&[crowd_query(None)])[0].octets().len() == 200);
     for (edns, max_bytes) in
         [(None, 512), (Some(100), 512), (Some(900), 900), (Some(65_535), 1_232)]
     {
@@ -378,12 +377,12 @@ fn long_lists_are_truncated_over_udp_and_complete_over_tcp() {
     // Every instance eventually appears in a truncated response.
     let mut seen = std::collections::BTreeSet::new();
     until("all turn up", || {
-        seen.extend(node.send(&crowd_query(None)).hosts());
+        seen.extend(node.send(&crowd_query(None)).octets());
         seen.len() == 200
     });
     let responses = node.send_over_tcp(&[
         crowd_query(None),
-        query("crowd.nacos", SRV, None),
+        encode_query("crowd.nacos", SRV, None),
         crowd_query(None),
     ]);
     assert_eq!(
@@ -400,7 +399,7 @@ fn tcp_query_size_idle_time_and_connection_count_are_limited() {
     // An oversized query closes its connection.
     let mut long = TcpStream::connect(node.dns).expect("connect");
     long.set_read_timeout(Some(WAIT)).expect("set a timeout");
-    long.write_all(&framed(&[0; 5_000])).expect("send");
+    long.write_all(&length_prefixed(&[0; 5_000])).expect("send");
     assert!(read_framed(&mut long).is_err());
     // An idle connection is closed too.
     let started_at = Instant::now();
@@ -416,7 +415,7 @@ fn tcp_query_size_idle_time_and_connection_count_are_limited() {
     until("there is room again", || {
         let mut stream = TcpStream::connect(node.dns).expect("connect");
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
-        stream.write_all(&framed(&query("nacos", SOA, None))).is_ok()
+        stream.write_all(&length_prefixed(&encode_query("nacos", SOA, None))).is_ok()
             && read_framed(&mut stream).is_ok()
     });
 }
@@ -461,16 +460,16 @@ fn other_names_are_forwarded_only_if_configured() {
         for stream in listener.incoming() {
             let mut stream = stream.expect("a connection");
             let query = read_framed(&mut stream).expect("a query");
-            stream.write_all(&framed(&response_to(&query))).expect("send");
+            stream.write_all(&length_prefixed(&response_to(&query))).expect("send");
         }
     });
     let node = Node::start(&["-D", &format!("nacre.dns.upstream={address}")]);
     let response = node.resolve("example.com", A);
-    assert_eq!((response.id, response.code, response.hosts()), ([0xab, 0xcd], NO_ERROR, vec![7]));
-    let response = &node.send_over_tcp(&[query("example.com", A, Some(1_232))])[0];
-    assert_eq!((response.id, response.hosts()), ([0xab, 0xcd], vec![7]));
+    assert_eq!((response.id, response.code, response.octets()), ([0xab, 0xcd], NO_ERROR, vec![7]));
+    let response = &node.send_over_tcp(&[encode_query("example.com", A, Some(1_232))])[0];
+    assert_eq!((response.id, response.octets()), ([0xab, 0xcd], vec![7]));
     assert_eq!(node.resolve("silent.example.com", A).code, SERVFAIL);
-    let mut non_recursive = query("example.com", A, None);
+    let mut non_recursive = encode_query("example.com", A, None);
     non_recursive[2] = 0;
     assert_eq!(node.send(&non_recursive).code, REFUSED, "the client wants no recursion");
 }
@@ -480,7 +479,7 @@ fn other_names_are_forwarded_only_if_configured() {
 fn restart_never_reports_a_service_as_missing() {
     let mut node = Node::start(&[]);
     node.register("kept", "ip=10.0.0.1");
-    until("it is there", || node.resolve("kept.nacos", A).hosts() == [1]);
+    until("it is there", || node.resolve("kept.nacos", A).octets() == [1]);
     let saved = node.server.home().join("data/instances");
     until("it is kept on disk", || {
         std::fs::read(&saved).is_ok_and(|bytes| bytes.windows(4).any(|part| part == b"kept"))
@@ -493,12 +492,12 @@ fn restart_never_reports_a_service_as_missing() {
         socket.connect(node.dns).expect("connect");
         let mut bytes = [0; 2_048];
         // Fails while the port is closed.
-        if socket.send(&query("kept.nacos", A, None)).is_err() {
+        if socket.send(&encode_query("kept.nacos", A, None)).is_err() {
             return false;
         }
         let Ok(length) = socket.recv(&mut bytes) else { return false };
         let response = DnsResponse::parse(&bytes[..length]);
-        assert!(response.code == SERVFAIL || response.hosts() == [1], "{response:?}");
+        assert!(response.code == SERVFAIL || response.octets() == [1], "{response:?}");
         response.code == NO_ERROR
     });
     node.server.wait();
@@ -515,8 +514,8 @@ fn nacos_dns_settings_set_port_domain_and_ttl() {
     node.register("orders", "ip=10.0.0.1&namespaceId=Dev&groupName=A_B");
     node.register("orders", "ip=10.0.0.2&namespaceId=Dev&groupName=shop");
     node.register("orders", "ip=10.0.0.3");
-    until("the default group", || node.resolve("orders.svc", A).hosts() == [1]);
-    until("an explicit group", || node.resolve("orders.shop.svc", A).hosts() == [2]);
+    until("the default group", || node.resolve("orders.svc", A).octets() == [1]);
+    until("an explicit group", || node.resolve("orders.shop.svc", A).octets() == [2]);
     assert_eq!(node.resolve("orders.svc", A).records[0].2, 60, "the TTL");
     assert_eq!(node.resolve("orders.default-group.public.svc", A).code, REFUSED);
 }
@@ -550,8 +549,9 @@ fn linked_services_are_resolved_while_they_are_exported() {
     for service in ["lent", "kept"] {
         node.register(service, "ip=127.0.0.7&namespaceId=base");
     }
-    crate::wire::sharing::share(&node.server, "", ["base", "public"], "lent");
-    let hosts = |name: &str| node.resolve(&format!("{name}.default-group.public.nacos"), A).hosts();
+    crate::wire::sharing::export_and_link(&node.server, "", ["base", "public"], "lent");
+    let hosts =
+        |name: &str| node.resolve(&format!("{name}.default-group.public.nacos"), A).octets();
     until("the source's address", || hosts("lent") == [7]);
     assert!(hosts("kept").is_empty());
     let export = "/nacos/v3/admin/core/sharing/export?namespaceId=base&name=service";

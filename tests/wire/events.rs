@@ -1,7 +1,7 @@
 //! `nacre events`: streams every change with its cause.
 
 use crate::wire::support::*;
-use crate::wire::tool::{data, tool};
+use crate::wire::tool::{data_dir, tool};
 use nacre_client::instance;
 use nacre_testkit::http::send_ok;
 use nacre_testkit::process::Process;
@@ -19,7 +19,7 @@ struct EventReader {
 impl EventReader {
     fn start(server: &Server, more: &[&str]) -> Self {
         let mut command = Command::new(binary());
-        command.env_clear().args(["events", "--json", "--data"]).arg(data(server)).args(more);
+        command.env_clear().args(["events", "--json", "--data"]).arg(data_dir(server)).args(more);
         let mut child = command.stdout(Stdio::piped()).spawn().expect("the command starts");
         let lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
         Self { child: Process(child), lines }
@@ -99,7 +99,7 @@ fn every_change_is_streamed_and_readers_can_resume() {
 #[test]
 fn invalid_requests_are_rejected_with_a_reason() {
     let mut server = Server::start_with(&["--cores", "0"]);
-    let data = data(&server);
+    let data = data_dir(&server);
     tool(&data, &["events", "--kind", "dance"])
         .assert_exit(1, "expected one of instance-registered");
     tool(&data, &["events", "--after", "dance"]).assert_exit(1, "invalid resume token");

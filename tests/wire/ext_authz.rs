@@ -22,7 +22,7 @@ const UNAVAILABLE: &str = "The policy service is unavailable, please try again l
 type CheckLog = Arc<Mutex<Vec<(BTreeMap<String, String>, String)>>>;
 
 /// Allows all users to read names that start with `open`, and the user `boss` to do anything.
-fn start_policy(port: u16) -> (GrpcServer, CheckLog) {
+fn start_policy_server(port: u16) -> (GrpcServer, CheckLog) {
     let checks = CheckLog::default();
     let log = checks.clone();
     let server = GrpcServer::on_port(port, move |path, message| {
@@ -56,7 +56,7 @@ fn start_server(port: u16, more: &[&str]) -> AuthServer {
     AuthServer::start_with(&settings.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-fn publish_all(client: &Client, token: &str) {
+fn publish_test_configs(client: &Client, token: &str) {
     for (name, tenant) in
         [("open", "shop"), ("closed", "shop"), ("open", "free"), ("closed", "free")]
     {
@@ -69,15 +69,15 @@ fn publish_all(client: &Client, token: &str) {
 #[test]
 fn policy_applies_to_its_namespace_on_every_api() {
     let port = free_port();
-    let (_policy, checks) = start_policy(port);
+    let (_policy, checks) = start_policy_server(port);
     let auth = start_server(port, &[]);
     let server = &auth.server;
-    let (dev, boss) = (auth.user("dev", "shop:*:*", "rw"), auth.user("boss", "*:*:*", "rw"));
-    let weak = auth.user("weak", "shop:*:naming/*", "r");
-    let wide = auth.user("wide", "*:*:*", "rw");
+    let (dev, boss) =
+        (auth.create_user("dev", "shop:*:*", "rw"), auth.create_user("boss", "*:*:*", "rw"));
+    let weak = auth.create_user("weak", "shop:*:naming/*", "r");
+    let wide = auth.create_user("wide", "*:*:*", "rw");
     let client = client_as(server, Profile::module("config"));
-    publish_all(&client, &boss);
-    // Check Nacos' gRPC API.
+    publish_test_configs(&client, &boss);
     let query = |name: &str, tenant: &str, token: &str| {
         let query = json!({"dataId": name, "group": "G", "tenant": tenant});
         grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", token)])
@@ -94,7 +94,6 @@ fn policy_applies_to_its_namespace_on_every_api() {
     let changed = changed["changedConfigs"].as_array().expect("a list").clone();
     assert_eq!(changed.len(), 1, "{changed:?}");
     assert_eq!(changed[0]["dataId"], "open");
-    // Check the v1, v3 and console HTTP APIs.
     for path in [
         "/nacos/v1/cs/configs?group=G&tenant=shop&dataId=",
         "/nacos/v3/client/cs/config?groupName=G&namespaceId=shop&dataId=",
@@ -171,12 +170,11 @@ fn on_failure_setting_applies_when_the_service_fails() {
             assert!(!caller.is_finished(), "it waits for its answer alone");
         });
         drop(hanging);
-        // The service returns an error.
         let failing = GrpcServer::on_port(port, |_, _| Reply::Status(13));
         assert_eq!(list("shop").status, status);
         drop(failing);
         // The service recovers; nacre needs no restart.
-        let (_policy, _) = start_policy(port);
+        let (_policy, _) = start_policy_server(port);
         until("the service decides again", || list("shop").status == 403);
         until_metric(&server, "nacre_policy_questions_total{outcome=\"refused\"}", 1.0);
         let unanswered = metric(&server, "nacre_policy_questions_total{outcome=\"no_answer\"}");
@@ -209,26 +207,27 @@ fn the_log_distinguishes_an_error_response_from_a_timeout() {
 #[test]
 fn the_consul_catalog_of_a_denied_namespace_is_an_error() {
     let port = free_port();
-    let _policy = start_policy(port);
+    let _policy = start_policy_server(port);
     let auth = start_server(port, &["nacre.consul.enabled=true"]);
     for (user, namespace, status) in
         [("dev", "shop", 403), ("boss", "shop", 200), ("x", "free", 200)]
     {
-        let token = auth.user(user, "*:*:*", "r");
+        let token = auth.create_user(user, "*:*:*", "r");
         let target = format!("/v1/catalog/services?dc={namespace}&token={token}");
         assert_eq!(http::send(&auth.server, "GET", &target).status, status, "{user}");
     }
 }
 
 #[test]
-fn policy_of_a_source_applies_to_linked_reads() {
+fn policy_of_the_source_namespace_applies_to_linked_reads() {
     let port = free_port();
-    let (_policy, _) = start_policy(port);
+    let (_policy, _) = start_policy_server(port);
     let auth = start_server(port, &[]);
-    let (dev, boss) = (auth.user("dev", "team:*:*", "rw"), auth.user("boss", "*:*:*", "rw"));
+    let (dev, boss) =
+        (auth.create_user("dev", "team:*:*", "rw"), auth.create_user("boss", "*:*:*", "rw"));
     let client = client_as(&auth.server, Profile::module("config"));
-    publish_all(&client, &boss);
-    crate::wire::sharing::share(&auth.server, &auth.admin, ["shop", "team"], "*");
+    publish_test_configs(&client, &boss);
+    crate::wire::sharing::export_and_link(&auth.server, &auth.admin, ["shop", "team"], "*");
     for (name, status) in [("open", 200), ("closed", 403)] {
         let query = json!({"dataId": name, "group": "G", "tenant": "team"});
         let response = grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", &dev)]);
@@ -244,11 +243,12 @@ fn policy_of_a_source_applies_to_linked_reads() {
 }
 
 #[test]
-fn a_subscription_that_is_older_than_its_link_is_authorized_again() {
+fn existing_subscription_is_reauthorized_when_a_link_is_added() {
     let port = free_port();
-    let (_policy, _) = start_policy(port);
+    let (_policy, _) = start_policy_server(port);
     let auth = start_server(port, &[]);
-    let (dev, boss) = (auth.user("dev", "team:*:*", "rw"), auth.user("boss", "*:*:*", "rw"));
+    let (dev, boss) =
+        (auth.create_user("dev", "team:*:*", "rw"), auth.create_user("boss", "*:*:*", "rw"));
     let register = |name: &str, ip: &str| {
         let form = format!("namespaceId=shop&groupName=G&serviceName={name}&ip={ip}&port=1");
         assert_eq!(auth.send("POST", "/nacos/v1/ns/instance", &form, &boss).status, 200);
@@ -262,7 +262,7 @@ fn a_subscription_that_is_older_than_its_link_is_authorized_again() {
     register("closed", "10.0.0.1");
     let before = client(&auth.server);
     assert_eq!(subscribe(&before, "closed"), 0);
-    crate::wire::sharing::share(&auth.server, &auth.admin, ["shop", "team"], "*");
+    crate::wire::sharing::export_and_link(&auth.server, &auth.admin, ["shop", "team"], "*");
     let reset = before.wait_push(WAIT, "a reset", |push| {
         assert!(!String::from_utf8_lossy(&push.body).contains("10.0.0.1"));
         push.kind == "ConnectResetRequest"

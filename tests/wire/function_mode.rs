@@ -148,8 +148,8 @@ fn the_data_of_a_disabled_module_is_kept_and_is_not_probed() {
     port.set_open(false);
     assert_eq!(send_ok(&server, "GET", CONFIG).text(), "one");
     assert_eq!(found(&server), [1, 0]);
-    // Use a control node to show that no probe ran. The first probe is due after 2 to 5 s and the
-    // next 3 s later, so once the control has completed two, `server` would have run one.
+    // Use a second node with probes enabled as a reference. The first probe is due after 2 to 5 s
+    // and the next 3 s later, so once that node has completed two, `server` would have run one.
     let control = start("all");
     create_instance(&control);
     until_metric(&control, r#"nacre_health_probes_total{outcome="failed"}"#, 2.0);

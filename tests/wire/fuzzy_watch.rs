@@ -22,7 +22,7 @@ fn service_in(namespace: &str, name: &str) -> ServiceName {
 
 /// Waits until the directory core lists `count` names of the group. It learns of a name shortly
 /// after the first publisher gets its response.
-fn until_listed(client: &Client, namespace: &str, count: usize) {
+fn wait_until_listed(client: &Client, namespace: &str, count: usize) {
     let listed = || client.list(namespace, "DEFAULT_GROUP", 1, 1).unwrap().0;
     until("all are listed", || usize::try_from(listed()) == Ok(count));
 }
@@ -51,14 +51,14 @@ fn expect_finish(client: &Client, pattern: &str) {
 }
 
 #[test]
-fn initial_sync_of_23_services_has_3_batches_and_a_finish() {
+fn initial_sync_of_23_services_sends_3_batches_and_a_finish_message() {
     let server = shared_server();
     let (publisher, watcher) = (client(&server), client(&server));
     for number in 0..23 {
         publish(&publisher, "fw-init", &format!("order-{number}"));
     }
     publish(&publisher, "fw-init", "payment");
-    until_listed(&publisher, "fw-init", 24);
+    wait_until_listed(&publisher, "fw-init", 24);
     let pattern = "fw-init>>DEFAULT_GROUP>>order*";
     let started_at = Instant::now();
     watcher.fuzzy_watch(pattern, &[], true).unwrap();
@@ -110,7 +110,7 @@ fn service_changes_are_pushed_but_instance_changes_are_not() {
 }
 
 #[test]
-fn watch_after_a_reconnect_gets_the_difference() {
+fn watch_after_a_reconnect_gets_only_missed_changes() {
     let server = shared_server();
     let (publisher, watcher) = (client(&server), client(&server));
     publish(&publisher, "fw-diff", "kept");
@@ -199,7 +199,7 @@ fn too_many_matches_return_50311_and_a_partial_sync() {
     for number in 0..8 {
         publish(&publisher, "public", &format!("s{number}"));
     }
-    until_listed(&publisher, "public", 8);
+    wait_until_listed(&publisher, "public", 8);
     let error = watcher.fuzzy_watch("public>>*>>*", &[], true).unwrap_err();
     assert_eq!(error.error_code(), Some(50_311), "{error}");
     let sync = next_sync(&watcher);
@@ -214,7 +214,7 @@ fn match_limit_is_reached_at_500_services() {
     for number in 0..499 {
         publish(&publisher, "public", &format!("s{number}"));
     }
-    until_listed(&publisher, "public", 499);
+    wait_until_listed(&publisher, "public", 499);
     watcher.fuzzy_watch("public>>*>>s*", &[], true).unwrap();
     let mut keys = BTreeSet::new();
     while keys.len() < 499 {

@@ -1,7 +1,7 @@
 //! Named gray releases with label rules (`config.md` 8).
 
 use crate::wire::support::*;
-use crate::wire::tool::{data, scratch, tool};
+use crate::wire::tool::{data_dir, scratch_dir, tool};
 use nacre_client::{Client, Profile};
 use nacre_shards::config::entry::url_encode;
 use nacre_testkit::http::{Response, send, send_ok, send_with};
@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 const GRAY: &str = "/nacos/v3/admin/cs/config/gray?groupName=g";
 
-fn publish_formal(server: &Server, data_id: &str) {
+fn publish_regular(server: &Server, data_id: &str) {
     let target = "/nacos/v3/admin/cs/config?groupName=g&content=formal&type=yaml";
     send_ok(server, "POST", &format!("{target}&dataId={data_id}"));
 }
 
 /// Publishes a release whose content is its name.
-fn publish(server: &Server, data_id: &str, name: &str, rule: &str, priority: i32) -> Response {
+fn publish_gray(server: &Server, data_id: &str, name: &str, rule: &str, priority: i32) -> Response {
     let rule =
         format!("grayVersion=1.1.0&grayRuleExp={}&grayPriority={priority}", url_encode(rule));
     send(server, "POST", &format!("{GRAY}&dataId={data_id}&grayName={name}&content={name}&{rule}"))
@@ -46,16 +46,16 @@ fn wait_notified(client: &Client) {
 }
 
 #[test]
-fn a_release_reaches_the_listeners_whose_labels_match() {
+fn gray_release_reaches_listeners_with_matching_labels() {
     let (server, id) = (shared_server(), "gray-listeners");
     let north = labelled_client(&server, &[("app_zone", "north")]);
     // Only labels with the `app_` prefix are matched, so the plain `zone` label is ignored.
     let south = labelled_client(&server, &[("app_zone", "south"), ("zone", "north")]);
-    publish_formal(&server, id);
+    publish_regular(&server, id);
     let formal = query(&north, id)["md5"].clone();
     assert!(!listen(&north, id, &formal));
 
-    assert_eq!(publish(&server, id, "north", "zone=north", 0).json()["data"], true);
+    assert_eq!(publish_gray(&server, id, "north", "zone=north", 0).json()["data"], true);
     wait_notified(&north);
     assert!(listen(&north, id, &formal) && !listen(&south, id, &formal));
     let up_to_date = || {
@@ -69,7 +69,7 @@ fn a_release_reaches_the_listeners_whose_labels_match() {
     assert!(!listen(&north, id, &gray["md5"]));
 
     // A new rule with the same content moves the release to other clients.
-    assert_eq!(publish(&server, id, "north", "zone=south", 0).status, 200);
+    assert_eq!(publish_gray(&server, id, "north", "zone=south", 0).status, 200);
     assert_eq!(up_to_date(), 0, "each client has the content of the other");
     wait_notified(&south);
     assert_eq!(query(&south, id)["content"], "north");
@@ -88,14 +88,14 @@ fn a_release_reaches_the_listeners_whose_labels_match() {
 #[test]
 fn the_matching_release_with_the_highest_priority_wins() {
     let (server, id) = (shared_server(), "gray-priorities");
-    publish_formal(&server, id);
+    publish_regular(&server, id);
     for (name, rule, priority) in [
         ("low", "zone=north,south", -5),
         ("b", "zone=north && tier=web || AppName=shop", 1),
         ("a", "canary=true", 1),
         ("local", "ClientIp=127.0.0.1 && Vipserver-Tag=t", 9),
     ] {
-        assert_eq!(publish(&server, id, name, rule, priority).status, 200);
+        assert_eq!(publish_gray(&server, id, name, rule, priority).status, 200);
     }
     let cases: [(&[(&str, &str)], &str); 6] = [
         (&[], "formal"),
@@ -149,25 +149,25 @@ fn invalid_requests_return_nacos_error_codes() {
 }
 
 #[test]
-fn releases_are_limited_and_are_removed_by_their_exact_name() {
+fn gray_releases_are_limited_and_removed_by_exact_name() {
     let server = Server::start_with(&["-D", "nacos.config.gray.version.max.count=2"]);
     send_ok(&server, "POST", "/nacos/v1/cs/configs?dataId=d&group=g&content=tagged&tag=t");
     let name = "longer_than_the_limit_for_a_tag";
-    assert_eq!(publish(&server, "d", name, "a=1", 0).status, 200);
-    assert_eq!(publish(&server, "d", "third", "a=1", 0).json()["code"], 20_010);
-    assert_eq!(publish(&server, "d", name, "a=2", 0).status, 200);
+    assert_eq!(publish_gray(&server, "d", name, "a=1", 0).status, 200);
+    assert_eq!(publish_gray(&server, "d", "third", "a=1", 0).json()["code"], 20_010);
+    assert_eq!(publish_gray(&server, "d", name, "a=2", 0).status, 200);
     for name in ["t", name] {
         send_ok(&server, "DELETE", &format!("{GRAY}&dataId=d&grayName={name}"));
     }
     send_ok(&server, "GET", &format!("{GRAY}&dataId=d&grayName=tag_t"));
-    assert_eq!(publish(&server, "d", "third", "a=1", 0).status, 200);
+    assert_eq!(publish_gray(&server, "d", "third", "a=1", 0).status, 200);
 }
 
 #[test]
 fn gray_release_survives_config_deletion_and_appears_in_history() {
     let server = Server::start();
-    publish_formal(&server, "d");
-    assert_eq!(publish(&server, "d", "north", "zone=north", 0).status, 200);
+    publish_regular(&server, "d");
+    assert_eq!(publish_gray(&server, "d", "north", "zone=north", 0).status, 200);
     send_ok(&server, "DELETE", "/nacos/v3/admin/cs/config?groupName=g&dataId=d");
     let client = labelled_client(&server, &[("app_zone", "north")]);
     assert_eq!(query(&client, "d")["content"], "north");
@@ -178,12 +178,12 @@ fn gray_release_survives_config_deletion_and_appears_in_history() {
 }
 
 #[test]
-fn a_release_survives_a_restart_and_a_restore() {
+fn gray_release_survives_a_restart_and_a_restore() {
     let mut server = Server::start();
-    assert_eq!(publish(&server, "d", "north", "zone=north||a=b", 3).status, 200);
-    let directory = scratch("gray");
+    assert_eq!(publish_gray(&server, "d", "north", "zone=north||a=b", 3).status, 200);
+    let directory = scratch_dir("gray");
     let backup = directory.path().join("backup");
-    tool(&data(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
+    tool(&data_dir(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
     server.kill();
     server.start_again();
     let home = Directory::new("gray-restored");
@@ -200,9 +200,9 @@ fn a_release_survives_a_restart_and_a_restore() {
 }
 
 #[test]
-fn the_console_api_lists_and_changes_releases() {
+fn console_api_lists_and_changes_gray_releases() {
     let (server, id) = (shared_server(), "gray-console");
-    publish_formal(&server, id);
+    publish_regular(&server, id);
     let target = |path: &str| format!("/nacos/v3/console/cs/config{path}?groupName=g&dataId={id}");
     let get = |target: &str| send_ok(&server, "GET", target).json()["data"].clone();
     let release = format!("{}&grayName=north", target("/gray"));
@@ -221,7 +221,7 @@ fn the_console_api_lists_and_changes_releases() {
 #[test]
 fn label_rules_require_cluster_version_2() {
     let server = Server::start_with(&["-D", "nacre.cluster.max-version=1"]);
-    let rejected = publish(&server, "d", "north", "zone=north", 0);
+    let rejected = publish_gray(&server, "d", "north", "zone=north", 0);
     assert!(rejected.status == 503 && rejected.text().contains("version"), "{rejected:?}");
     let beta = "dataId=d&grayName=ips&content=x&grayType=beta&grayVersion=1.0.0&grayRuleExp=::1";
     send_ok(&server, "POST", &format!("{GRAY}&{beta}"));

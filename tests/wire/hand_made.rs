@@ -1,8 +1,8 @@
-//! Files and parameters as editors, operating systems and tools produce them are either read as
-//! intended or rejected with the problem and its location, on all import routes.
+//! Tests files and parameters produced by editors, operating systems and tools. Every import route
+//! reads them as intended, or rejects them with the problem and its location.
 
 use crate::wire::config_files::{
-    ADMIN, CONFIGS, code_and_data, config_key, content, create_namespace, detail, import,
+    ADMIN, CONFIGS, code_and_data, config_detail, config_key, content, create_namespace, import,
     publish_ok,
 };
 use crate::wire::jobs::zip;
@@ -66,7 +66,7 @@ fn export_repacked_on_macos_or_windows_is_imported() {
             names.sort_unstable();
             assert_eq!(names, others.iter().map(|name| Some(*name)).collect::<Vec<_>>(), "{path}");
             assert_eq!(content(&server, "hand-packed", "a.yaml").as_deref(), Some("a: 1"));
-            let config = detail(&server, "hand-packed", "a.yaml");
+            let config = config_detail(&server, "hand-packed", "a.yaml");
             assert_eq!((&config["type"], &config["desc"]), (&json!("yaml"), &json!("one\ntwo")));
         }
     }
@@ -92,7 +92,7 @@ fn old_export_gets_types_from_file_extensions() {
         ("three.json", "json", ""),
         ("four", "text", ""),
     ] {
-        let config = detail(&server, "hand-old", data_id);
+        let config = config_detail(&server, "hand-old", data_id);
         let expected = (&json!(config_type), &json!(application));
         assert_eq!((&config["type"], &config["appName"]), expected, "{data_id}");
     }
@@ -117,7 +117,7 @@ fn every_export_keeps_tags_and_every_import_reads_them() {
         let file = send_ok(&server, "GET", from);
         send(&server, "DELETE", &format!("{CONFIGS}?dataId=a&group=G&tenant=hand-tags-to"));
         assert_eq!(code_and_data(&import(&server, &to, &file.body)).1["succCount"], 1, "{from}");
-        assert_eq!(detail(&server, "hand-tags-to", "a")["configTags"], "x,y", "{from}");
+        assert_eq!(config_detail(&server, "hand-tags-to", "a")["configTags"], "x,y", "{from}");
     }
 }
 
@@ -165,7 +165,7 @@ fn invalid_file_is_rejected_with_reason_and_location() {
     assert!(failed["reason"].as_str().is_some_and(|reason| reason.contains("dataId")), "{report}");
 }
 
-/// Tools written for Nacos compare these messages.
+/// Tools written for Nacos match on the exact text of these error messages.
 #[test]
 fn missing_import_items_use_nacos_messages() {
     let server = shared_server();
@@ -190,7 +190,7 @@ fn missing_import_items_use_nacos_messages() {
 }
 
 #[test]
-fn contents_are_published_from_files() {
+fn config_content_can_be_published_from_a_file() {
     let server = shared_server();
     create_namespace(&server, "hand-content");
     let part = |name: &str, more: &str, content: &[u8]| {
@@ -235,7 +235,7 @@ fn forms_and_json_saved_by_editors_are_read() {
         create_namespace(&server, id);
     }
     publish_ok(&server, "hand-json", "a", "1", "type=yaml%0A");
-    let found = detail(&server, "hand-json", "a");
+    let found = config_detail(&server, "hand-json", "a");
     assert_eq!(found["type"], "yaml");
     let path = format!("{ADMIN}/clone?namespaceId=hand-json-to&policy=SKIP");
     let list = format!("\u{feff}{}", json!([{ "configId": found["id"] }]));

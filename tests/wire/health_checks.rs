@@ -121,7 +121,7 @@ fn a_panic_in_a_grpc_check_fails_only_that_check() {
     let _peer = GrpcServer::on_port(port, |_, _| {
         Reply::Message(HealthCheckResponse::new(ServingStatus::Serving).encode_to_vec())
     });
-    let server = crate::wire::jobs::with_failpoint("probe", &[]);
+    let server = crate::wire::jobs::server_with_failpoint("probe", &[]);
     speed_up_checks(&server);
     let client = client(&server);
     let mut instance = nacre_proto::client::Instance {

@@ -5,7 +5,7 @@ use crate::wire::config_files::{
 };
 use crate::wire::support::*;
 use nacre_client::Client;
-use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::http::mock::MockRequest;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{send, send_ok};
@@ -19,14 +19,14 @@ use std::net::TcpStream;
 const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
 /// A webhook receiver. It responds only to the requests that the test accepts.
-struct Receiver(Port);
+struct WebhookReceiver(Port);
 
 struct Event {
     request: MockRequest,
     body: Value,
 }
 
-impl Receiver {
+impl WebhookReceiver {
     /// Starts a receiver and a node that notifies it, with additional settings.
     fn with_node(more: &[&str]) -> (Self, Server) {
         let receiver = Self(Port::open());
@@ -70,14 +70,14 @@ fn config_url(data_id: &str, more: &str) -> String {
 }
 
 /// `action`, `rs` and `dataId` of an event.
-fn summary(event: &Value) -> (&str, bool, &str) {
+fn event_summary(event: &Value) -> (&str, bool, &str) {
     let text = |key: &str| event[key].as_str().expect("a text");
     (text("action"), event["rs"].as_bool().expect("a flag"), text("dataId"))
 }
 
 #[test]
 fn ai_records_and_private_resources_trigger_no_webhook() {
-    let (receiver, server) = Receiver::with_node(&[]);
+    let (receiver, server) = WebhookReceiver::with_node(&[]);
     for (method, operation) in [
         ("POST", "draft?template=secret"),
         ("PUT", "scope?scope=PRIVATE"),
@@ -86,13 +86,13 @@ fn ai_records_and_private_resources_trigger_no_webhook() {
         send_ok(&server, method, &format!("/nacos/v3/admin/ai/prompt/{operation}&promptKey=p"));
     }
     send_ok(&server, "POST", &config_url("a", "&content=1"));
-    assert_eq!(summary(&receiver.ack_next()), ("publishOrUpdateByHttp", true, "a"));
+    assert_eq!(event_summary(&receiver.ack_next()), ("publishOrUpdateByHttp", true, "a"));
 }
 
 #[test]
 fn every_change_sends_an_event_with_nacos_fields() {
     let limit = "nacos.core.config.plugin.webhook.contentMaxCapacity=8";
-    let (receiver, server) = Receiver::with_node(&["-D", limit]);
+    let (receiver, server) = WebhookReceiver::with_node(&["-D", limit]);
     let more = "&content=%22%0A%7B%C3%A9%7D+and+more&type=yaml&desc=d&appName=shop&config_tags=a,b";
     send_ok(&server, "POST", &config_url("a", more));
     let event = receiver.next();
@@ -115,28 +115,28 @@ fn every_change_sends_an_event_with_nacos_fields() {
     let mut http = RawConnection::connect(&server);
     http.request_with("POST", &config_url("a", "&content=x"), "casMd5: 0\r\n", b"");
     let rejected = receiver.ack_next();
-    assert_eq!(summary(&rejected), ("publishOrUpdateByHttp", false, "a"));
+    assert_eq!(event_summary(&rejected), ("publishOrUpdateByHttp", false, "a"));
     assert_eq!(rejected["errorMsg"], "Cas publish fail, server md5 may have changed.");
     send_ok(&server, "DELETE", &config_url("a", ""));
-    assert_eq!(summary(&receiver.ack_next()), ("removeSingleByHttp", true, "a"));
+    assert_eq!(event_summary(&receiver.ack_next()), ("removeSingleByHttp", true, "a"));
 
     let client: Client = config_client(&server);
     let name = json!({"dataId": "b", "group": "G", "tenant": "", "content": "x"});
     call(&client, "ConfigPublishRequest", &name);
-    assert_eq!(summary(&receiver.ack_next()), ("publishOrUpdateByRpc", true, "b"));
+    assert_eq!(event_summary(&receiver.ack_next()), ("publishOrUpdateByRpc", true, "b"));
     call(&client, "ConfigRemoveRequest", &name);
-    assert_eq!(summary(&receiver.ack_next()), ("removeSingleByRpc", true, "b"));
+    assert_eq!(event_summary(&receiver.ack_next()), ("removeSingleByRpc", true, "b"));
 
     send_ok(&server, "POST", &config_url("c", "&content=x"));
     receiver.ack_next();
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
     let path = format!("{ADMIN}/import?namespaceId=public&policy=OVERWRITE");
     assert_eq!(code_and_data(&import(&server, &path, &file.body)).1["succCount"], 1);
-    assert_eq!(summary(&receiver.ack_next()), ("importFileByHttp", true, "c"));
+    assert_eq!(event_summary(&receiver.ack_next()), ("importFileByHttp", true, "c"));
     let detail = send_ok(&server, "GET", &format!("{ADMIN}?dataId=c&groupName=G"));
     let id = detail.json()["data"]["id"].as_str().expect("an id").to_owned();
     send_ok(&server, "DELETE", &format!("{ADMIN}/batch?ids={id}"));
-    assert_eq!(summary(&receiver.ack_next()), ("removeBatchByHttp", true, "c"));
+    assert_eq!(event_summary(&receiver.ack_next()), ("removeBatchByHttp", true, "c"));
     // An event is counted once its response has been read.
     until_metric(&server, "nacre_webhook_events_total{outcome=\"sent\"}", 8.0);
 }
@@ -144,7 +144,7 @@ fn every_change_sends_an_event_with_nacos_fields() {
 /// The receiver fails, then is down while the node restarts: all events still arrive in order.
 #[test]
 fn missed_events_are_delivered_later_in_order() {
-    let (mut receiver, mut server) = Receiver::with_node(&[]);
+    let (mut receiver, mut server) = WebhookReceiver::with_node(&[]);
     let publish = |server: &Server, number: usize| {
         send_ok(server, "POST", &config_url("kept", &format!("&content=v{number}")));
     };
@@ -172,11 +172,11 @@ fn missed_events_are_delivered_later_in_order() {
 
 #[test]
 fn rejected_event_does_not_block_the_next() {
-    let (receiver, server) = Receiver::with_node(&[]);
+    let (receiver, server) = WebhookReceiver::with_node(&[]);
     for (data_id, status) in [("a", 400), ("b", 302), ("c", 200)] {
         send_ok(&server, "POST", &config_url(data_id, "&content=x"));
         let event = receiver.next();
-        assert_eq!(summary(&event.body).2, data_id);
+        assert_eq!(event_summary(&event.body).2, data_id);
         event.respond(status);
     }
     until_metric(&server, "nacre_webhook_events_total{outcome=\"refused\"}", 2.0);
@@ -184,7 +184,7 @@ fn rejected_event_does_not_block_the_next() {
 
 #[test]
 fn informational_responses_do_not_count_as_the_status() {
-    let (receiver, server) = Receiver::with_node(&[]);
+    let (receiver, server) = WebhookReceiver::with_node(&[]);
     let series = |outcome| format!("nacre_webhook_events_total{{outcome=\"{outcome}\"}}");
     for (count, interim) in [
         (1.0, "HTTP/1.1 100 Continue\r\n\r\n"),
@@ -208,7 +208,7 @@ fn webhook_request_matches_the_url_and_ignores_proxy_variables() {
         // An IPv6 literal that reaches the IPv4 listener.
         ("[::ffff:7f00:1]", "#fragment", "/"),
     ] {
-        let (receiver, proxy) = (Receiver(Port::open()), Port::open());
+        let (receiver, proxy) = (WebhookReceiver(Port::open()), Port::open());
         let port = receiver.0.number();
         let url = format!("nacos.core.config.plugin.webhook.url=http://{host}:{port}{rest}");
         let on = ["-D", "nacos.core.config.plugin.webhook.enabled=true", "-D", &url];
@@ -227,33 +227,33 @@ fn webhook_request_matches_the_url_and_ignores_proxy_variables() {
 
 #[test]
 fn an_event_is_sent_again_after_a_panic() {
-    let receiver = Receiver(Port::open());
+    let receiver = WebhookReceiver(Port::open());
     let url = format!("http://127.0.0.1:{}/", receiver.0.number());
     let url = format!("nacos.core.config.plugin.webhook.url={url}");
     let on = ["-D", "nacos.core.config.plugin.webhook.enabled=true", "-D", &url];
-    let server = crate::wire::jobs::with_failpoint("webhook", &on);
+    let server = crate::wire::jobs::server_with_failpoint("webhook", &on);
     send_ok(&server, "POST", &config_url("a", "&content=x"));
-    assert_eq!(summary(&receiver.ack_next()).2, "a");
+    assert_eq!(event_summary(&receiver.ack_next()).2, "a");
     assert!(server.log().contains("NACRE_FAILPOINT_PANIC=webhook"));
 }
 
 #[test]
 fn endless_response_does_not_block_the_next_event() {
-    let (receiver, server) = Receiver::with_node(&[]);
+    let (receiver, server) = WebhookReceiver::with_node(&[]);
     for data_id in ["a", "b"] {
         send_ok(&server, "POST", &config_url(data_id, "&content=x"));
     }
     let first = receiver.next();
     first.respond(200);
     until("the server closes the connection", || (&first.request.stream).write_all(b"x").is_err());
-    assert_eq!(summary(&receiver.ack_next()).2, "b");
+    assert_eq!(event_summary(&receiver.ack_next()).2, "b");
 }
 
 #[test]
 fn cloud_events_are_signed() {
     let secret = format!("nacre.webhook.secret={SECRET}");
     let (receiver, server) =
-        Receiver::with_node(&["-D", "nacre.webhook.format=cloudevents", "-D", &secret]);
+        WebhookReceiver::with_node(&["-D", "nacre.webhook.format=cloudevents", "-D", &secret]);
     send_ok(&server, "POST", &config_url("signed", "&content=x"));
     let event = receiver.next();
     let content_type = event.header("content-type");
@@ -271,11 +271,11 @@ fn cloud_events_are_signed() {
     event.respond(200);
 }
 
-/// The receiver is another node, because any successful response will do.
+/// Another node serves as the webhook receiver, since any 2xx response is enough.
 #[test]
 fn https_receiver_needs_a_trusted_certificate() {
     let (trusted, untrusted) = (Certificates::generate(), Certificates::generate());
-    let receiver = Server::spawn_on(free_port(), &borrowed(&trusted.http()));
+    let receiver = Server::spawn_on(free_port(), &as_strs(&trusted.http()));
     let port = receiver.http_port();
     until("it listens", || TcpStream::connect(("127.0.0.1", port)).is_ok());
     let path = "/nacos/v1/cs/configs?dataId=told&group=G&content=x";

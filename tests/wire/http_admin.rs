@@ -181,7 +181,7 @@ fn catalogs_list_ephemeral_and_persistent_services() {
 }
 
 #[test]
-fn delivery_reports_which_clients_are_up_to_date() {
+fn delivery_report_lists_which_clients_are_up_to_date() {
     let server = shared_server();
     let (client, name) = (client(&server), service("delivered"));
     client.register(&name, &instance("10.0.0.1", 80, &[])).unwrap();

@@ -18,7 +18,7 @@ fn list(server: &Server, service: &str) -> Value {
 }
 
 /// The listed addresses; unhealthy ones are marked with `!`.
-fn hosts(server: &Server, service: &str) -> Vec<String> {
+fn listed_hosts(server: &Server, service: &str) -> Vec<String> {
     let list = list(server, service);
     let mut hosts: Vec<String> =
         list["hosts"].as_array().expect("hosts").iter().map(format_host).collect();
@@ -39,7 +39,7 @@ fn v1_instance_lifecycle_works() {
     let name = "http_v1_life";
     let query = format!("serviceName={}&ip=10.0.0.1&port=80", grouped_name(name));
     let mut http = RawConnection::connect(&server);
-    // The query as 1.4.8 and the Python SDKs send it.
+    // Query as Java 1.4.8 and the Python SDKs do.
     let register = format!(
         "{INSTANCE}?app=unknown&groupName=DEFAULT_GROUP&metadata=%7B%22a%22%3A+%22b%22%7D&\
          namespaceId=public&enable=True&healthy=true&weight=1.0&ephemeral=True&{query}"
@@ -73,7 +73,7 @@ fn v1_instance_lifecycle_works() {
     });
     let response = http.request("DELETE", &format!("{INSTANCE}?{query}&ephemeral=true"));
     assert_eq!((response.status, response.text()), (200, "ok"));
-    assert_eq!(hosts(&server, name), [""; 0]);
+    assert_eq!(listed_hosts(&server, name), [""; 0]);
     let response = http.request("DELETE", &format!("{INSTANCE}?{query}"));
     assert_eq!((response.status, response.text()), (200, "ok"), "also when nothing is there");
 }
@@ -117,11 +117,11 @@ fn http_and_grpc_share_one_registry() {
     let seen = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     assert_eq!(seen.1.hosts[0].ip, "10.0.0.1");
     publisher.register(&service, &instance("10.0.0.2", 80, &[])).unwrap();
-    assert_eq!(hosts(&server, name), ["10.0.0.1", "10.0.0.2"]);
+    assert_eq!(listed_hosts(&server, name), ["10.0.0.1", "10.0.0.2"]);
     send_ok(&server, "DELETE", &format!("{INSTANCE}?serviceName={name}&ip=10.0.0.2&port=80"));
-    assert_eq!(hosts(&server, name), ["10.0.0.1", "10.0.0.2"], "another client's");
+    assert_eq!(listed_hosts(&server, name), ["10.0.0.1", "10.0.0.2"], "another client's");
     drop(publisher);
-    until("the connection's instance is gone", || hosts(&server, name) == ["10.0.0.1"]);
+    until("the connection's instance is gone", || listed_hosts(&server, name) == ["10.0.0.1"]);
 }
 
 /// Reserved metadata that shortens the heartbeat timeouts, so that tests need not wait 30 s.
@@ -142,7 +142,7 @@ fn instance_without_heartbeats_turns_unhealthy_then_expires() {
         info.hosts.first().is_some_and(|host| !host.healthy)
     };
     subscriber.wait_service(WAIT, is_unhealthy).unwrap();
-    assert_eq!(hosts(&server, name), ["!10.0.0.1"]);
+    assert_eq!(listed_hosts(&server, name), ["!10.0.0.1"]);
     let path = format!("/nacos/v1/ns/instance/list?serviceName={name}&healthyOnly=true");
     assert_eq!(send_ok(&server, "GET", &path).json()["hosts"], json!([]));
     send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}"));
@@ -213,7 +213,7 @@ fn any_core_serves_any_service() {
         let name = format!("http_core_{number}");
         send_ok(&server, "POST", &format!("{INSTANCE}?serviceName={name}&ip=10.0.0.1&port=80"));
         for _ in 0..3 {
-            assert_eq!(hosts(&server, &name), ["10.0.0.1"]);
+            assert_eq!(listed_hosts(&server, &name), ["10.0.0.1"]);
         }
     }
 }
@@ -233,7 +233,7 @@ fn persistent_instances_need_no_heartbeats_or_client() {
     let query = query.replace("False", "false");
     for _ in 0..2 {
         assert_eq!(send_ok(&server, "DELETE", &format!("{INSTANCE}?{query}")).text(), "ok");
-        assert_eq!(hosts(&server, name), [""; 0]);
+        assert_eq!(listed_hosts(&server, name), [""; 0]);
     }
 }
 
@@ -255,7 +255,7 @@ fn server_reports_its_status_address_and_namespaces() {
         (&json!(200), &json!("public"))
     );
     for path in ["/nacos/v2/console/namespace/list", "/v3/console/core/namespace/list"] {
-        // In 3.x the second path is on the console's own port, without a context path.
+        // In Nacos 3.x the second path is on the console's own port, without a context path.
         let full_path =
             if path.starts_with("/nacos") { path.to_owned() } else { format!("/nacos{path}") };
         assert_eq!(send_ok(&server, "GET", &full_path).json()["data"][0]["namespace"], "public");

@@ -10,12 +10,12 @@ use std::path::PathBuf;
 const WRITTEN_BYTES: &str = "nacre_instances_file_written_bytes_total";
 const SNAPSHOTS: &str = "nacre_instances_file_snapshots_total";
 
-fn path(server: &Server) -> PathBuf {
+fn instances_path(server: &Server) -> PathBuf {
     server.home().join("data/instances")
 }
 
 fn read_file(server: &Server) -> Vec<u8> {
-    fs::read(path(server)).unwrap_or_default()
+    fs::read(instances_path(server)).unwrap_or_default()
 }
 
 /// Registers an instance and waits until the file has it and its service's earlier changes.
@@ -71,9 +71,10 @@ fn removals_are_saved_and_a_damaged_tail_loses_only_its_own_changes() {
     for (bytes, expected) in
         [(torn, "127.0.1.2:80"), (flipped, "127.0.1.2:80"), (zeros, "127.0.1.3:80")]
     {
-        fs::write(path(&server), bytes).expect("damage the file");
+        fs::write(instances_path(&server), bytes).expect("damage the file");
         // Simulate the partial file left by a kill during a snapshot.
-        fs::write(path(&server).with_extension("part"), b"nacre inst").expect("a partial file");
+        fs::write(instances_path(&server).with_extension("part"), b"nacre inst")
+            .expect("a partial file");
         server.start_again();
         assert_eq!(listed_addresses(&server, "s"), [expected]);
         server.kill();

@@ -13,7 +13,7 @@ const FORMAT_CHECK: [&str; 2] = ["-D", "nacos.core.config.plugin.fileformatcheck
 const REVIEW: &str = "/nacos/v3/console/nacre/review";
 
 /// A server in which the first operation of this component panics.
-pub fn with_failpoint(component: &str, arguments: &[&str]) -> Server {
+pub fn server_with_failpoint(component: &str, arguments: &[&str]) -> Server {
     let failpoint = [("NACRE_FAILPOINT_PANIC", component)];
     Server::start_in(Directory::new("failpoint"), arguments, &failpoint)
 }
@@ -36,7 +36,7 @@ pub fn zip(entries: &[(&str, &[u8])]) -> Vec<u8> {
 fn a_panic_fails_only_its_request() {
     let archive = zip(&[("G/a", b"x")]);
     for component in ["review", "format", "search", "export", "import"] {
-        let server = with_failpoint(component, &FORMAT_CHECK);
+        let server = server_with_failpoint(component, &FORMAT_CHECK);
         let request = || match component {
             "review" => submit(&server, REVIEW, "json", "{}"),
             "format" => submit(&server, ADMIN, "json", "{}"),

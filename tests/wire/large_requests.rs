@@ -1,6 +1,6 @@
 //! Requests and responses of several megabytes.
 
-use crate::wire::memory::{MB, limited_server, publish};
+use crate::wire::memory::{MB, memory_limited_server, publish};
 use crate::wire::support::*;
 use nacre_client::messages::GrpcStream;
 use nacre_proto::standard::Message;
@@ -102,7 +102,7 @@ fn a_request_with_too_many_elements_is_rejected_before_it_is_parsed() {
 #[test]
 fn a_request_above_the_memory_limit_gets_a_non_retryable_error() {
     const TOO_LARGE: &str = "too large for the server's memory limit";
-    let server = limited_server();
+    let server = memory_limited_server();
     let status = typed_registration(&server, [("key".into(), "x".repeat(9 * MB))].into_iter());
     assert!(status.starts_with("8 ") && status.contains(TOO_LARGE), "{status}");
     let body = json!({"serviceName": "s", "instance": {"ip": ",".repeat(9 * MB)}});

@@ -14,13 +14,13 @@ const ACKNOWLEDGED: &str = r#"nacre_pushes_total{outcome="acknowledged"}"#;
 const FAILED: &str = r#"nacre_pushes_total{outcome="failed"}"#;
 
 /// A node with one shard, so that all clients share its limits.
-fn server(settings: &[&str]) -> Server {
+fn single_shard_server(settings: &[&str]) -> Server {
     let settings = settings.iter().flat_map(|setting| ["-D", setting]);
     Server::start_with(&["--cores", "0"].into_iter().chain(settings).collect::<Vec<_>>())
 }
 
 /// Registers a list of 2 MB, twice the flow-control window of a client.
-fn register_large(publisher: &Client, service: &ServiceName) {
+fn register_large_list(publisher: &Client, service: &ServiceName) {
     let padding = "x".repeat(900);
     let instances = (1..=1_700).map(|port| instance("10.0.0.1", port, &[("p", &padding)]));
     publisher.batch_register(service, &instances.collect::<Vec<_>>()).unwrap();
@@ -42,12 +42,12 @@ fn is_large(push: &Push) -> bool {
 }
 
 #[test]
-fn an_unwritten_push_does_not_time_out_and_later_changes_are_coalesced() {
-    let server = server(&["nacos.naming.push.pushTaskTimeout=500"]);
+fn blocked_push_does_not_time_out_and_later_changes_are_coalesced() {
+    let server = single_shard_server(&["nacos.naming.push.pushTaskTimeout=500"]);
     let (service, publisher, changer) = (service("large"), client(&server), client(&server));
     let subscriber = paused_subscriber(&server, std::slice::from_ref(&service));
     let (sent, failed) = (metric(&server, SENT), metric(&server, FAILED));
-    register_large(&publisher, &service);
+    register_large_list(&publisher, &service);
     until_metric(&server, SENT, sent + 1.0);
     assert_eq!(stable_metric(&server, FAILED), failed);
     for port in 1..=5 {
@@ -59,14 +59,14 @@ fn an_unwritten_push_does_not_time_out_and_later_changes_are_coalesced() {
     subscriber.wait_service(WAIT, |info| info.hosts.iter().any(is_latest)).unwrap();
 }
 
-/// Together the lists exceed the send backlog limit of one connection.
+/// The lists together exceed the send backlog limit of one connection.
 #[test]
 fn a_subscriber_of_many_large_services_catches_up() {
-    let server = server(&["nacre.connection.idle-ms=600000"]);
+    let server = single_shard_server(&["nacre.connection.idle-ms=600000"]);
     let services: Vec<_> = (0..12).map(|number| service(&format!("large-{number}"))).collect();
     let (subscriber, publisher) = (paused_subscriber(&server, &services), client(&server));
     for service in &services {
-        register_large(&publisher, service);
+        register_large_list(&publisher, service);
     }
     subscriber.resume_reading();
     for _ in &services {
@@ -77,19 +77,19 @@ fn a_subscriber_of_many_large_services_catches_up() {
 
 #[test]
 fn a_subscriber_that_never_reads_is_disconnected() {
-    let server = server(&["nacre.connection.idle-ms=1000"]);
+    let server = single_shard_server(&["nacre.connection.idle-ms=1000"]);
     let (service, publisher) = (service("large"), client(&server));
     let _subscriber = paused_subscriber(&server, std::slice::from_ref(&service));
-    register_large(&publisher, &service);
+    register_large_list(&publisher, &service);
     until_metric(&server, r#"nacre_connections_closed_total{reason="ejected"}"#, 1.0);
     publisher.health_check().unwrap();
 }
 
-/// Counted per connection, the responses would exceed a core's send backlog limit (512 MiB).
+/// If counted per connection, the responses would exceed a core's send backlog limit (512 MiB).
 #[test]
 fn config_queued_for_many_slow_readers_is_counted_once() {
     const READERS: usize = 160;
-    let server = server(&[]);
+    let server = single_shard_server(&[]);
     let content = "x".repeat(4 << 20);
     publish_config(&client(&server), "large", &content);
     let readers: Vec<_> = (0..READERS).map(|_| client(&server)).collect();
@@ -113,7 +113,7 @@ fn config_queued_for_many_slow_readers_is_counted_once() {
 /// The listeners never query, so the push window reopens only when their reserved bytes expire.
 #[test]
 fn notifications_of_a_large_config_are_paced_and_reach_every_listener() {
-    let server = server(&[]);
+    let server = single_shard_server(&[]);
     let context = json!({"dataId": "large", "group": "G", "tenant": "", "md5": ""});
     let listen = json!({"listen": true, "configListenContexts": [context]});
     let listeners: Vec<_> = (0..80).map(|_| config_client(&server)).collect();

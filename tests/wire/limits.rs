@@ -32,7 +32,7 @@ fn connections_over_the_limit_are_closed_and_counted() {
         clients.extend(Client::connect(server.grpc_address(), Profile::default()).ok());
         clients.len() == 3
     });
-    // The node's limit rejects it, or the full table of a core that holds all three connections.
+    // The rejection is counted under the node limit, or under a core's full connection table.
     let rejections = || {
         let full = r#"nacre_connections_refused_total{reason="table_full"}"#;
         metric(&server, &limit_metric("connections")) + metric(&server, full)
@@ -313,7 +313,7 @@ fn http_connections_over_the_limit_are_closed_and_counted() {
     });
 }
 
-/// More names than the queue of a watch can hold for one client: 4,096 batches of ten.
+/// More service names than one client's fuzzy watch queue holds (4,096 batches of ten).
 const NAMES_OVER_QUEUE_LIMIT: usize = 42_000;
 
 #[test]

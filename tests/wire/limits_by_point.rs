@@ -42,7 +42,7 @@ fn query(client: &Client) -> (String, i64, i64, String) {
 const OVER_LIMIT: &str = "Tps Flow restricted:tps over limit :0";
 
 #[test]
-fn point_is_limited_on_grpc_and_http_until_its_rule_is_removed() {
+fn rate_limit_applies_to_grpc_and_http_until_its_rule_is_removed() {
     let (server, rules) = start_with_rules();
     let client = config_client(&server);
     assert_eq!(query(&client).2, 300);

@@ -1,5 +1,5 @@
-//! Silent clients (`grpc-protocol.md` 8): the server sends them a detection request, keeps those
-//! that respond, and removes the others with all their publications.
+//! Idle clients (`grpc-protocol.md` 8): the server sends them a detection request, keeps those that
+//! respond, and removes the others with all their instances.
 
 use crate::wire::support::*;
 use nacre_client::raw::RawPeer;
@@ -24,7 +24,7 @@ fn wait_for_detection(client: &Client) -> Instant {
 }
 
 #[test]
-fn silent_client_is_kept_if_it_responds_to_detection() {
+fn idle_client_is_kept_if_it_responds_to_detection() {
     let server = short_idle_server();
     let client = client(&server);
     let service = service("kept");
@@ -32,7 +32,7 @@ fn silent_client_is_kept_if_it_responds_to_detection() {
     client.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let at = wait_for_detection(&client);
     assert_lasted(at.duration_since(started_at), Duration::from_millis(IDLE_MS));
-    // Each response earns another idle period. Loop for longer than a dead client would survive.
+    // Each response resets the idle timer. Loop for longer than a dead client would be kept.
     while started_at.elapsed() < DETECTION_TIMEOUT + Duration::from_secs(3) {
         wait_for_detection(&client);
     }

@@ -90,7 +90,7 @@ fn the_history_index_stays_within_its_share_of_the_memory() {
 }
 
 #[test]
-fn other_tenants_do_not_displace_recent_changes() {
+fn other_tenants_do_not_crowd_out_the_recent_changes_list() {
     let node = Node::start(&[]);
     node.admin_ok("POST", "/v1/cs/configs?tenant=prod&group=mine&dataId=d&content=x");
     publish_many(&node.server, &node.admin, ("prod", "theirs"), 1);

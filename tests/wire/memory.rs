@@ -1,7 +1,7 @@
 //! The memory budget, under a limit that the kernel enforces.
 
 use crate::wire::support::*;
-use crate::wire::tool::{data, tool};
+use crate::wire::tool::{data_dir, tool};
 use nacre_client::{Client, ClientError, ServiceName, instance};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{Response, send_ok, send_with};
@@ -16,11 +16,11 @@ pub const TWO_SHARDS: &str = "nacre.shards=2";
 const EXHAUSTED: &str = "memory budget is exhausted";
 const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";
 
-pub fn limited_server() -> Server {
-    limited_server_with(&[])
+pub fn memory_limited_server() -> Server {
+    memory_limited_server_with(&[])
 }
 
-pub fn limited_server_with(arguments: &[&str]) -> Server {
+pub fn memory_limited_server_with(arguments: &[&str]) -> Server {
     let limit = [(DATA_LIMIT, "268435456")];
     let arguments = [&["-D", TWO_SHARDS], arguments].concat();
     let server = Server::start_in(Directory::new("memory"), &arguments, &limit);
@@ -77,7 +77,7 @@ fn query_body(service: &ServiceName) -> Vec<u8> {
 #[test]
 fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
     let seconds = std::env::var("NACRE_FLOOD_SECONDS").map_or(2, |text| text.parse().unwrap());
-    let mut server = limited_server();
+    let mut server = memory_limited_server();
     let (provider, subscriber, orders) =
         (client(&server), client(&server), service_in("small", "o"));
     subscriber.subscribe(&orders, "").unwrap();
@@ -114,7 +114,7 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
         served.expect("the other tenant is served");
     });
     assert!(metric(&server, r#"nacre_memory_rejected_total{kind="state"}"#) >= 2.0);
-    tool(&data(&server), &["status"]).assert_exit(1, EXHAUSTED);
+    tool(&data_dir(&server), &["status"]).assert_exit(1, EXHAUSTED);
 
     server.kill();
     server.start_again();
@@ -128,7 +128,7 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
 
 #[test]
 fn instances_and_their_lists_stay_within_the_limit() {
-    let server = limited_server();
+    let server = memory_limited_server();
     let client = client(&server);
     let batches = fill_with_instances(&client);
     assert!(batches >= 100, "{batches} batches of 1,000 instances");
@@ -143,7 +143,7 @@ fn instances_and_their_lists_stay_within_the_limit() {
 
 #[test]
 fn large_configs_are_deleted_concurrently_and_the_node_restarts() {
-    let mut server = limited_server();
+    let mut server = memory_limited_server();
     // Each control character is stored as a six-byte escape.
     let escaped = fill_with_configs(&server, "e", &"%01x".repeat(MB / 2));
     let client = client(&server);
@@ -168,7 +168,7 @@ fn large_configs_are_deleted_concurrently_and_the_node_restarts() {
 
 #[test]
 fn a_clone_copies_one_config_at_a_time() {
-    let server = limited_server();
+    let server = memory_limited_server();
     assert_eq!(publish(&server, "public", "d", &"x".repeat(2 * MB)).status, 200);
     let detail = send_ok(&server, "GET", "/nacos/v3/admin/cs/config?groupName=g&dataId=d").json();
     let body = json!(vec![json!({"cfgId": detail["data"]["id"]}); 1_000]).to_string();
@@ -179,7 +179,7 @@ fn a_clone_copies_one_config_at_a_time() {
 
 #[test]
 fn unread_responses_and_unfinished_requests_stay_within_the_limit() {
-    let server = limited_server();
+    let server = memory_limited_server();
     // An encrypted config is decrypted for each response. Other configs are shared.
     let path = "/nacos/v2/cs/config?namespaceId=public&group=g&dataId=cipher-aes-d";
     assert_eq!(publish(&server, "public", "cipher-aes-d", &"x".repeat(5 * MB)).status, 200);

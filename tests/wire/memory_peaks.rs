@@ -3,7 +3,8 @@
 use crate::wire::config_files::import;
 use crate::wire::jobs::zip;
 use crate::wire::memory::{
-    MB, TWO_SHARDS, fill_with_instances, limited_server, limited_server_with, publish, service_in,
+    MB, TWO_SHARDS, fill_with_instances, memory_limited_server, memory_limited_server_with,
+    publish, service_in,
 };
 use crate::wire::support::*;
 use nacre_client::instance;
@@ -45,7 +46,7 @@ fn send_concurrently(count: usize, request: impl Fn(usize) -> u16 + Sync) {
 
 #[test]
 fn typed_readers_of_a_large_config_fit_in_memory() {
-    let server = limited_server();
+    let server = memory_limited_server();
     let content = format!("\n{}", "y".repeat(5 * MB));
     assert_eq!(publish(&server, "a", "c", &content).status, 200);
     let mut readers: Vec<GrpcStream<GetConfigResponse>> =
@@ -62,7 +63,7 @@ fn typed_readers_of_a_large_config_fit_in_memory() {
 
 #[test]
 fn small_requests_that_copy_a_large_config_fit_in_memory() {
-    let server = limited_server();
+    let server = memory_limited_server();
     let content = "y".repeat(8 * MB);
     for version in 1..=2 {
         let content = format!("\n{content}{version}");
@@ -121,7 +122,7 @@ fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
 
 #[test]
 fn full_node_survives_concurrent_catalog_requests() {
-    let server = limited_server();
+    let server = memory_limited_server();
     let provider = client(&server);
     fill_with_instances(&provider);
     let path = "/nacos/v1/ns/catalog/services?namespaceId=large&withInstances=true&pageSize=500";
@@ -131,7 +132,7 @@ fn full_node_survives_concurrent_catalog_requests() {
 
 #[test]
 fn pushes_with_a_filter_per_subscriber_fit_in_memory() {
-    let server = limited_server();
+    let server = memory_limited_server();
     let (provider, service) = (client(&server), service_in("a", "s"));
     let register = |fill: &str| {
         let metadata = [("m", &*fill.repeat(500))];
@@ -187,7 +188,7 @@ fn imports_format_checks_and_a_hung_webhook_fit_in_memory() {
         format!("nacos.core.config.plugin.webhook.url=http://{}/", receiver.local_addr().unwrap());
     let webhook = "nacos.core.config.plugin.webhook.enabled=true";
     let format_check = "nacos.core.config.plugin.fileformatcheck.enabled=true";
-    let server = limited_server_with(&["-D", &url, "-D", webhook, "-D", format_check]);
+    let server = memory_limited_server_with(&["-D", &url, "-D", webhook, "-D", format_check]);
     store_configs(&server, 40);
     let properties = format!("{}&type=properties", "a\n".repeat(2 * MB));
     until("the file is checked", || publish(&server, "a", "p", &properties).status == 200);

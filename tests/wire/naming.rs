@@ -90,7 +90,7 @@ fn the_second_register_of_a_connection_replaces_the_first() {
 }
 
 #[test]
-fn second_batch_replaces_the_first() {
+fn second_batch_registration_replaces_the_first() {
     let server = shared_server();
     let client = client(&server);
     let service = service("naming-batch");
@@ -176,7 +176,7 @@ fn unknown_service_returns_an_empty_list() {
 }
 
 #[test]
-fn blank_absent_and_public_are_one_namespace() {
+fn blank_absent_and_public_namespace_ids_are_equivalent() {
     let server = shared_server();
     let client = client(&server);
     let service = service("naming-namespaces");

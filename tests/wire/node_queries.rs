@@ -112,7 +112,6 @@ fn connections_are_listed_and_redirected() {
     assert_eq!(load["detail"][0]["sdkConCount"], 2);
     assert_eq!(send_ok(&server, "GET", "/nacos/v2/core/loader/smartReloadCluster").text(), "Ok");
 
-    // Redirects one client to a given server.
     let name = service("sent_away");
     first.register(&name, &instance("10.0.0.1", 80, &[])).unwrap();
     let path = format!(
@@ -127,7 +126,6 @@ fn connections_are_listed_and_redirected() {
     first.wait_closed(WAIT).expect("it is closed once it said that it goes");
     until("its instance went with it", || second.query(&name, "", false).unwrap().hosts.is_empty());
     until_metric(&server, "nacre_connections_closed_total{reason=\"redirected\"}", 1.0);
-    // Closes all connections above the given number.
     let third = client(&server);
     assert_eq!(
         send_ok(&server, "GET", "/nacos/v2/core/loader/reloadCurrent?count=2").text(),

@@ -22,7 +22,7 @@ fn status(data: &Path) -> Value {
 #[test]
 fn running_node_reports_its_state() {
     let server = Server::start();
-    let data = data(&server);
+    let data = data_dir(&server);
     let publisher = client(&server);
     let orders = service("operator-orders");
     publisher.register(&orders, &instance("10.0.0.1", 80, &[])).expect("registered");
@@ -73,7 +73,7 @@ fn running_node_reports_its_state() {
 #[test]
 fn status_counts_persistent_instances() {
     let server = Server::start();
-    let data = data(&server);
+    let data = data_dir(&server);
     for (port, ephemeral) in [(80, "false"), (81, "false"), (82, "true")] {
         let service = if ephemeral == "true" { "beating" } else { "kept" };
         let query = format!("serviceName={service}&ip=10.0.0.1&port={port}&ephemeral={ephemeral}");
@@ -93,7 +93,7 @@ fn status_counts_persistent_instances() {
 #[test]
 fn long_lists_are_paged_with_a_cursor() {
     let server = Server::start_with(&["--cores", "0"]);
-    let data = data(&server);
+    let data = data_dir(&server);
     let publisher = client(&server);
     for number in 0..25 {
         let service = service(&format!("paged-{number}"));
@@ -118,7 +118,7 @@ fn long_lists_are_paged_with_a_cursor() {
     tool(&data, &["inspect", "services", "--from", "x"]).assert_exit(2, "invalid cursor");
 }
 
-fn raw_request(data: &Path, request: &[u8]) -> String {
+fn raw_socket_request(data: &Path, request: &[u8]) -> String {
     let mut stream = UnixStream::connect(data.join("nacre.sock")).expect("it listens");
     stream.set_read_timeout(Some(WAIT)).expect("a timeout");
     let _ = stream.write_all(request);
@@ -130,25 +130,25 @@ fn raw_request(data: &Path, request: &[u8]) -> String {
 #[test]
 fn admin_socket_is_private_and_tolerates_bad_clients() {
     let mut server = Server::start_with(&["--cores", "0"]);
-    let data = data(&server);
+    let data = data_dir(&server);
     let path = data.join("nacre.sock");
     let mode = fs::metadata(&path).expect("a socket").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     for malformed in [&b"\n"[..], b"{}\n", b"\"dance\"\n", b"\xff\xfe\n", b"{\"services\":{}}\n"] {
-        let response = raw_request(&data, malformed);
+        let response = raw_socket_request(&data, malformed);
         assert!(response.contains("refused"), "{response}");
     }
-    let response = raw_request(&data, &vec![b'x'; 80 * 1_024]);
+    let response = raw_socket_request(&data, &vec![b'x'; 80 * 1_024]);
     assert!(response.is_empty() || response.contains("exceeds 65536 bytes"), "{response}");
     // Eight idle connections occupy all slots for a while, so the next one is rejected.
     let connect = || UnixStream::connect(&path).expect("the backlog takes it");
     let silent: Vec<_> = (0..8).map(|_| connect()).collect();
-    let response = raw_request(&data, b"\"status\"\n");
+    let response = raw_socket_request(&data, b"\"status\"\n");
     assert!(response.contains("concurrent admin requests"), "{response}");
     let series = "nacre_limit_reached_total{limit=\"operators_at_a_time\"}";
     until_metric(&server, series, 1.0);
     drop(silent);
-    until("room again", || raw_request(&data, b"\"status\"\n").contains("\"done\""));
+    until("room again", || raw_socket_request(&data, b"\"status\"\n").contains("\"done\""));
     client(&server).health_check().expect("the core serves on");
     server.kill();
     tool(&data, &["status"]).assert_exit(2, "no node is running");
@@ -171,9 +171,10 @@ fn post(server: &Server, target: &str, form: &str, more: &str) -> u16 {
 #[test]
 fn users_are_managed_on_a_running_and_on_a_stopped_node() {
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true", "--cores", "0"]);
-    let data = data(&server);
-    let user =
-        |arguments: &[&str], input: &str| tool_with(&data, &[&["user"], arguments].concat(), input);
+    let data = data_dir(&server);
+    let user = |arguments: &[&str], input: &str| {
+        run_tool_with(&data, &[&["user"], arguments].concat(), input)
+    };
     let text = user(&["list"], "").expect_ok();
     assert!(text.contains("nacre user admin"), "{text}");
     user(&["admin"], "").assert_exit(2, "failed to read the password");
@@ -209,7 +210,7 @@ fn users_are_managed_on_a_running_and_on_a_stopped_node() {
 #[test]
 fn one_time_token_creates_the_first_administrator_remotely() {
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true", "--cores", "0"]);
-    let file = data(&server).join("first-administrator.token");
+    let file = data_dir(&server).join("first-administrator.token");
     until("the token is there", || file.exists());
     let token = fs::read_to_string(&file).expect("a token").trim().to_owned();
     assert_eq!(fs::metadata(&file).expect("a file").permissions().mode() & 0o777, 0o600);
@@ -234,7 +235,7 @@ fn one_time_token_creates_the_first_administrator_remotely() {
 #[test]
 fn trace_shows_pushes_and_acknowledgements() {
     let server = Server::start();
-    let data = data(&server);
+    let data = data_dir(&server);
     let (publisher, good, silent) = (client(&server), client(&server), client(&server));
     let orders = service("traced");
     silent.set_ack_mode(AckMode::Manual);
@@ -280,7 +281,7 @@ fn trace_shows_pushes_and_acknowledgements() {
 #[test]
 fn trace_shows_config_listeners_and_their_md5() {
     let server = Server::start();
-    let data = data(&server);
+    let data = data_dir(&server);
     publish_config(&config_client(&server), "traced.yaml", "1");
     let listener = config_client(&server);
     let contexts = json!([{"dataId": "traced.yaml", "group": "G", "tenant": "",
@@ -315,7 +316,6 @@ const fn offline_outcomes(damaged: (i32, &'static str), stopped: (i32, &'static 
 
 const CORRUPTION_REPORTED: (i32, &str) = (1, "WRONG");
 
-/// Each command with its input and the expected results.
 const COMMANDS: [(&[&str], &str, Outcomes); 10] = [
     (&["status"], "", NODE_REQUIRED_MESSAGE),
     (&["inspect", "services"], "", NODE_REQUIRED_MESSAGE),
@@ -331,11 +331,12 @@ const COMMANDS: [(&[&str], &str, Outcomes); 10] = [
 
 #[test]
 fn commands_handle_every_kind_of_directory() {
-    let (missing, empty, damaged) = (scratch("missing"), scratch("empty"), scratch("damaged"));
+    let (missing, empty, damaged) =
+        (scratch_dir("missing"), scratch_dir("empty"), scratch_dir("damaged"));
     let missing = missing.path().join("nowhere");
     let mut server = Server::start_with(&["--cores", "0"]);
     publish_config(&config_client(&server), "kept", "content");
-    let stopped = data(&server);
+    let stopped = data_dir(&server);
     assert!(server.terminate().success());
     let raft_dir = damaged.path().join("raft");
     fs::create_dir_all(&raft_dir).expect("a folder");
@@ -344,10 +345,10 @@ fn commands_handle_every_kind_of_directory() {
     let directories = [missing.as_path(), empty.path(), damaged.path(), &stopped];
     for (arguments, input, expected) in COMMANDS {
         for (directory, (exit, part)) in directories.iter().zip(expected) {
-            tool_with(directory, arguments, input).assert_exit(exit, part);
+            run_tool_with(directory, arguments, input).assert_exit(exit, part);
         }
     }
-    let elsewhere = scratch("backups");
+    let elsewhere = scratch_dir("backups");
     let expected = offline_outcomes(CORRUPTION_REPORTED, (0, "1 config"));
     for (number, (directory, (exit, part))) in directories.iter().zip(expected).enumerate() {
         let to = elsewhere.path().join(number.to_string());

@@ -100,7 +100,7 @@ fn discovery_lists_only_readable_instances() {
         let created = auth.send("POST", &format!("{target}&port={port}"), "", &auth.admin);
         assert_eq!(created.status, 200, "{}", created.text());
     }
-    let dev = auth.user("dev", "dev:*:*", "r");
+    let dev = auth.create_user("dev", "dev:*:*", "r");
     let find =
         |path: &str, token: &str| auth.send("GET", &format!("/nacos/prometheus{path}"), "", token);
     assert_eq!(find("", "").status, 403);

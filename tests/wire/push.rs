@@ -114,11 +114,11 @@ fn ack_must_match_connection_and_id() {
     let (again, info) = subscriber.wait_service(WAIT, |_| true).unwrap();
     assert_eq!(addresses(&info), ["10.0.0.1:1"]);
     assert_ne!(again.request_id, push.request_id, "each attempt has an id of its own");
-    // An error response also counts as a failure. The ack then ends the retries.
+    // An error response also triggers a retry. Only an ack ends the retries.
     subscriber.nack(&again).unwrap();
     let (third, _) = subscriber.wait_service(WAIT, |_| true).unwrap();
     subscriber.ack(&third).unwrap();
-    // An ack that misses the short timeout causes another attempt, which is acknowledged in turn.
+    // A late ack causes one more attempt, so keep acknowledging until the pushes stop.
     until("an ack ends the retries", || match subscriber.next_push(Duration::from_secs(1)) {
         Ok(push) => {
             subscriber.ack(&push).unwrap();
@@ -254,7 +254,6 @@ fn pushes_are_never_older_than_the_subscribe_response() {
     }
 }
 
-/// Publishers that repeatedly connect and disconnect.
 const CHURN_CLIENTS: usize = 24;
 const CHURN_SERVICES: usize = 8;
 const CHURN_ROUNDS: usize = 12;

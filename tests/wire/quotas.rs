@@ -41,7 +41,7 @@ fn the_instance_quota_covers_every_kind_of_instance() {
     first.register(&service_in("b", "grpc"), &one).unwrap();
     first.batch_register(&service_in("free", "grpc"), &vec![one.clone(); 10]).unwrap();
 
-    // A client that reconnects is admitted while its old connection still counts, but only once.
+    // A reconnecting client may exceed the quota while its old connection is open, but only once.
     let (second, third) = (client(&server), client(&server));
     second.register(&service_in("a", "grpc"), &one).unwrap();
     assert_over_quota(third.register(&service_in("a", "grpc"), &one));
@@ -50,7 +50,7 @@ fn the_instance_quota_covers_every_kind_of_instance() {
 }
 
 #[test]
-fn a_batch_with_one_known_address_is_not_a_reconnect() {
+fn batch_with_one_known_address_gets_no_reconnect_exemption() {
     let server = Server::start_with(&["-D", "nacre.quota.instances=3"]);
     let (first, second, service) = (client(&server), client(&server), service_in("a", "s"));
     let batch = |ports: [u16; 3]| ports.map(|port| instance("127.0.0.1", port, &[]));

@@ -53,7 +53,7 @@ fn backups_are_off_by_default() {
 
 #[test]
 fn old_backups_are_deleted_but_not_by_a_node_that_restarted_empty() {
-    let backups = scratch("retention");
+    let backups = scratch_dir("retention");
     let mut server = start_with_backups(backups.path(), 1, &[]);
     publish(&server, "lost");
     wait_for_backups(&server, KEEP_COUNT + 1);
@@ -64,7 +64,7 @@ fn old_backups_are_deleted_but_not_by_a_node_that_restarted_empty() {
     // The kill may have come between a backup and the deletion of the oldest.
     assert!((KEEP_COUNT..=KEEP_COUNT + 1).contains(&before.len()), "{before:?}");
 
-    fs::remove_dir_all(data(&server)).expect("wipe the node");
+    fs::remove_dir_all(data_dir(&server)).expect("wipe the node");
     server.start_again();
     wait_for_backups(&server, KEEP_COUNT + 1);
     server.kill();
@@ -77,7 +77,7 @@ fn old_backups_are_deleted_but_not_by_a_node_that_restarted_empty() {
 
 #[test]
 fn restarts_neither_repeat_nor_postpone_a_backup() {
-    let backups = scratch("restarts");
+    let backups = scratch_dir("restarts");
     let mut server = start_with_backups(backups.path(), HOUR_S, &[]);
     until_metric(&server, SUCCESS_METRIC, 1.0);
     let (first, created_s) = (list_backups(backups.path()), metric(&server, LAST_SUCCESS));
@@ -113,52 +113,52 @@ fn backdate(backup: &Path, seconds: u64) {
 
 #[test]
 fn failed_backup_raises_an_alert_and_deletes_no_old_backup() {
-    let backups = scratch("failure");
+    let backups = scratch_dir("failure");
     let server = start_with_backups(backups.path(), 1, &[]);
     wait_for_backups(&server, KEEP_COUNT);
     let series = list_backups(backups.path())[0].parent().unwrap().to_owned();
-    // Hold the series' lock, as another writer would, to make backups fail.
+    // Hold the lock of the backup series, as another writer would, to make backups fail.
     let lock = fs::File::open(series.join(".lock")).expect("the lock file");
     lock.lock().expect("lock the series");
     let before = list_backups(backups.path());
     until_metric(&server, FAILURE_METRIC, metric(&server, FAILURE_METRIC) + 2.0);
     assert_eq!(metric(&server, "nacre_backup_failing"), 1.0);
-    tool(&data(&server), &["status"]).assert_exit(1, "scheduled backup: failed to lock");
+    tool(&data_dir(&server), &["status"]).assert_exit(1, "scheduled backup: failed to lock");
     publish(&server, "writes-continue");
     assert_eq!(list_backups(backups.path()), before);
 
     lock.unlock().expect("unlock the series");
-    until("the alert clears", || tool(&data(&server), &["status"]).exit == 0);
+    until("the alert clears", || tool(&data_dir(&server), &["status"]).exit == 0);
     assert_ne!(list_backups(backups.path()), before);
 }
 
 #[test]
 fn an_unusable_directory_is_reported_and_the_node_serves() {
-    let scratch = scratch("unusable");
+    let scratch = scratch_dir("unusable");
     let file = scratch.path().join("file");
     fs::write(&file, "").unwrap();
     let server = start_with_backups(&file, HOUR_S, &[]);
     until_metric(&server, "nacre_backup_failing", 1.0);
-    tool(&data(&server), &["status"]).assert_exit(1, "scheduled backup: failed to create");
+    tool(&data_dir(&server), &["status"]).assert_exit(1, "scheduled backup: failed to create");
     publish(&server, "served");
 }
 
 #[test]
-fn a_backup_does_not_use_up_the_reserve_of_the_store() {
-    let backups = scratch("reserve");
+fn backup_does_not_consume_the_reserved_disk_space() {
+    let backups = scratch_dir("reserve");
     let server = start_with_backups(
         backups.path(),
         HOUR_S,
         &["-D", "nacre.store.reserve-bytes=1125899906842624"],
     );
     until_metric(&server, "nacre_backup_failing", 1.0);
-    tool(&data(&server), &["status"])
+    tool(&data_dir(&server), &["status"])
         .assert_exit(1, "shares a file system with the data directory");
     assert_eq!(list_backups(backups.path()), [] as [PathBuf; 0]);
 }
 
 /// The shell blocks in a section of `docs/backup.md`.
-fn runbook(heading: &str) -> Vec<&'static str> {
+fn runbook_blocks(heading: &str) -> Vec<&'static str> {
     let page = include_str!("../../docs/backup.md");
     let section = page.split("\n## ").find(|section| section.starts_with(heading)).expect(heading);
     let blocks = section.split("```sh\n").skip(1);
@@ -177,12 +177,12 @@ fn run_block(block: &str, variables: &[(&str, &Path)]) -> String {
 #[test]
 fn the_runbooks_restore_a_scheduled_and_a_manual_backup() {
     let ([manual], [choose, restore, check]) = (
-        runbook("Manual backup").try_into().expect("one block"),
-        runbook("Restore a single node").try_into().expect("three blocks"),
+        runbook_blocks("Manual backup").try_into().expect("one block"),
+        runbook_blocks("Restore a single node").try_into().expect("three blocks"),
     );
-    let backups = scratch("runbook");
+    let backups = scratch_dir("runbook");
     let mut server = start_with_backups(backups.path(), 1, &[]);
-    let data = data(&server);
+    let data = data_dir(&server);
     let variables = [("DATA", data.as_path()), ("BACKUPS", backups.path())];
     fs::create_dir_all(data.join("conf")).unwrap();
     fs::write(data.join("conf/application.properties"), "# mine\n").unwrap();

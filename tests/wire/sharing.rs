@@ -1,5 +1,5 @@
-//! Exports and links. The walk is generated from the route table, so a new route that returns a
-//! source's data fails until it is listed in [`CLIENT_READS`].
+//! Exports and links between namespaces. Requests are generated from the route table, so a new
+//! route that returns linked data fails the test until it is listed in [`CLIENT_READS`].
 
 use crate::wire::auth::{AuthServer, grpc};
 use crate::wire::support::*;
@@ -11,7 +11,7 @@ use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The reads that follow links.
+/// The read routes that resolve links.
 const CLIENT_READS: &[&str] = &[
     "/nacos/v1/cs/configs",
     "/nacos/v1/ns/api/allDomNames",
@@ -47,8 +47,8 @@ fn send(server: &Server, token: &str, method: &str, target: &str, body: &Value) 
     request.body(body.to_string()).send_ok()
 }
 
-/// Creates two namespaces. `from` exports a pattern, and `to` links everything.
-pub fn share(server: &Server, token: &str, [from, to]: [&str; 2], pattern: &str) {
+/// Creates two namespaces: `from` exports `pattern`, and `to` links to all of its exports.
+pub fn export_and_link(server: &Server, token: &str, [from, to]: [&str; 2], pattern: &str) {
     for id in [from, to].into_iter().filter(|id| *id != "public") {
         let target = format!("core/namespace?namespaceId={id}&namespaceName={id}");
         send(server, token, "POST", &target, &Value::Null);
@@ -72,7 +72,7 @@ fn grpc_body(namespace: &str, name: &str) -> Value {
     })
 }
 
-fn query(name: &str) -> String {
+fn query_string(name: &str) -> String {
     format!(
         "namespaceId=dev&tenant=dev&dc=dev&group=DEFAULT_GROUP&groupName=DEFAULT_GROUP\
          &serviceName={name}&dom={name}&dataId={name}&clusterName=DEFAULT&ip=127.0.0.1&port=1\
@@ -80,17 +80,17 @@ fn query(name: &str) -> String {
     )
 }
 
-/// In `base`, `lent` is exported and `kept` is not. The text `NAME-marker` is the content and the
-/// metadata of each, and the name of a sibling. No request contains it.
-struct Tenants {
+/// Namespace `base` exports the name `lent` but not `kept`. Each has `NAME-marker` as its content,
+/// its metadata and the name of a sibling. No request contains the marker.
+struct SharingFixture {
     auth: AuthServer,
     provider: Client,
     consumer: Client,
-    /// Of a user with all permissions in `dev`.
+    /// The token of a user with all permissions in `dev`.
     token: String,
 }
 
-impl Tenants {
+impl SharingFixture {
     fn start() -> Self {
         let auth = AuthServer::start_with(&["-D", "nacre.consul.enabled=true"]);
         let (provider, consumer) = (client(&auth.server), client(&auth.server));
@@ -104,17 +104,17 @@ impl Tenants {
                 assert_eq!(response["resultCode"], 200, "{response}");
             }
         }
-        share(&auth.server, &auth.admin, ["base", "dev"], "lent*");
+        export_and_link(&auth.server, &auth.admin, ["base", "dev"], "lent*");
         until("the exported services", || {
             let target = "/nacos/v3/admin/ns/service/linked?namespaceId=dev";
             auth.send("GET", target, "", &auth.admin).data()["totalCount"] == 2
         });
-        Self { token: auth.user("dev", "dev:*:*", "rw"), auth, provider, consumer }
+        Self { token: auth.create_user("dev", "dev:*:*", "rw"), auth, provider, consumer }
     }
 
-    /// The reads whose response to the user of `dev` contains the marker of `name`.
-    fn reads_that_return(&self, name: &str) -> BTreeSet<String> {
-        let rows = rows_with_ai().into_iter().filter(|row| methods(row.verb).contains(&"GET"));
+    /// The read routes that return the marker of `name` to the user of `dev`.
+    fn routes_that_expose(&self, name: &str) -> BTreeSet<String> {
+        let rows = routes_with_ai().into_iter().filter(|row| methods(row.verb).contains(&"GET"));
         let consul =
             CLIENT_READS.iter().filter(|it| it.starts_with("/v1")).map(|it| it.to_string());
         let variants = ["show=all", "search=blur", "export=true", "exportV2=true"];
@@ -122,7 +122,9 @@ impl Tenants {
         let (marker, mut found) = (format!("{name}-marker"), BTreeSet::new());
         for path in rows.map(|row| row.path_with("/nacos")).chain(consul).chain(variants) {
             let start = path.replace("NAME", name) + if path.contains('?') { "&" } else { "?" };
-            for target in [query(name), query("")].map(|query| format!("{start}{query}")) {
+            for target in
+                [query_string(name), query_string("")].map(|query| format!("{start}{query}"))
+            {
                 let request = http::request(&self.auth.server, "GET", &target);
                 let response =
                     request.header("Authorization", &format!("Bearer {}", self.token)).send();
@@ -144,9 +146,9 @@ impl Tenants {
 
 #[test]
 fn only_client_reads_follow_links_and_only_to_exported_names() {
-    let tenants = Tenants::start();
-    assert_eq!(Vec::from_iter(tenants.reads_that_return("lent")), CLIENT_READS);
-    assert_eq!(tenants.reads_that_return("kept"), BTreeSet::new());
+    let tenants = SharingFixture::start();
+    assert_eq!(Vec::from_iter(tenants.routes_that_expose("lent")), CLIENT_READS);
+    assert_eq!(tenants.routes_that_expose("kept"), BTreeSet::new());
 
     for kind in ["service", "config"] {
         let target = format!("/nacos/v3/admin/core/sharing/export?namespaceId=base&name={kind}");
@@ -155,12 +157,12 @@ fn only_client_reads_follow_links_and_only_to_exported_names() {
     let emptied =
         tenants.consumer.wait_service(WAIT, |it| it.name == "lent" && it.hosts.is_empty());
     emptied.expect("a push without the source");
-    assert_eq!(tenants.reads_that_return("lent"), BTreeSet::new());
+    assert_eq!(tenants.routes_that_expose("lent"), BTreeSet::new());
 }
 
 #[test]
-fn no_write_reaches_a_source() {
-    let Tenants { auth, provider, token, .. } = &Tenants::start();
+fn writes_never_change_the_source_namespace() {
+    let SharingFixture { auth, provider, token, .. } = &SharingFixture::start();
     let source = || {
         let read = |kind| {
             grpc(provider, kind, &grpc_body("base", "lent"), &[("accessToken", &auth.admin)])
@@ -171,7 +173,7 @@ fn no_write_reaches_a_source() {
     for row in nacre_api::http_api::rows().iter().filter(|row| !row.path.contains("/auth")) {
         for method in methods(row.verb).iter().filter(|method| **method != "GET") {
             let target =
-                format!("{}?{}&content=x&weight=3", row.path_with("/nacos"), query("lent"));
+                format!("{}?{}&content=x&weight=3", row.path_with("/nacos"), query_string("lent"));
             let response = auth.send(method, &target, "", token);
             assert!(!response.text_lossy().contains("-marker"), "{method} {target}");
             assert_eq!(source(), before, "{method} {target}");
@@ -182,7 +184,7 @@ fn no_write_reaches_a_source() {
 #[test]
 fn operators_see_the_source_of_each_instance() {
     let server = Server::start();
-    share(&server, "", ["base", "public"], "*");
+    export_and_link(&server, "", ["base", "public"], "*");
     let (own, caller) = (client(&server), client(&server));
     let base = ServiceName { namespace: "base".into(), ..service("s") };
     own.register(&service("s"), &instance("127.0.0.1", 1, &[])).unwrap();
@@ -228,7 +230,7 @@ fn xds_lists_linked_services() {
         }
     };
     until_clusters(1);
-    share(&server, "", ["public", "dev"], "*");
+    export_and_link(&server, "", ["public", "dev"], "*");
     until_clusters(2);
     http::send_ok(&server, "DELETE", "/nacos/v3/admin/core/sharing/export?name=service");
     until_clusters(1);
@@ -237,7 +239,7 @@ fn xds_lists_linked_services() {
 #[test]
 fn a_rollout_in_the_source_includes_linked_listeners() {
     let server = Server::start();
-    share(&server, "", ["public", "dev"], "*");
+    export_and_link(&server, "", ["public", "dev"], "*");
     http::send_ok(&server, "POST", "/nacos/v1/cs/configs?dataId=c&group=DEFAULT_GROUP&content=old");
     let (listener, mut context) =
         (client_as(&server, Profile::module("config")), grpc_body("dev", "c"));

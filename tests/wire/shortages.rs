@@ -1,8 +1,8 @@
 //! Clients that exhaust the server's file descriptors, or never finish their requests.
 
-use crate::wire::memory::{MB, limited_server, publish};
+use crate::wire::memory::{MB, memory_limited_server, publish};
 use crate::wire::support::*;
-use crate::wire::tool::{data, tool};
+use crate::wire::tool::{data_dir, tool};
 use nacre_client::{ServiceName, instance};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::Server;
@@ -30,7 +30,7 @@ fn node_reports_the_open_file_limit_and_keeps_serving() {
     let grpc_clients: Vec<_> = (0..100).map(connect).collect();
 
     until("the warning", || server.log().contains("the limit of open files is reached"));
-    tool(&data(&server), &["status"]).assert_exit(1, "ALERT open-files");
+    tool(&data_dir(&server), &["status"]).assert_exit(1, "ALERT open-files");
     let write = earlier.request("POST", "/nacos/v1/cs/configs?group=g&dataId=d&content=x");
     assert_eq!(write.status, 200);
     drop((clients, grpc_clients));
@@ -54,7 +54,7 @@ fn assert_writes_not_blocked(server: &Server, uploads: impl Sized) {
 
 #[test]
 fn unfinished_http_uploads_do_not_block_other_writes() {
-    let server = limited_server();
+    let server = memory_limited_server();
     let head = "POST /nacos/v1/ns/instance HTTP/1.1\r\nhost: n\r\ncontent-length: 1000001\r\n\r\n";
     let request = [head.as_bytes(), &vec![b'x'; MB]].concat();
     let mut uploads: Vec<_> = (0..160).map(|_| RawConnection::connect(&server)).collect();
@@ -64,7 +64,7 @@ fn unfinished_http_uploads_do_not_block_other_writes() {
 
 #[test]
 fn unfinished_grpc_uploads_do_not_block_other_writes() {
-    let server = limited_server();
+    let server = memory_limited_server();
     let frame = |kind: u8, flags: u8, stream: u8, payload: &[u8]| {
         let length = (payload.len() as u32).to_be_bytes();
         [&length[1..], &[kind, flags, 0, 0, 0, stream], payload].concat()

@@ -16,8 +16,8 @@ pub const QUIET: Duration = Duration::from_millis(300);
 /// that received the request, so a delayed message may arrive this much earlier.
 const TIMER_TOLERANCE: Duration = Duration::from_millis(20);
 
-/// The built-in routes, and those of the AI registry without their copies for the console.
-pub fn rows_with_ai() -> Vec<Route> {
+/// The built-in routes and the AI registry's routes, excluding the console's AI routes.
+pub fn routes_with_ai() -> Vec<Route> {
     let ai = nacre_ai::rows().into_iter().filter(|row| !row.path.starts_with("/v3/console/"));
     nacre_api::http_api::rows().iter().copied().chain(ai).collect()
 }

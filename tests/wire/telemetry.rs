@@ -15,7 +15,7 @@ const HISTOGRAMS: &str = "/nacos/v3/admin/core/ops/histograms";
 const ACK_DELAY: Duration = Duration::from_millis(40);
 
 /// Exports the histograms and reads them from a file, as `nacre-loadgen compare` does.
-fn export(server: &Server) -> Run {
+fn export_histograms(server: &Server) -> Run {
     let dir = Directory::new("histograms");
     let path = dir.path().join("export.hlog");
     fs::write(&path, send_ok(server, "GET", HISTOGRAMS).body).expect("write the export");
@@ -32,7 +32,7 @@ fn count_and_max(run: &Run, name: &str) -> (u64, Duration) {
 }
 
 /// Sends `count` queries over gRPC and a tenth as many over HTTP, on separate connections.
-fn query(server: &Server, count: usize) {
+fn send_queries(server: &Server, count: usize) {
     for _ in 0..count / 10 {
         let client = client(server);
         for _ in 0..10 {
@@ -56,14 +56,14 @@ fn histogram_exports_count_all_requests_and_are_comparable() {
     let counts = |run: &Run| {
         ["grpc.ServiceQueryRequest", "http.instance_list"].map(|name| count_and_max(run, name).0)
     };
-    query(&server, 100);
-    let first = export(&server);
+    send_queries(&server, 100);
+    let first = export_histograms(&server);
     assert_eq!(counts(&first), [100, 10]);
-    assert_eq!(counts(&export(&server)), [100, 10], "an export resets nothing");
+    assert_eq!(counts(&export_histograms(&server)), [100, 10], "an export resets nothing");
     send_ok(&server, "DELETE", HISTOGRAMS);
-    assert!(export(&server).series.is_empty());
-    query(&server, 60);
-    let second = export(&server);
+    assert!(export_histograms(&server).series.is_empty());
+    send_queries(&server, 60);
+    let second = export_histograms(&server);
     assert_eq!(counts(&second), [60, 6]);
     let verdict = compare(&[first], &[second], f64::MAX).expect("comparable runs");
     assert!(verdict.text.contains("grpc.ServiceQueryRequest p50"), "{}", verdict.text);
@@ -77,7 +77,7 @@ fn push_latency_is_measured_from_change_to_ack() {
     subscriber.subscribe(&name, "").expect("subscribe");
     acknowledge_late(&subscriber, "NotifySubscriberRequest");
     assert_eq!(
-        count_and_max(&export(&server), "push.naming").0,
+        count_and_max(&export_histograms(&server), "push.naming").0,
         0,
         "the first push is not a change"
     );
@@ -95,7 +95,7 @@ fn push_latency_is_measured_from_change_to_ack() {
     // The listener has not queried, so the notification is repeated.
     acknowledge_late(&listener, "ConfigChangeNotifyRequest");
 
-    let run = export(&server);
+    let run = export_histograms(&server);
     for series in ["push.naming", "push.config"] {
         let (count, latency) = count_and_max(&run, series);
         assert_eq!(count, 1, "{series}");

@@ -7,7 +7,7 @@ use nacre_loadgen::auth::Token;
 use nacre_loadgen::scenario::idle::{self, Plan};
 use nacre_loadgen::scenario::{Target, production};
 use nacre_loadgen::tls::Tls;
-use nacre_testkit::certificates::{Certificates, borrowed};
+use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::http::{get_text, send};
 use nacre_testkit::server::{Directory, Server, binary, free_port};
 use std::fs;
@@ -30,7 +30,7 @@ fn https_serves_large_bodies_and_rejects_plain_http() {
         return;
     }
     let certificates = Certificates::generate();
-    let server = Server::spawn_on(free_port(), &borrowed(&certificates.http()));
+    let server = Server::spawn_on(free_port(), &as_strs(&certificates.http()));
     let ready = "/v3/console/health/readiness";
     until("HTTPS answers", || curl(&certificates, &server, ready, &[]).is_some());
     let configs = "/nacos/v1/cs/configs?dataId=long&group=g";
@@ -54,7 +54,7 @@ fn a_changed_certificate_is_used_without_a_restart() {
         return;
     }
     let (old, new) = (Certificates::generate(), Certificates::generate());
-    let server = Server::spawn_on(free_port(), &borrowed(&old.http()));
+    let server = Server::spawn_on(free_port(), &as_strs(&old.http()));
     let is_trusted = |by| curl(by, &server, "/v3/console/health/liveness", &[]).is_some();
     until("the old one counts", || is_trusted(&old));
     assert!(!is_trusted(&new));
@@ -108,8 +108,8 @@ fn invalid_tls_settings_fail_startup() {
 #[test]
 fn production_load_is_served_with_authentication_and_tls() {
     let certificates = Certificates::generate();
-    let auth = AuthServer::start_with(&borrowed(&certificates.grpc()));
-    auth.user("app", "public:*:*", "rw");
+    let auth = AuthServer::start_with(&as_strs(&certificates.grpc()));
+    auth.create_user("app", "public:*:*", "rw");
     let grpc = auth.server.grpc_address();
     let http = (grpc.ip(), auth.server.http_port()).into();
     let error = Token::log_in(http, "app", "wrong").expect_err("a wrong password");
@@ -141,7 +141,7 @@ fn production_load_is_served_with_authentication_and_tls() {
 #[test]
 fn many_clients_over_tls_are_served() {
     let certificates = Certificates::generate();
-    let server = Server::start_with(&borrowed(&certificates.grpc()));
+    let server = Server::start_with(&as_strs(&certificates.grpc()));
     let address = server.grpc_address();
     let hold = Duration::from_millis(1);
     let plan = Plan { clients: 300, warmup_clients: 1, settle: hold, hold };

@@ -38,12 +38,12 @@ impl ToolOutput {
     }
 }
 
-pub fn data(server: &Server) -> PathBuf {
+pub fn data_dir(server: &Server) -> PathBuf {
     server.home().join("data")
 }
 
 /// Runs a command on a data directory; `input` goes to its stdin.
-pub fn tool_with(data: &Path, arguments: &[&str], input: &str) -> ToolOutput {
+pub fn run_tool_with(data: &Path, arguments: &[&str], input: &str) -> ToolOutput {
     let mut command = Command::new(binary());
     command.env_clear().args(arguments).arg("--data").arg(data);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -56,7 +56,7 @@ pub fn tool_with(data: &Path, arguments: &[&str], input: &str) -> ToolOutput {
 }
 
 pub fn tool(data: &Path, arguments: &[&str]) -> ToolOutput {
-    tool_with(data, arguments, "")
+    run_tool_with(data, arguments, "")
 }
 
 pub fn rows(data: &Path, resource: &str, more: &[&str]) -> Vec<Value> {
@@ -67,6 +67,6 @@ pub fn rows(data: &Path, resource: &str, more: &[&str]) -> Vec<Value> {
 }
 
 /// Creates a temporary directory, separate from any server's.
-pub fn scratch(name: &str) -> Directory {
+pub fn scratch_dir(name: &str) -> Directory {
     Directory::new(&format!("operator-{name}"))
 }

@@ -9,7 +9,7 @@ use nacre_testkit::server::Server;
 use std::collections::BTreeMap;
 
 /// One path, method and variant from `section_14.txt`.
-struct Row {
+struct SpecRoute {
     /// `ANY` is sent as GET and as POST.
     method: &'static str,
     path: &'static str,
@@ -20,22 +20,22 @@ struct Row {
     permission: &'static str,
 }
 
-fn rows() -> Vec<Row> {
+fn spec_routes() -> Vec<SpecRoute> {
     let row = |line: &'static str| {
         let mut words = line.split(' ');
         let mut word = || words.next().expect("four words");
         let (method, target) = (word(), word());
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        Row { method, path, query, label: word(), permission: word() }
+        SpecRoute { method, path, query, label: word(), permission: word() }
     };
     include_str!("section_14.txt").lines().map(row).collect()
 }
 
-/// Parameters with which every handler gets past its first checks.
+/// Parameters that pass every handler's initial validation.
 const QUERY: &str = "serviceName=walk&dataId=walk&group=G&groupName=G&ip=192.0.2.1&port=1\
                      &pageNo=1&pageSize=1&username=walker&role=walk&resource=walk&action=r";
 
-impl Row {
+impl SpecRoute {
     fn target(&self) -> String {
         let path = self.path.replace("{key}", "public%23%23walk");
         let path = path.replace("{namespaceId}", "public").replace("{service}", "walk");
@@ -62,7 +62,7 @@ fn is_unhandled(response: &Response) -> bool {
 
 #[test]
 fn every_nacos_route_has_a_handler() {
-    let rows = rows();
+    let rows = spec_routes();
     assert_eq!(rows.len(), 329, "as many as the list says it has");
     let server = Server::start();
     let mut http = RawConnection::connect(&server);
@@ -89,7 +89,7 @@ fn compatibility_switches_disable_labelled_routes() {
     let arguments: Vec<&str> = off.iter().flat_map(|setting| ["-D", setting.as_str()]).collect();
     let server = Server::start_with(&arguments);
     let mut http = RawConnection::connect(&server);
-    let rows = rows();
+    let rows = spec_routes();
     for row in &rows {
         let labelled = row.label != "-";
         for method in row.methods() {
@@ -103,8 +103,8 @@ fn compatibility_switches_disable_labelled_routes() {
 fn protected_routes_reject_anonymous_requests() {
     let auth = AuthServer::start_with(&["-D", "nacos.core.auth.console.enabled=true"]);
     let mut http = RawConnection::connect(&auth.server);
-    let rows = rows();
-    let is_protected = |row: &&Row| row.permission != "-";
+    let rows = spec_routes();
+    let is_protected = |row: &&SpecRoute| row.permission != "-";
     let mut checked = 0;
     for row in rows.iter().filter(is_protected).filter(|row| row.label != "INNER") {
         for method in row.methods() {

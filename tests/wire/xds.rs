@@ -104,7 +104,7 @@ fn request(type_url: &str, names: &[&str]) -> DiscoveryRequest {
     }
 }
 
-/// Disables health checks, because nothing listens at the addresses of these tests' instances.
+/// Disables health checks, because nothing listens at the test instances' addresses.
 const DISABLE_CHECKS: &str = "/nacos/v1/ns/operator/switches?entry=check&value=false";
 
 fn start_server() -> Server {
@@ -301,7 +301,7 @@ fn request_with_explicit_names_ends_a_wildcard_subscription() {
 }
 
 #[test]
-fn similar_services_have_distinct_names() {
+fn similarly_named_services_get_distinct_xds_names() {
     let server = start_server();
     for (service, port) in [("orders", 1), ("Orders", 2), ("order-api", 3), ("order_api", 4)] {
         register(&server, service, port, "");
@@ -391,7 +391,7 @@ fn stream_requires_a_login_and_shows_only_readable_services() {
             &format!("{instance}&ephemeral=false"),
         );
     }
-    let dev = auth.user("dev", "dev:*:*", "r");
+    let dev = auth.create_user("dev", "dev:*:*", "r");
     let mut anonymous: Stream<DiscoveryResponse> = Stream::open(&auth.server, SOTW);
     anonymous.subscribe(CLUSTERS, &[]);
     let status = anonymous.status();
@@ -454,7 +454,7 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
     assert_eq!(route_targets(&anonymous.next()), ["outbound|0||orders.DEFAULT-GROUP.prod.nacos"]);
 
     // Credentials are verified as usual, and the grant applies to no other API.
-    let prod = auth.user("prod", "prod:*:*", "r");
+    let prod = auth.create_user("prod", "prod:*:*", "r");
     assert_eq!(clusters(&subscribe(&auth, &[("accesstoken", &prod)]).next()), [name("prod")]);
     assert!(subscribe(&auth, &[("accesstoken", "invalid")]).status().starts_with("16 "));
     let list = "/nacos/v1/ns/instance/list?namespaceId=dev&serviceName=orders";
@@ -508,7 +508,7 @@ fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
         stream
     };
     let count = |stream: &mut Stream<DiscoveryResponse>| endpoints(&stream.next())[&name].len();
-    let reader = auth.user("reader", "dev:*:*", "r");
+    let reader = auth.create_user("reader", "dev:*:*", "r");
     let mut streams = [open_endpoints(&[]), open_endpoints(&[("accesstoken", &reader)])];
     assert_eq!(streams.each_mut().map(count), [1, 1]);
     for (scope, expected) in [("PRIVATE", 0), ("PUBLIC", 1)] {
@@ -520,7 +520,6 @@ fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
     }
 }
 
-/// The target clusters of a response's routes, in order.
 fn route_targets(response: &DiscoveryResponse) -> Vec<String> {
     let any = &response.resources[0];
     let routes = RouteConfiguration::decode(&any.value[..]).expect("routes");

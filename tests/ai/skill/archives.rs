@@ -1,6 +1,6 @@
 //! Real-world archives, corrupt archives and upload limits.
 
-use super::{ADMIN, CLIENT, markdown, pack, path, unpack, upload};
+use super::{ADMIN, CLIENT, path, skill_md, unzip, upload, zip_archive};
 use crate::ai::support::*;
 use std::collections::BTreeMap;
 use std::io::Cursor;
@@ -12,13 +12,13 @@ const FLAGS_OFFSET: usize = 8;
 const SIZE_OFFSET: usize = 24;
 
 /// Overwrites a field of the last header of the central directory.
-fn patch(mut archive: Vec<u8>, offset: usize, bytes: &[u8]) -> Vec<u8> {
+fn patch_central_header(mut archive: Vec<u8>, offset: usize, bytes: &[u8]) -> Vec<u8> {
     let header = archive.windows(4).rposition(|part| part == b"PK\x01\x02").unwrap();
     archive[header + offset..][..bytes.len()].copy_from_slice(bytes);
     archive
 }
 
-fn replace(mut archive: Vec<u8>, old: &[u8], new: &[u8]) -> Vec<u8> {
+fn replace_bytes(mut archive: Vec<u8>, old: &[u8], new: &[u8]) -> Vec<u8> {
     while let Some(start) = archive.windows(old.len()).position(|part| part == old) {
         archive[start..][..old.len()].copy_from_slice(new);
     }
@@ -32,8 +32,8 @@ fn assert_rejected(reply: &Response, status: u16, cause: &str) {
 
 #[test]
 fn skill_download_returns_uploaded_bytes() {
-    let http = shared().admin(0);
-    let (nested, long) = (pack(&[("inner.txt", b"text")]), "长".repeat(70));
+    let http = shared_node().admin(0);
+    let (nested, long) = (zip_archive(&[("inner.txt", b"text")]), "长".repeat(70));
     let files: [(&str, &[u8]); 10] = [
         ("参考/说明 (1).md", "你好\r\n".as_bytes()),
         ("scripts/__init__.py", b""),
@@ -46,14 +46,14 @@ fn skill_download_returns_uploaded_bytes() {
         ("template.docx", &nested),
         (&long, b"x"),
     ];
-    let plain = String::from_utf8(markdown("real", "")).unwrap();
+    let plain = String::from_utf8(skill_md("real", "")).unwrap();
     let utf_16 = format!("\u{feff}{plain}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (prefix, separator, main) in [
         ("", "/", plain.clone().into_bytes()),
         ("./", "/", format!("\u{feff}{plain}").into_bytes()),
         ("Real Skill/", "/", plain.replace('\n', "\r\n").into_bytes()),
         ("repo-main\\real\\", "\\", utf_16),
-        ("", "/", markdown("real", "hint: [a] [b]\nwhen: Use it: often\nmetadata:\n  a: b\n")),
+        ("", "/", skill_md("real", "hint: [a] [b]\nwhen: Use it: often\nmetadata:\n  a: b\n")),
     ] {
         let own = || files.iter().copied().chain([("SKILL.md", &main[..])]);
         let junk = [(".DS_Store", &b"\0"[..]), ("._SKILL.md", b"\0"), ("scripts/", b"")];
@@ -63,11 +63,11 @@ fn skill_download_returns_uploaded_bytes() {
             .collect();
         entries.push(("__MACOSX/real/._SKILL.md".to_owned(), b"\0"));
         let entries: Vec<_> = entries.iter().map(|(name, bytes)| (&**name, *bytes)).collect();
-        assert_eq!(upload(&http, &[], &pack(&entries)).data(), "real", "{prefix}");
+        assert_eq!(upload(&http, &[], &zip_archive(&entries)).data(), "real", "{prefix}");
         http.post(&path("submit"), &[("skillName", "real")]).data();
         let expected: BTreeMap<_, _> =
             own().map(|(name, bytes)| (format!("real/{name}"), bytes.to_vec())).collect();
-        assert_eq!(unpack(&http.get(CLIENT, &[("name", "real")])), expected, "{prefix}");
+        assert_eq!(unzip(&http.get(CLIENT, &[("name", "real")])), expected, "{prefix}");
         let card = http.get(&path("version"), &[("skillName", "real")]).data();
         assert_eq!(card["description"], "About real");
         assert!(card["skillMd"].as_str().unwrap().starts_with("---"));
@@ -76,12 +76,12 @@ fn skill_download_returns_uploaded_bytes() {
 
 #[test]
 fn a_bad_archive_is_rejected_with_its_cause() {
-    let (http, main) = (shared().admin(0), markdown("bad", ""));
-    let with = |name: &str| pack(&[("SKILL.md", &main), (name, b"content")]);
-    let only = |text: &[u8]| pack(&[("SKILL.md", text)]);
+    let (http, main) = (shared_node().admin(0), skill_md("bad", ""));
+    let with = |name: &str| zip_archive(&[("SKILL.md", &main), (name, b"content")]);
+    let only = |text: &[u8]| zip_archive(&[("SKILL.md", text)]);
     let mut link = ZipWriter::new_append(Cursor::new(only(&main))).unwrap();
     link.add_symlink("link", "target", SimpleFileOptions::default()).unwrap();
-    let nested = pack(&[("old.zip", &only(&main)), ("padding", &[0; 200])]);
+    let nested = zip_archive(&[("old.zip", &only(&main)), ("padding", &[0; 200])]);
     for (archive, cause) in [
         (with("../x"), "'..'"),
         (with("a\\..\\..\\x"), "'..'"),
@@ -90,28 +90,31 @@ fn a_bad_archive_is_rejected_with_its_cause() {
         (with("a\nb"), "control character"),
         (with(&"x".repeat(256)), "255 bytes"),
         (with("./SKILL.md"), "duplicate"),
-        (replace(with("SKILL.mX"), b"SKILL.mX", b"SKILL.md"), "duplicate"),
+        (replace_bytes(with("SKILL.mX"), b"SKILL.mX", b"SKILL.md"), "duplicate"),
         (with("SKILL.md/x"), "a file and a directory"),
-        (replace(with("name.txt"), b"name.txt", b"\xc4\xe3\xba\xc3.txt"), "not UTF-8"),
+        (replace_bytes(with("name.txt"), b"name.txt", b"\xc4\xe3\xba\xc3.txt"), "not UTF-8"),
         (link.finish().unwrap().into_inner(), "symbolic link"),
-        (patch(with("x"), FLAGS_OFFSET, &[1]), "encrypted"),
-        (patch(with("x"), SIZE_OFFSET, &(1_u32 << 30).to_le_bytes()), "more than 64 MiB"),
-        (patch(with("x"), SIZE_OFFSET, &[2]), "larger than its declared"),
-        (replace(with("x"), b"content", b"CONTENT"), "cannot be decompressed"),
+        (patch_central_header(with("x"), FLAGS_OFFSET, &[1]), "encrypted"),
+        (
+            patch_central_header(with("x"), SIZE_OFFSET, &(1_u32 << 30).to_le_bytes()),
+            "more than 64 MiB",
+        ),
+        (patch_central_header(with("x"), SIZE_OFFSET, &[2]), "larger than its declared"),
+        (replace_bytes(with("x"), b"content", b"CONTENT"), "cannot be decompressed"),
         (with("x")[..150].to_vec(), "truncated"),
         (nested[..nested.len() - 200].to_vec(), "truncated"),
         (main.clone(), "not a zip archive"),
-        (pack(&[]), "no SKILL.md"),
-        (pack(&[("bad/SKILL.md.txt", &main)]), "no SKILL.md; rename"),
-        (pack(&[("a/SKILL.md", &main), ("b/SKILL.md", &main)]), "expected one"),
-        (pack(&[("a/SKILL.md", &main), ("LICENSE", b"text")]), "is outside"),
+        (zip_archive(&[]), "no SKILL.md"),
+        (zip_archive(&[("bad/SKILL.md.txt", &main)]), "no SKILL.md; rename"),
+        (zip_archive(&[("a/SKILL.md", &main), ("b/SKILL.md", &main)]), "expected one"),
+        (zip_archive(&[("a/SKILL.md", &main), ("LICENSE", b"text")]), "is outside"),
         (only(b""), "front matter"),
         (only(b"---\nname: bad\n---\n"), "no description"),
         (only(b"---\ndescription: text\n---\n"), "no name"),
         (only(b"---\nname: bad\ndescription: \xc4\xe3\n---\n"), "line 3 is not UTF-8"),
-        (only(&markdown("bad", "name: twice\n")), "line 4"),
-        (only(&markdown("bad", &"# comment\n".repeat(7_000))), "longer than"),
-        (only(&markdown("../Bad", "")), "invalid skill name"),
+        (only(&skill_md("bad", "name: twice\n")), "line 4"),
+        (only(&skill_md("bad", &"# comment\n".repeat(7_000))), "longer than"),
+        (only(&skill_md("../Bad", "")), "invalid skill name"),
     ] {
         assert_rejected(&upload(&http, &[], &archive), 400, cause);
     }
@@ -122,13 +125,13 @@ fn a_bad_archive_is_rejected_with_its_cause() {
 #[test]
 fn uploads_over_size_or_count_limits_are_rejected() {
     let fixture = Fixture::node(&["nacos.ai.skill.zip.max-upload-size-mb=1", "maxContent=4000"]);
-    let (http, main) = (fixture.admin(0), markdown("large", ""));
-    let with = |bytes: &[u8]| pack(&[("SKILL.md", &main), ("data", bytes)]);
+    let (http, main) = (fixture.admin(0), skill_md("large", ""));
+    let with = |bytes: &[u8]| zip_archive(&[("SKILL.md", &main), ("data", bytes)]);
     let many = |count: usize, file: &str| {
         let names: Vec<_> = (0..count).map(|index| format!("{index}/{file}")).collect();
         let mut entries: Vec<_> = names.iter().map(|name| (&**name, &b""[..])).collect();
         entries.extend((file != "SKILL.md").then_some(("SKILL.md", &main[..])));
-        pack(&entries)
+        zip_archive(&entries)
     };
     for (archive, status, cause) in [
         (with(&vec![b'x'; 1 << 20]), 413, "the limit is 1048576"),

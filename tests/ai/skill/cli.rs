@@ -1,6 +1,6 @@
 //! nacos-cli on three nodes with authentication: it writes on one node and reads on the others.
 
-use super::markdown;
+use super::skill_md;
 use crate::ai::support::*;
 use nacre_testkit::prepared::{TOOL_SECONDS_MAX, has_sdk};
 use nacre_testkit::server::Directory;
@@ -82,7 +82,7 @@ fn nacos_cli_manages_skills_and_agent_specs() {
     }
     let cli = Cli { cluster: Fixture::cluster(&[]), home: Directory::new(CLI) };
     assert!(cli.run(0, "wrong", "skill-list").is_err());
-    cli.round_trip("skill", ("SKILL.md", &markdown("demo", "")));
+    cli.round_trip("skill", ("SKILL.md", &skill_md("demo", "")));
     let manifest = b"{\n  \"worker\": {\n    \"suggested_name\": \"demo\"\n  }\n}";
     cli.round_trip("agentspec", ("manifest.json", manifest));
 

@@ -19,9 +19,9 @@ const EXIT_CONFLICT: i32 = 5;
 type Step = (&'static str, fn(&mut Scenario));
 
 pub const ALL: [Step; 11] = [
-    ("SDK", |run| run.use_store("sdk", Store::Node)),
-    ("SDK behind the bridge", |run| run.use_store("old", Store::Old)),
-    ("kubectl", |run| run.use_store("kubectl", Store::ConfigMap)),
+    ("SDK", |run| run.write_randomly("sdk", Store::Node)),
+    ("SDK behind the bridge", |run| run.write_randomly("old", Store::Old)),
+    ("kubectl", |run| run.write_randomly("kubectl", Store::ConfigMap)),
     ("console", Scenario::edit_in_console),
     ("gray release", Scenario::gray_release),
     ("clone", Scenario::clone_from_staging),
@@ -29,7 +29,7 @@ pub const ALL: [Step; 11] = [
     ("import", Scenario::import),
     ("AI registry", Scenario::publish_prompt),
     ("explicit overwrite", Scenario::sometimes_overwrite),
-    ("resolve conflicts", |run| _ = SHARED_IDS.map(|id| run.resolve(id))),
+    ("resolve conflicts", |run| _ = SHARED_IDS.map(|id| run.merge_versions(id))),
 ];
 
 impl Scenario {
@@ -70,7 +70,7 @@ impl Scenario {
         }
     }
 
-    fn use_store(&mut self, writer: &'static str, store: Store) {
+    fn write_randomly(&mut self, writer: &'static str, store: Store) {
         let id = self.random_shared_id();
         self.edit(store, id);
         if let Some(id) = self.pick_for_deletion(writer) {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{CONSUMER_NODE, Cluster, Fields};
-use crate::sdk::judge::SdkDriver;
+use crate::sdk::driver::SdkDriver;
 
 /// Creates a draft and submits it. `resource` is the form field that names the resource.
 fn publish(cluster: &Cluster, kind: &str, resource: (&str, &str), version: &str, more: Fields<'_>) {
@@ -20,22 +20,22 @@ pub fn check_prompts(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
     let content = [("template", "Hello {{who}}"), ("variables", variables)];
     publish(cluster, "prompt", prompt, "1.0.0", &content);
     cluster.write("PUT", "admin/ai/prompt/labels", &[prompt, ("labels", r#"{"stable":"1.0.0"}"#)]);
-    let first = client.ai_until("getPrompt", json!([key]), Value::is_object);
+    let first = client.call_ai_until("getPrompt", json!([key]), Value::is_object);
     assert_eq!(first["template"], "Hello {{who}}");
     assert_eq!(first["variables"][0]["defaultValue"], "world");
 
-    client.ai("subscribePrompt", json!([key, null, null]));
+    client.call_ai("subscribePrompt", json!([key, null, null]));
     publish(cluster, "prompt", prompt, "1.1.0", &[("template", "你好 {{who}}")]);
     client.wait_ai_event("/template", json!("你好 {{who}}"));
     if sdk.starts_with("java") {
-        assert_eq!(client.ai("getPromptByVersion", json!([key, "1.0.0"])), first);
-        assert_eq!(client.ai("getPromptByLabel", json!([key, "stable"])), first);
+        assert_eq!(client.call_ai("getPromptByVersion", json!([key, "1.0.0"])), first);
+        assert_eq!(client.call_ai("getPromptByLabel", json!([key, "stable"])), first);
     } else {
-        assert_eq!(client.ai("getPrompt", json!([key, "1.0.0"])), first);
-        let mut login = cluster.login(CONSUMER_NODE, "reader");
+        assert_eq!(client.call_ai("getPrompt", json!([key, "1.0.0"])), first);
+        let mut login = cluster.connect_fields(CONSUMER_NODE, "reader");
         login["transport"] = "http".into();
         client.call_ok("connect_ai", login);
-        assert_eq!(client.ai("getPrompt", json!([key, null, "stable"])), first);
+        assert_eq!(client.call_ai("getPrompt", json!([key, null, "stable"])), first);
     }
 }
 
@@ -52,13 +52,13 @@ pub fn check_skills(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
     }
     cluster.write("PUT", "admin/ai/skills/scope", &[skill, ("scope", "PUBLIC")]);
     let script = format!("{name}/scripts/run.sh");
-    let files = client.ai_until("downloadSkillZip", json!([name]), Value::is_object);
+    let files = client.call_ai_until("downloadSkillZip", json!([name]), Value::is_object);
     assert_eq!(files[&script], "1.1.0", "{files}");
     let text = files[format!("{name}/SKILL.md")].as_str();
     assert!(text.is_some_and(|text| text.contains("Rules of 1.1.0")), "{files}");
     let is_java = sdk.starts_with("java");
     let by_version = if is_java { "downloadSkillZipByVersion" } else { "downloadSkillZip" };
-    assert_eq!(client.ai(by_version, json!([name, "1.0.0"]))[&script], "1.0.0");
+    assert_eq!(client.call_ai(by_version, json!([name, "1.0.0"]))[&script], "1.0.0");
 }
 
 pub fn check_agent_specs(cluster: &Cluster, client: &mut SdkDriver) {
@@ -75,6 +75,6 @@ pub fn check_agent_specs(cluster: &Cluster, client: &mut SdkDriver) {
         let mut files = loaded["resource"].as_object().into_iter().flatten();
         files.any(|(_, file)| file["content"] == "Be exact.")
     };
-    let loaded = client.ai_until("loadAgentSpec", json!(["reviewer"]), has_file);
+    let loaded = client.call_ai_until("loadAgentSpec", json!(["reviewer"]), has_file);
     assert_eq!(loaded["description"], "Reviews");
 }

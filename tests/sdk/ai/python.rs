@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 
 use super::servers::{card, endpoints, mcp_server, tools};
 use super::{ADMIN_NODE, CONSUMER_NODE, Cluster, PROVIDER_NODE, PYTHON};
-use crate::sdk::judge::SdkDriver;
+use crate::sdk::driver::SdkDriver;
 use nacre_testkit::server::free_port;
 use nacre_testkit::wait::until;
 
 pub fn check_maintainer_and_wrapper(cluster: &Cluster) {
     let mut client = cluster.client(PYTHON, CONSUMER_NODE, "reader");
-    client.call_ok("connect_maintainer", cluster.login(ADMIN_NODE, "nacos"));
+    client.call_ok("connect_maintainer", cluster.connect_fields(ADMIN_NODE, "nacos"));
     let mut maintain =
         |method: &str, args| client.call_ok("maintain", json!({"method": method, "args": args}));
     check_mcp_server_api(&mut maintain);
@@ -64,12 +64,12 @@ fn check_agent_api(maintain: &mut impl FnMut(&str, Value) -> Value) {
 
 fn check_wrapped_mcp_server(cluster: &Cluster, client: &mut SdkDriver) {
     let (mut server, port) = (SdkDriver::start_ai(PYTHON), free_port());
-    let mut request = cluster.login(PROVIDER_NODE, "writer");
+    let mut request = cluster.connect_fields(PROVIDER_NODE, "writer");
     request["name"] = "calculator".into();
     request["port"] = port.into();
     server.call_ok("serve_mcp", request);
     let query = json!(["calculator", null]);
-    let found = client.ai_until("getMcpServer", query.clone(), |it| !endpoints(it).is_empty());
+    let found = client.call_ai_until("getMcpServer", query.clone(), |it| !endpoints(it).is_empty());
     assert_eq!(endpoints(&found), [format!("127.0.0.1:{port}/mcp")]);
     // The wrapper registers before it listens.
     until("the MCP server listens", || TcpStream::connect(("127.0.0.1", port)).is_ok());
@@ -80,5 +80,5 @@ fn check_wrapped_mcp_server(cluster: &Cluster, client: &mut SdkDriver) {
     });
     assert_eq!(client.call_ok("call_tool", call)["content"][0]["text"], "42");
     drop(server);
-    client.ai_until("getMcpServer", query, |it| endpoints(it).is_empty());
+    client.call_ai_until("getMcpServer", query, |it| endpoints(it).is_empty());
 }

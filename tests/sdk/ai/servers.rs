@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{CONSUMER_NODE, Cluster, PROVIDER_NODE};
-use crate::sdk::judge::SdkDriver;
+use crate::sdk::driver::SdkDriver;
 
 const ADDRESS: &str = "192.0.2.1";
 const CARD_URL: &str = "http://192.0.2.9:9000/published";
@@ -71,37 +71,38 @@ impl<'a> Clients<'a> {
         consumer.assert_ai_fails("releaseMcpServer", release("1.0.0"), 403);
         // Only Java can subscribe to a server that does not exist yet.
         if is_java {
-            assert_eq!(consumer.ai("subscribeMcpServer", json!([name, null])), Value::Null);
+            assert_eq!(consumer.call_ai("subscribeMcpServer", json!([name, null])), Value::Null);
         }
-        let id = provider.ai("releaseMcpServer", release("1.0.0"));
+        let id = provider.call_ai("releaseMcpServer", release("1.0.0"));
         provider.assert_ai_fails("releaseMcpServer", release("1.0.0"), 409);
-        let found = consumer.ai_until("getMcpServer", json!([name, null]), Value::is_object);
+        let found = consumer.call_ai_until("getMcpServer", json!([name, null]), Value::is_object);
         assert_eq!((&found["id"], &found["version"]), (&id, &json!("1.0.0")), "{found}");
         for member in ["name", "description", "inputSchema"] {
             assert_eq!(found["toolSpec"]["tools"][0][member], tools()["tools"][0][member]);
         }
         if !is_java {
-            consumer.ai("subscribeMcpServer", json!([name, null]));
+            consumer.call_ai("subscribeMcpServer", json!([name, null]));
         }
         consumer.wait_ai_event("/versionDetail/version", json!("1.0.0"));
 
-        assert_eq!(provider.ai("releaseMcpServer", release("1.1.0")), id);
-        provider.ai("registerMcpServerEndpoint", json!([name, ADDRESS, 8000, "1.1.0"]));
+        assert_eq!(provider.call_ai("releaseMcpServer", release("1.1.0")), id);
+        provider.call_ai("registerMcpServerEndpoint", json!([name, ADDRESS, 8000, "1.1.0"]));
         consumer.wait_ai_event("/versionDetail/version", json!("1.1.0"));
-        let old = consumer.ai("getMcpServer", json!([name, "1.0.0"]));
+        let old = consumer.call_ai("getMcpServer", json!([name, "1.0.0"]));
         assert_eq!(old["description"], "version 1.0.0");
         assert_eq!(old["allVersions"].as_array().map(Vec::len), Some(2), "{old}");
         // The Python SDK cannot deregister endpoints.
         if is_java {
             let latest = json!([name, null]);
-            consumer.ai_until("getMcpServer", latest.clone(), |it| endpoints(it).len() == 1);
-            provider.ai("deregisterMcpServerEndpoint", json!([name, ADDRESS, 8000]));
-            consumer.ai_until("getMcpServer", latest, |it| endpoints(it).is_empty());
-            provider.ai("registerMcpServerEndpoint", json!([name, ADDRESS, 8000, "1.1.0"]));
+            consumer.call_ai_until("getMcpServer", latest.clone(), |it| endpoints(it).len() == 1);
+            provider.call_ai("deregisterMcpServerEndpoint", json!([name, ADDRESS, 8000]));
+            consumer.call_ai_until("getMcpServer", latest, |it| endpoints(it).is_empty());
+            provider.call_ai("registerMcpServerEndpoint", json!([name, ADDRESS, 8000, "1.1.0"]));
         }
 
         let local = format!("{name}-local");
-        provider.ai("releaseMcpServer", json!([mcp_server(&local, "1.0.0", "stdio"), null, null]));
+        provider
+            .call_ai("releaseMcpServer", json!([mcp_server(&local, "1.0.0", "stdio"), null, null]));
         provider.assert_ai_fails(
             "registerMcpServerEndpoint",
             json!([local, ADDRESS, 8000, null]),
@@ -113,29 +114,29 @@ impl<'a> Clients<'a> {
         let Self { name, provider, consumer, .. } = self;
         let query = |version: &str, kind: &str| json!([name, version, kind]);
         consumer.assert_ai_fails("getAgentCard", query("", ""), 404);
-        provider.ai("releaseAgentCard", json!([card(name, "1.0.0"), "SERVICE", false]));
-        provider.ai("releaseAgentCard", json!([card(name, "1.0.0"), "SERVICE", false]));
-        provider.ai("releaseAgentCard", json!([card(name, "2.0.0"), "SERVICE", false]));
-        consumer.ai_until("getAgentCard", query("2.0.0", ""), Value::is_object);
-        let latest = consumer.ai("subscribeAgentCard", json!([name, ""]));
+        provider.call_ai("releaseAgentCard", json!([card(name, "1.0.0"), "SERVICE", false]));
+        provider.call_ai("releaseAgentCard", json!([card(name, "1.0.0"), "SERVICE", false]));
+        provider.call_ai("releaseAgentCard", json!([card(name, "2.0.0"), "SERVICE", false]));
+        consumer.call_ai_until("getAgentCard", query("2.0.0", ""), Value::is_object);
+        let latest = consumer.call_ai("subscribeAgentCard", json!([name, ""]));
         assert_eq!((&latest["version"], &latest["url"]), (&json!("1.0.0"), &json!(CARD_URL)));
         assert_eq!(latest["skills"][0]["tags"], json!(["travel"]));
 
-        provider.ai("registerAgentEndpoint", json!([name, "2.0.0", ADDRESS, 8002]));
+        provider.call_ai("registerAgentEndpoint", json!([name, "2.0.0", ADDRESS, 8002]));
         let second = format!("http://{ADDRESS}:8002");
-        consumer.ai_until("getAgentCard", query("2.0.0", ""), |it| it["url"] == second);
-        assert_eq!(consumer.ai("getAgentCard", query("2.0.0", "URL"))["url"], CARD_URL);
-        assert_eq!(consumer.ai("getAgentCard", query("1.0.0", ""))["url"], CARD_URL);
-        provider.ai("deregisterAgentEndpoint", json!([name, "2.0.0", ADDRESS, 8002]));
-        consumer.ai_until("getAgentCard", query("2.0.0", ""), |it| it["url"] == CARD_URL);
+        consumer.call_ai_until("getAgentCard", query("2.0.0", ""), |it| it["url"] == second);
+        assert_eq!(consumer.call_ai("getAgentCard", query("2.0.0", "URL"))["url"], CARD_URL);
+        assert_eq!(consumer.call_ai("getAgentCard", query("1.0.0", ""))["url"], CARD_URL);
+        provider.call_ai("deregisterAgentEndpoint", json!([name, "2.0.0", ADDRESS, 8002]));
+        consumer.call_ai_until("getAgentCard", query("2.0.0", ""), |it| it["url"] == CARD_URL);
 
-        provider.ai("registerAgentEndpoint", json!([name, "1.0.0", ADDRESS, 8001]));
+        provider.call_ai("registerAgentEndpoint", json!([name, "1.0.0", ADDRESS, 8001]));
         consumer.wait_ai_event("/url", json!(format!("http://{ADDRESS}:8001")));
         self.wait_for_endpoints();
     }
 
     /// The connection that has registered the MCP endpoint, as the provider's node sees it.
-    pub fn publisher(&self, cluster: &Cluster) -> Option<String> {
+    pub fn publisher_connection(&self, cluster: &Cluster) -> Option<String> {
         let service = [("groupName", "MCP"), ("serviceName", self.name.as_str())];
         let path = "admin/ns/client/service/publisher/list";
         let list = cluster.request(PROVIDER_NODE, "GET", path, &service).ok()?;
@@ -145,14 +146,14 @@ impl<'a> Clients<'a> {
     pub fn wait_for_endpoints(&mut self) {
         let Self { name, consumer, .. } = self;
         let (mcp, agent) = ([format!("{ADDRESS}:8000/mcp")], format!("http://{ADDRESS}:8001"));
-        consumer.ai_until("getMcpServer", json!([name, null]), |it| endpoints(it) == mcp);
-        consumer.ai_until("getAgentCard", json!([name, "", ""]), |it| it["url"] == agent);
+        consumer.call_ai_until("getMcpServer", json!([name, null]), |it| endpoints(it) == mcp);
+        consumer.call_ai_until("getAgentCard", json!([name, "", ""]), |it| it["url"] == agent);
     }
 
     pub fn check_endpoints_removed_with_provider(self) {
         let Self { name, provider, mut consumer, .. } = self;
         drop(provider);
-        consumer.ai_until("getMcpServer", json!([name, null]), |it| endpoints(it).is_empty());
-        consumer.ai_until("getAgentCard", json!([name, "", ""]), |it| it["url"] == CARD_URL);
+        consumer.call_ai_until("getMcpServer", json!([name, null]), |it| endpoints(it).is_empty());
+        consumer.call_ai_until("getAgentCard", json!([name, "", ""]), |it| it["url"] == CARD_URL);
     }
 }

@@ -22,7 +22,6 @@ pub const PASSWORD: &str = "first-secret";
 /// A node with authentication and a known token key.
 pub struct Node {
     pub server: Server,
-    /// The administrator's token.
     pub admin: String,
 }
 

@@ -53,6 +53,6 @@ fn as_arguments(settings: &[(String, String)]) -> Vec<String> {
 }
 
 /// Borrows arguments in the form that [`crate::server::Server::start_with`] takes.
-pub fn borrowed(arguments: &[String]) -> Vec<&str> {
+pub fn as_strs(arguments: &[String]) -> Vec<&str> {
     arguments.iter().map(String::as_str).collect()
 }

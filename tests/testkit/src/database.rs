@@ -219,7 +219,6 @@ impl Engine {
         }
     }
 
-    /// Creates Nacos' tables from the shipped schema file.
     pub fn create_tables(&self) {
         self.run_file("");
     }
@@ -344,7 +343,6 @@ impl Engine {
         )
     }
 
-    /// The settings that make a node use this database.
     pub fn settings(&self) -> Vec<String> {
         let settings = [
             format!("spring.sql.init.platform={}", self.platform()),

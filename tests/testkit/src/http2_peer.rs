@@ -67,7 +67,7 @@ impl ServerConnection {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => &[],
                 Err(error) => return Err(error),
             };
-            is_open = self.turn(read);
+            is_open = self.process_input(read);
         }
         self.flush()?;
         self.connection.release(&mut self.codec);
@@ -79,7 +79,7 @@ impl ServerConnection {
     }
 
     /// Handles input and deadlines, and responds. Returns whether the connection stays open.
-    fn turn(&mut self, input: &[u8]) -> bool {
+    fn process_input(&mut self, input: &[u8]) -> bool {
         let now_ms = self.start.elapsed().as_millis() as u64;
         let Self { codec, connection, service, out, .. } = self;
         let received = connection.receive(input, now_ms, codec, out, service);
@@ -91,7 +91,6 @@ impl ServerConnection {
         result.is_ok()
     }
 
-    /// Writes as much output as flow control allows.
     fn flush(&mut self) -> std::io::Result<()> {
         while !self.out.is_empty() {
             self.socket.write_all(&self.out)?;

@@ -1,7 +1,7 @@
 //! Processes, clients and mock servers for tests of the server binary.
 //! See `tests/testkit/README.md`.
 
-// Tests may read the clock, start threads and take locks; code on a core may not.
+// These lints apply to code on the server's cores; tests may use clocks, threads and locks.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 pub mod agent;

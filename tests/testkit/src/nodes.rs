@@ -94,7 +94,7 @@ impl Nodes {
         let secret = format!("nacre.cluster.secret.file={}", secret.display());
         let settings = [&members, &secret].into_iter().chain(&self.settings);
         let arguments: Vec<&str> = settings.flat_map(|setting| ["-D", setting]).collect();
-        Server::spawn_as(self.binary.clone(), port, &arguments)
+        Server::spawn_with_binary(self.binary.clone(), port, &arguments)
     }
 
     pub fn set_secret(&self, text: &str) {

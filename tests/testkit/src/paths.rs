@@ -15,7 +15,6 @@ pub fn profile_dir() -> PathBuf {
     executable.ancestors().nth(2).expect("an executable in <profile>/deps").to_owned()
 }
 
-/// The directory for temporary files, such as `target/tmp`.
 pub fn temp_dir() -> PathBuf {
     let directory = profile_dir().with_file_name("tmp");
     std::fs::create_dir_all(&directory).expect("create the temporary directory");

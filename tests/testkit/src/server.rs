@@ -45,7 +45,6 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts the server and returns once it serves.
     pub fn start() -> Self {
         Self::start_with(&[])
     }
@@ -69,10 +68,10 @@ impl Server {
 
     /// Starts the server on a given port, in a new directory, without waiting until it serves.
     pub fn spawn_on(http_port: u16, arguments: &[&str]) -> Self {
-        Self::spawn_as(binary(), http_port, arguments)
+        Self::spawn_with_binary(binary(), http_port, arguments)
     }
 
-    pub fn spawn_as(binary: PathBuf, http_port: u16, arguments: &[&str]) -> Self {
+    pub fn spawn_with_binary(binary: PathBuf, http_port: u16, arguments: &[&str]) -> Self {
         let (home, environment) = (Directory::new("server"), Vec::new());
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
         let child = spawn(&binary, http_port, &home, &arguments, &environment);
@@ -89,7 +88,6 @@ impl Server {
         self.arguments.drain(at - 1..=at);
     }
 
-    /// Sets the binary for the next starts.
     pub fn set_binary(&mut self, binary: PathBuf) {
         self.binary = binary;
     }
@@ -116,7 +114,6 @@ impl Server {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
 
-    /// Adds arguments for the next starts.
     pub fn add_arguments(&mut self, more: &[&str]) {
         self.arguments.extend(more.iter().map(|text| (*text).to_owned()));
     }
@@ -162,19 +159,19 @@ impl Server {
     }
 
     pub fn rss_bytes(&self) -> u64 {
-        self.memory("VmRSS:")
+        self.memory_bytes("VmRSS:")
     }
 
     /// Resident memory without the binary's pages, which a background task may load at any time.
     pub fn anonymous_bytes(&self) -> u64 {
-        self.memory("RssAnon:")
+        self.memory_bytes("RssAnon:")
     }
 
     pub fn peak_bytes(&self) -> u64 {
-        self.memory("VmHWM:")
+        self.memory_bytes("VmHWM:")
     }
 
-    fn memory(&self, field: &str) -> u64 {
+    fn memory_bytes(&self, field: &str) -> u64 {
         let path = format!("/proc/{}/status", self.pid());
         let status = fs::read_to_string(path).expect("the server's status");
         let line = status.lines().find(|line| line.starts_with(field)).expect(field);

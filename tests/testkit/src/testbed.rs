@@ -86,7 +86,6 @@ impl Testbed {
         self.home.path().join(name)
     }
 
-    /// Waits until one of `nodes` is the leader.
     pub fn leader(&self, nodes: &[usize]) -> usize {
         wait_for("a leader", || {
             nodes.iter().copied().find(|&node| self[node].endpoint().is_leader()).ok_or("none")

@@ -1,6 +1,6 @@
 //! Boundary values for every field of the typed API, of Nacos' gRPC requests and of xDS requests.
 
-use super::{IP, NAME, Values, abbreviated, run_with_checks_on_and_off};
+use super::{BoundaryValues, IP, NAME, abbreviate, run_with_checks_on_and_off};
 use crate::wire::support::{WAIT, client, client_as};
 use nacre_client::http2::frame::{self, flag, kind};
 use nacre_client::raw::{RawPeer, header_block_with};
@@ -17,7 +17,6 @@ use protox::prost_reflect::{
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Number of elements in the longest list or map.
 const ELEMENTS_MAX: usize = 70_000;
 
 /// Sends one message and waits for the first response frame. Idle streams end at their deadline.
@@ -59,7 +58,7 @@ pub fn valid_message(descriptor: &MessageDescriptor) -> DynamicMessage {
     message
 }
 
-fn scalar_values(kind: &FieldKind, values: &mut Values) -> Vec<Field> {
+fn scalar_values(kind: &FieldKind, values: &mut BoundaryValues) -> Vec<Field> {
     match kind {
         FieldKind::String => values.boundary_strings().into_iter().map(Field::String).collect(),
         FieldKind::Bytes => {
@@ -80,7 +79,7 @@ fn scalar_values(kind: &FieldKind, values: &mut Values) -> Vec<Field> {
     }
 }
 
-fn field_values(field: &FieldDescriptor, values: &mut Values) -> Vec<Field> {
+fn field_values(field: &FieldDescriptor, values: &mut BoundaryValues) -> Vec<Field> {
     if field.is_map() {
         let pair =
             |key: &str, value: &str| (MapKey::String(key.into()), Field::String(value.into()));
@@ -100,7 +99,7 @@ fn field_values(field: &FieldDescriptor, values: &mut Values) -> Vec<Field> {
 /// Valid messages with one boundary value each, and the name of its field.
 fn boundary_messages(
     descriptor: &MessageDescriptor,
-    values: &mut Values,
+    values: &mut BoundaryValues,
 ) -> Vec<(String, DynamicMessage)> {
     let mut all = vec![("no field".to_owned(), DynamicMessage::new(descriptor.clone()))];
     for field in descriptor.fields() {
@@ -115,7 +114,7 @@ fn boundary_messages(
 
 #[test]
 fn every_proto_field_handles_boundary_values() {
-    let send = |server: &Server, values: &mut Values| {
+    let send = |server: &Server, values: &mut BoundaryValues| {
         let pool = DescriptorPool::decode(DESCRIPTORS).unwrap();
         // Skip Nacos' own services: they carry JSON and have their own test below.
         let services = pool.services().filter(|service| !service.package_name().is_empty());
@@ -144,7 +143,7 @@ fn xds_resource_names_handle_boundary_values() {
         "cluster.v3.Cluster",
         "endpoint.v3.ClusterLoadAssignment",
     ];
-    let send = |server: &Server, values: &mut Values| {
+    let send = |server: &Server, values: &mut BoundaryValues| {
         let mut requests = 0;
         for (kind, text) in
             TYPES.iter().flat_map(|it| values.boundary_strings().into_iter().map(move |t| (it, t)))
@@ -154,7 +153,7 @@ fn xds_resource_names_handle_boundary_values() {
                 resource_names: vec![format!("{text}.{text}.{text}.nacos"), text.clone()],
                 ..DiscoveryRequest::default()
             };
-            call(server, PATH, &request, &format!("{kind} {}", abbreviated(&text)));
+            call(server, PATH, &request, &format!("{kind} {}", abbreviate(&text)));
             requests += 1;
         }
         requests
@@ -201,7 +200,7 @@ pub fn json_pointers(value: &Value) -> Vec<String> {
     children.into_iter().flat_map(child_pointers).collect()
 }
 
-fn json_values(recorded: &Value, values: &mut Values) -> Vec<Value> {
+fn json_values(recorded: &Value, values: &mut BoundaryValues) -> Vec<Value> {
     let number = |text: String| serde_json::from_str(&text).unwrap_or(Value::String(text));
     let mut all: Vec<Value> = match recorded {
         Value::Number(_) => values.numbers().into_iter().map(number).collect(),
@@ -228,13 +227,13 @@ fn every_nacos_request_field_handles_boundary_values() {
         let is_recorded = recorded.keys().any(|(name, _)| Kind::of(name) == kind);
         assert!(is_recorded, "add a request of type {} to proto/testdata", kind.name());
     }
-    let send = |server: &Server, values: &mut Values| {
+    let send = |server: &Server, values: &mut BoundaryValues| {
         let mut requests = 0;
         for ((kind, _), body) in &recorded {
             let client = client(server);
             for pointer in json_pointers(body) {
                 for value in json_values(body.pointer(&pointer).unwrap(), values) {
-                    let what = format!("{kind} with {pointer}={}", abbreviated(&value.to_string()));
+                    let what = format!("{kind} with {pointer}={}", abbreviate(&value.to_string()));
                     let mut body = body.clone();
                     *body.pointer_mut(&pointer).unwrap() = value;
                     client.call_raw(kind, body.to_string().as_bytes(), &[]).expect(&what);
@@ -252,7 +251,7 @@ fn every_nacos_request_field_handles_boundary_values() {
                 let sender = client_as(server, profile);
                 let sent = sender.call_raw(kind, body.to_string().as_bytes(), &headers);
                 let has_response = matches!(sent, Ok(_) | Err(ClientError::Grpc { .. }));
-                assert!(has_response, "{kind} from {}: {sent:?}", abbreviated(&text));
+                assert!(has_response, "{kind} from {}: {sent:?}", abbreviate(&text));
             }
         }
         requests

@@ -1,6 +1,6 @@
 //! Boundary values for every parameter of every HTTP route.
 
-use super::{IP, NAME, Values, abbreviated, run_with_checks_on_and_off};
+use super::{BoundaryValues, IP, NAME, abbreviate, run_with_checks_on_and_off};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::send_ok;
 use nacre_testkit::server::Server;
@@ -101,7 +101,7 @@ pub fn create_objects(http: &mut RawConnection, token: &str) {
     http.request("POST", &format!("/nacos/v1/ns/instance?serviceName={NAME}&{end}"));
 }
 
-fn send_all(server: &Server, values: &mut Values) -> usize {
+fn send_all_requests(server: &Server, values: &mut BoundaryValues) -> usize {
     let document = send_ok(server, "GET", "/nacos/openapi.json").json();
     let (mut http, mut requests) = (RawConnection::connect(server), 0);
     for (path, operations) in document["paths"].as_object().expect("paths") {
@@ -124,7 +124,7 @@ fn send_all(server: &Server, values: &mut Values) -> usize {
                     let (target, lines, body) = build_request(path, &sent);
                     http.begin(&method, &target, &lines, body.as_bytes());
                     let Some(response) = http.response() else {
-                        let value = abbreviated(&tested.value);
+                        let value = abbreviate(&tested.value);
                         panic!("no response to {method} {path} with {}={value}", tested.name);
                     };
                     // The server closes a connection whose request it has not read.
@@ -141,5 +141,5 @@ fn send_all(server: &Server, values: &mut Values) -> usize {
 
 #[test]
 fn every_http_parameter_handles_boundary_values() {
-    run_with_checks_on_and_off(send_all, 5_000);
+    run_with_checks_on_and_off(send_all_requests, 5_000);
 }

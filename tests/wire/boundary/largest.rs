@@ -3,7 +3,7 @@
 
 use super::grpc::{call_with, json_pointers, recorded_requests, valid_message};
 use super::http::{Parameter, build_request, create_objects, parameters};
-use crate::wire::memory::limited_server_with;
+use crate::wire::memory::memory_limited_server_with;
 use crate::wire::support::*;
 use nacre_api::http_api::consul;
 use nacre_proto::standard::reflection::DESCRIPTORS;
@@ -23,15 +23,15 @@ const LIST_ITEMS: usize = 65_536;
 const SHAPES: [[&str; 3]; 3] =
     [["[", "{},", "{}]"], [r#"{"items":["#, "0,", "0]}"], ["", "a=b,", "a=b"]];
 
-/// Parameters that are parsed into lists or trees get every shape; the others get one.
+/// Parameters that are parsed into lists or trees. Only these are tested with all `SHAPES`.
 const STRUCTURED_PARAMS: [&str; 6] =
     ["body", "instances", "metadata", "beat", "selector", "healthChecker"];
 
 /// A node, and the tokens of a user without permission and of an administrator.
-fn limited_node() -> (Node, [String; 2]) {
+fn memory_limited_node() -> (Node, [String; 2]) {
     let arguments = Node::arguments();
     let arguments = arguments.iter().map(String::as_str).chain(crate::wire::consul::ENABLED);
-    let server = limited_server_with(&arguments.collect::<Vec<_>>());
+    let server = memory_limited_server_with(&arguments.collect::<Vec<_>>());
     let mut node = Node { server, admin: String::new() };
     node.admin_ok("POST", &format!("/v3/auth/user/admin?password={PASSWORD}"));
     node.admin = node.login("nacos", PASSWORD);
@@ -72,11 +72,11 @@ fn send_http(
 
 #[test]
 fn every_http_route_survives_its_largest_request() {
-    let (node, [guest, admin]) = limited_node();
+    let (node, [guest, admin]) = memory_limited_node();
     let is_complete = std::env::var_os("NACRE_BOUNDARY_ALL").is_some();
     let document = node.admin_ok("GET", "/openapi.json").json();
     let (mut handlers, mut requests) = (Vec::new(), 0);
-    for route in rows_with_ai() {
+    for route in routes_with_ai() {
         for method in methods(route.verb) {
             let operation = &document["paths"][route.path][method.to_ascii_lowercase()];
             let handler = (std::ptr::from_ref(route.operation), method);
@@ -116,7 +116,7 @@ fn every_http_route_survives_its_largest_request() {
 fn every_consul_route_survives_its_largest_request() {
     /// The longest request target that hyper accepts, less space for the path.
     const QUERY_BYTES: usize = 65_000;
-    let (node, tokens) = limited_node();
+    let (node, tokens) = memory_limited_node();
     for route in consul::routes() {
         let (method, path) = (methods(route.verb)[0], route.path.replace(['{', '}'], ""));
         let body = match method {
@@ -171,7 +171,7 @@ fn single_element_messages(descriptor: &MessageDescriptor) -> Vec<DynamicMessage
 
 #[test]
 fn every_typed_method_survives_its_largest_request() {
-    let (node, tokens) = limited_node();
+    let (node, tokens) = memory_limited_node();
     let pool = DescriptorPool::decode(DESCRIPTORS).unwrap();
     let mut requests = 0;
     for service in pool.services().filter(|service| !service.package_name().is_empty()) {
@@ -202,7 +202,6 @@ fn every_typed_method_survives_its_largest_request() {
     assert_alive(&node);
 }
 
-/// Large JSON values that replace a recorded value.
 fn large_values(pointer: &str, recorded: &Value) -> Vec<String> {
     let members = |count| (0..count).map(|key| format!(r#""{key:x}":0"#)).collect::<Vec<_>>();
     let list = |item: String| format!("[{}]", vec![item; LIST_ITEMS].join(","));
@@ -219,8 +218,8 @@ fn large_values(pointer: &str, recorded: &Value) -> Vec<String> {
 }
 
 #[test]
-fn every_nacos_request_survives_its_largest_form() {
-    let (node, [guest, admin]) = limited_node();
+fn server_survives_the_largest_request_of_every_nacos_type() {
+    let (node, [guest, admin]) = memory_limited_node();
     let mut requests = 0;
     for ((kind, _), body) in recorded_requests() {
         for pointer in json_pointers(&body) {

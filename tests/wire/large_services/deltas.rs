@@ -100,7 +100,7 @@ impl Subscriber {
 
 #[test]
 fn the_size_of_a_delta_does_not_depend_on_the_size_of_the_service() {
-    let server = super::server(&[]);
+    let server = super::single_shard_server(&[]);
     let (provider, changer) = (client(&server), client(&server));
     let sizes = [10, 10_000].map(|count| {
         let service = service(&format!("s{count}"));
@@ -129,7 +129,7 @@ fn the_size_of_a_delta_does_not_depend_on_the_size_of_the_service() {
 
 #[test]
 fn delta_log_overflow_sends_a_full_list_then_deltas_resume() {
-    let server = super::server(&[]);
+    let server = super::single_shard_server(&[]);
     let (provider, service) = (client(&server), service("s"));
     let at = |ip| (1..=100).map(|port| instance(ip, port, &[])).collect::<Vec<_>>();
     provider.batch_register(&service, &at("10.0.0.1")).unwrap();

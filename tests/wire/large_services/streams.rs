@@ -45,21 +45,22 @@ impl Streams {
         self.buffers.push(Vec::new());
     }
 
-    fn grant(&mut self, stream: u32, bytes: u32) {
+    fn send_window_update(&mut self, stream: u32, bytes: u32) {
         self.peer.send_frame(kind::WINDOW_UPDATE, 0, stream, &bytes.to_be_bytes()).unwrap();
     }
 
     fn grant_credit(&mut self, stream: u32, bytes: u32) {
         match self.uncredited.remove(&stream).unwrap_or(0) + bytes {
-            total @ CREDIT_BYTES.. => self.grant(stream, total),
+            total @ CREDIT_BYTES.. => self.send_window_update(stream, total),
             total => _ = self.uncredited.insert(stream, total),
         }
     }
 
     pub fn grant_unlimited_credit(&mut self) {
         self.has_unlimited_credit = true;
-        self.grant(0, 1 << 30);
-        (0..self.buffers.len() as u32).for_each(|index| self.grant(2 * index + 1, 1 << 30));
+        self.send_window_update(0, 1 << 30);
+        (0..self.buffers.len() as u32)
+            .for_each(|index| self.send_window_update(2 * index + 1, 1 << 30));
     }
 
     /// The next message of any stream, with the index of that stream.

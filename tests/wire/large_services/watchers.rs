@@ -1,7 +1,7 @@
 //! Typed watchers and HTTP readers of large bodies, under a memory limit.
 
 use super::streams::Streams;
-use crate::wire::memory::{MB, limited_server, publish};
+use crate::wire::memory::{MB, memory_limited_server, publish};
 use crate::wire::support::*;
 use nacre_client::instance;
 use nacre_proto::typed::config::{Key, WatchConfigRequest, WatchConfigResponse};
@@ -42,7 +42,7 @@ fn read_concurrently<T: Send>(clients: Vec<T>, read: impl Fn(T) + Sync) {
 
 #[test]
 fn slow_watchers_share_a_large_config_and_get_its_latest_content() {
-    let server = limited_server();
+    let server = memory_limited_server();
     let connections = (0..300).map(|_| open_watchers(&server, 1)).collect();
     for version in 1..=5 {
         assert_eq!(publish(&server, "a", "c", &content(version, MB)).status, 200);
@@ -59,7 +59,7 @@ fn slow_watchers_share_a_large_config_and_get_its_latest_content() {
 /// Together the updates exceed the send backlog limit of one connection.
 #[test]
 fn watchers_on_one_connection_all_get_large_updates() {
-    let (server, latest) = (limited_server(), content(2, MB));
+    let (server, latest) = (memory_limited_server(), content(2, MB));
     let mut connection = open_watchers(&server, 40);
     for content in [&content(1, MB), &latest] {
         assert_eq!(publish(&server, "a", "c", content).status, 200);
@@ -98,7 +98,7 @@ fn subscribers_with_different_filters_wait_for_memory() {
 /// Models 1.x clients, which fetch the config when their long polls return.
 #[test]
 fn http_readers_share_a_large_config() {
-    let (server, content) = (limited_server(), content(1, 8 * MB));
+    let (server, content) = (memory_limited_server(), content(1, 8 * MB));
     assert_eq!(publish(&server, "a", "c", &content).status, 200);
     let mut readers: Vec<_> = (0..30).map(|_| RawConnection::connect(&server)).collect();
     for reader in &mut readers {

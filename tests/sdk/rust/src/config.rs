@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 
 use crate::{Outcome, Request, emit};
 
-/// Prints the config changes that the SDK reports.
 struct Listener;
 
 impl ConfigChangeListener for Listener {

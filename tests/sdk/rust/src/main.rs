@@ -55,7 +55,7 @@ struct Listener {
 
 impl NamingEventListener for Listener {
     fn event(&self, event: Arc<NamingChangeEvent>) {
-        let hosts = hosts(event.instances.as_deref().unwrap_or_default());
+        let hosts = instances_json(event.instances.as_deref().unwrap_or_default());
         emit(&json!({"event": "push", "service": self.service, "hosts": hosts}));
     }
 }
@@ -114,14 +114,14 @@ impl Driver {
         let (service, group) = (service.clone(), group.clone());
         match request.op.as_str() {
             "register" => to_outcome(
-                naming.register_instance(service, group, instance(request.address)).await,
+                naming.register_instance(service, group, to_sdk_instance(request.address)).await,
             ),
             "batch_register" => {
-                let all = request.instances.into_iter().map(instance).collect();
+                let all = request.instances.into_iter().map(to_sdk_instance).collect();
                 to_outcome(naming.batch_register_instance(service, group, all).await)
             }
             "deregister" => to_outcome(
-                naming.deregister_instance(service, group, instance(request.address)).await,
+                naming.deregister_instance(service, group, to_sdk_instance(request.address)).await,
             ),
             "subscribe" => {
                 let listener = Arc::new(Listener { service: service.clone() });
@@ -136,12 +136,12 @@ impl Driver {
             "query" => naming
                 .get_all_instances(service, group, Vec::new(), false)
                 .await
-                .map(|found| hosts(&found))
+                .map(|found| instances_json(&found))
                 .map_err(|error| error.to_string()),
             "select" => naming
                 .select_instances(service, group, Vec::new(), false, true)
                 .await
-                .map(|found| hosts(&found))
+                .map(|found| instances_json(&found))
                 .map_err(|error| error.to_string()),
             "list_services" => naming
                 .get_service_list(request.page.unwrap_or(1), request.size.unwrap_or(10), group)
@@ -189,7 +189,7 @@ fn to_outcome(outcome: nacos_sdk::api::error::Result<()>) -> Outcome {
     outcome.map(|()| Value::Null).map_err(|error| error.to_string())
 }
 
-fn instance(from: Address) -> ServiceInstance {
+fn to_sdk_instance(from: Address) -> ServiceInstance {
     let mut instance = ServiceInstance { ip: from.ip, port: from.port, ..Default::default() };
     if from.cluster.is_some() {
         instance.cluster_name = from.cluster;
@@ -198,7 +198,7 @@ fn instance(from: Address) -> ServiceInstance {
     instance
 }
 
-fn hosts(found: &[ServiceInstance]) -> Value {
+fn instances_json(found: &[ServiceInstance]) -> Value {
     let host = |each: &ServiceInstance| {
         json!({
             "ip": each.ip,

@@ -85,7 +85,7 @@ impl Service for TestService {
     }
 
     fn head(&mut self, stream: u32) -> Block<'_> {
-        self.calls.get(&stream).map_or(Block::OkHeaders, |call| call.blocks().0)
+        self.calls.get(&stream).map_or(Block::OkHeaders, |call| call.header_blocks().0)
     }
 
     fn on_inflated(&mut self, _: u32) {
@@ -97,8 +97,8 @@ impl Service for TestService {
         let replies = match method.id {
             EMPTY => Ok(vec![last_message(&())]),
             UNARY => self.unary(stream, message, is_compressed),
-            INPUT => self.input(stream, message, is_compressed),
-            _ => output(message),
+            INPUT => self.streaming_input(stream, message, is_compressed),
+            _ => streaming_output(message),
         };
         let malformed =
             |error: DecodeError| vec![Reply::Fail(Status::Internal, format!("malformed: {error}"))];
@@ -133,7 +133,7 @@ fn gzip_header_blocks() -> (Vec<u8>, Vec<u8>) {
 }
 
 impl Call {
-    fn blocks(&self) -> (Block<'_>, Block<'_>) {
+    fn header_blocks(&self) -> (Block<'_>, Block<'_>) {
         match &self.custom_blocks {
             Some((head, trailers)) => (Block::Plain(head), Block::Plain(trailers)),
             None => (Block::OkHeaders, Block::OkTrailers),
@@ -164,7 +164,7 @@ fn check_compression(expected: Option<BoolValue>, is_compressed: bool) -> Option
     is_wrong.then_some(Reply::Fail(Status::InvalidArgument, text))
 }
 
-fn output(message: &[u8]) -> Result<Vec<Reply>, DecodeError> {
+fn streaming_output(message: &[u8]) -> Result<Vec<Reply>, DecodeError> {
     let request = StreamingOutputCallRequest::decode(message)?;
     let parameters = request.response_parameters.into_iter();
     let mut replies: Vec<_> =
@@ -192,7 +192,7 @@ impl TestService {
         Ok(vec![payload(request.response_size, request.response_compressed, true)])
     }
 
-    fn input(
+    fn streaming_input(
         &mut self,
         stream: u32,
         message: &[u8],
@@ -208,7 +208,7 @@ impl TestService {
     pub fn reply(&mut self, connection: &mut Connection, codec: &mut Codec, out: &mut Vec<u8>) {
         for (stream, reply) in std::mem::take(&mut self.replies) {
             let Some(call) = self.calls.get(&stream) else { continue };
-            let (head, trailers) = call.blocks();
+            let (head, trailers) = call.header_blocks();
             let end = End::Trailers(trailers);
             let is_open = match reply {
                 Reply::Message { bytes, compressed, is_last } => {

@@ -30,8 +30,8 @@ const CHUNK_BYTES: usize = 16 << 10;
 const RECEIVE_BUFFER_BYTES: u32 = 256 << 10;
 /// Queueing delay that one connection can cause on a throttled link, like a router's buffer.
 const QUEUE_DELAY_MAX: Duration = Duration::from_millis(50);
-/// The proxy acknowledges TCP segments, so a node's `TCP_USER_TIMEOUT` never expires on a cut
-/// link. The proxy closes the connection after the same time instead.
+/// The proxy acknowledges TCP segments, so a node's `TCP_USER_TIMEOUT` never expires on a cut link.
+/// The proxy closes the connection after this equivalent timeout instead.
 const CUT_TIMEOUT: Duration = Duration::from_secs(3);
 const CUT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -270,7 +270,7 @@ async fn forward(
         let requests = relay(&flow, (from, to), from_client, to_server);
         future::or(requests, relay(&flow, (to, from), from_server, to_client)).await
     };
-    let outcome = future::or(flow.rejected(), relays).await;
+    let outcome = future::or(flow.fail_when_rejected(), relays).await;
     if flow.action() == Some(RuleAction::Reject) {
         for stream in server.iter().chain([&client]) {
             set_socket_linger(stream, Some(Duration::ZERO))?;
@@ -296,7 +296,7 @@ impl Flow {
     }
 
     /// Fails as soon as a rule rejects the connection, even if it is idle.
-    async fn rejected(&self) -> io::Result<()> {
+    async fn fail_when_rejected(&self) -> io::Result<()> {
         let mut rule_added = self.state.lock().rule_added.subscribe();
         while self.action() != Some(RuleAction::Reject) {
             rule_added.changed().await.expect("the state holds the sender");

@@ -15,7 +15,6 @@ const INODE_OFFSET: usize = 84;
 /// because reading `/proc/net/tcp` is slow while other tests hold many sockets.
 pub fn socket_inode(local: SocketAddrV4, remote: SocketAddrV4) -> Option<u32> {
     let mut request = Vec::new();
-    // The netlink header (`nlmsghdr`).
     request.extend(REQUEST_BYTES.to_ne_bytes());
     request.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
     request.extend(NLM_F_REQUEST.to_ne_bytes());

@@ -14,7 +14,7 @@ impl SdkDriver {
         driver
     }
 
-    pub fn ai(&mut self, method: &str, args: Value) -> Value {
+    pub fn call_ai(&mut self, method: &str, args: Value) -> Value {
         self.call_ok("ai", json!({"method": method, "args": args}))
     }
 
@@ -27,7 +27,7 @@ impl SdkDriver {
     }
 
     /// Repeats a query until `accept` returns true, to allow for replication lag.
-    pub fn ai_until(
+    pub fn call_ai_until(
         &mut self,
         method: &str,
         args: Value,

@@ -1,4 +1,4 @@
-//! An SDK in a separate process, controlled with JSON lines (README.md beside this file).
+//! An SDK in a separate process, controlled with JSON lines (see `tests/sdk/README.md`).
 
 mod ai;
 mod config;
@@ -78,7 +78,7 @@ pub fn instance_set(instances: &[&Instance]) -> Instances {
     instances.iter().map(|instance| (*instance).clone()).collect()
 }
 
-fn hosts(value: &Value) -> Instances {
+fn parse_instances(value: &Value) -> Instances {
     value.as_array().into_iter().flatten().map(Instance::from_json).collect()
 }
 
@@ -236,19 +236,20 @@ impl SdkDriver {
     }
 
     pub fn query(&mut self, service: &str) -> Instances {
-        hosts(&self.call_ok("query", service_request(service)))
+        parse_instances(&self.call_ok("query", service_request(service)))
     }
 
     /// The instances that the SDK would choose from: healthy, enabled, weighted.
     pub fn select(&mut self, service: &str) -> Instances {
-        hosts(&self.call_ok("select", service_request(service)))
+        parse_instances(&self.call_ok("select", service_request(service)))
     }
 
     /// Queries until the SDK finds exactly `expected`. A failed query is retried.
     pub fn query_until(&mut self, service: &str, expected: &Instances) {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            let result = self.call("query", service_request(service)).map(|result| hosts(&result));
+            let result =
+                self.call("query", service_request(service)).map(|result| parse_instances(&result));
             if result.as_ref() == Ok(expected) {
                 return;
             }
@@ -275,7 +276,7 @@ impl SdkDriver {
         let what = format!("{expected:?} of {service}");
         self.wait_event(
             &what,
-            |push| is_push_of(service, push).then(|| hosts(&push["hosts"])),
+            |push| is_push_for(service, push).then(|| parse_instances(&push["hosts"])),
             expected,
         );
     }
@@ -285,18 +286,18 @@ impl SdkDriver {
         let what = format!("healthy {expected:?} of {service}");
         self.wait_event(
             &what,
-            |push| is_push_of(service, push).then(|| health_flags(&push["hosts"])),
+            |push| is_push_for(service, push).then(|| health_flags(&push["hosts"])),
             &expected,
         );
     }
 
     /// Waits until the SDK's listener of `service` gets this health for the instance at a port.
-    pub fn wait_health_of(&mut self, service: &str, port: u16, healthy: bool) {
+    pub fn wait_port_health(&mut self, service: &str, port: u16, healthy: bool) {
         let what = format!("{port} {healthy} of {service}");
         let read = |push: &Value| {
             let hosts = push["hosts"].as_array().into_iter().flatten();
             let mut hosts = hosts.filter(|host| host["port"] == port);
-            is_push_of(service, push).then(|| hosts.next()?["healthy"].as_bool())
+            is_push_for(service, push).then(|| hosts.next()?["healthy"].as_bool())
         };
         self.wait_event(&what, read, &Some(healthy));
     }
@@ -335,10 +336,10 @@ impl SdkDriver {
     /// Takes the unread lists that the listener of `service` has received. Does not block.
     pub fn take_pushes(&mut self, service: &str) -> Vec<Instances> {
         self.pushes.extend(self.lines.try_iter());
-        let (matching, others) = self.pushes.drain(..).partition(|push| is_push_of(service, push));
+        let (matching, others) = self.pushes.drain(..).partition(|push| is_push_for(service, push));
         self.pushes = others;
         let matching: VecDeque<Value> = matching;
-        matching.iter().map(|push| hosts(&push["hosts"])).collect()
+        matching.iter().map(|push| parse_instances(&push["hosts"])).collect()
     }
 
     fn next_line(&self, deadline: Instant) -> Option<Value> {
@@ -367,7 +368,7 @@ fn forward(stdout: impl BufRead, sender: &SyncSender<Value>) {
     }
 }
 
-fn is_push_of(service: &str, line: &Value) -> bool {
+fn is_push_for(service: &str, line: &Value) -> bool {
     line["event"] == "push" && line["service"] == service
 }
 
