@@ -156,7 +156,7 @@ impl CoreState {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         let Some(session) = link.tls.as_mut().filter(|_| !link.closing) else { return };
         let mut plaintext = std::mem::take(&mut self.handshakes.plaintext);
-        let mut received = Ok(ReceiveStatus::default());
+        let (mut received, was_open) = (Ok(ReceiveStatus::default()), session.is_open());
         sends.send_with(socket, |out| received = session.receive(bytes, &mut plaintext, out));
         match received {
             Ok(received) => {
@@ -173,6 +173,10 @@ impl CoreState {
                 if received.has_ended {
                     self.on_close_notify(sends, socket);
                 }
+            }
+            Err(error) if was_open => {
+                tracing::debug!(target: "nacre::tls::handshakes", %error, "invalid TLS record");
+                self.close_on_error(sends, socket, nacre_transport::grpc::Reason::Protocol);
             }
             Err(error) => self.reject_tls(sends, socket, error),
         }

@@ -6,8 +6,8 @@ use rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
 };
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::{
     DigitallySignedStruct, DistinguishedName, Error, RootCertStore, ServerConfig, SignatureScheme,
@@ -44,6 +44,8 @@ impl ServerOptions<'_> {
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions)
             .map_err(|_| ConfigError::CipherMismatch)?;
+        let verifies_clients =
+            matches!(self.clients, ClientAuth::Optional(_) | ClientAuth::Required(_));
         let verifier: Arc<dyn ClientCertVerifier> = match self.clients {
             ClientAuth::Disabled => WebPkiClientVerifier::no_client_auth(),
             ClientAuth::RequireAny => {
@@ -56,8 +58,14 @@ impl ServerOptions<'_> {
         let mut config =
             builder.with_client_cert_verifier(verifier).with_cert_resolver(Arc::new(resolver));
         config.alpn_protocols = vec![self.alpn.as_bytes().to_vec()];
-        // Session tickets let reconnecting clients resume without a signature.
-        config.ticketer = ring::Ticketer::new()?;
+        if verifies_clients {
+            // Resumption skips the verification, so a client could outlive its certificate.
+            config.session_storage = Arc::new(NoServerSessionStorage {});
+            config.send_tls13_tickets = 0;
+        } else {
+            // Session tickets let reconnecting clients resume without a signature.
+            config.ticketer = ring::Ticketer::new()?;
+        }
         // A `Session` keeps only the keys after the handshake.
         config.enable_secret_extraction = true;
         Ok(config)

@@ -8,11 +8,12 @@ use rustls::unbuffered::{
     ConnectionState, EncodeError, EncodeTlsData, EncryptError, InsufficientSizeError,
     UnbufferedStatus, WriteTraffic,
 };
-use rustls::{Error, ProtocolVersion, ServerConfig};
+use rustls::{Error, InvalidMessage, ProtocolVersion, ServerConfig};
 use std::sync::Arc;
 
-/// Maximum bytes buffered while a handshake is queued; enough for long certificate chains.
-const BUFFERED_BYTES_MAX: usize = 64 * 1_024;
+/// Maximum bytes of input that wait for a queued handshake, or for the rest of a handshake message.
+/// Enough for a long certificate chain, followed by requests that fill the HTTP/2 window.
+const BUFFERED_BYTES_MAX: usize = 128 * 1_024;
 
 /// Maximum plaintext per record, and the encryption overhead with a margin for a key update.
 const RECORD_BYTES_MAX: usize = 16 * 1_024;
@@ -94,6 +95,11 @@ impl Session {
             TlsLayer::Records(records) => records.receive(&mut input, plain, out, &mut received),
             TlsLayer::Closed => Err(Error::HandshakeNotComplete),
         };
+        // rustls consumes no record while a handshake message is incomplete, and has no limit.
+        let consumed = consumed.and_then(|consumed| match input.len() - consumed {
+            ..=BUFFERED_BYTES_MAX => Ok(consumed),
+            _ => Err(InvalidMessage::HandshakePayloadTooLarge.into()),
+        });
         let consumed = consumed.inspect_err(|_| self.layer = TlsLayer::Closed)?;
         if received.has_opened {
             self.stage = HandshakeStage::Open;

@@ -115,14 +115,21 @@ fn transfers_data_both_ways_for_any_chunk_size() {
 }
 
 #[test]
-fn reconnecting_client_resumes_its_session() {
-    let [ca, cert, _] = generate_certs();
-    for versions in ["TLSv1.2", "TLSv1.3"] {
-        let (identity, clients) = (identity(&cert), ClientAuth::Disabled);
+fn reconnecting_client_resumes_its_session_unless_its_certificate_is_verified() {
+    let [ca, cert, client_cert] = generate_certs();
+    let trusted = || certificates(ca.certificate.as_bytes()).expect("a certificate");
+    for (versions, clients, second) in ["TLSv1.2", "TLSv1.3"].into_iter().flat_map(|versions| {
+        [
+            (versions, ClientAuth::Disabled, HandshakeKind::Resumed),
+            (versions, ClientAuth::Optional(trusted()), HandshakeKind::Full),
+            (versions, ClientAuth::Required(trusted()), HandshakeKind::Full),
+        ]
+    }) {
+        let identity = identity(&cert);
         let options = ServerOptions { identity, clients, versions, ciphers: "", alpn: "h2" };
         let server_config = Arc::new(options.config().expect("valid options"));
-        let client_config = client_config(&ca, None);
-        for expected in [HandshakeKind::Full, HandshakeKind::Resumed] {
+        let client_config = client_config(&ca, Some(&client_cert));
+        for expected in [HandshakeKind::Full, second] {
             let mut server = Session::new(server_config.clone()).expect("a session");
             let mut client = connect(client_config.clone());
             client.writer().write_all(b"hello").expect("to memory");

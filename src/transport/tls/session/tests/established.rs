@@ -48,7 +48,13 @@ fn encrypt(client: &mut ClientConnection, data: &[u8]) -> Vec<u8> {
 
 /// Sends authentic records under the client's first key. Returns the data, and whether it ended.
 fn receive_records(records: &[TestRecord<'_>]) -> Result<(Vec<u8>, bool), Error> {
-    let (mut server, client) = established_session("");
+    send_records(established_session(""), records)
+}
+
+fn send_records(
+    (mut server, client): (Session, ClientConnection),
+    records: &[TestRecord<'_>],
+) -> Result<(Vec<u8>, bool), Error> {
     let suite = client.negotiated_cipher_suite().unwrap().tls13().unwrap();
     let (first, secret) = client.dangerous_extract_secrets().unwrap().tx;
     let (key, iv) = key_and_iv(secret).unwrap();
@@ -61,6 +67,17 @@ fn receive_records(records: &[TestRecord<'_>]) -> Result<(Vec<u8>, bool), Error>
     }
     let status = server.receive(&sent, &mut plain, &mut Vec::new())?;
     Ok((plain, status.has_ended))
+}
+
+#[test]
+fn records_of_an_incomplete_handshake_message_are_buffered_only_up_to_the_limit() {
+    // The header announces 65,535 bytes, and each further record adds one.
+    let mut records: Vec<TestRecord<'_>> = vec![(Handshake, &[24, 0, 0xff, 0xff])];
+    records.resize(100, (Handshake, &[0]));
+    assert_eq!(send_records(handshake(""), &records), Ok((Vec::new(), false)));
+    records.resize(BUFFERED_BYTES_MAX / 20, (Handshake, &[0]));
+    let too_large = InvalidMessage::HandshakePayloadTooLarge.into();
+    assert_eq!(send_records(handshake(""), &records), Err(too_large));
 }
 
 #[test]
