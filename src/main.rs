@@ -34,7 +34,7 @@ fn serve() -> Result<ExitCode, FatalError> {
     if let Some(subcommand) = &command.subcommand {
         return offline::run(subcommand, &command, environment);
     }
-    let settings = load::settings_to_serve(&command, environment)?;
+    let settings = load::load_settings_for_node(&command, environment)?;
     run::run(prepare::prepare(settings)?)?;
     Ok(ExitCode::SUCCESS)
 }
