@@ -637,7 +637,7 @@ impl Authenticator {
         action: Action,
         resource: &Resource<'_>,
     ) -> Result<(), Denial> {
-        self.identities().load().check_permission(user, action, resource)
+        self.identities().load().decide(user, action, resource)
     }
 
     pub fn is_enabled_for(&self, scope: Scope) -> bool {

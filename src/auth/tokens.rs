@@ -43,7 +43,7 @@ impl VerifiedToken {
         if let Some(granted) = granted.as_ref().filter(|granted| granted.epoch() == all.epoch()) {
             return granted.decide(action, resource);
         }
-        granted.insert(all.permissions_of(&self.claims.user)).check_permission(action, resource)
+        granted.insert(all.permissions_of(&self.claims.user)).decide(action, resource)
     }
 }
 

@@ -322,10 +322,10 @@ mod tests {
     fn default_namespace_has_two_names_in_compatible_mode() {
         let (both, one) = (TenantMapping { both: true }, TenantMapping { both: false });
         assert_eq!(
-            (both.names("public"), one.names("public")),
+            (both.tenant_ids("public"), one.tenant_ids("public")),
             (["public", ""], ["public", "public"])
         );
-        assert_eq!(both.names("dev"), ["dev", "dev"]);
+        assert_eq!(both.tenant_ids("dev"), ["dev", "dev"]);
         assert_eq!((both.namespace(""), one.namespace("")), (Some("public"), None));
     }
 }

@@ -323,7 +323,7 @@ impl TableWatcher {
         let key = &entry.key;
         for slot in self.slots.remove(key).unwrap_or_default() {
             let table = if slot.gray.is_some() { &mut self.grays } else { &mut self.configs };
-            table.forget(slot.id, key);
+            table.remove_row(slot.id, key);
         }
         for row in &entry.formal_rows {
             self.changed.extend(self.configs.record(&row.mark));

@@ -7,8 +7,8 @@ use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind, EncodingKey};
 use ring::signature as of;
 
 static PROVIDER: CryptoProvider = CryptoProvider {
-    signer_factory: signer,
-    verifier_factory: verifier,
+    signer_factory: unsupported_signer,
+    verifier_factory: create_verifier,
     jwk_utils: JwkUtils::new_unimplemented(),
 };
 
