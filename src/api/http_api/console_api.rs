@@ -15,7 +15,7 @@ mod rules;
 mod service_problems;
 
 use super::changes::survey;
-use super::client::list_subscribers;
+use super::client::subscribers;
 use super::config::own_listeners;
 use super::input::Input;
 use super::{Api, CallError, Outcome, instance, plugin, response, unexpected_reply};
