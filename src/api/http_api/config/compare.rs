@@ -66,7 +66,7 @@ impl NameCursor<'_> {
     fn advance(&mut self) {
         self.current = match self.remaining {
             0 => None,
-            _ => self.scan.advance().map(|name| name.key()),
+            _ => self.scan.step().map(|name| name.key()),
         };
         self.remaining = self.remaining.saturating_sub(1);
     }
