@@ -59,6 +59,12 @@ impl Selection {
         self.included().iter().any(|source| source.copy.is_some())
     }
 
+    /// How long another node may keep the sources that are not included here; `None` if all are.
+    pub fn removal_delay_ms(&self) -> Option<u64> {
+        let fallback = self.fallback.filter(|_| self.included < self.sources.len());
+        fallback.map(|fallback| fallback.stable_ms)
+    }
+
     pub fn is_recovering(&self) -> bool {
         self.recovery.is_some()
     }

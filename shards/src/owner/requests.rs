@@ -73,10 +73,8 @@ pub fn subscribe(
     let (id, _) = cx.services.get_or_create(key, cx.now.unix_ms);
     cx.services.attach_sources(cx.now, id);
     let may_be_outdated = age_ms.is_some() && cx.services.defer_revision(cx.now, cx.env, id);
-    if let Some(age_ms) = age_ms.filter(|_| cx.env.reachability.peers_may_differ)
-        && !may_be_outdated
-    {
-        cx.services.refresh_revision(cx.now, id, age_ms);
+    if let Some(age_ms) = age_ms.filter(|_| !may_be_outdated) {
+        cx.services.refresh_revision(cx.now, cx.env, id, age_ms);
     }
     let service = cx.services.get(id).expect("indexed services exist");
     service.subscribed_cores.insert(from);

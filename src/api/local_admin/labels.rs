@@ -30,7 +30,7 @@ pub fn table(name: &str) -> &str {
         "global" => "internal state record",
         "change" => "change or policy record",
         "apitoken" => "API token",
-        "sharing" => "export or link",
+        "sharing" => "export or link record",
         "lock" => "lock record",
         "cluster" => "cluster version record",
         other => other,

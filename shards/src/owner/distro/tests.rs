@@ -452,6 +452,35 @@ fn subscriber_from_a_differing_node_gets_a_revision_above_that_nodes() {
 }
 
 #[test]
+fn subscriber_gets_a_revision_above_any_list_that_had_more_sources() {
+    use crate::config::sharing::record::{Edit, Kind, Side};
+    use crate::durable::sharing::{command, examples};
+    let tables = std::sync::Arc::<crate::config::table::Tables>::default();
+    let mut state = crate::durable::state::ReplicatedState::new(tables.clone());
+    let mut owner = node();
+    owner.set_tables(tables);
+    let mut edit = |owner: &mut OwnerState, at_ms, edit| {
+        state.apply(1, &command(None, edit), &mut Vec::new());
+        state.publish();
+        owner.catch_up(now(at_ms));
+    };
+    let header = |group| examples::header(Kind::Service, ["public", "rule", group, "*"]);
+    edit(&mut owner, 0, examples::export(header("base"), &["public"]));
+    let link = examples::link(header("g"), &[["public", "base"]]);
+    edit(&mut owner, 0, Edit::PutLink { link });
+    publish(&mut owner, 1, 1, 80);
+    // Another node includes the source for 30 s after the registration.
+    for (at_ms, revised_ms) in [(20_000, 20_000), (60_000, 60_000), (70_000, 60_000)] {
+        assert_eq!(subscribe(&mut owner, at_ms, 0).revision, now(revised_ms).unix_ms);
+    }
+    let (namespace, name) = ("public".into(), "rule".into());
+    edit(&mut owner, 80_000, Edit::Delete { side: Side::Link, namespace, name });
+    for at_ms in [90_000, 100_000] {
+        assert_eq!(subscribe(&mut owner, at_ms, 0).revision, now(90_000).unix_ms);
+    }
+}
+
+#[test]
 fn isolated_node_raises_an_old_revision_only_after_the_partition() {
     let mut owner = node();
     publish(&mut owner, 1, 1, 80);

@@ -38,6 +38,8 @@ pub(super) struct Links {
     rescan: std::ops::Range<u32>,
     /// The rules have changed since the current pass began.
     needs_rescan: bool,
+    /// The tick time of the last change of the rules.
+    pub rules_changed_ms: Option<u64>,
     /// A linked name may have appeared or vanished.
     names_changed: bool,
     /// The services that were falling back at their last visit.
@@ -147,6 +149,7 @@ impl ServiceTable {
         let old = std::mem::replace(&mut self.changes.sharing, new.clone());
         if old.rules.epoch() != new.rules.epoch() {
             (self.links.needs_rescan, self.links.names_changed) = (true, true);
+            self.links.rules_changed_ms = Some(now.tick_ms);
         }
         for (key, is_new_or_gone) in new.copies.differences(&old.copies) {
             self.links.names_changed |= is_new_or_gone;

@@ -4,7 +4,7 @@ use super::ServiceTable;
 use crate::distro::limits::REVISION_LEAP_MS;
 use crate::distro::retention::Visibility;
 use crate::limits::{CHANGES_PER_TURN_MAX, DISTRO_COMPARE_MS, RECONNECT_MS};
-use crate::naming::services::ServiceId;
+use crate::naming::services::{Service, ServiceId};
 use crate::owner::environment::Environment;
 use crate::time::Now;
 use std::collections::BTreeMap;
@@ -15,6 +15,9 @@ const FLOOR_SLOWDOWN: u64 = 2;
 
 /// Time after the end of an isolation in which the instances retained during it are removed.
 const CLEANUP_MS: u64 = DISTRO_COMPARE_MS + 1_000;
+
+/// How much later than this node another one may apply a change.
+const PEER_LAG_MS: u64 = 3_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Revisions {
@@ -28,6 +31,13 @@ pub(super) struct Revisions {
 
 fn is_isolated(env: &Environment) -> bool {
     env.reachability.conditions.visibility == Visibility::Isolated
+}
+
+/// The tick time of the last change of a service or of its included sources.
+fn last_change_ms(service: &Service) -> u64 {
+    let sources = service.linked.iter().flat_map(|part| part.selection.included());
+    let copied_ms = sources.filter_map(|it| Some(it.copy.as_ref()?.paced_until_ms));
+    copied_ms.fold(service.changed_ms, u64::max)
 }
 
 impl ServiceTable {
@@ -62,22 +72,35 @@ impl ServiceTable {
         }
     }
 
-    /// Gives a service a new revision, unless it got one in the last `age_ms`. A client that left
-    /// another node that long ago ignores a list with a lower revision than that node's. One new
-    /// revision covers all clients that have connected so far, so they share its view.
-    pub fn refresh_revision(&mut self, now: Now, id: ServiceId, age_ms: u32) {
+    /// Raises a service's revision above that of any different list which a new subscriber may have
+    /// from another node; it would ignore a lower one. The subscriber connected `age_ms` ago. One
+    /// new revision covers all clients that have connected so far, so they share its view.
+    pub fn refresh_revision(&mut self, now: Now, env: &Environment, id: ServiceId, age_ms: u32) {
+        let Some(until_ms) = self.may_differ_until_ms(now, env, id) else { return };
+        let age_ms = u64::from(age_ms).max(now.tick_ms.saturating_sub(until_ms));
         self.advance_floor(now);
         // The floor stands in for the clock of a peer that is ahead.
         let left_ms = match self.changes.floor {
-            floor if floor > now.unix_ms => {
-                floor.saturating_sub(u64::from(age_ms) / FLOOR_SLOWDOWN)
-            }
-            _ => now.unix_ms.saturating_sub(age_ms.into()),
+            floor if floor > now.unix_ms => floor.saturating_sub(age_ms / FLOOR_SLOWDOWN),
+            _ => now.unix_ms.saturating_sub(age_ms),
         };
         if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
             // The publishers are the same, so the cleanup of an empty service is not postponed.
             self.changes.bump_revision(now, id, service);
         }
+    }
+
+    /// The last tick time at which another node may have served a different list of a service.
+    fn may_differ_until_ms(&self, now: Now, env: &Environment, id: ServiceId) -> Option<u64> {
+        if env.reachability.peers_may_differ {
+            return Some(now.tick_ms);
+        }
+        let service = self.services.peek(id).filter(|_| self.exchange().is_some())?;
+        // A node removes a source only after a delay, and only if it has served that source.
+        let delay_ms = service.linked.as_ref().and_then(|part| part.selection.removal_delay_ms());
+        let removed_ms = delay_ms.map(|delay_ms| last_change_ms(service) + delay_ms);
+        // A node without subscribers has no record of a link that was removed.
+        removed_ms.max(self.links.rules_changed_ms).map(|at_ms| at_ms + PEER_LAG_MS)
     }
 
     /// Returns true if a new subscriber may have a newer list, but no older one: this node is
@@ -86,10 +109,7 @@ impl ServiceTable {
         let Some(service) = self.services.get(id).filter(|_| is_isolated(env)) else {
             return false;
         };
-        let sources = service.linked.iter().flat_map(|part| part.selection.included());
-        let copied_ms = sources.filter_map(|it| Some(it.copy.as_ref()?.paced_until_ms));
-        let changed_ms = copied_ms.fold(service.changed_ms, u64::max);
-        if now.tick_ms < changed_ms + RECONNECT_MS {
+        if now.tick_ms < last_change_ms(service) + RECONNECT_MS {
             return false;
         }
         self.revisions.deferred.insert(id.slot(), id);
