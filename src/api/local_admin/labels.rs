@@ -29,7 +29,7 @@ pub fn table_label(name: &str) -> &str {
         "global" => "internal state record",
         "change" => "change or policy record",
         "apitoken" => "API token",
-        "sharing" => "export or link",
+        "sharing" => "export or link record",
         "lock" => "lock record",
         "cluster" => "cluster version record",
         other => other,
