@@ -212,9 +212,12 @@ pub(super) struct Echo {
     /// Connections
     #[arg(long, default_value_t = 1_000)]
     connections: usize,
-    /// Requests in progress, over all connections
+    /// Closed loop: requests in progress, over all connections
     #[arg(long, default_value_t = 1_000)]
     in_flight: usize,
+    /// Open loop: requests per second; latency counts from the scheduled time
+    #[arg(long)]
+    rate: Option<usize>,
     /// Measured time
     #[arg(long, default_value = "5s", value_parser = parse_duration)]
     duration: Duration,
@@ -234,6 +237,7 @@ impl Echo {
         let plan = echo::Plan {
             connections: self.connections.max(1),
             in_flight: self.in_flight.max(1),
+            rate: self.rate.filter(|rate| *rate > 0),
             request_bytes: self.request_bytes.max(1),
             response_bytes: self.answer_bytes.max(1),
             warmup: self.warmup,

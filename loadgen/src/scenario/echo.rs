@@ -1,10 +1,11 @@
 //! `echo`: requests and responses of fixed sizes without a protocol.
 //!
 //! The baseline for `unary`: the same engine, the same batches (all output of a connection is one
-//! send per turn) and the same closed loop. What a server needs per call beyond this baseline is
-//! the cost of its protocol layers. The bytes are counted, not parsed. A server must not respond
-//! with more than was requested.
+//! send per turn) and the same closed or open loop. What a server needs per call beyond this
+//! baseline is the cost of its protocol layers. The bytes are counted, not parsed. A server must
+//! not respond with more than was requested.
 
+use super::schedule::Schedule;
 use super::{CostSnapshot, Target, report_losses};
 use crate::drive::sources::SourceAddresses;
 use crate::drive::{CONNECT_TIMEOUT, CONNECTING_MAX, count_reason};
@@ -32,8 +33,10 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub connections: usize,
-    /// Requests in progress, over all connections.
+    /// Closed loop: requests in progress, over all connections.
     pub in_flight: usize,
+    /// Open loop: requests per second, on each connection in turn.
+    pub rate: Option<usize>,
     /// Request and response sizes; both must be at least 1.
     pub request_bytes: usize,
     pub response_bytes: usize,
@@ -71,7 +74,8 @@ struct Load {
     connected: usize,
     lost: u64,
     reasons: BTreeMap<String, u64>,
-    stopping: bool,
+    /// Whether each response starts the next request.
+    closed_loop: bool,
     in_flight: u64,
     /// Start and end of the measurement, in ns; only responses within it are recorded.
     window: (u64, u64),
@@ -83,6 +87,8 @@ struct Load {
 struct Echo {
     engine: Engine,
     load: Load,
+    /// The requests of the open loop.
+    schedule: Schedule,
     request_bytes: usize,
     epoch: Instant,
     now_ns: u64,
@@ -91,8 +97,11 @@ struct Echo {
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let mut echo = Echo::new(plan)?;
     echo.connect(target)?;
-    for at in 0..plan.in_flight {
-        echo.load.queue_request((at % plan.connections) as u32, echo.now_ns);
+    echo.schedule.restart(echo.now_ns);
+    if echo.load.closed_loop {
+        for at in 0..plan.in_flight {
+            echo.load.queue_request((at % plan.connections) as u32, echo.now_ns);
+        }
     }
     let server = target.server.as_ref();
     let begin_ns = echo.now_ns + plan.warmup.as_nanos() as u64;
@@ -105,12 +114,15 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let done = echo.load.done;
     let after = CostSnapshot::at(server, echo.now_ns)?;
     echo.drain()?;
+    let pace = match plan.rate {
+        Some(rate) => format!("open loop {rate}/s"),
+        None => format!("closed loop, {} in flight", plan.in_flight),
+    };
     let workload = format!(
-        "{} bytes for {}: {} connections, closed loop, {} in flight, {} s",
+        "{} bytes for {}: {} connections, {pace}, {} s",
         plan.response_bytes,
         plan.request_bytes,
         plan.connections,
-        plan.in_flight,
         plan.duration.as_secs_f64()
     );
     let mut report = Report::new(&target.name, "echo", workload);
@@ -134,7 +146,7 @@ impl Echo {
             connected: 0,
             lost: 0,
             reasons: BTreeMap::new(),
-            stopping: false,
+            closed_loop: plan.rate.is_none(),
             in_flight: 0,
             window: (u64::MAX, u64::MAX),
             done: 0,
@@ -142,7 +154,8 @@ impl Echo {
         };
         let engine = Engine::new(plan.connections)?;
         let request_bytes = plan.request_bytes;
-        Ok(Self { engine, load, request_bytes, epoch: clock::now(), now_ns: 0 })
+        let schedule = Schedule::new(Duration::from_secs(1), plan.rate.unwrap_or(0), 0);
+        Ok(Self { engine, load, schedule, request_bytes, epoch: clock::now(), now_ns: 0 })
     }
 
     /// Opens all connections, a limited number at a time. Fails if one fails or progress stalls.
@@ -176,14 +189,20 @@ impl Echo {
     /// Runs the event loop until `end_ns`, or until all connections are closed.
     fn run_until(&mut self, end_ns: u64) -> io::Result<()> {
         while self.now_ns < end_ns && self.load.connected > 0 && !interrupt::is_interrupted() {
-            self.turn(Duration::from_nanos(end_ns - self.now_ns))?;
+            while let Some((number, intended_ns)) = self.schedule.pop_due(self.now_ns) {
+                let at = number as usize % self.load.conns.len();
+                if !self.load.conns[at].closed {
+                    self.load.queue_request(at as u32, intended_ns);
+                }
+            }
+            self.turn(Duration::from_nanos(end_ns.min(self.schedule.due_ns()) - self.now_ns))?;
         }
         Ok(())
     }
 
     /// Stops starting requests and waits for the outstanding responses.
     fn drain(&mut self) -> io::Result<()> {
-        self.load.stopping = true;
+        self.load.closed_loop = false;
         let end_ns = self.now_ns + DRAIN_TIMEOUT.as_nanos() as u64;
         while self.load.in_flight > 0 && self.now_ns < end_ns && self.load.connected > 0 {
             self.turn(Duration::from_millis(10))?;
@@ -261,7 +280,7 @@ impl Load {
         Ok(())
     }
 
-    /// Counts the responses in received bytes. Each one starts the next request.
+    /// Counts the responses in received bytes. In a closed loop each starts the next request.
     fn on_received(&mut self, at: u32, bytes: usize, now_ns: u64) -> Result<(), String> {
         let conn = &mut self.conns[at as usize];
         if bytes > conn.expected_bytes(self.response_bytes) {
@@ -277,7 +296,7 @@ impl Load {
                 self.latency.record(now_ns, now_ns - started_ns);
             }
         }
-        if !self.stopping {
+        if self.closed_loop {
             (0..responses).for_each(|_| self.queue_request(at, now_ns));
         }
         Ok(())

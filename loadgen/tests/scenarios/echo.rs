@@ -20,6 +20,7 @@ fn plan() -> Plan {
     Plan {
         connections: 3,
         in_flight: 7,
+        rate: None,
         request_bytes: REQUEST_BYTES,
         response_bytes: RESPONSE_BYTES,
         warmup: Duration::from_millis(20),
@@ -78,6 +79,17 @@ fn responses_are_counted_by_bytes() {
     let seen = requests.load(Ordering::Relaxed) as f64;
     assert!(measured >= 7.0 && measured <= seen * 1.5, "{measured} {seen}");
     assert!(report.get("server_cpu_us_per_request").unwrap() > 0.0, "{}", report.text());
+}
+
+#[test]
+fn open_loop_sends_only_scheduled_requests() {
+    let (address, requests) = serve(|requests, _| Some(requests as usize * RESPONSE_BYTES));
+    let plan = Plan { rate: Some(100), duration: Duration::from_secs(1), ..plan() };
+    let report = run(&plan, address);
+    assert!(report.is_success(), "{}", report.text());
+    // 102 requests are due in 1.02 s. On a busy machine the run may end before the last are sent.
+    let seen = requests.load(Ordering::Relaxed);
+    assert!((1..=102).contains(&seen), "{seen}");
 }
 
 #[test]
