@@ -1,19 +1,21 @@
-"""Starts nacre, Nacos, r-nacos or etcd for bench/figures, and runs the load generator against it."""
+"""Starts the servers of bench/figures, and runs the load against them."""
 
 import base64
 import json
 import os
+import re
 import secrets
 import shlex
 import shutil
 import socket
+import ssl
 import subprocess
 import tempfile
 import time
 import urllib.parse
 import urllib.request
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -24,7 +26,10 @@ PORT = int(os.environ.get("PORT", "18848"))
 GRPC_PORT = PORT + 1000
 START_SECONDS_MAX = 300
 RUN_SECONDS_MAX = 900
+HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
 USER, PASSWORD = "bench", secrets.token_hex(12)
+# The sizes of a health check and of its response.
+ECHO_SIZES = "--request-bytes 102 --answer-bytes 111"
 
 Figures = dict[str, float]
 
@@ -107,6 +112,22 @@ def nacos_command(home: Path, setup: Setup, data: Path) -> list[str]:
     ]
 
 
+def move_jit(process: subprocess.Popen[bytes], cpus: list[int]) -> None:
+    """Moves the JVM's two compiler threads to `cpus`. Their CPU time still counts as the server's.
+
+    On a saturated core they would get so little time that the JVM needs minutes to warm up.
+    """
+    for _ in range(100):
+        names = Path(f"/proc/{process.pid}/task").glob("*/comm")
+        threads = [int(it.parent.name) for it in names if "CompilerThre" in it.read_text()]
+        if len(threads) >= 2:
+            for thread in threads:
+                os.sched_setaffinity(thread, cpus)
+            return
+        time.sleep(0.1)
+    raise RunError("the JVM has no compiler threads; see server.log")
+
+
 def rnacos_command(binary: Path, setup: Setup, data: Path) -> list[str]:
     return [
         "env",
@@ -139,12 +160,19 @@ def etcd_command(binary: Path, _: Setup, data: Path) -> list[str]:
     ]
 
 
-# The command of each server, and the port and path of its readiness check.
+def echo_command(nacre: Path, _: Setup, __: Path) -> list[str]:
+    """The socket engine of nacre without a protocol."""
+    binary = str(nacre.with_name("bare_engine_echo"))
+    return [binary, f"127.0.0.1:{GRPC_PORT}", "--cores", str(CPUS[0]), *ECHO_SIZES.split()]
+
+
+# The command of each server, and the port and path of its readiness check, if it has one.
 PRODUCTS = {
     "nacre": (nacre_command, PORT, "/nacos/v1/console/health/readiness"),
     "Nacos": (nacos_command, PORT, "/nacos/v1/console/health/readiness"),
     "r-nacos": (rnacos_command, PORT, "/health"),
     "etcd": (etcd_command, GRPC_PORT, "/health"),
+    "echo": (echo_command, GRPC_PORT, ""),
 }
 
 
@@ -166,12 +194,12 @@ def wait_for(process: subprocess.Popen[bytes], port: int, path: str, **form: str
     end, reason = time.monotonic() + START_SECONDS_MAX, "the gRPC port is closed"
     while process.poll() is None and time.monotonic() < end:
         try:
-            response = http(port, path, **form)
+            response = http(port, path, **form) if path else b""
             if is_listening(GRPC_PORT):
                 return response
         except OSError as error:
             reason = f"{path.split('?')[0]}: {error}"
-        time.sleep(0.5)
+        time.sleep(0.1)
     raise RunError(f"the server did not become ready: {reason}; see server.log")
 
 
@@ -206,41 +234,112 @@ class Server:
     data: Path
     binaries: Path
 
-    def stat(self) -> list[str]:
-        """The fields of /proc/PID/stat, from the third on."""
-        return Path(f"/proc/{self.pid}/stat").read_text().rsplit(")", 1)[1].split()
+    def memory_bytes(self, field: str) -> int:
+        status = Path(f"/proc/{self.pid}/status").read_text()
+        if not (found := re.search(rf"{field}:\s*(\d+) kB", status)):
+            raise RunError("the server has exited; see server.log")
+        return int(found[1]) * 1024
+
+    def cpu_seconds(self) -> float:
+        # The process' CPU-time clock, as clock_getcpuclockid(3) computes it.
+        return time.clock_gettime(~self.pid << 3 | 2)
 
     def wait_until_idle(self) -> None:
         """Lets the server finish earlier work, such as removing the previous run's clients."""
-        for _ in range(30):
-            before = sum(map(int, self.stat()[11:13]))
-            time.sleep(0.3)
-            if sum(map(int, self.stat()[11:13])) - before <= 0.05 * os.sysconf("SC_CLK_TCK"):
+        for _ in range(50):
+            before = self.cpu_seconds()
+            time.sleep(0.1)
+            if self.cpu_seconds() - before < 0.02:
                 return
 
     def run(self, arguments: str, out: Path) -> Figures:
-        """Runs the generator, which writes its result file to `out`."""
+        """Runs a scenario of the generator, `polls COUNT` or `handshakes COUNT`."""
         self.wait_until_idle()
-        resident = int(self.stat()[21]) * os.sysconf("SC_PAGE_SIZE")
+        resident = self.memory_bytes("VmRSS")
+        match arguments.split():
+            case ["polls", count]:
+                figures = self.polls(int(count))
+            case ["handshakes", count]:
+                figures = self.handshakes(int(count))
+            case words:
+                figures = self.generate(words, out)
+        return figures | {"bytes_before": resident, "peak_bytes": self.memory_bytes("VmHWM")}
+
+    def generate(self, arguments: list[str], out: Path) -> Figures:
+        """Runs the generator, which writes its result file to `out`."""
+        out.mkdir(parents=True, exist_ok=True)
+        for earlier in out.glob("*.hlog"):
+            earlier.unlink()
         cpus = self.setup.generator_cpus()
-        command = [*taskset(cpus), str(self.binaries / "nacre-loadgen"), *arguments.split()]
-        command += [f"--target={self.setup.product}=127.0.0.1:{PORT}", f"--server-pid={self.pid}"]
-        command += [f"--threads={len(cpus)}", f"--out={out}"]
-        command += [f"--username={USER}"] if self.setup.permissions else []
-        command += [f"--tls={self.data}/tls/authority.pem"] if self.setup.has_tls() else []
+        options = [f"--server-pid={self.pid}", f"--out={out}"]
+        if self.setup.product == "echo":
+            options += [f"127.0.0.1:{GRPC_PORT}", *ECHO_SIZES.split()]
+        else:
+            options += [f"--target={self.setup.product}=127.0.0.1:{PORT}"]
+            options += [f"--threads={len(cpus)}"]
+        options += [f"--username={USER}"] if self.setup.permissions else []
+        options += [f"--tls={self.data}/tls/authority.pem"] if self.setup.has_tls() else []
+        command = [*taskset(cpus), str(self.binaries / "nacre-loadgen"), *arguments, *options]
         environment = os.environ | {"NACRE_LOADGEN_PASSWORD": PASSWORD}
         done = subprocess.run(
             command, env=environment, capture_output=True, text=True, timeout=RUN_SECONDS_MAX
         )
-        out.mkdir(exist_ok=True)
-        (out / "report.txt").write_text(done.stdout + done.stderr)
+        (out / "generator.log").write_text(done.stdout + done.stderr)
         file = next(out.glob("*.hlog"), None)
         if file is None:
             raise RunError(done.stderr.strip().split("\n")[-1] or "no result")
         result = json.loads(file.read_text().splitlines()[0].removeprefix("#nacre-loadgen "))
         if result["faults"]:
             raise RunError("; ".join(result["faults"])[:300])
-        return {**result["figures"], "server_bytes_before": resident}
+        if result["figures"].get("requests_per_s") == 0:
+            raise RunError("no request completed during the measurement")
+        return dict(result["figures"])
+
+    def polls(self, count: int) -> Figures:
+        """The memory of `count` long polls, after as many others have filled the server's pools."""
+        body = "Listening-Configs=polled%02G%02%01"
+        request = (
+            "POST /nacos/v1/cs/configs/listener HTTP/1.1\r\nHost: bench\r\n"
+            f"Long-Pulling-Timeout: 120000\r\nContent-Length: {len(body)}\r\n"
+            f"Content-Type: application/x-www-form-urlencoded\r\n\r\n{body}"
+        )
+        with ExitStack() as stack:
+            held, resident = [], []
+            for _ in range(2):
+                for _ in range(count):
+                    held.append(socket.create_connection(("127.0.0.1", PORT), timeout=30))
+                    stack.enter_context(held[-1]).sendall(request.encode())
+                time.sleep(1)
+                self.wait_until_idle()
+                resident.append(self.memory_bytes("RssAnon"))
+            http(PORT, "/nacos/v1/cs/configs", dataId="polled", group="G", content="new")
+            if not all(b"polled" in poll.recv(4096) for poll in held):
+                raise RunError("a long poll did not report the change")
+        return {"bytes_per_poll": (resident[1] - resident[0]) / count}
+
+    def handshakes(self, count: int) -> Figures:
+        """Opens and closes TLS connections one at a time: with full handshakes, then resumed."""
+        context = ssl.create_default_context(cafile=self.data / "tls/authority.pem")
+        context.set_alpn_protocols(["h2"])
+        # Some hosts prefer P-384, which would dominate the cost.
+        context.set_ecdh_curve("X25519")
+        figures: Figures = {}
+        session: ssl.SSLSession | None = None
+        # The first pass is the warm-up.
+        for kind in ["full", "full", "resumed"]:
+            before = self.cpu_seconds()
+            for _ in range(count):
+                offer = session if kind == "resumed" else None
+                plain = socket.create_connection(("127.0.0.1", GRPC_PORT), timeout=30)
+                plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                with context.wrap_socket(plain, server_hostname="127.0.0.1", session=offer) as tls:
+                    tls.sendall(HTTP2_PREFACE)
+                    # The ticket precedes the server's SETTINGS.
+                    if not tls.recv(4096) or tls.session_reused != (kind == "resumed"):
+                        raise RunError(f"a {kind} handshake failed")
+                    session = tls.session
+            figures[f"{kind}_us"] = (self.cpu_seconds() - before) * 1e6 / count
+        return figures
 
 
 @contextmanager
@@ -256,18 +355,21 @@ def running(setup: Setup, binaries: Path, log: Path) -> Iterator[Server]:
         if setup.has_tls():
             subprocess.run([nacre, "tls", data / "tls"], check=True, stdout=output)
         arguments = taskset(CPUS[: setup.cores]) + command(location.absolute(), setup, data)
+        # The echo exits at the end of its input.
         process = subprocess.Popen(
-            arguments, cwd=data, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+            arguments, cwd=data, stdin=subprocess.PIPE, stdout=output, stderr=output
         )
         try:
+            if setup.product == "Nacos":
+                move_jit(process, setup.generator_cpus())
             wait_for(process, ready_port, ready_path)
             if setup.permissions and setup.product != "r-nacos":
                 create_user(process, setup.permissions)
             yield Server(setup, process.pid, data, binaries)
         finally:
             process.kill()
-            process.wait()
+            process.communicate()
             # The kernel releases the sockets of an io_uring after its process has ended.
             end = time.monotonic() + 5
             while (is_listening(PORT) or is_listening(GRPC_PORT)) and time.monotonic() < end:
-                time.sleep(0.1)
+                time.sleep(0.02)

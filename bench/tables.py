@@ -20,28 +20,43 @@ class Workload:
     # `{connections}` and `{calls}` stand for a load that saturates the server's cores.
     arguments: str
     rows: list[Row]
-    # The arguments for etcd; empty if it has no equivalent.
-    etcd: str = ""
+    # The arguments for etcd or the echo, which lack the Nacos protocol; empty without an equivalent.
+    foreign: str = ""
     # For memory figures, because a server keeps memory from earlier runs.
     needs_new_server: bool = False
+    # The time before the measurement, if the scenario has one; and that for a cold JVM.
+    warmup: str = ""
+    jvm_warmup: str = ""
+
+    def arguments_for(self, setup: Setup, is_warm: bool) -> str:
+        """`is_warm`: whether the server has just run this workload."""
+        arguments = self.foreign if setup.product in ["etcd", "echo"] else self.arguments
+        warmup = self.jvm_warmup if setup.product == "Nacos" and not is_warm else self.warmup
+        if arguments and warmup:
+            arguments += f" --warmup {warmup}"
+        return arguments.format(connections=16 * setup.cores, calls=256 * setup.cores)
 
 
 @dataclass(frozen=True)
 class Table:
     columns: dict[str, Setup]
     workloads: list[Workload]
+    # The column whose rounds share one server, which is slow to start and to warm up.
+    shared_column: str = ""
 
 
 MIB = 2**20
+SATURATING = "--connections {connections} --in-flight {calls}"
 
-# Label, request, etcd's equivalent, and the number of services or configs.
-REQUESTS = [
-    ("health check", "health-check", "", 1),
-    ("query, 10 instances", "service-query", "", 1),
-    ("register", "register", "", 2000),
-    ("config read, 1 KiB", "config-query", "etcd-range", 1),
-    ("config publish, 1 KiB", "config-publish", "etcd-put", 256),
-]
+# The request of each label, etcd's equivalent, and the number of services or configs.
+REQUESTS = {
+    "health check": ("health-check", "", 1),
+    "query, 10 instances": ("service-query", "", 1),
+    "register": ("register", "", 2000),
+    "config read, 1 KiB": ("config-query", "etcd-range", 1),
+    "config publish, 1 KiB": ("config-publish", "etcd-put", 256),
+}
+HEALTH_CHECK, QUERY, REGISTER, READ, PUBLISH = REQUESTS
 
 
 def cpu(label: str) -> Row:
@@ -64,122 +79,129 @@ class Workloads:
     def count(self, full: int) -> int:
         return max(40, round(full * self.scale))
 
-    def seconds(self, full: float) -> str:
-        return f"{max(0.5, full * self.scale):g}s"
+    def seconds(self, full: float, least: float = 0.5) -> str:
+        return f"{max(least, full * self.scale):g}s"
 
-    def unary(self, request: str, options: str) -> str:
-        return request and f"unary --request {request} {options} --duration {self.seconds(4)}"
+    def timed(self, arguments: str, rows: list[Row], foreign: str = "", jvm: int = 0) -> Workload:
+        duration = f" --duration {self.seconds(1.5)}"
+        foreign = foreign and foreign + duration
+        return Workload(arguments + duration, rows, foreign, False, "0.5s", self.seconds(jvm))
 
-    def saturating(self, driver: str = "native") -> list[Workload]:
+    def saturating(self, *labels: str, jvm: int = 0) -> list[Workload]:
         workloads = []
-        for label, request, etcd, services in REQUESTS:
-            options = f"--driver {driver} --services {services}"
-            options += " --connections {connections} --in-flight {calls}"
+        for label in labels:
+            request, _, services = REQUESTS[label]
+            arguments = f"unary --request {request} --services {services} {SATURATING}"
             rows = [cpu(label), Row("… per second", "requests_per_s")]
-            workloads.append(
-                Workload(self.unary(request, options), rows, self.unary(etcd, options))
-            )
+            workloads.append(self.timed(arguments, rows, jvm=jvm))
         return workloads
 
-    def health_check(self, label: str, options: str) -> Workload:
-        rows = [cpu(f"health check, {label}"), Row("… p50, µs", "latency_ns_p50", 1e3)]
-        return Workload(self.unary("health-check", options), rows)
+    def h2(self, label: str) -> Workload:
+        request, etcd, services = REQUESTS[label]
+        unary = f"unary --driver h2 --services {services} {SATURATING} --request"
+        rows = [cpu(f"{label}, h2 client")]
+        return self.timed(f"{unary} {request}", rows, etcd and f"{unary} {etcd}", jvm=3)
+
+    def health_check(self, label: str, options: str, echo: str = "") -> Workload:
+        rows = [cpu(label), Row("… p50, µs", "latency_ns_p50", 1e3)]
+        return self.timed(f"unary --request health-check {options}", rows, echo)
+
+    def keepalives(self, rate: int) -> Workload:
+        rate, clients = self.count(rate), self.count(5000)
+        label = f"{rate:,} per second from {clients:,} clients"
+        options = f"--connections {clients} --rate {rate}"
+        return self.health_check(label, options, f"echo {options}")
 
     def production(self) -> Workload:
-        arguments = f"production --applications {self.count(5000)}"
-        arguments += f" --warmup {self.seconds(120)} --hold {self.seconds(60)}"
+        arguments = f"production --applications {self.count(5000)} --hold {self.seconds(15, 3)}"
         rows = [
             Row("cores used", "server_cpu_share"),
             Row("resident memory, MiB", "server_resident_bytes", MIB),
+            Row("… before the first client, MiB", "bytes_before", MIB),
             *latency("registration to each subscriber", "change_each"),
             *latency("config change to each listener's new content", "known"),
             *latency("keepalive", "keepalive"),
         ]
-        return Workload(arguments, rows, needs_new_server=True)
+        warmups = self.seconds(5), self.seconds(25)
+        return Workload(f"{arguments} --keep-configs", rows, "", True, *warmups)
 
     def idle(self) -> Workload:
-        clients = self.count(15000)
-        arguments = f"idle --clients {clients} --warmup-clients {clients // 15}"
+        clients = self.count(10000)
+        arguments = f"idle --clients {clients} --warmup-clients {clients // 10}"
         rows = [
             Row(f"memory of each of {clients:,} idle clients, bytes", "server_bytes_per_client"),
             Row("connection setup: CPU, µs", "server_cpu_us_per_connect"),
         ]
-        return Workload(f"{arguments} --hold {self.seconds(10)}", rows, needs_new_server=True)
+        return Workload(f"{arguments} --settle {self.seconds(1)} --hold 0s", rows, "", True)
 
-    def fleet(self) -> Workload:
-        clients = self.count(10000)
-        arguments = f"fleet --clients {clients} --settle 1s --change-every 0s"
-        label = f"resident memory with {clients:,} clients that register and subscribe, MiB"
-        rows = [Row(label, "server_resident_bytes", MIB)]
-        return Workload(f"{arguments} --hold {self.seconds(4)}", rows, needs_new_server=True)
+    def handshakes(self) -> Workload:
+        rows = [Row(f"{kind} handshake: CPU, µs", f"{kind}_us") for kind in ["full", "resumed"]]
+        return Workload(f"handshakes {self.count(500)}", rows)
 
-    def fanout(self, driver: str) -> Workload:
-        subscribers = self.count(1000)
-        rows = latency(f"change to each of {subscribers:,} subscribers, {driver} client", "each")
-        return Workload(f"fanout --driver {driver} --subscribers {subscribers} --changes 13", rows)
+    def polls(self) -> Workload:
+        count = self.count(5000)
+        row = Row(f"memory of each of {count:,} pending long polls, KiB", "bytes_per_poll", 1024)
+        return Workload(f"polls {count}", [row], needs_new_server=True)
 
-    def paced_read(self) -> Workload:
-        rate = self.count(2000)
-        options = f"--driver h2 --rate {rate}"
-        rows = latency(f"config read at {rate:,} per second, h2 client", "latency")
-        rows.append(Row("resident memory, idle, MiB", "server_bytes_before", MIB))
-        arguments, etcd = self.unary("config-query", options), self.unary("etcd-range", options)
-        return Workload(arguments, rows, etcd, needs_new_server=True)
-
-    def locks(self, options: str, rows: list[Row]) -> Workload:
-        arguments = f"locks {options} --duration {self.seconds(4)}"
-        return Workload(arguments, rows, f"{arguments} --etcd")
+    def rolling(self) -> Workload:
+        size = self.count(5000)
+        arguments = f"rolling --instances {size} --subscribers {size} --idle-priority"
+        rows = [
+            Row(
+                "other services' push latency before the deployment: p99, ms",
+                "beside_quiet_ns_p99",
+                1e6,
+            ),
+            Row("… during the deployment, ms", "beside_ns_p99", 1e6),
+            Row("… ratio", "beside_p99_ratio"),
+            Row("last batch to each subscriber's final list: p50, s", "final_list_ns_p50", 1e9),
+            Row("peak resident memory, MiB", "peak_bytes", MIB),
+        ]
+        return Workload(f"{arguments} --quiet {self.seconds(4)} --every {self.seconds(3)}", rows)
 
     def engine(self) -> list[Workload]:
-        many, quiet, services = self.count(1000), self.count(5000), self.count(64000)
-        listing = self.unary("service-list", f"--services {services}")
+        many = self.count(1000)
+        busy = f"--connections {many} --in-flight {many}"
+        fanout = latency(f"change to each of {many:,} subscribers", "each")
         return [
-            self.idle(),
-            self.health_check("1 in flight", "--connections 1 --in-flight 1"),
-            self.health_check("16 connections, 64 in flight", "--connections 16 --in-flight 64"),
-            self.health_check(f"{many:,} busy clients", f"--connections {many} --in-flight {many}"),
-            *(
-                self.health_check(
-                    f"{rate:,} per second from {quiet:,} clients",
-                    f"--connections {quiet} --rate {rate}",
-                )
-                for rate in map(self.count, [2000, 20000])
-            ),
-            self.fanout("native"),
-            Workload(listing, [cpu(f"service list, {services:,} services")]),
+            self.health_check("health check, 1 in flight", "--connections 1 --in-flight 1"),
+            self.health_check(f"health check, {many:,} busy clients", busy),
+            Workload(f"fanout --subscribers {many} --changes 10", fanout),
         ]
+
+    def locks(self) -> list[Workload]:
+        pairs = Row("256 clients, a lock each: lock and unlock pairs per second", "requests_per_s")
+        runs = {
+            "locks --clients 256": [pairs, cpu("… per pair")],
+            "locks --clients 8 --contended": latency("8 clients, one lock: handover", "handover"),
+        }
+        return [self.timed(it, rows, f"{it} --etcd") for it, rows in runs.items()]
 
 
 def tables(scale: float) -> dict[str, Table]:
     load = Workloads(scale)
+    nacre, etcd = {"nacre": Setup()}, {"etcd": Setup("etcd")}
     registries = {name: Setup(name) for name in ["nacre", "Nacos", "r-nacos"]}
-    etcd = {"etcd": Setup("etcd")}
     secured = {name: Setup(name, permissions=1) for name in registries}
     counts = [2**power for power in range(len(CPUS).bit_length())]
     cores = {f"{count} of {len(CPUS)} cores": Setup(cores=count) for count in counts}
     shards = {f"nacre.shards={it}": Setup(settings=(f"nacre.shards={it}",)) for it in [1, 16]}
     engines = {it: Setup(settings=(f"nacre.engine={it}",)) for it in ["io_uring", "epoll"]}
-    security = {
-        "neither": Setup(),
-        "authentication and TLS": Setup(permissions=1),
-        "both, with 200 permissions": Setup(permissions=200),
-    }
-    pairs = Row("256 clients, a lock each: lock and unlock pairs per second", "requests_per_s")
-    locks = [
-        load.locks("--clients 256", [pairs, cpu("… per pair")]),
-        load.locks("--clients 8 --contended", latency("8 clients, one lock: handover", "handover")),
-    ]
+    security = {"neither": Setup(), "authentication and TLS": Setup(permissions=1)}
+    roles = {"1 permission": Setup(permissions=1), "200 permissions": Setup(permissions=200)}
+    echo = {"bare echo": Setup("echo")}
+    requests = [*load.saturating(*REQUESTS, jvm=16), *map(load.h2, [QUERY, READ, PUBLISH])]
     return {
         "production": Table(secured, [load.production()]),
-        "requests": Table(registries, load.saturating()),
-        "requests-h2": Table(registries | etcd, load.saturating("h2")),
-        "latency": Table(
-            registries | etcd,
-            [load.paced_read(), load.fleet(), load.fanout("native"), load.fanout("h2")],
-        ),
-        "cores": Table(cores, load.saturating()),
-        "shards": Table(shards, load.saturating()[:3]),
-        "security": Table(security, [load.idle(), *load.saturating()[:4]]),
+        "requests": Table(registries | etcd, requests, shared_column="Nacos"),
+        "keepalives": Table(echo | nacre, [load.keepalives(2000), load.keepalives(20000)]),
+        "shards": Table(shards, load.saturating(QUERY, REGISTER)),
+        "security": Table(security, [load.idle(), *load.saturating(QUERY, REGISTER)]),
+        "permissions": Table(roles, load.saturating(QUERY)),
+        "handshakes": Table({"nacre": Setup(permissions=1)}, [load.handshakes()]),
+        "polls": Table(nacre, [load.polls()]),
+        "rolling": Table(nacre, [load.rolling()]),
+        "cores": Table(cores, load.saturating(QUERY, REGISTER)),
         "engines": Table(engines, load.engine()),
-        "locks": Table({"nacre": Setup()} | etcd, locks),
+        "locks": Table(nacre | etcd, load.locks()),
     }
