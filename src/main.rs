@@ -17,7 +17,7 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 fn main() -> ExitCode {
     nacre_runtime::panic::abort_unless_isolated();
     if cfg!(target_feature = "crt-static") {
-        names::use_built_in();
+        names::use_built_in_name_services();
     }
     match serve() {
         Ok(code) => code,

@@ -163,10 +163,14 @@ fn fuzz_text_formats() {
         ["\u{1}", "\u{2}", "%", "%f", "*", ">>", "@@", "\r\n", "--b", "\"", "é", "99999999999"];
     fuzz(corpus.map(Vec::from).into(), &tokens, |input| {
         let _ = (Form::default().add(input), form::decode_path(input));
-        let _ = form::parts(&Bytes::copy_from_slice(input), "b");
+        let _ = form::parse_multipart(&Bytes::copy_from_slice(input), "b");
         let _ = nacre_transport::grpc::timeout::parse(input);
         let text = &*String::from_utf8_lossy(input);
-        let _ = (form::boundary(text), nacre_proto::long_poll::read(text), Network::parse(text));
+        let _ = (
+            form::multipart_boundary(text),
+            nacre_proto::long_poll::read(text),
+            Network::parse(text),
+        );
         let (key, _) = (parse_key(text), parse_group_key(text));
         let key = key.unwrap_or_else(|| ServiceKey::new("public", text, text).unwrap());
         let _ = Pattern::parse(text).map(|pattern| pattern.matches(&key));

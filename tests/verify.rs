@@ -4,7 +4,7 @@ use bytes::Bytes;
 use nacre_shards::durable::{Record, Table};
 use nacre_storage::raft::MachineError;
 use nacre_storage::raft::runtime::CoreRuntime;
-use nacre_storage::raft::{DIR, Directory, Disk, Group, Machine, Settings};
+use nacre_storage::raft::{DIR, Directory, Group, Machine, Settings, StorageThreads};
 use openraft::AsyncRuntime;
 use std::fs;
 use std::path::PathBuf;
@@ -50,12 +50,13 @@ impl DataDir {
 
     /// Starts a Raft group, commits 100 commands, and stops it.
     fn run_node(&self) {
-        let disk = Disk::start(Arc::new(Directory::new(&self.0.join(DIR)).unwrap())).unwrap();
+        let disk =
+            StorageThreads::start(Arc::new(Directory::new(&self.0.join(DIR)).unwrap())).unwrap();
         CoreRuntime::new(1).block_on(async {
             let group =
                 Group::open(disk, Settings::default(), CommandList::default()).await.unwrap();
             for number in 0..100 {
-                group.put(Bytes::from(vec![number; 2_000])).await.unwrap();
+                group.propose_and_wait(Bytes::from(vec![number; 2_000])).await.unwrap();
             }
             group.stop().await;
         });

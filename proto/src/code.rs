@@ -18,7 +18,7 @@ macro_rules! codes {
             pub const ALL: &[Code] = &[$(Code::$name),*];
 
             /// The code with this number; `None` if Nacos does not use it.
-            pub const fn of(number: i32) -> Option<Code> {
+            pub const fn from_number(number: i32) -> Option<Code> {
                 match number {
                     $($number => Some(Code::$name),)*
                     _ => None,
@@ -168,9 +168,9 @@ mod tests {
     #[test]
     fn numbers_and_codes_are_one_to_one() {
         for code in Code::ALL {
-            assert_eq!(Code::of(code.number()), Some(*code));
+            assert_eq!(Code::from_number(code.number()), Some(*code));
         }
-        assert_eq!(Code::of(1), None);
+        assert_eq!(Code::from_number(1), None);
         assert_eq!(Code::UnRegister.number(), 301);
         assert_eq!(Code::CONFIG_NOT_FOUND.number(), 300);
         assert_eq!(Code::FuzzyWatchPatternOverLimit.text(), "fuzzy watch pattern over limit");

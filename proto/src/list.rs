@@ -12,7 +12,7 @@ pub fn words(list: &str) -> impl Iterator<Item = &str> + Clone {
 }
 
 /// Like [`words`], but if there are no words, yields the whole trimmed input as the only item.
-pub fn words_or_all(list: &str) -> impl Iterator<Item = &str> {
+pub fn words_or_whole_input(list: &str) -> impl Iterator<Item = &str> {
     words(list).chain(words(list).next().is_none().then(|| list.trim()))
 }
 
@@ -31,6 +31,9 @@ mod tests {
         let list = "\u{feff}a, b，c\r\nd e;f\u{3000},,\u{200b}";
         assert_eq!(words(list).collect::<Vec<_>>(), ["a", "b", "c", "d", "e", "f"]);
         assert_eq!(entries(list).collect::<Vec<_>>(), ["a", "b", "c", "d e;f"]);
-        assert_eq!(["a ,", " , "].map(|list| words_or_all(list).collect::<String>()), ["a", ","]);
+        assert_eq!(
+            ["a ,", " , "].map(|list| words_or_whole_input(list).collect::<String>()),
+            ["a", ","]
+        );
     }
 }

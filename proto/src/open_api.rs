@@ -9,7 +9,7 @@ use crate::value::Value;
 
 /// The `beat` parameter of `PUT /v1/ns/instance/beat`. Absent fields get Nacos' defaults.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Beat<'a> {
+pub struct HeartbeatParam<'a> {
     pub ip: Option<Text<'a>>,
     /// Not range-checked here; validation later requires 0..=65535.
     pub port: i64,
@@ -19,7 +19,7 @@ pub struct Beat<'a> {
     pub metadata: Pairs<'a>,
 }
 
-form!(Beat {
+form!(HeartbeatParam {
     "ip" => ip,
     "port" => port,
     "cluster" => cluster,
@@ -27,13 +27,13 @@ form!(Beat {
     "metadata" => metadata,
 });
 
-impl Default for Beat<'_> {
+impl Default for HeartbeatParam<'_> {
     fn default() -> Self {
         Self { ip: None, port: 0, cluster: None, weight: 1.0, metadata: Pairs::default() }
     }
 }
 
-impl<'a> Beat<'a> {
+impl<'a> HeartbeatParam<'a> {
     /// Reads the parameter; `None` for JSON's null.
     pub fn parse(text: &'a str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
@@ -107,7 +107,7 @@ impl<'a> HealthChecker<'a> {
 }
 
 /// The `instances` parameter of a batch update: a JSON list; `None` for null.
-pub fn instances(text: &str) -> Result<Option<Vec<Instance<'_>>>, ParseError> {
+pub fn parse_instances(text: &str) -> Result<Option<Vec<Instance<'_>>>, ParseError> {
     let mut scan = Scanner::new(text.as_bytes())?;
     if scan.is_at_end() {
         return Err(scan.error("the list is empty"));
@@ -116,7 +116,7 @@ pub fn instances(text: &str) -> Result<Option<Vec<Instance<'_>>>, ParseError> {
 }
 
 /// The `metadata` parameter: a JSON object of text, or `k=v,k2=v2`. `None` for anything else.
-pub fn metadata(text: &str) -> Option<Pairs<'_>> {
+pub fn parse_metadata(text: &str) -> Option<Pairs<'_>> {
     if text.trim().is_empty() {
         return Some(Pairs::default());
     }
@@ -174,7 +174,7 @@ mod tests {
 
     fn parsed_pairs(text: &str) -> Option<Vec<(String, String)>> {
         let own = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
-        metadata(text).map(|pairs| pairs.iter().map(own).collect())
+        parse_metadata(text).map(|pairs| pairs.iter().map(own).collect())
     }
 
     #[test]
@@ -210,15 +210,15 @@ mod tests {
     fn parses_heartbeats_of_real_clients() {
         let java = r#"{"port":8080,"ip":"192.0.2.11","weight":1.0,"serviceName":"G@@s",
             "metadata":{"version":"1"},"scheduled":false,"period":5000,"stopped":false}"#;
-        let beat = Beat::parse(java).unwrap().unwrap();
+        let beat = HeartbeatParam::parse(java).unwrap().unwrap();
         assert_eq!((beat.ip.as_deref(), beat.port), (Some("192.0.2.11"), 8080));
         assert_eq!((beat.cluster, beat.metadata.get("version")), (None, Some("1")));
         let python = r#"{"serviceName": "s", "ip": "6.6.6.6", "port": 80, "weight": 1.0,
             "cluster": "c1", "ephemeral": null}"#;
-        let beat = Beat::parse(python).unwrap().unwrap();
+        let beat = HeartbeatParam::parse(python).unwrap().unwrap();
         assert_eq!(beat.cluster.as_deref(), Some("c1"));
         for wrong in ["", "x", "[]", "{", r#"{"port":{}}"#] {
-            assert!(Beat::parse(wrong).is_err(), "{wrong}");
+            assert!(HeartbeatParam::parse(wrong).is_err(), "{wrong}");
         }
     }
 

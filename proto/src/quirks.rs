@@ -41,7 +41,11 @@ fn parse_version(text: &str) -> Option<[u32; 3]> {
 /// Returns true if an HTTP request may come from a Nacos SDK, which may advertise gzip without
 /// decoding it because Nacos never compresses. SDKs copy the Java SDK's `Accept-Encoding` with the
 /// obsolete `sdch`; the C++ SDK sends `Client-Version` and no user agent.
-pub fn may_lack_gzip(user_agent: &str, has_client_version: bool, accept_encoding: &str) -> bool {
+pub fn may_lack_gzip_support(
+    user_agent: &str,
+    has_client_version: bool,
+    accept_encoding: &str,
+) -> bool {
     has_client_version || is_sdk(user_agent) || accept_encoding.contains("sdch")
 }
 
@@ -80,10 +84,10 @@ mod tests {
 
     #[test]
     fn gzip_is_disabled_for_any_request_with_an_sdk_header() {
-        assert!(may_lack_gzip("", true, "gzip"));
-        assert!(may_lack_gzip("nacos-go-sdk", false, "gzip"));
-        assert!(may_lack_gzip("", false, "gzip,deflate,sdch"));
-        assert!(!may_lack_gzip("curl/7.88.1", false, "deflate, gzip, br"));
-        assert!(!may_lack_gzip("ééé", false, "gzip"));
+        assert!(may_lack_gzip_support("", true, "gzip"));
+        assert!(may_lack_gzip_support("nacos-go-sdk", false, "gzip"));
+        assert!(may_lack_gzip_support("", false, "gzip,deflate,sdch"));
+        assert!(!may_lack_gzip_support("curl/7.88.1", false, "deflate, gzip, br"));
+        assert!(!may_lack_gzip_support("ééé", false, "gzip"));
     }
 }

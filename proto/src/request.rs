@@ -69,7 +69,7 @@ macro_rules! requests {
             ];
 
             /// Looks up a type name. Case matters, as in Nacos.
-            pub fn of(type_name: &str) -> Kind {
+            pub fn from_type_name(type_name: &str) -> Kind {
                 match type_name {
                     "HealthCheckRequest" => Kind::HealthCheck,
                     $($name => Kind::$variant,)*
@@ -83,7 +83,7 @@ macro_rules! requests {
             }
 
             /// Whether this is a unary request with a handler, which [`Request::parse`] reads.
-            pub const fn has_request(self) -> bool {
+            pub const fn has_handler(self) -> bool {
                 matches!(self, Kind::HealthCheck $(| Kind::$variant)*)
             }
 
@@ -126,7 +126,7 @@ macro_rules! requests {
             }
 
             /// Nacos' name for the rate limit point of these requests; empty if there is none.
-            pub const fn limit_point(self) -> &'static str {
+            pub const fn rate_limit_point(self) -> &'static str {
                 match self {
                     Kind::HealthCheck => "HealthCheck",
                     $(Kind::$variant => $point,)*
@@ -228,7 +228,7 @@ impl Kind {
 
     /// Whether the response depends on the services and instances that this node knows. True for
     /// every naming request that is not exempted here.
-    pub const fn reads_lists(self) -> bool {
+    pub const fn reads_service_state(self) -> bool {
         matches!(self.module(), Module::Naming)
             && !matches!(self, Kind::Instance | Kind::BatchInstance | Kind::PersistentInstance)
     }
@@ -368,10 +368,10 @@ mod tests {
         for kind in Kind::ALL {
             assert_eq!(Kind::ALL[kind.index()], kind);
             if kind.name().ends_with("Request") {
-                assert_eq!(Kind::of(kind.name()), kind);
+                assert_eq!(Kind::from_type_name(kind.name()), kind);
             }
             assert_eq!(
-                Kind::of(kind.response_kind()),
+                Kind::from_type_name(kind.response_kind()),
                 Kind::Response,
                 "{} is a response",
                 kind.response_kind()
@@ -393,13 +393,14 @@ mod tests {
             ("ErrorResponse", Kind::Response),
             ("NamingFuzzyWatchChangeNotifyResponse", Kind::Response),
         ] {
-            assert_eq!(Kind::of(name), kind, "{name}");
+            assert_eq!(Kind::from_type_name(name), kind, "{name}");
         }
     }
 
     #[test]
     fn queries_subscriptions_and_fuzzy_watches_read_service_state() {
-        let kinds: Vec<_> = Kind::ALL.into_iter().filter(|kind| kind.reads_lists()).collect();
+        let kinds: Vec<_> =
+            Kind::ALL.into_iter().filter(|kind| kind.reads_service_state()).collect();
         let expected =
             [Kind::ServiceQuery, Kind::SubscribeService, Kind::ServiceList, Kind::NamingFuzzyWatch];
         assert_eq!(kinds, expected);
@@ -409,7 +410,7 @@ mod tests {
     fn rejects_non_object_bodies() {
         for kind in Kind::ALL {
             let parse = |body: &'static str| Request::parse(kind, body.as_bytes());
-            if !kind.has_request() {
+            if !kind.has_handler() {
                 assert!(parse("{}").is_err(), "{kind:?}");
                 continue;
             }

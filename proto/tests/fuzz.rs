@@ -3,7 +3,7 @@
 use crate::{judge, samples};
 use nacre_mutator::fuzz;
 use nacre_proto::link::{Ack, ConnectionSetupRequest};
-use nacre_proto::open_api::{self, Beat, DatagramAck, Selector};
+use nacre_proto::open_api::{self, DatagramAck, HeartbeatParam, Selector};
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind, ParseError, Request};
 use serde::de::{Deserialize, IgnoredAny};
@@ -92,9 +92,9 @@ fn check_http_parsers(body: &[u8]) {
         assert!(ack.push_number().is_none() || ack.kind.is_some());
     }
     let Ok(text) = std::str::from_utf8(body) else { return };
-    let _ = (Beat::parse(text), Selector::parse(text));
+    let _ = (HeartbeatParam::parse(text), Selector::parse(text));
     let tree = serde_json::from_str::<Value>(text);
-    if let (Some(pairs), Ok(Value::Object(object))) = (open_api::metadata(text), &tree) {
+    if let (Some(pairs), Ok(Value::Object(object))) = (open_api::parse_metadata(text), &tree) {
         for (key, value) in pairs.iter().filter(|(key, _)| object[*key].is_string()) {
             assert_eq!(object[key], value);
         }

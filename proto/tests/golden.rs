@@ -20,7 +20,7 @@ fn recorded_requests_match_their_json() {
         let body = sample.body.get().as_bytes();
         // Parse persistent instance requests as ephemeral ones, which have the same fields.
         let twin = sample.kind.replace("PersistentInstance", "Instance");
-        match Kind::of(&twin) {
+        match Kind::from_type_name(&twin) {
             Kind::ConnectionSetup => {
                 let setup = ConnectionSetupRequest::parse(body).unwrap().unwrap();
                 judge::assert_same_setup(&setup, &json_tree(&sample));

@@ -185,7 +185,7 @@ proptest! {
         let payload = client::payload(&message, "::1", &[("app", "a")]).encode_to_vec();
         let view = PayloadView::decode(&payload).unwrap();
         prop_assert_eq!(view.header("APP"), Some("a"));
-        let kind = Kind::of(view.kind);
+        let kind = Kind::from_type_name(view.kind);
         prop_assert_eq!(kind, Kind::BatchInstance);
         let read = Request::parse(kind, view.body).unwrap().unwrap();
         judge::assert_same_request(&read, &serde_json::to_value(&message).unwrap());

@@ -26,7 +26,7 @@ use crate::distro::item::Items;
 use crate::distro::link::{LinkReply, LinkReport, LinkRequest, SlotRange};
 use crate::distro::retention::{Conditions, Visibility};
 pub use crate::key::Peer;
-use crate::key::mix;
+use crate::key::splitmix64;
 use bytes::Bytes;
 
 /// A request from the cluster replication tasks to an owner core.
@@ -170,7 +170,7 @@ impl Members {
     /// node joins or leaves, only the clients that it gains or loses move.
     pub fn remote_owner(&self, ip: &str, port: i32) -> Option<u64> {
         let client = address_hash(ip, port);
-        let node = *self.nodes.iter().max_by_key(|node| mix(client ^ mix(**node)))?;
+        let node = *self.nodes.iter().max_by_key(|node| splitmix64(client ^ splitmix64(**node)))?;
         (node != self.local).then_some(node)
     }
 }
@@ -218,7 +218,7 @@ impl Route {
 
     /// The route of a client that has used only the other node `node`.
     pub fn via(node: u64) -> Self {
-        Self(2 + (mix(node) % u64::from(u16::MAX - 2)) as u16)
+        Self(2 + (splitmix64(node) % u64::from(u16::MAX - 2)) as u16)
     }
 
     /// Combines two routes of one client; different routes give [`Route::MULTIPLE_NODES`].
@@ -229,5 +229,5 @@ impl Route {
 
 /// A hash of an address that is the same on all nodes.
 pub fn address_hash(ip: &str, port: i32) -> u64 {
-    ip.bytes().fold(mix(port as u64), |hash, byte| mix(hash ^ u64::from(byte)))
+    ip.bytes().fold(splitmix64(port as u64), |hash, byte| splitmix64(hash ^ u64::from(byte)))
 }

@@ -86,7 +86,7 @@ impl HomeState {
             phase: Phase::Starting,
             config_tables: Arc::default(),
             wheel: Wheel::default(),
-            queues: CoreQueues::new(core, map, limits).with_overtaking(overtakes),
+            queues: CoreQueues::new(core, map, limits).with_reordering_bug(overtakes),
             counters: Counters::default(),
         };
         let conns = Connections::new(Home(core), storm, hasher.clone());
@@ -184,7 +184,7 @@ impl HomeState {
             }
             CoreReply::Rejected { waiter, kind, rejection, unpublished } => {
                 if let (Some(service), Some(links)) = (unpublished, self.cx.conns.links(waiter)) {
-                    links.published.retract(&service);
+                    links.published.undo_insert(&service);
                 }
                 self.cx.conns.reject(&mut self.cx.env, waiter, kind, &rejection.into(), turn);
             }
@@ -227,7 +227,7 @@ impl HomeState {
             }
             CoreReply::ConfigsChanged { changes } => {
                 self.permissions_changed();
-                self.listeners.begin_receipts(&changes, turn);
+                self.listeners.start_poll_receipts(&changes, turn);
                 self.configs_changed(&changes);
             }
             CoreReply::ServicesChanged => unreachable!("handled by `Shard`"),
@@ -237,18 +237,19 @@ impl HomeState {
     /// Sends queued requests and at most `pushes` pushes. Call once per event-loop turn.
     pub fn drain(&mut self, pushes: usize, turn: &mut Turn<'_>) {
         self.cx.env.queues.flush(turn);
-        self.cx.conns.withdraw_some(&mut self.cx.env, turn);
+        self.cx.conns.continue_withdrawals(&mut self.cx.env, turn);
         if self.cx.env.phase == Phase::Stopping {
             let mut left = pushes;
-            while let Err(close) = self.cx.conns.reset_some(&mut self.cx.env, &mut left, turn) {
+            while let Err(close) = self.cx.conns.send_next_resets(&mut self.cx.env, &mut left, turn)
+            {
                 self.close(close, turn);
             }
         } else {
             self.cx.conns.request_reauthorization(&mut self.cx.env, turn);
-            for conn in self.cx.conns.next_revoked(&mut self.cx.env) {
+            for conn in self.cx.conns.next_revoked_connections(&mut self.cx.env) {
                 self.close(Close(conn, CloseReason::Revoked), turn);
             }
-            let result = self.scans.scan_some(
+            let result = self.scans.advance_scans(
                 &mut self.cx,
                 &mut self.config_watches,
                 &mut self.listeners,
@@ -256,16 +257,18 @@ impl HomeState {
             );
             self.close_on_error(result, turn);
             let mut left = TIMERS_PER_TURN_MAX;
-            while let Some(slot) = self.listeners.verify_some(&mut self.cx, &mut left, turn) {
+            while let Some(slot) =
+                self.listeners.advance_verification(&mut self.cx, &mut left, turn)
+            {
                 let result = self.config_watches.release_deletions(&mut self.cx, slot, turn);
                 self.close_on_error(result, turn);
             }
-            self.push_some(pushes, turn);
+            self.send_pushes(pushes, turn);
             self.listeners.complete_polls(&mut self.cx, turn);
         }
     }
 
-    /// Handles a bounded number of expired timers; see [`HomeState::is_late`].
+    /// Handles a bounded number of expired timers; see [`HomeState::has_overdue_timers`].
     pub fn tick(&mut self, turn: &mut Turn<'_>) {
         let begin = turn.effects.list.len();
         for _ in 0..TIMERS_PER_TURN_MAX {
@@ -284,7 +287,7 @@ impl HomeState {
     }
 
     /// Returns true if [`HomeState::tick`] left due timers for its next call.
-    pub fn is_late(&self, run_time_ms: u64) -> bool {
+    pub fn has_overdue_timers(&self, run_time_ms: u64) -> bool {
         self.cx.env.wheel.is_due(run_time_ms)
     }
 
@@ -310,13 +313,13 @@ impl HomeState {
                     self.listeners.notifications_mut().on_subscription_timer(cx, index, tick, turn);
                 self.close_on_error(result, turn);
             }
-            Timer::Poll(index) => self.listeners.poll_due(cx, index, tick, turn),
+            Timer::Poll(index) => self.listeners.on_poll_timer(cx, index, tick, turn),
             Timer::Verification(round) => self.listeners.on_round_timer(cx, round),
             Timer::Watched(index) => {
                 self.watchers.on_idle_timeout(cx, index, tick, &self.subscriptions, turn)
             }
             Timer::ConfigFuzzy(slot) => self.config_watches.on_timer(cx, slot, tick),
-            Timer::ClientQueries => self.client_queries.client_queries_due(cx, turn),
+            Timer::ClientQueries => self.client_queries.expire_client_queries(cx, turn),
             Timer::Heartbeat(_) | Timer::Poller(_) | Timer::Check(_) => {
                 debug_assert!(false, "a timer of the owner side's wheel");
             }
@@ -355,7 +358,7 @@ impl HomeState {
     /// All clients are redirected.
     pub(crate) fn stop(&mut self) {
         self.cx.env.phase = Phase::Stopping;
-        self.cx.conns.restart_resets();
+        self.cx.conns.rewind_reset_cursor();
         self.subscriptions.stop();
         self.service_watches.stop();
         self.listeners.notifications_mut().stop();
@@ -381,7 +384,7 @@ impl HomeState {
     }
 
     /// Withdraws everything the connection publishes and subscribes to; the instances of a
-    /// redirected client are retained instead. Its record stays, as `Closing`.
+    /// redirected client are retained instead. Its record remains in state `Closing`.
     fn release(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
         let Some((links, is_redirected)) = self.cx.conns.detach(&mut self.cx.env, conn, turn)
         else {
@@ -391,17 +394,17 @@ impl HomeState {
         let Some(links) = links else { return };
         self.listeners.notifications_mut().unlisten_all(links.listeners);
         if let Some(fuzzy) = links.config_fuzzy {
-            self.config_watches.leave_patterns(&mut self.cx, conn, *fuzzy, turn);
+            self.config_watches.remove_connection(&mut self.cx, conn, *fuzzy, turn);
         }
         self.cx.conns.withdraw_all(&mut self.cx.env, conn, links.published, is_redirected, turn);
         if let Some(fuzzy) = links.service_fuzzy {
-            self.service_watches.leave_patterns(&mut self.cx, conn, *fuzzy, turn);
+            self.service_watches.remove_connection(&mut self.cx, conn, *fuzzy, turn);
         }
     }
 
     /// Rechecks what is withheld or hidden if users, roles, permissions or scopes have changed.
     pub(crate) fn permissions_changed(&mut self) {
-        if !self.cx.conns.observe_permissions(&mut self.cx.env) {
+        if !self.cx.conns.detect_permission_change(&mut self.cx.env) {
             return;
         }
         self.service_watches.recheck_visibility(&mut self.cx);
@@ -411,20 +414,29 @@ impl HomeState {
     }
 
     /// Sends at most `pushes` pushes, of which large topics get at most half.
-    fn push_some(&mut self, pushes: usize, turn: &mut Turn<'_>) {
+    fn send_pushes(&mut self, pushes: usize, turn: &mut Turn<'_>) {
         // Naming and config each get half of the budget, so that neither starves the other.
         let share = if self.naming_has_work() { pushes.div_ceil(2) } else { pushes };
         let others_wait = self.config_watches.has_work();
-        let mut budget =
-            self.listeners.notifications_mut().push_first(&mut self.cx, share, others_wait, turn);
-        while let Err(close) = self.config_watches.send_due(&mut self.cx, &mut budget.left, turn) {
+        let mut budget = self.listeners.notifications_mut().push_paced_and_ready(
+            &mut self.cx,
+            share,
+            others_wait,
+            turn,
+        );
+        while let Err(close) =
+            self.config_watches.send_due_messages(&mut self.cx, &mut budget.left, turn)
+        {
             self.close(close, turn);
         }
         let left = pushes - share
             + self.listeners.notifications_mut().push_topics(&mut self.cx, budget, turn);
         let others_wait = self.service_watches.has_work();
-        let mut budget = self.subscriptions.push_first(&mut self.cx, left, others_wait, turn);
-        while let Err(close) = self.service_watches.send_due(&mut self.cx, &mut budget.left, turn) {
+        let mut budget =
+            self.subscriptions.push_paced_and_ready(&mut self.cx, left, others_wait, turn);
+        while let Err(close) =
+            self.service_watches.send_due_messages(&mut self.cx, &mut budget.left, turn)
+        {
             self.close(close, turn);
         }
         self.subscriptions.push_topics(&mut self.cx, budget, turn);

@@ -118,7 +118,7 @@ impl HomeState {
     /// Lists a topic's subscribers with their recent pushes, starting at index `from`.
     pub(crate) fn inspect_subscribers(
         &self,
-        clock: Clock,
+        clock: UnixTimeConverter,
         topic: &Topic,
         from: u32,
     ) -> InspectionReply {
@@ -181,7 +181,7 @@ impl HomeState {
         &self,
         key: &ConfigKey,
         index: u32,
-        clock: Clock,
+        clock: UnixTimeConverter,
         pushes: &PushTraces,
     ) -> Option<SubscriberTrace> {
         let record = &self.listeners.notifications().records()[index];
@@ -197,7 +197,7 @@ impl HomeState {
         &self,
         subscriptions: &Subscriptions<M>,
         index: u32,
-        clock: Clock,
+        clock: UnixTimeConverter,
         pushes: &PushTraces,
     ) -> Option<SubscriberTrace> {
         let record = &subscriptions.records()[index];
@@ -228,12 +228,12 @@ fn matches_filter(row: &ClientRow, filter: &RowFilter) -> bool {
 
 /// Converts the deadlines of records to Unix time.
 #[derive(Debug, Clone, Copy)]
-pub struct Clock {
+pub struct UnixTimeConverter {
     pub now: Now,
     pub run_time_ms: u64,
 }
 
-impl Clock {
+impl UnixTimeConverter {
     fn to_unix_ms(self, at_ms: u64) -> u64 {
         (self.now.unix_ms + at_ms).saturating_sub(self.run_time_ms)
     }

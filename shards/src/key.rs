@@ -261,7 +261,7 @@ pub fn slot_and_hash(service: &ServiceKey) -> (u32, u64) {
 }
 
 /// Spreads a number over 64 bits (SplitMix64).
-pub(crate) fn mix(mut number: u64) -> u64 {
+pub(crate) fn splitmix64(mut number: u64) -> u64 {
     number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

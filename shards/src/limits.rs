@@ -83,7 +83,7 @@ pub const STORM_HOLD_MS: u32 = 3_000;
 
 /// How long a reconnect storm delays a service's changes, counted from its first state. By then its
 /// clients have reconnected and re-registered.
-pub const STORM_SERVICE_MS: u32 = 5_000;
+pub const STORM_SERVICE_PERIOD_MS: u32 = 5_000;
 
 /// Milliseconds from the response to a first subscription to the push that repeats it: Nacos'
 /// `nacos.naming.push.pushTaskDelay`. An earlier push would collide with the client's next call,
@@ -288,12 +288,12 @@ pub const CHECK_CHANGES_PER_TICK_MAX: usize = 256;
 /// and socket, for half a second at most. Further ones are queued.
 pub const CHECKS_IN_FLIGHT_MAX: usize = 512;
 
-/// Health checks of one core in progress to one address. A client that registers a thousand ports
+/// Concurrent health checks per core and target address. A client that registers a thousand ports
 /// of one host must not flood that host, nor use up all checks while the host hangs. Further ones
 /// are retried a moment later.
 pub const CHECKS_PER_HOST_MAX: usize = 32;
 
-/// gRPC health checks of one core in progress. Each may take five seconds, so they leave room for
+/// Concurrent gRPC health checks per core. Each may take five seconds, so they leave room for
 /// the others. Further ones are retried a moment later.
 pub const GRPC_CHECKS_IN_FLIGHT_MAX: usize = CHECKS_IN_FLIGHT_MAX / 2;
 
@@ -421,7 +421,7 @@ pub const DISTRO_COMPARE_MS: u64 = 3_000;
 /// deregistered. By then a stale copy on another node has missed its heartbeats.
 pub const TOMBSTONE_TTL_MS: u64 = 60_000;
 
-/// Immediate repeats of resending differing slots to a node, before the next regular comparison.
+/// Maximum back-to-back repairs of one node; further ones wait for the next regular comparison.
 pub const CONSECUTIVE_REPAIRS_MAX: u32 = 10;
 
 /// Forwarded calls of one core that await another node's response. Beyond it they are executed
@@ -506,5 +506,5 @@ pub const LOCK_WAITERS_MAX: u32 = 1_024;
 /// 3 s, and one may have been in flight when the stall began.
 pub const FAILOVER_STALL_MS: u64 = 2_500;
 
-/// For this long after the node stalls for [`FAILOVER_STALL_MS`], a disconnect is a failover.
+/// Period after a stall of [`FAILOVER_STALL_MS`] in which a disconnect counts as a failover.
 pub const STALL_WINDOW_MS: u64 = 5_000;

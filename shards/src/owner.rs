@@ -157,8 +157,8 @@ impl OwnerState {
     }
 
     /// Starts reporting changes for health checks. Existing instances count as changed.
-    pub fn watch_checks(&mut self) {
-        self.health.watch_checks(&mut self.services);
+    pub fn track_check_changes(&mut self) {
+        self.health.track_check_changes(&mut self.services);
     }
 
     pub fn set_revision_floor(&mut self, revision: u64) {
@@ -191,7 +191,7 @@ impl OwnerState {
             }
             CoreRequest::Release { waiter, service, address } => {
                 self.retention.release_locally(cx, &service, &address.0, address.1);
-                success_reply(waiter, response::naming::deregistered)
+                success_reply(waiter, response::naming::deregister_response)
             }
             CoreRequest::Query { waiter, service, filter, purpose } => {
                 requests::query(cx, (from, waiter), &service, &filter, purpose)
@@ -251,7 +251,7 @@ impl OwnerState {
         let (heartbeats, retention) = (&mut self.heartbeats, &mut self.retention);
         let reply = match request {
             Request::Changes => {
-                let earlier = self.distro.as_mut()?.set_poll(from, waiter);
+                let earlier = self.distro.as_mut()?.replace_pending_poll(from, waiter);
                 debug_assert!(earlier.is_none(), "one request for changes at a time");
                 return None;
             }

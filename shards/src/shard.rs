@@ -15,7 +15,7 @@ use crate::home::HomeState;
 use crate::home::config::links::LinkNotifier;
 use crate::home::latency::Delivery;
 use crate::home::turn::{Phase, Turn};
-use crate::inspect::{Clock, clients};
+use crate::inspect::{UnixTimeConverter, clients};
 use crate::key::{ConnKey, Core, CoreMap, Home, Owner};
 use crate::limits::{FAILOVER_STALL_MS, PUSHES_PER_TURN_MAX, RETAINED_CAPACITY, STALL_WINDOW_MS};
 use crate::message::effect::{Effect, Effects};
@@ -61,7 +61,7 @@ pub struct Shard {
     next_owner_tick_ms: u64,
     stalled_ms: u64,
     /// Set by a stall long enough for clients to fail over; cleared by the next turn.
-    has_lost_clients: bool,
+    clients_may_have_left: bool,
     credit: owner::SendCredit,
     sent: Vec<Effect>,
 }
@@ -84,7 +84,7 @@ impl Shard {
             blocked_at: None,
             next_owner_tick_ms: 0,
             stalled_ms: 0,
-            has_lost_clients: false,
+            clients_may_have_left: false,
             credit: owner::SendCredit::default(),
             sent: Vec::new(),
         }
@@ -93,7 +93,7 @@ impl Shard {
     /// Sets the shared tables of configs and replicated service data, which are otherwise empty.
     pub fn with_tables(mut self, tables: Arc<Tables>) -> Self {
         self.owner.set_tables(tables.clone());
-        self.owner.watch_checks();
+        self.owner.track_check_changes();
         for ledger in self.home.ledgers() {
             *ledger = Ledger::new(tables.budget().usage().clone());
         }
@@ -155,7 +155,7 @@ impl Shard {
             }
             Message::CoreReply { from, core_reply: CoreReply::ConfigsChanged { changes } } => {
                 self.owner.catch_up(now);
-                let changes = self.links.observe(&mut self.home, changes);
+                let changes = self.links.queue_changes(&mut self.home, changes);
                 let reply = CoreReply::ConfigsChanged { changes };
                 self.turn(now, effects, |home, _, turn| home.on_core_reply(from, reply, turn));
             }
@@ -206,7 +206,7 @@ impl Shard {
         if self.links.has_work() {
             let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
             let turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
-            self.links.notify_some(&mut self.home, &turn);
+            self.links.run_next_jobs(&mut self.home, &turn);
         }
         let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
         self.turn(now, effects, |home, _, turn| home.drain(pushes, turn));
@@ -237,7 +237,7 @@ impl Shard {
     /// Returns true if the last [`Shard::tick`] left due timers for the next one.
     pub fn has_overdue_timers(&self, now: Now) -> bool {
         let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
-        self.home.is_late(run_time_ms) || self.owner.has_due_timers(now)
+        self.home.has_overdue_timers(run_time_ms) || self.owner.has_due_timers(now)
     }
 
     /// Reports that the process did not run for `gap_ms`, which postpones all client deadlines.
@@ -245,7 +245,7 @@ impl Shard {
     pub fn on_stall(&mut self, now: Now, gap_ms: u64) {
         self.stalled_ms += gap_ms;
         self.owner.on_stall(now, gap_ms);
-        self.has_lost_clients |= gap_ms >= FAILOVER_STALL_MS;
+        self.clients_may_have_left |= gap_ms >= FAILOVER_STALL_MS;
     }
 
     /// The next tick time at which [`Shard::tick`] or [`Shard::drain`] has work.
@@ -326,7 +326,7 @@ impl Shard {
                 effect
                 && to.0 == self.core
             {
-                *changes = self.links.observe(&mut self.home, changes.clone());
+                *changes = self.links.queue_changes(&mut self.home, changes.clone());
             }
         }
         is_blocked |=
@@ -355,8 +355,8 @@ impl Shard {
         action: impl FnOnce(&mut HomeState, &mut OwnerState, &mut Turn<'_>),
     ) {
         let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
-        if self.has_lost_clients {
-            self.has_lost_clients = false;
+        if self.clients_may_have_left {
+            self.clients_may_have_left = false;
             self.home.cx.conns.set_stall_window(run_time_ms + STALL_WINDOW_MS);
         }
         let mut turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
@@ -493,7 +493,7 @@ fn inspect(
     waiter: Waiter,
     inspection: &Inspection,
 ) -> CoreReply {
-    let clock = Clock { now, run_time_ms };
+    let clock = UnixTimeConverter { now, run_time_ms };
     let reply = match inspection {
         Inspection::Counts => InspectionReply::Counts(Box::new(collect_metrics(home, owner))),
         Inspection::Service { service } => owner.inspect_service(service),

@@ -95,7 +95,7 @@ impl Wheel {
     }
 
     /// Returns true if the entry at `tick` expires early enough for `deadline_ms`.
-    pub fn covers(&self, tick: Tick, deadline_ms: u64) -> bool {
+    pub fn expires_by(&self, tick: Tick, deadline_ms: u64) -> bool {
         let ahead = tick.wrapping_sub(self.position as Tick);
         tick != NO_TICK
             && (ahead as usize) < BUCKETS
@@ -198,12 +198,12 @@ mod tests {
     fn entry_is_reusable_only_for_deadlines_at_or_after_its_tick() {
         let mut wheel = Wheel::default();
         let tick = wheel.insert(5_000, Timer::Subscription(0));
-        assert!(wheel.covers(tick, 5_000));
-        assert!(wheel.covers(tick, 9_000));
-        assert!(!wheel.covers(tick, 500));
-        assert!(!wheel.covers(NO_TICK, 500));
+        assert!(wheel.expires_by(tick, 5_000));
+        assert!(wheel.expires_by(tick, 9_000));
+        assert!(!wheel.expires_by(tick, 500));
+        assert!(!wheel.expires_by(NO_TICK, 500));
         drain_due(&mut wheel, 6_000);
-        assert!(!wheel.covers(tick, 9_000), "handed out already");
+        assert!(!wheel.expires_by(tick, 9_000), "handed out already");
     }
 
     #[test]
@@ -242,7 +242,7 @@ mod tests {
             wheel.insert(500, Timer::Connection(100));
             let (timer, tick) = wheel.next_due(1_024).unwrap();
             assert_eq!((timer, tick), (Timer::Connection(round), 63));
-            assert!(!wheel.covers(tick, 9_000), "its entry is out of the wheel");
+            assert!(!wheel.expires_by(tick, 9_000), "its entry is out of the wheel");
         }
         let rest = drain_due(&mut wheel, 1_024);
         assert!(!wheel.is_due(1_024));

@@ -6,7 +6,7 @@ use crate::{USER_AGENT_NAME, atomic};
 use http::StatusCode;
 use http::header::USER_AGENT;
 use nacre_transport::outbound::Trust;
-use nacre_transport::outbound::http::{RequestError, read_body, single_use};
+use nacre_transport::outbound::http::{RequestError, read_body, single_use_agent};
 use std::time::Duration;
 
 /// Sends a POST request if there is a form, otherwise a GET request. `timeout` applies to each
@@ -18,7 +18,7 @@ pub async fn request(
     timeout: Duration,
     report: &Report,
 ) -> Result<(StatusCode, Vec<u8>), RequestError> {
-    let client = single_use(trust, timeout, timeout);
+    let client = single_use_agent(trust, timeout, timeout);
     let exchange = move || {
         let response = match form {
             Some(form) => client.post(url).header(USER_AGENT, USER_AGENT_NAME).send_form(form),

@@ -55,7 +55,7 @@ pub fn routes() -> Vec<Route> {
 pub(crate) struct Agent;
 
 impl ResourceType for Agent {
-    type CardContent = CardContent;
+    type Content = CardContent;
     const KIND: &'static str = "agent";
     const PATH: &'static str = "/a2a";
     const NAME_FIELD: &'static str = "agentName";

@@ -8,13 +8,13 @@ use futures_util::future::LocalBoxFuture;
 use nacre_api::http_api::extension::Backend;
 use nacre_auth::credentials::OwnedCredentials;
 use nacre_auth::{Credentials, Scope};
-use nacre_node::audit::{self, Request as AuditRequest, Source};
+use nacre_node::audit::{self, Request as AuditRequest, RequestSource};
 use nacre_node::jobs::Tenant;
 use nacre_node::reactor::payload_calls::{Connection, PayloadCall, PayloadCalls};
 use nacre_runtime::executor;
 use nacre_shards::auth::resource::for_ai;
 use nacre_shards::message::body::{Body, Json};
-use nacre_shards::response::naming::failure_as;
+use nacre_shards::response::naming::failure_with_type;
 use std::cell::Cell;
 use std::net::IpAddr;
 use std::pin::pin;
@@ -130,7 +130,8 @@ async fn handle(backend: Backend, request: Request) -> Result<Json> {
     }
     let audited = (audit::is_enabled() && rpc.action == Action::Write).then(|| {
         let (peer, route_name) = (peer.to_string(), rpc.request.to_owned());
-        let source = Source { api: "grpc", route: route_name, from: peer.clone(), peer, client_ip };
+        let source =
+            RequestSource { api: "grpc", route: route_name, from: peer.clone(), peer, client_ip };
         let audited = AuditRequest::new(source, rpc.is_durable);
         let user = match denial {
             Some(denial) if user.is_empty() => authenticator.denied_user(&credentials, denial),
@@ -162,7 +163,7 @@ async fn handle(backend: Backend, request: Request) -> Result<Json> {
 }
 
 fn error_body(kind: &'static str, error: &Error) -> Body {
-    failure_as(kind, error.status().into(), &error.message)
+    failure_with_type(kind, error.status().into(), &error.message)
 }
 
 #[cfg(test)]

@@ -201,7 +201,7 @@ impl Route {
             Box::pin(self.serve(surface, self.authorized_request(surface, request)))
         });
         Operation::new(handler)
-            .allow_anonymous(self.allows_anonymous)
+            .anonymous(self.allows_anonymous)
             .requires(self.requirement)
             .target(self.resource.map_or(Target::Ai(self.name_field), Target::Named))
             .body_limit(self.body_bytes_max)

@@ -32,7 +32,7 @@ use nacre_shards::key::ConfigName;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::BatchRequest;
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
-use nacre_shards::naming::check::{self, Params, is_longer};
+use nacre_shards::naming::check::{self, Params, is_longer_than};
 use nacre_shards::validate;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -53,7 +53,7 @@ pub struct ChangeSession<'a> {
     pub read_barrier: Option<&'a ReadBarrier>,
     pub plugins: &'a Plugins,
     pub settings: &'a ConfigSettings,
-    pub metrics: &'a metrics::Core,
+    pub metrics: &'a metrics::CoreMetricsHandle,
     pub claims: Option<Rc<Claims>>,
     pub origin: (IpAddr, Protocol),
     pub namespace: &'a str,
@@ -82,7 +82,7 @@ pub fn is_stale(tables: &Tables, change: &Change, item: &ChangeItem) -> bool {
 }
 
 /// The content that a stored batch publishes for a config, decrypted if the server can do so.
-pub fn content<'b>(
+pub fn published_content<'b>(
     batch: &'b [u8],
     name: ConfigName<'_>,
 ) -> Result<Option<(String, Details<'b>)>, CallError> {
@@ -102,7 +102,7 @@ pub fn content<'b>(
 /// Proposes a command on changes, policies or tokens, and returns the revision in its reply.
 pub async fn propose(
     shard_client: &ShardClient,
-    metrics: &metrics::Core,
+    metrics: &metrics::CoreMetricsHandle,
     command: Bytes,
 ) -> Result<u64, CallError> {
     let rejection = match shard_client.call(Call::Propose(command)).await {
@@ -122,7 +122,7 @@ pub async fn propose(
     Err(CallError::new(reason, rejection.code, rejection.text))
 }
 
-fn over_limit_error(metrics: &metrics::Core, text: String) -> CallError {
+fn over_limit_error(metrics: &metrics::CoreMetricsHandle, text: String) -> CallError {
     metrics.inc(Counter::LimitChanges);
     CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, text)
 }
@@ -203,7 +203,7 @@ impl ChangeSession<'_> {
     }
 
     /// The names of the actions that the caller may take now, including `edit`.
-    pub fn actions(&self, change: &Change) -> Vec<&'static str> {
+    pub fn permitted_actions(&self, change: &Change) -> Vec<&'static str> {
         let (changes, actor) = (self.tables.changes(), self.actor());
         let (review, may_write) =
             (changes.review(change), self.is_permitted(Action::Write, change));
@@ -359,7 +359,7 @@ impl ChangeSession<'_> {
         comment: &str,
         batch: &[u8],
     ) -> Result<u64, CallError> {
-        if is_longer(comment, COMMENT_UNITS_MAX) {
+        if is_longer_than(comment, COMMENT_UNITS_MAX) {
             let text = format!("the comment exceeds {COMMENT_UNITS_MAX} characters");
             return Err(CallError::invalid(text));
         }

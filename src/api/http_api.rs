@@ -91,7 +91,7 @@ use nacre_transport::http1::{gzip, header, limits, pause};
 pub use node_info::{NodeInfo, Ports, Switches};
 use operation::{BoxedHandler, Handler, Inline, Operation};
 use request::{PROXY_HEADERS, collect_parameters, decodable_encodings, header_str, source};
-use route::{Label, Route, RouteMatch, Routes};
+use route::{CompatibilityLabel, Route, RouteMatch, Routes};
 use std::io;
 use std::net::TcpListener;
 use std::pin::pin;
@@ -147,7 +147,7 @@ pub struct Api {
     context_path: Rc<str>,
     core_query: CoreQuery,
     /// The metrics block that counts responses, and the clock that times them.
-    metrics: (metrics::Core, Epoch),
+    metrics: (metrics::CoreMetricsHandle, Epoch),
 }
 
 impl Api {
@@ -155,7 +155,7 @@ impl Api {
         info: Arc<NodeInfo>,
         tables: Arc<Tables>,
         (shard_client, authenticator): (ShardClient, Authenticator),
-        metrics: (metrics::Core, Epoch),
+        metrics: (metrics::CoreMetricsHandle, Epoch),
     ) -> Self {
         let routes = Rc::new(Routes::new(rows(), &info.context_path));
         let core_query = CoreQuery::new(shard_client.clone(), info.cores);
@@ -539,14 +539,14 @@ impl Api {
     }
 
     /// Returns a 410 response if the compatibility switch for this label is off.
-    fn gone_response(&self, label: Label, path: &str) -> Option<Reply> {
+    fn gone_response(&self, label: CompatibilityLabel, path: &str) -> Option<Reply> {
         let is_enabled = match label {
-            Label::None => true,
-            Label::Open => self.info.switches.client,
-            Label::Admin => self.info.switches.admin,
-            Label::Console => self.info.switches.console,
+            CompatibilityLabel::None => true,
+            CompatibilityLabel::Open => self.info.switches.client,
+            CompatibilityLabel::Admin => self.info.switches.admin,
+            CompatibilityLabel::Console => self.info.switches.console,
             // Only older Nacos nodes call these routes, and they cannot join a nacre cluster.
-            Label::Inner => false,
+            CompatibilityLabel::Inner => false,
         };
         const MESSAGE: &str = r#"{"code":40000,"message":"Current API will be deprecated, please use API(s) under /v3","data":null}"#;
         (!is_enabled).then(|| response::framework_error(StatusCode::GONE, MESSAGE, path))

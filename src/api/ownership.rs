@@ -52,7 +52,7 @@ async fn clear_owner<E>(
 ) -> Result<Option<CommandReply>, E> {
     for key in ownership::records_owned_by(tables, user) {
         for attempt in 1..=ATTEMPTS_MAX {
-            let Some(command) = ownership::release(tables, &key, user) else { break };
+            let Some(command) = ownership::clear_owner_command(tables, &key, user) else { break };
             let CommandReply::Rejected(rejection) = put(command).await? else { break };
             if rejection.code != Code::ResourceConflict || attempt == ATTEMPTS_MAX {
                 let (name, reason) = (key.name(), &rejection.text);

@@ -35,7 +35,9 @@ use nacre_node::hooks::Plugins;
 use nacre_node::rate_limit::{Point, RateLimits};
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
-use nacre_node::reactor::task_calls::{Call, CallOutput, Client, EncodedMessage, Handler, Reply};
+use nacre_node::reactor::task_calls::{
+    Call, CallOutput, ClientHandle, EncodedMessage, Handler, ReplyHandle,
+};
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::health::{Readiness, State};
 use nacre_node::telemetry::metrics;
@@ -43,7 +45,7 @@ use nacre_proto::request::ELEMENTS_MAX;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::has_more_fields_than;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::RedoWindow;
+use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_runtime::executor::sleep;
 use nacre_runtime::heap;
 use nacre_shards::config::rules::ConfigSettings;
@@ -51,7 +53,7 @@ use nacre_shards::config::table::Tables;
 use nacre_shards::limits::REJECTION_DELAY_MS;
 use nacre_shards::message;
 use nacre_shards::message::result;
-use nacre_transport::grpc::{Kind, Method, Status};
+use nacre_transport::grpc::{CallKind, Method, Status};
 pub use reader::StreamAccess;
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -119,28 +121,28 @@ impl Op {
 }
 
 /// Each method's path, operation and kind (unary or streaming).
-const METHODS: &[(&str, Op, Kind)] = &[
-    ("/nacre.naming.v1.NamingService/RegisterInstance", Op::Register, Kind::Unary),
-    ("/nacre.naming.v1.NamingService/DeregisterInstance", Op::Deregister, Kind::Unary),
-    ("/nacre.naming.v1.NamingService/RenewLease", Op::Renew, Kind::Unary),
-    ("/nacre.naming.v1.NamingService/HoldInstance", Op::Hold, Kind::Bidi),
-    ("/nacre.naming.v1.NamingService/QueryInstances", Op::Query, Kind::Unary),
-    ("/nacre.naming.v1.NamingService/ListServices", Op::List, Kind::Unary),
-    ("/nacre.naming.v1.NamingService/Subscribe", Op::Subscribe, Kind::Bidi),
-    ("/nacre.config.v1.ConfigService/PublishConfig", Op::Publish, Kind::Unary),
-    ("/nacre.config.v1.ConfigService/GetConfig", Op::Get, Kind::Unary),
-    ("/nacre.config.v1.ConfigService/RemoveConfig", Op::Remove, Kind::Unary),
-    ("/nacre.config.v1.ConfigService/BatchWriteConfigs", Op::Batch, Kind::Unary),
-    ("/nacre.config.v1.ConfigService/WatchConfig", Op::Watch, Kind::Bidi),
-    ("/nacre.config.v1.ConfigService/SaveChange", Op::SaveChange, Kind::Unary),
-    ("/nacre.config.v1.ConfigService/GetChange", Op::GetChange, Kind::Unary),
-    ("/nacre.config.v1.ConfigService/ListChanges", Op::ListChanges, Kind::Unary),
-    ("/nacre.config.v1.ConfigService/ActOnChange", Op::ActOnChange, Kind::Unary),
-    ("/nacre.events.v1.EventService/WatchEvents", Op::Events, Kind::Bidi),
-    ("/nacre.lock.v1.LockService/AcquireLock", Op::AcquireLock, Kind::Unary),
-    ("/nacre.lock.v1.LockService/RenewLock", Op::RenewLock, Kind::Unary),
-    ("/nacre.lock.v1.LockService/ReleaseLock", Op::ReleaseLock, Kind::Unary),
-    ("/nacre.lock.v1.LockService/GetLock", Op::GetLock, Kind::Unary),
+const METHODS: &[(&str, Op, CallKind)] = &[
+    ("/nacre.naming.v1.NamingService/RegisterInstance", Op::Register, CallKind::Unary),
+    ("/nacre.naming.v1.NamingService/DeregisterInstance", Op::Deregister, CallKind::Unary),
+    ("/nacre.naming.v1.NamingService/RenewLease", Op::Renew, CallKind::Unary),
+    ("/nacre.naming.v1.NamingService/HoldInstance", Op::Hold, CallKind::Bidi),
+    ("/nacre.naming.v1.NamingService/QueryInstances", Op::Query, CallKind::Unary),
+    ("/nacre.naming.v1.NamingService/ListServices", Op::List, CallKind::Unary),
+    ("/nacre.naming.v1.NamingService/Subscribe", Op::Subscribe, CallKind::Bidi),
+    ("/nacre.config.v1.ConfigService/PublishConfig", Op::Publish, CallKind::Unary),
+    ("/nacre.config.v1.ConfigService/GetConfig", Op::Get, CallKind::Unary),
+    ("/nacre.config.v1.ConfigService/RemoveConfig", Op::Remove, CallKind::Unary),
+    ("/nacre.config.v1.ConfigService/BatchWriteConfigs", Op::Batch, CallKind::Unary),
+    ("/nacre.config.v1.ConfigService/WatchConfig", Op::Watch, CallKind::Bidi),
+    ("/nacre.config.v1.ConfigService/SaveChange", Op::SaveChange, CallKind::Unary),
+    ("/nacre.config.v1.ConfigService/GetChange", Op::GetChange, CallKind::Unary),
+    ("/nacre.config.v1.ConfigService/ListChanges", Op::ListChanges, CallKind::Unary),
+    ("/nacre.config.v1.ConfigService/ActOnChange", Op::ActOnChange, CallKind::Unary),
+    ("/nacre.events.v1.EventService/WatchEvents", Op::Events, CallKind::Bidi),
+    ("/nacre.lock.v1.LockService/AcquireLock", Op::AcquireLock, CallKind::Unary),
+    ("/nacre.lock.v1.LockService/RenewLock", Op::RenewLock, CallKind::Unary),
+    ("/nacre.lock.v1.LockService/ReleaseLock", Op::ReleaseLock, CallKind::Unary),
+    ("/nacre.lock.v1.LockService/GetLock", Op::GetLock, CallKind::Unary),
 ];
 
 pub fn paths() -> impl Iterator<Item = &'static str> {
@@ -159,9 +161,9 @@ pub struct TypedApi {
     pub read_barrier: Option<ReadBarrier>,
     pub lists: ListCache,
     pub feeds: Rc<Feeds>,
-    pub metrics: metrics::Core,
+    pub metrics: metrics::CoreMetricsHandle,
     pub epoch: Epoch,
-    pub redo_window: RedoWindow,
+    pub redo_window: ReregistrationPeriod,
     pub cores: u16,
 }
 
@@ -180,8 +182,8 @@ impl Handler for TypedApi {
         self: Rc<Self>,
         method: Method,
         message: &[u8],
-        reply: Reply,
-    ) -> Option<Reply> {
+        reply: ReplyHandle,
+    ) -> Option<ReplyHandle> {
         let op = METHODS[usize::from(method.id - FIRST_METHOD_ID)].1;
         let is_limited = || op.point().is_some_and(|point| self.limits.has_rule(point));
         let is_inline = matches!(op, Op::Query | Op::Register) && !is_large(message);
@@ -232,7 +234,7 @@ fn serve<M: Into<EncodedMessage>>(
     api: Rc<TypedApi>,
     op: Op,
     call: Call,
-    work: impl AsyncFnOnce(&Caller<'_>, &[u8], &Client) -> Outcome<M>,
+    work: impl AsyncFnOnce(&Caller<'_>, &[u8], &ClientHandle) -> Outcome<M>,
 ) -> impl Future<Output = ()> {
     async move {
         // Close the inbox, because every method takes exactly one request message.
@@ -246,7 +248,7 @@ fn serve<M: Into<EncodedMessage>>(
         if let Err(error) = api.check_lists(op) {
             return call.client.end(to_response::<EncodedMessage>(Err(error)));
         }
-        let is_stream = call.method.kind == Kind::Bidi;
+        let is_stream = call.method.kind == CallKind::Bidi;
         let grant = (is_stream && api.authenticator.is_enabled_for(Scope::Clients))
             .then(Box::<Grant>::default);
         let grant = grant.as_deref();
@@ -296,7 +298,7 @@ async fn handle_unary(
     op: Op,
     caller: &Caller<'_>,
     message: &[u8],
-    client: &Client,
+    client: &ClientHandle,
 ) -> Outcome<EncodedMessage> {
     match op {
         Op::Register => naming::register(caller, message).await,

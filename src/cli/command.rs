@@ -55,7 +55,7 @@ pub struct ServerFlags {
     pub config: Option<PathBuf>,
 
     /// Set any key; overrides environment and file
-    #[arg(short = 'D', value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(short = 'D', value_name = "KEY=VALUE", value_parser = parse_key_value)]
     pub define: Vec<(String, String)>,
 }
 

@@ -84,7 +84,7 @@ pub struct ImportCommand {
           value_parser = clap::value_parser!(u16).range(0..=500))]
     pub history: u16,
     /// A config that has only a beta release, which no API lists; may be repeated
-    #[arg(long, value_name = "NAMESPACE/GROUP/DATA_ID", value_parser = config_name)]
+    #[arg(long, value_name = "NAMESPACE/GROUP/DATA_ID", value_parser = parse_config_name)]
     pub beta: Vec<Name>,
     /// Write nothing if `--conflict overwrite` would delete more items than this
     #[arg(long, value_name = "COUNT", default_value_t = DELETIONS_MAX)]
@@ -207,7 +207,7 @@ fn import(
     let clock = Epoch::now();
     let limits = Limits { connections: usize::from(command.jobs), timeout: IMPORT_TIMEOUT };
     let namespaces =
-        command.namespace.iter().flat_map(|ids| list::words_or_all(ids)).map(str::to_owned);
+        command.namespace.iter().flat_map(|ids| list::words_or_whole_input(ids)).map(str::to_owned);
     let options = ImportOptions {
         policy: command.conflict.into(),
         dry_run: command.dry_run,

@@ -97,7 +97,7 @@ pub fn run(
 
 /// Splits the values of a repeatable flag, each of which may be a list.
 fn split_lists(values: &[String]) -> Vec<String> {
-    values.iter().flat_map(|value| list::words_or_all(value)).map(str::to_owned).collect()
+    values.iter().flat_map(|value| list::words_or_whole_input(value)).map(str::to_owned).collect()
 }
 
 fn create_certificates(directory: &Path, names: &[String]) -> ToolResult {

@@ -10,7 +10,7 @@ use super::records::{ServiceRecords, Target};
 use super::response_writer::{ResponseWriter, Section, TYPE_A, TYPE_AAAA, TYPE_CNAME};
 use super::zone::{NameKind, ServiceLabels};
 use super::zone_answers::{QNAME_OFFSET, write_ip};
-use super::{Dns, Step, Transport};
+use super::{Dns, QueryStep, Transport};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::with_timeout;
 use std::net::IpAddr;
@@ -35,7 +35,7 @@ impl Dns {
         (label, alias): (ServiceLabels, &CnameRecord),
         mut response: ResponseWriter<'_>,
         (transport, has_waited): (Transport, bool),
-    ) -> Step {
+    ) -> QueryStep {
         let at = response.len() + TARGET_OFFSET;
         let mut fits =
             response.record(Section::Answer, QNAME_OFFSET, (TYPE_CNAME, alias.ttl_s), |push| {
@@ -60,7 +60,7 @@ impl Dns {
                 _ => true,
             };
             if is_pending && !has_waited {
-                return Step::Wait(label);
+                return QueryStep::Wait(label);
             }
         }
         if !fits && transport == Transport::Udp {

@@ -14,7 +14,7 @@ use ahash::RandomState;
 use futures_lite::future;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::{Counter, Gauge};
-use nacre_node::telemetry::metrics::Core as Metrics;
+use nacre_node::telemetry::metrics::CoreMetricsHandle as Metrics;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor::{Task, run_blocking, sleep, spawn, with_timeout};
 use nacre_shards::auth::resource::for_service;

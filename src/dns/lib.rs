@@ -26,9 +26,9 @@ use message::{ParseError, RECURSION_DESIRED, Rcode};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::health::Readiness;
-use nacre_node::telemetry::metrics::Core as Metrics;
+use nacre_node::telemetry::metrics::CoreMetricsHandle as Metrics;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::RedoWindow;
+use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_shards::config::table::Tables;
 use nacre_shards::health::policy::Network;
 use response_writer::{CLASS_IN, NOT_AUTHORITATIVE, PROHIBITED, ResponseWriter, TYPE_ANY};
@@ -76,7 +76,7 @@ pub enum Transport {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
+pub enum QueryStep {
     /// The response is written and has this length.
     Respond(usize),
     Ignore,
@@ -90,7 +90,7 @@ pub struct Dns {
     settings: Arc<DnsSettings>,
     cache: Rc<NameCache>,
     epoch: Epoch,
-    redo: RedoWindow,
+    redo: ReregistrationPeriod,
     readiness: Readiness,
     metrics: Metrics,
     /// The random number generator: a secret key and a counter.
@@ -106,7 +106,7 @@ impl Dns {
     pub fn new(
         settings: DnsSettings,
         shard_client: ShardClient,
-        (epoch, redo): (Epoch, RedoWindow),
+        (epoch, redo): (Epoch, ReregistrationPeriod),
         metrics: Metrics,
         tables: Option<Arc<Tables>>,
     ) -> Self {
@@ -166,14 +166,14 @@ impl Dns {
         count <= REFUSED_PER_SECOND_MAX
     }
 
-    /// Responds to a query from the cache. `has_waited` is true on the retry after [`Step::Wait`].
+    /// Responds to a query from the cache. `has_waited` is true after a [`QueryStep::Wait`].
     pub fn respond(
         &self,
         (packet, from): (&[u8], IpAddr),
         transport: Transport,
         has_waited: bool,
         out: &mut [u8],
-    ) -> Step {
+    ) -> QueryStep {
         if !has_waited {
             self.metrics.inc(match transport {
                 Transport::Udp => Counter::DnsDatagrams,
@@ -182,11 +182,11 @@ impl Dns {
         }
         let is_served = self.is_client_allowed(from);
         if !is_served && transport == Transport::Udp && !self.allow_rejection() {
-            return Step::Ignore;
+            return QueryStep::Ignore;
         }
         let query = match message::parse(packet) {
             Ok(query) => query,
-            Err(ParseError::Ignore) => return Step::Ignore,
+            Err(ParseError::Ignore) => return QueryStep::Ignore,
             Err(ParseError::Respond(head, code, edns)) => {
                 return self.complete_response(
                     ResponseWriter::header_only(head, edns, out).with_rcode(code),
@@ -216,7 +216,7 @@ impl Dns {
         let target = self.settings.zone.classify(&query.name);
         if target == NameKind::OutsideZone {
             if has_upstreams && query.header.flags & RECURSION_DESIRED != 0 {
-                return Step::Forward(query.edns.map(|edns| edns.bytes_max_at));
+                return QueryStep::Forward(query.edns.map(|edns| edns.bytes_max_at));
             }
             return self.reject(response, Rcode::Refused, NOT_AUTHORITATIVE);
         }

@@ -3,7 +3,7 @@
 use super::limits::{
     CONNECTIONS_MAX, IO_TIMEOUT, QUERIES_PER_CONNECTION_MAX, QUERY_BYTES_MAX, STREAM_BYTES_MAX,
 };
-use super::{Dns, Step, Transport, forward};
+use super::{Dns, QueryStep, Transport, forward};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::{Pollable, sleep, spawn, with_timeout, yield_now};
 use nacre_runtime::process::open_files;
@@ -93,19 +93,19 @@ async fn serve_connection(dns: &Rc<Dns>, stream: TcpStream, from: IpAddr) -> io:
 async fn respond(dns: &Rc<Dns>, query: &[u8], from: IpAddr, out: &mut [u8]) -> io::Result<usize> {
     let aborted = || io::Error::from(ErrorKind::ConnectionAborted);
     let mut step = dns.respond((query, from), Transport::Tcp, false, out);
-    if let Step::Wait(_) | Step::Forward(_) = step {
+    if let QueryStep::Wait(_) | QueryStep::Forward(_) = step {
         let _waiting = dns.try_defer().ok_or_else(aborted)?;
         match step {
-            Step::Forward(edns_at) => {
+            QueryStep::Forward(edns_at) => {
                 return Ok(forward::resolve(dns, (query, from, edns_at), Transport::Tcp, out).await);
             }
-            Step::Wait(label) => dns.wait_until_cached(&label).await,
+            QueryStep::Wait(label) => dns.wait_until_cached(&label).await,
             _ => {}
         }
         step = dns.respond((query, from), Transport::Tcp, true, out);
     }
     match step {
-        Step::Respond(length) => Ok(length),
+        QueryStep::Respond(length) => Ok(length),
         _ => Err(aborted()),
     }
 }

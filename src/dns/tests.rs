@@ -32,7 +32,7 @@ fn dns_with_client(settings: DnsSettings) -> (Rc<Dns>, ShardClient) {
     let shard_client = ShardClient::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
     let metrics = Metrics::with_config(1, MetricsConfig::default()).core(0);
     let epoch = Epoch::now();
-    let time = (epoch, RedoWindow::new(epoch, Duration::ZERO));
+    let time = (epoch, ReregistrationPeriod::new(epoch, Duration::ZERO));
     let dns = Rc::new(Dns::new(settings, shard_client.clone(), time, metrics, None));
     (dns, shard_client)
 }
@@ -51,10 +51,10 @@ fn encode_query(name: &str, kind: u16) -> Vec<u8> {
 fn respond_udp(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Box<ServiceLabels>>> {
     let mut out = [0; DATAGRAM_BYTES_MAX];
     match dns.respond((query, from.parse().unwrap()), Transport::Udp, false, &mut out) {
-        Step::Respond(length) => Ok(out[..length].to_vec()),
-        Step::Wait(label) => Err(Some(Box::new(label))),
-        Step::Ignore => Err(None),
-        step @ Step::Forward(_) => panic!("{step:?}"),
+        QueryStep::Respond(length) => Ok(out[..length].to_vec()),
+        QueryStep::Wait(label) => Err(Some(Box::new(label))),
+        QueryStep::Ignore => Err(None),
+        step @ QueryStep::Forward(_) => panic!("{step:?}"),
     }
 }
 
@@ -121,7 +121,7 @@ fn only_listed_namespaces_are_served() {
 #[test]
 fn a_node_with_incomplete_lists_responds_with_servfail() {
     let readiness = Readiness::new();
-    readiness.impair(Impairment::IncompleteView, true);
+    readiness.set_impairment(Impairment::IncompleteView, true);
     readiness.set_replacement(message::reset::ServerAddr::from_member("127.0.0.1:8848"));
     let dns = Rc::into_inner(dns_with_client(test_settings()).0).unwrap().with_readiness(readiness);
     let response = respond_udp(&dns, &encode_query("orders.nacos", TYPE_A), "127.0.0.1").unwrap();
@@ -181,7 +181,7 @@ proptest! {
             let mut out = [0; DATAGRAM_BYTES_MAX];
             for transport in [Transport::Udp, Transport::Tcp] {
                 let step = dns.respond((&bytes, LOCALHOST), transport, false, &mut out);
-                if let Step::Respond(length) = step {
+                if let QueryStep::Respond(length) = step {
                     assert!(length >= 12 && length <= out.len());
                 }
             }

@@ -7,7 +7,7 @@ use super::response_writer::{
     TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_NS, TYPE_SOA, TYPE_SRV, compression_pointer,
 };
 use super::zone::{NameKind, ServiceLabels, ServiceQuery, write_address};
-use super::{Dns, Step, Transport};
+use super::{Dns, QueryStep, Transport};
 use nacre_node::telemetry::counter::Counter;
 use std::net::IpAddr;
 use std::ops::ControlFlow::{Break, Continue};
@@ -37,7 +37,11 @@ pub(super) fn write_ip(
 }
 
 impl Dns {
-    pub(super) fn complete_response(&self, response: &mut ResponseWriter<'_>, code: Rcode) -> Step {
+    pub(super) fn complete_response(
+        &self,
+        response: &mut ResponseWriter<'_>,
+        code: Rcode,
+    ) -> QueryStep {
         self.metrics.inc(match code {
             Rcode::NoError => Counter::DnsFound,
             Rcode::NxDomain => Counter::DnsNoName,
@@ -46,7 +50,7 @@ impl Dns {
             Rcode::FormErr | Rcode::BadVersion => Counter::DnsMalformed,
             Rcode::NotImp => Counter::DnsNotImplemented,
         });
-        Step::Respond(response.with_rcode(code).finish())
+        QueryStep::Respond(response.with_rcode(code).finish())
     }
 
     /// A response with only an error code and an extended error.
@@ -55,7 +59,7 @@ impl Dns {
         mut response: ResponseWriter<'_>,
         code: Rcode,
         reason: ExtendedError,
-    ) -> Step {
+    ) -> QueryStep {
         self.complete_response(response.with_extended_error(reason), code)
     }
 
@@ -65,7 +69,7 @@ impl Dns {
         name_kind: NameKind,
         mut response: ResponseWriter<'_>,
         (transport, has_waited): (Transport, bool),
-    ) -> Step {
+    ) -> QueryStep {
         let kind = |kind| [kind, TYPE_ANY].contains(&query.kind);
         match name_kind {
             NameKind::Apex => {
@@ -101,7 +105,7 @@ impl Dns {
                 }
                 let may_be_alias = !service.srv_only && query.kind != TYPE_SRV;
                 let flow = self.cache.with_state(&label, |state| match state {
-                    NameState::Pending if !has_waited => Break(Step::Wait(label)),
+                    NameState::Pending if !has_waited => Break(QueryStep::Wait(label)),
                     NameState::Service(records)
                         if may_be_alias && records.has_only_host_names() =>
                     {
@@ -147,7 +151,7 @@ impl Dns {
         state: &NameState,
         mut response: ResponseWriter<'_>,
         transport: Transport,
-    ) -> Step {
+    ) -> QueryStep {
         match state {
             NameState::Pending | NameState::Failed if self.is_warming_up() => {
                 self.reject(response, Rcode::ServFail, NOT_READY)
@@ -260,14 +264,14 @@ impl Dns {
         mut response: ResponseWriter<'_>,
         transport: Transport,
         ttl_s: u32,
-    ) -> Step {
+    ) -> QueryStep {
         if response.is_empty() && !(transport == Transport::Udp && response.is_truncated()) {
             self.write_soa(query, &mut response, Section::Authority, ttl_s);
         }
         self.complete_response(&mut response, Rcode::NoError)
     }
 
-    fn respond_nxdomain(&self, query: &Query<'_>, mut response: ResponseWriter<'_>) -> Step {
+    fn respond_nxdomain(&self, query: &Query<'_>, mut response: ResponseWriter<'_>) -> QueryStep {
         self.write_soa(query, &mut response, Section::Authority, NEGATIVE_TTL_S);
         self.complete_response(&mut response, Rcode::NxDomain)
     }

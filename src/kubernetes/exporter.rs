@@ -21,13 +21,13 @@ use super::shard_calls::{ShardCalls, Stopped};
 use super::watch_event::WatchEvent;
 use nacre_proto::client::{Instance, ServiceInfo};
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::RedoWindow;
+use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_runtime::panic::isolate;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::call::{Call, MustExist, Name};
+use nacre_shards::message::call::{Call, ExistenceCheck, Name};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter, ServiceRow};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::view::Filter;
@@ -50,7 +50,7 @@ pub struct Exporter {
     pub cores: u16,
     pub shards: ShardCalls,
     pub epoch: Epoch,
-    pub redo: RedoWindow,
+    pub redo: ReregistrationPeriod,
     pub term: Arc<LeaderTerm>,
     pub counts: Arc<SyncCounters>,
     pub scopes: Vec<Scope>,
@@ -268,7 +268,7 @@ impl Exporter {
         let [namespace, group, service] =
             [key.namespace(), key.group(), key.service()].map(str::to_owned);
         let name = Name { namespace, group, service };
-        let (clusters, needs) = (String::new(), MustExist::OwnOrEmpty);
+        let (clusters, needs) = (String::new(), ExistenceCheck::OwnOrEmpty);
         let call = Call::List { name, clusters, healthy_only: true, needs, poller: None };
         let view = match self.shards.call(call)? {
             CallResult::Instances { view, .. } => view,

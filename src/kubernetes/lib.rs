@@ -54,7 +54,7 @@ use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::members::Members;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::RedoWindow;
+use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_runtime::executor;
 use nacre_shards::config::table::Tables;
 use shard_calls::CallReceiver;
@@ -98,7 +98,7 @@ pub struct SyncContext {
     pub has_scopes: bool,
     pub cores: u16,
     pub epoch: Epoch,
-    pub redo: RedoWindow,
+    pub redo: ReregistrationPeriod,
     pub counts: Arc<SyncCounters>,
 }
 

@@ -2,13 +2,13 @@
 
 use super::namespaces::NamespaceMap;
 use super::objects::{Metadata, Port, Service, Slice};
-use nacre_shards::naming::host::KUBERNETES_MARKS;
+use nacre_shards::naming::host::KUBERNETES_METADATA_KEYS;
 use std::collections::BTreeMap;
 
 /// The metadata keys that name an imported instance's source Service: one for imports selected by
 /// the settings, and one for imports selected by `ServiceDiscovery` resources.
-pub const SETTINGS_MARK: &str = KUBERNETES_MARKS[0];
-pub const DISCOVERY_MARK: &str = KUBERNETES_MARKS[1];
+pub const SETTINGS_MARK: &str = KUBERNETES_METADATA_KEYS[0];
+pub const DISCOVERY_MARK: &str = KUBERNETES_METADATA_KEYS[1];
 
 /// The metadata entry that marks imported instances. The importer touches only marked instances.
 #[derive(Debug, Clone, Copy)]

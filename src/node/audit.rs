@@ -75,7 +75,7 @@ pub fn is_enabled() -> bool {
 }
 
 #[derive(Debug, Default)]
-pub struct Source {
+pub struct RequestSource {
     pub api: &'static str,
     /// The HTTP method and route, or the request type.
     pub route: String,
@@ -88,7 +88,7 @@ pub struct Source {
 
 #[derive(Debug)]
 pub struct Request {
-    source: Source,
+    source: RequestSource,
     user: RefCell<String>,
     params: RefCell<String>,
     change: RefCell<Change>,
@@ -103,7 +103,7 @@ pub struct Request {
 impl Request {
     /// Creates a request. If `is_durable`, it is recorded even if it submits no command. Otherwise,
     /// as for ephemeral registrations, it is recorded only if it submits a command or is denied.
-    pub fn new(source: Source, is_durable: bool) -> Rc<Self> {
+    pub fn new(source: RequestSource, is_durable: bool) -> Rc<Self> {
         Rc::new(Self {
             source,
             user: RefCell::default(),
@@ -117,14 +117,14 @@ impl Request {
     }
 
     /// A login, which may create its user. Logs no parameters: a mistyped name may be a password.
-    pub fn from_login(source: Source) -> Rc<Self> {
+    pub fn from_login(source: RequestSource) -> Rc<Self> {
         let request = Self::new(source, false);
         request.is_login.set(true);
         request
     }
 
     pub fn from_component(api: &'static str) -> Rc<Self> {
-        Self::new(Source { api, route: api.to_owned(), ..Source::default() }, false)
+        Self::new(RequestSource { api, route: api.to_owned(), ..RequestSource::default() }, false)
     }
 
     /// Records a transition of a config change. Returns the request for the writes that it made.
@@ -173,7 +173,7 @@ impl Request {
     }
 
     fn record(&self, change: &Change, outcome: &Outcome<'_>) {
-        let Source { api, route, peer, from, client_ip } = &self.source;
+        let RequestSource { api, route, peer, from, client_ip } = &self.source;
         tracing::info!(
             target: "nacre::audit",
             user = self.user.borrow().as_str(),

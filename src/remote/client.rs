@@ -82,7 +82,8 @@ impl Client {
         let context_path = options.context_path.as_deref().or(get(variable::CONTEXT_PATH));
         let ca_file = options.ca_file.as_deref().or(get(variable::CA_FILE).map(Path::new));
         let parse = |address| parse_endpoint(address, context_path, ca_file.is_some());
-        let endpoints = list::words_or_all(addresses).map(parse).collect::<Result<Vec<_>, _>>();
+        let endpoints =
+            list::words_or_whole_input(addresses).map(parse).collect::<Result<Vec<_>, _>>();
         let endpoints = endpoints
             .map_err(|reason| Error::Input(format!("invalid server address: {reason}")))?;
         let is_tls = |endpoint: &Endpoint| endpoint.scheme == "https";

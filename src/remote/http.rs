@@ -168,7 +168,7 @@ impl HttpClient {
         clock: Epoch,
     ) -> Self {
         let Limits { connections, timeout } = limits;
-        let config = http::config(trust)
+        let config = http::base_config(trust)
             .proxy(Proxy::try_from_env())
             .timeout_connect(Some(CONNECT_TIMEOUT))
             .timeout_global(Some(timeout))

@@ -14,5 +14,5 @@ mod capacity;
 mod mailbox;
 mod wake;
 
-pub use mailbox::{ChannelSizes, MeshMessage, Port, ports};
+pub use mailbox::{ChannelSizes, MeshMessage, Port, create_ports};
 pub use wake::CoreWaker;

@@ -40,12 +40,12 @@ pub struct EarlierRuns {
 impl Epoch {
     /// Reads both clocks. Call it once per process.
     pub fn now() -> Self {
-        Self::after(EarlierRuns::default())
+        Self::after_earlier_runs(EarlierRuns::default())
     }
 
     /// Like [`Epoch::now`], but never reuses the revisions of this node's earlier runs.
     #[allow(clippy::disallowed_methods)] // Only this module reads clocks.
-    pub fn after(before: EarlierRuns) -> Self {
+    pub fn after_earlier_runs(before: EarlierRuns) -> Self {
         let (start, wall_ms) = read_both_clocks();
         let time = EpochState {
             unix_time: UnixTime::new(wall_ms, before.unix_ms),

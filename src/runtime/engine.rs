@@ -30,7 +30,7 @@ mod uring;
 
 pub use counters::Counters;
 pub use error::EngineError;
-pub use listen::check_free;
+pub use listen::check_address_unused;
 pub use pacer::AcceptRate;
 pub use sends::{Closing, Sends};
 pub use sys::event_fd;

@@ -30,7 +30,7 @@ pub use connect::{connect, with_timeout};
 pub use deadline::{resolve, resolve_blocking};
 pub use descriptors::{EventFlags, Listener, Pollable, WatchGuard, watch};
 pub use fallback::{FALLBACK_DELAY, connect_any};
-pub use slices::{cooperate, for_each};
+pub use slices::{for_each, yield_if_slice_ended};
 pub use task_local::with_task_local;
 pub use threads::{Thread, spawn_thread, spawn_thread_on};
 pub use timers::{Sleep, sleep};

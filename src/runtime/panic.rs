@@ -45,7 +45,7 @@ pub fn abort_unless_isolated() {
     }));
 }
 
-pub fn recovered() -> u64 {
+pub fn recovered_count() -> u64 {
     RECOVERED.load(Relaxed)
 }
 

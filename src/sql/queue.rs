@@ -123,7 +123,10 @@ mod tests {
         assert!(queue.pop(at(1)).is_none());
         assert_eq!(queue.ready_at(at(1)), Some(at(2)));
         let again = queue.pop(at(2)).unwrap();
-        assert_eq!(queue.defer(again, at(4), timeout).iter().map(job_ticket).collect::<Vec<_>>(), [1]);
+        assert_eq!(
+            queue.defer(again, at(4), timeout).iter().map(job_ticket).collect::<Vec<_>>(),
+            [1]
+        );
         assert_eq!(job_ticket(&queue.pop(at(4)).unwrap().job), 2);
         assert_eq!(queue.ready_at(at(4)), None);
     }

@@ -352,7 +352,7 @@ impl TableWatcher {
         self.tail.seen.extend(history);
         for row in &rows {
             match small_row_key(row) {
-                Some(key) if *row == row.deleted() => _ = self.small_table_rows.remove(&key),
+                Some(key) if *row == row.as_deleted() => _ = self.small_table_rows.remove(&key),
                 Some(key) => _ = self.small_table_rows.insert(key, row.clone()),
                 None => {}
             }
@@ -416,7 +416,7 @@ impl TableWatcher {
         let mut changed: Vec<_> =
             current.iter().filter(is_new).map(|(_, row)| row.clone()).collect();
         let removed = self.small_table_rows.iter().filter(|(key, _)| !current.contains_key(*key));
-        changed.extend(removed.map(|(_, row)| row.deleted()));
+        changed.extend(removed.map(|(_, row)| row.as_deleted()));
         self.small_table_rows = current;
         sink(changed);
         Ok(())

@@ -64,7 +64,7 @@ pub fn save(list: &str, data: &Path) -> io::Result<()> {
 
 fn fetch(server: &AddressServer) -> Result<String, FetchError> {
     let request =
-        http::single_use(None, TIMEOUT, TIMEOUT).get(Endpoint::parse(&server.url())?.url());
+        http::single_use_agent(None, TIMEOUT, TIMEOUT).get(Endpoint::parse(&server.url())?.url());
     let explain = |error| RequestError::new(error, TIMEOUT, TIMEOUT);
     let response = request.header("accept", "text/plain").header("connection", "close").call();
     let response = response.map_err(explain).map_err(FetchError::Request)?;

@@ -108,7 +108,7 @@ impl MetricSource for BudgetMetrics {
             heap::rejections(),
             self.budget.rejections(BudgetRejection::InstanceQuota),
             self.budget.rejections(BudgetRejection::StorageQuota),
-            panic::recovered(),
+            panic::recovered_count(),
         ];
         self.counters.iter().zip(values).for_each(|(counter, value)| counter.raise_to(value));
         self.counters.iter().collect()

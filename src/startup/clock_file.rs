@@ -133,7 +133,7 @@ pub fn start(data: &Path) -> ClockThread {
         );
         None
     });
-    let epoch = Epoch::after(
+    let epoch = Epoch::after_earlier_runs(
         record.map(|saved| saved.bounds_of_earlier_runs(&Uptime::now())).unwrap_or_default(),
     );
     let mut clock_sync = ClockSync::new(epoch);

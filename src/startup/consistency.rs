@@ -25,7 +25,7 @@ impl HaltSignal {
     pub async fn watch(self, replica: Rc<ReplicaHandle>, stop: Stop) {
         loop {
             sleep(HALT_POLL_INTERVAL).await;
-            if let Some(error) = replica.group().and_then(|group| group.unsupported()) {
+            if let Some(error) = replica.group().and_then(|group| group.unsupported_data_error()) {
                 self.set(error.to_string());
                 return stop.request(Phase::Drain);
             }
@@ -48,7 +48,7 @@ impl HaltSignal {
 pub fn start(
     replica: &Rc<ReplicaHandle>,
     settings: &Settings,
-    (readiness, members, metrics): (Readiness, Members, metrics::Core),
+    (readiness, members, metrics): (Readiness, Members, metrics::CoreMetricsHandle),
 ) -> Result<(), FatalError> {
     let Some(group) = replica.group() else { return Ok(()) };
     group.set_max_version(settings.consistency.max_version);

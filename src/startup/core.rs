@@ -17,8 +17,8 @@ use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::reactor::task_calls::TaskCalls;
 use nacre_node::reactor::turn::Reactor;
 use nacre_node::telemetry::health::Readiness;
-use nacre_node::telemetry::metrics::Core as CoreMetrics;
-use nacre_runtime::channels::{ChannelSizes, CoreWaker, Port, ports};
+use nacre_node::telemetry::metrics::CoreMetricsHandle as CoreMetrics;
+use nacre_runtime::channels::{ChannelSizes, CoreWaker, Port, create_ports};
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::engine::{Config, Engine, EngineError};
 use nacre_runtime::process::stop::Stop;
@@ -56,7 +56,7 @@ pub fn create_channels(cores: usize) -> io::Result<Vec<ChannelPort>> {
     let core_wakers = (0..cores)
         .map(|_| Ok(Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?))))
         .collect::<io::Result<Vec<_>>>()?;
-    Ok(ports(&core_wakers, sizes))
+    Ok(create_ports(&core_wakers, sizes))
 }
 
 pub struct CoreParts {

@@ -151,7 +151,7 @@ fn enable_encryption(dir: &Path, key_store: &DataKeyStore) -> io::Result<()> {
 fn encrypt_file(data: &Path, name: &str, cipher: &SmallFileCipher) -> io::Result<()> {
     let path = data.join(name);
     let text = match fs::read(&path) {
-        Ok(text) if cipher.must_seal(&text) => text,
+        Ok(text) if cipher.needs_encryption(&text) => text,
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => return Ok(()),
     };

@@ -24,7 +24,7 @@ use nacre_storage::at_rest::SmallFileCipher;
 use nacre_storage::raft::files::sealed::files;
 use nacre_storage::raft::group::InitMode;
 use nacre_storage::raft::marker::Marker;
-use nacre_storage::raft::{self, Directory, Disk, StoreError};
+use nacre_storage::raft::{self, Directory, StorageThreads, StoreError};
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ const KEY_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The threads of a node's stores.
 pub struct Stores {
-    disk: Disk,
+    disk: StorageThreads,
     database: Option<nacre_sql::DatabaseChannels>,
     pub cipher: SmallFileCipher,
 }
@@ -76,7 +76,7 @@ pub fn check_restore(settings: &Settings) -> Result<(), FatalError> {
 pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
     let dir = settings.data.join(raft::DIR);
     raft::files::ballast::adjust(&dir)?;
-    let disk = Disk::start(files(Directory::new(&dir)?, key.key_store()))?;
+    let disk = StorageThreads::start(files(Directory::new(&dir)?, key.key_store()))?;
     let database_ref =
         settings.database.as_ref().and_then(|database_ref| database_ref.targets.first());
     database_marker::write(&settings.data, database_ref.map(ToString::to_string).as_deref())?;
@@ -144,7 +144,7 @@ pub async fn open(
     });
     let Some(has_restored) = loaded.await.transpose()? else { return Ok(()) };
     if database.is_some() {
-        group.with(|replica| check_database_compatibility(replica))?;
+        group.with_machine(|replica| check_database_compatibility(replica))?;
     }
     ensure_signing_key(replica, policy).await;
     if let (Some(database), Some(config)) = (database, &settings.database)
@@ -199,7 +199,9 @@ async fn try_store_key(replica: &ReplicaHandle, policy: &Policy) -> bool {
     if let Some(group) = replica.group() {
         let key = policy.keys.key_to_propose();
         // The first key that any node stores wins. `is_available` detects a rejected write.
-        let _ = group.put(Command::Identity(IdentityChange::OfferKey { key: &key }).encode()).await;
+        let _ = group
+            .propose_and_wait(Command::Identity(IdentityChange::OfferKey { key: &key }).encode())
+            .await;
     }
     is_available()
 }
@@ -232,7 +234,9 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
             replica.state().history().oldest_ms().is_some_and(|oldest_ms| oldest_ms < before_ms)
         };
         let command = Command::SweepHistory { before_ms }.encode();
-        while group.try_with(is_old) == Some(true) && group.put(command.clone()).await.is_ok() {
+        while group.try_with_machine(is_old) == Some(true)
+            && group.propose_and_wait(command.clone()).await.is_ok()
+        {
             tracing::debug!(
                 target: "nacre::boot::durable",
                 max_rows = SWEEP_ROWS_MAX,
@@ -243,17 +247,17 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
 }
 
 /// On the leader, deletes the oldest history while its index exceeds its share of the memory limit.
-pub async fn limit_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::Core) {
+pub async fn limit_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::CoreMetricsHandle) {
     while durable.database().is_none() {
         executor::sleep(INDEX_CHECK_INTERVAL).await;
         let Some(group) = durable.group() else { continue };
         let limit = durable.tables.budget().history_limit();
-        let excess = |replica: &mut Replica| replica.state().history().excess_before_ms(limit);
+        let excess = |replica: &mut Replica| replica.state().history().sweep_cutoff_ms(limit);
         let is_leader = |status: raft::Status| status.leader == Some(status.node);
         let mut sweeps = 0;
-        while let Some(before_ms) = group.try_with(excess).flatten()
+        while let Some(before_ms) = group.try_with_machine(excess).flatten()
             && is_leader(group.status())
-            && group.put(Command::SweepHistory { before_ms }.encode()).await.is_ok()
+            && group.propose_and_wait(Command::SweepHistory { before_ms }.encode()).await.is_ok()
         {
             sweeps += 1;
         }

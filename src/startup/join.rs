@@ -16,7 +16,7 @@ use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::{Phase, Stop};
 use nacre_shards::distro::peers::InstanceSync;
 use nacre_shards::limits::TAKE_OVER_MS;
-use nacre_storage::raft::group::{InitMode, JoinError, JoinStatus, fresh_identity};
+use nacre_storage::raft::group::{InitMode, JoinError, JoinStatus, generate_identity};
 use nacre_storage::raft::marker::Marker;
 use nacre_storage::raft::runtime::spawn;
 use nacre_storage::raft::store::redb_file::Identity;
@@ -104,13 +104,13 @@ pub async fn discover_cluster(node: &Node, dir: &Path) -> io::Result<InitMode> {
         }
         match candidate.decide() {
             Decision::Join { cluster } => {
-                return Ok(InitMode::Joining(Identity { cluster, ..fresh_identity()? }));
+                return Ok(InitMode::Joining(Identity { cluster, ..generate_identity()? }));
             }
             Decision::Bootstrap { is_unanimous } => {
                 let since = *nominated_since.get_or_insert_with(now);
                 if is_unanimous || now() >= since + BOOTSTRAP_DELAY {
                     tracing::info!(target: "nacre::start", "bootstrapping a new cluster");
-                    return Ok(InitMode::Forming(fresh_identity()?));
+                    return Ok(InitMode::Forming(generate_identity()?));
                 }
                 progress.wait("waiting for the remaining listed nodes").await;
             }

@@ -7,7 +7,7 @@ use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::RedoWindow;
+use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_shards::config::table::Tables;
 use std::io;
 use std::rc::Rc;
@@ -22,7 +22,7 @@ impl Kubernetes {
     pub fn start(
         settings: &Settings,
         tables: &Arc<Tables>,
-        redo: &RedoWindow,
+        redo: &ReregistrationPeriod,
         epoch: Epoch,
     ) -> io::Result<Self> {
         let Some(config) = &settings.kubernetes else { return Ok(Self(None)) };
@@ -61,7 +61,12 @@ impl Kubernetes {
 /// No-op stubs. Without the `kubernetes` feature, the settings reject the sync.
 #[cfg(not(feature = "kubernetes"))]
 impl Kubernetes {
-    pub fn start(_: &Settings, _: &Arc<Tables>, _: &RedoWindow, _: Epoch) -> io::Result<Self> {
+    pub fn start(
+        _: &Settings,
+        _: &Arc<Tables>,
+        _: &ReregistrationPeriod,
+        _: Epoch,
+    ) -> io::Result<Self> {
         Ok(Self())
     }
 

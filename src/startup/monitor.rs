@@ -162,16 +162,16 @@ impl Monitor {
         // A follower with a hung disk still applies some entries from memory, late and in bursts.
         let is_stalled = cluster.status.disk_stall >= LAG_MAX
             && (assessment.has_quorum || readiness.has(Impairment::Behind));
-        readiness.impair(Impairment::Behind, self.lag.is_behind() || is_stalled);
+        readiness.set_impairment(Impairment::Behind, self.lag.is_behind() || is_stalled);
         readiness.set_isolated(assessment.visibility == Visibility::Isolated);
-        readiness.impair(Impairment::Forked, cluster.status.is_forked);
+        readiness.set_impairment(Impairment::Forked, cluster.status.is_forked);
         if let Some(is_superseded) = cluster.is_superseded() {
-            readiness.impair(Impairment::Foreign, is_superseded);
+            readiness.set_impairment(Impairment::Foreign, is_superseded);
         }
         let mode = self.node.shared.tables.modules().local();
         let complete = assessment.replacements.iter().filter_map(|node| cluster.peer(*node));
         let complete = least_loaded(complete, mode);
-        readiness.impair(Impairment::IncompleteView, complete.is_some());
+        readiness.set_impairment(Impairment::IncompleteView, complete.is_some());
         // Persistent instances and overrides are replicated state. A ready member has no
         // impairment, so at least one node always keeps serving lists.
         let ready = cluster.peers().filter(|hello| readiness.has_stale_store() && hello.is_ready());

@@ -29,7 +29,7 @@ use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::{self, ConfiguredLimits, Metrics};
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::RedoWindow;
+use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_runtime::executor;
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::memory;
@@ -68,7 +68,8 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let ((stop, ports), tls) = (create_channels(count)?, tls_ports(&settings)?);
     let tables = Arc::new(new_tables(&settings));
     let time = clock_file::start(&settings.data);
-    let (redo, limits) = (RedoWindow::new(time.epoch, REDO_WINDOW), Arc::<RateLimits>::default());
+    let redo = ReregistrationPeriod::new(time.epoch, REDO_WINDOW);
+    let limits = Arc::<RateLimits>::default();
     let key = data_key::open(&settings, &signals)?;
     let (webhook, mut kubernetes) =
         start_integrations(&settings, &tables, (&redo, time.epoch), &key)?;
@@ -111,9 +112,8 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         let resources = CoreResources { core, port, disk, socket, console, peers, kubernetes };
         spawn_core(resources, &shared, stop.running(), started.clone())
     });
-    let threads: Result<Vec<_>, _> = threads.collect();
-    let threads =
-        threads.map_err(|error| startup_error("failed to start a core's thread", &error))?;
+    let spawn_error = |error: io::Error| startup_error("failed to start a core's thread", &error);
+    let threads = threads.collect::<Result<Vec<_>, _>>().map_err(spawn_error)?;
     drop(started);
     let (up, start_error) = wait_for_cores(&starts, &signals, &stop);
     if up == count && stop.phase() == Phase::Running {
@@ -123,8 +123,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     } else {
         stop.request(Phase::Now);
     }
-    let reason =
-        stop.watch(&signals).map_err(|error| startup_error("failed to read signals", &error))?;
+    let reason = stop.watch(&signals).map_err(|it| startup_error("failed to read signals", &it))?;
     let ended = join_cores(threads);
     webhook.stop();
     socket::close(&settings.data);
@@ -176,7 +175,7 @@ fn startup_error(what: &str, error: &dyn std::fmt::Display) -> FatalError {
 fn start_integrations(
     settings: &Settings,
     tables: &Arc<Tables>,
-    (redo, epoch): (&RedoWindow, Epoch),
+    (redo, epoch): (&ReregistrationPeriod, Epoch),
     key: &DataKey,
 ) -> Result<(Webhook, Kubernetes), FatalError> {
     let failed = |error: io::Error| {

@@ -55,7 +55,7 @@ pub struct SavedInstances {
     cipher: SmallFileCipher,
     shard_client: ShardClient,
     map: CoreMap,
-    metrics: metrics::Core,
+    metrics: metrics::CoreMetricsHandle,
 }
 
 impl SavedInstances {
@@ -64,7 +64,7 @@ impl SavedInstances {
         data: &Path,
         cipher: SmallFileCipher,
         shard_client: &ShardClient,
-        metrics: metrics::Core,
+        metrics: metrics::CoreMetricsHandle,
         cores: u16,
     ) -> Self {
         let shard_client = shard_client.clone();

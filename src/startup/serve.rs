@@ -25,7 +25,7 @@ use nacre_node::reactor::turn::{Reactor, StartupSender};
 use nacre_node::telemetry::counter::{Counter, Gauge};
 use nacre_node::telemetry::health::State;
 use nacre_node::telemetry::history;
-use nacre_node::telemetry::metrics::Core;
+use nacre_node::telemetry::metrics::CoreMetricsHandle;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor;
 use nacre_runtime::process::failure::{FatalError, exit};
@@ -66,14 +66,13 @@ pub(super) async fn serve(
     started: StartupSender,
 ) -> io::Result<()> {
     let CoreResources { core, port, disk, socket, console, peers, kubernetes } = resources;
-    let (mut reactor_state, listeners, dns_sockets) =
-        match create_reactor_and_listeners(core, port, &shared) {
-            Ok(opened) => opened,
-            Err(error) => {
-                let _ = started.send(Err(FatalError::new(exit::FAILED, error.clone())));
-                return Err(io::Error::other(error));
-            }
-        };
+    let (mut reactor_state, listeners, dns_sockets) = match open_core_io(core, port, &shared) {
+        Ok(opened) => opened,
+        Err(error) => {
+            let _ = started.send(Err(FatalError::new(exit::FAILED, error.clone())));
+            return Err(io::Error::other(error));
+        }
+    };
     let (core_waker, state) = (reactor_state.core_waker(), &reactor_state.core_state);
     let (shard_client, authenticator) = (state.shard_client.clone(), state.authenticator.clone());
     let metrics = (shared.metrics.core(core), shared.epoch);
@@ -395,7 +394,7 @@ async fn open_store(
 
 /// Creates the core's reactor, opens its gRPC ports, and returns its HTTP listeners. Waits at both
 /// barriers even after an error, because the other cores wait for it there.
-fn create_reactor_and_listeners(
+fn open_core_io(
     core: usize,
     port: ChannelPort,
     shared: &NodeContext,
@@ -462,7 +461,7 @@ async fn wait_for_forced_stop(stop: &Stop) {
     }
 }
 
-async fn update_gauges(server: &Server, api: &Api, metrics: &Core) {
+async fn update_gauges(server: &Server, api: &Api, metrics: &CoreMetricsHandle) {
     loop {
         executor::sleep(GAUGE_INTERVAL).await;
         let counters = server.counters();

@@ -11,7 +11,7 @@ use nacre_node::telemetry::health::{Readiness, State};
 use nacre_node::telemetry::metrics::Metrics;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::RedoWindow;
+use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::table::Tables;
 use nacre_transport::tls;
@@ -27,7 +27,7 @@ pub(super) struct NodeContext {
     pub info: Arc<NodeInfo>,
     pub node: Arc<Node>,
     pub epoch: Epoch,
-    pub redo: RedoWindow,
+    pub redo: ReregistrationPeriod,
     pub http_tls: Option<Arc<tls::Port>>,
     pub barrier: Arc<StartupBarrier>,
     pub tables: Arc<Tables>,

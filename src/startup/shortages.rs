@@ -2,7 +2,7 @@
 
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::members::Members;
-use nacre_node::telemetry::metrics::Core;
+use nacre_node::telemetry::metrics::CoreMetricsHandle;
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::open_files;
 use nacre_transport::upload;
@@ -18,7 +18,7 @@ const MESSAGE: &str = "the limit of open files is reached and new client connect
                        raise it (ulimit -n, or LimitNOFILE in systemd)";
 
 /// Updates the open-files alert and the rejection counters. Runs on one core until that core stops.
-pub async fn monitor(metrics: Core, members: Members) {
+pub async fn monitor(metrics: CoreMetricsHandle, members: Members) {
     let (mut rejections, mut reached_at) = (0, None);
     loop {
         sleep(UPDATE_INTERVAL).await;

@@ -21,7 +21,7 @@ impl fmt::Display for StoreFormats {
 /// Returns the text that `--version` prints after the command's name. `-V` prints only the version.
 pub fn long_version() -> &'static str {
     static LONG_VERSION: LazyLock<String> = LazyLock::new(|| {
-        format!("{}\nbuild: {BUILD}\nstore: {Formats}", env!("CARGO_PKG_VERSION"))
+        format!("{}\nbuild: {BUILD}\nstore: {StoreFormats}", env!("CARGO_PKG_VERSION"))
     });
     &LONG_VERSION
 }

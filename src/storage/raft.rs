@@ -34,7 +34,7 @@ pub use error::StoreError;
 pub use files::{Directory, Files};
 pub use group::{Group, ProposeError, Role, Settings, State, Status};
 pub use machine::{Machine, MachineError};
-pub use store::Disk;
+pub use store::StorageThreads;
 
 #[cfg(test)]
 mod tests;

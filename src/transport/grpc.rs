@@ -18,4 +18,4 @@ pub use message::Message;
 pub use status::Status;
 
 pub use crate::http2::{Closed, Reason};
-pub use call::{Kind, Method};
+pub use call::{CallKind, Method};

@@ -20,4 +20,4 @@ pub use core::Core;
 pub use counters::Counters;
 pub use error::{Closed, ErrorCode, Reason};
 pub use limits::Limits;
-pub use stream::End;
+pub use stream::ResponseEnd;

@@ -1,6 +1,6 @@
-//! How a node that is isolated from the quorum treats its streams.
+//! Handling of xDS streams while this node is isolated from the quorum.
 //!
-//! It ends them with backoff, so that their clients try the other nodes. A client that arrives with
+//! Streams are ended with backoff, so that clients try the other nodes. A client that arrives with
 //! resources may have newer ones than this node, and keeps each until its service changes here.
 
 use super::Xds;

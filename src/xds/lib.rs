@@ -38,15 +38,15 @@ use limits::PERMISSION_CHECK_INTERVAL;
 use nacre_api::typed_api::{RpcError, StreamAccess};
 use nacre_auth::Authenticator;
 use nacre_node::reactor::shard_client::ShardClient;
-use nacre_node::reactor::task_calls::{Call, CallOutput, Client, Handler, Inbox};
+use nacre_node::reactor::task_calls::{Call, CallOutput, ClientHandle, Handler, Inbox};
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::RedoWindow;
+use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_runtime::executor::sleep;
 use nacre_shards::config::table::Tables;
-use nacre_transport::grpc::{Kind, Method, Status};
+use nacre_transport::grpc::{CallKind, Method, Status};
 use names::ResourceNames;
 use rule_cache::RuleCache;
 use service_names::ServiceCatalog;
@@ -124,8 +124,8 @@ pub struct XdsParams<'a> {
     pub cores: u16,
     /// The domain suffix of all host names.
     pub domain: &'a str,
-    pub metrics: metrics::Core,
-    pub redo: RedoWindow,
+    pub metrics: metrics::CoreMetricsHandle,
+    pub redo: ReregistrationPeriod,
     pub readiness: Readiness,
     pub epoch: Epoch,
 }
@@ -139,12 +139,12 @@ pub struct Xds {
     names: ResourceNames,
     authenticator: Authenticator,
     anonymous: AnonymousAccess,
-    metrics: metrics::Core,
-    redo: RedoWindow,
+    metrics: metrics::CoreMetricsHandle,
+    redo: ReregistrationPeriod,
     readiness: Readiness,
     epoch: Epoch,
     streams: Cell<u64>,
-    /// How often the streams were redirected. A stream ends when this changes.
+    /// Number of redirects so far. A stream ends when this changes.
     redirects: Cell<u64>,
     was_isolated: Cell<bool>,
 }
@@ -154,7 +154,7 @@ type Outcome<T> = Result<T, RpcError>;
 impl Handler for Xds {
     fn method(&self, path: &[u8]) -> Option<Method> {
         let at = METHODS.iter().position(|(it, ..)| it.as_bytes() == path)?;
-        Some(Method { id: FIRST_METHOD_ID + at as u8, kind: Kind::Bidi })
+        Some(Method { id: FIRST_METHOD_ID + at as u8, kind: CallKind::Bidi })
     }
 
     fn handle(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
@@ -259,7 +259,7 @@ enum Event {
 impl Session {
     /// Serves the client until it half-closes. Outstanding requests still get their responses:
     /// tools such as grpcurl send all requests and half-close immediately.
-    async fn serve(&mut self, inbox: &mut Inbox, client: &Client) -> Outcome<()> {
+    async fn serve(&mut self, inbox: &mut Inbox, client: &ClientHandle) -> Outcome<()> {
         let mut inbox = Some(inbox);
         loop {
             self.check_node()?;
@@ -277,7 +277,8 @@ impl Session {
                 Event::Request(None) => inbox = None,
                 Event::Changed(changes) => self.on_changes(&changes)?,
                 Event::Recheck => {
-                    let has_waited = self.is_withholding.get() && self.withholding_left().is_zero();
+                    let has_waited =
+                        self.is_withholding.get() && self.withhold_time_left().is_zero();
                     if self.access.recheck()? || has_waited {
                         self.is_withholding.set(false);
                         self.watches.iter_mut().for_each(watch::Watch::mark_all_dirty);
@@ -296,7 +297,7 @@ impl Session {
             }
         };
         let changed = async { Event::Changed(poll_fn(|cx| self.signal.poll(cx)).await) };
-        let withheld = self.is_withholding.get().then(|| self.withholding_left());
+        let withheld = self.is_withholding.get().then(|| self.withhold_time_left());
         let permissions = self.access.is_restricted().then_some(PERMISSION_CHECK_INTERVAL);
         let due = async {
             match withheld.into_iter().chain(permissions).min() {

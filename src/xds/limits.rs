@@ -20,7 +20,7 @@ pub const RESPONSE_BYTES: usize = 1 << 20;
 pub const SCAN_TIME_DIVISOR: u32 = 50;
 
 /// Number of service list changes retained. A stream that missed more rereads the whole list.
-pub const CHANGES_KEPT: usize = 4_096;
+pub const LIST_CHANGES_MAX: usize = 4_096;
 
 /// Delay before retrying a call that an overloaded shard rejected.
 pub const RETRY_DELAY: Duration = Duration::from_millis(100);

@@ -1,6 +1,6 @@
 //! The names of all services, rescanned on change while any wildcard subscription exists.
 
-use super::limits::{CHANGES_KEPT, RETRY_DELAY, SCAN_TIME_DIVISOR};
+use super::limits::{LIST_CHANGES_MAX, RETRY_DELAY, SCAN_TIME_DIVISOR};
 use super::list_changes::ListChanges;
 use super::names::ResourceNames;
 use super::service_entry;
@@ -82,7 +82,7 @@ impl ServiceList {
         }
         self.latest += changes.len() as u64;
         self.changes.extend(changes);
-        let excess = self.changes.len().saturating_sub(CHANGES_KEPT);
+        let excess = self.changes.len().saturating_sub(LIST_CHANGES_MAX);
         self.changes.drain(..excess);
         (self.names, self.is_loaded) = (scanned, true);
         is_new
@@ -195,8 +195,8 @@ mod tests {
         };
         assert_eq!(changes(seen), Some(vec![true, true, false]));
         assert_eq!(changes(list.latest()), Some(vec![]));
-        assert!(list.update(names(0..2 * CHANGES_KEPT)));
+        assert!(list.update(names(0..2 * LIST_CHANGES_MAX)));
         assert!(list.changes_since(seen).is_none(), "too many: all names are read");
-        assert!(list.changes.len() <= CHANGES_KEPT);
+        assert!(list.changes.len() <= LIST_CHANGES_MAX);
     }
 }

@@ -181,13 +181,13 @@ impl Session {
         })
     }
 
-    fn is_using(&self, service: &WatchedService) -> bool {
+    fn uses_service(&self, service: &WatchedService) -> bool {
         self.uses.contains_key(&service.id) || self.route_uses.contains_key(&service.id)
     }
 
     /// Subscribes to changes of the service. Call it before the first use is recorded.
     fn subscribe(&self, service: &WatchedService) {
-        if !self.is_using(service) {
+        if !self.uses_service(service) {
             service.subscribe(&self.signal);
         }
     }
@@ -216,7 +216,7 @@ impl Session {
 
     /// Unsubscribes from changes of the service if no entry uses it any more.
     fn unsubscribe(&self, service: &WatchedService) {
-        if !self.is_using(service) {
+        if !self.uses_service(service) {
             service.unsubscribe(&self.signal);
         }
     }
@@ -245,7 +245,7 @@ impl Session {
     }
 
     /// How much longer to withhold responses that would remove a reconnecting client's resources.
-    pub fn withholding_left(&self) -> Duration {
+    pub fn withhold_time_left(&self) -> Duration {
         let grace = self.grace_end.map(|end| end.saturating_duration_since(now()));
         self.xds.redo.remaining().max(grace.unwrap_or_default())
     }
@@ -464,14 +464,14 @@ impl Session {
         }
         let may_name_clusters = watch.kind == Kind::Cluster && watch.is_wildcard;
         let must_wait =
-            self.xds.is_warming_up() || (may_name_clusters && !self.withholding_left().is_zero());
-        let differs = watch.initial_sum.is_some_and(|sum| sum != watch.version_sum);
+            self.xds.is_warming_up() || (may_name_clusters && !self.withhold_time_left().is_zero());
+        let differs = watch.initial_version_sum.is_some_and(|sum| sum != watch.version_sum);
         if differs && (must_wait || self.keeps_resource_set(watch)) {
             // The client has a resource that this node lacks so far, or names differently.
             self.is_withholding.update(|is_withholding| is_withholding || must_wait);
             return None;
         }
-        watch.initial_sum = None;
+        watch.initial_version_sum = None;
         (watch.must_respond, watch.removed) = (false, Vec::new());
         let resources = watch.entries.values().filter_map(|entry| entry.sent.clone()).collect();
         Some(self.encode(watch, resources, Vec::new()))

@@ -120,7 +120,7 @@ pub struct Watch {
     /// The versions that the client has from an earlier stream, by name.
     pub initial_versions: HashMap<Rc<str>, Version, ahash::RandomState>,
     /// The combined version that the client has from an earlier stream.
-    pub initial_sum: Option<Version>,
+    pub initial_version_sum: Option<Version>,
     /// The nonce of the latest response.
     pub nonce: String,
     /// The sum of the versions of all resources that the client has.
@@ -134,14 +134,14 @@ impl Watch {
 
     /// Whether the client reconnected with resources from an earlier stream.
     pub fn is_resumed(&self) -> bool {
-        self.initial_sum.is_some() || !self.initial_versions.is_empty()
+        self.initial_version_sum.is_some() || !self.initial_versions.is_empty()
     }
 
-    /// Marks the entries that the client has from an earlier stream. Call it after the first request.
+    /// Marks the entries that the client has from an earlier stream. Follows the first request.
     pub fn mark_resumed_entries(&mut self) {
         for (name, entry) in &mut self.entries {
             entry.is_resumed =
-                self.initial_sum.is_some() || self.initial_versions.contains_key(name);
+                self.initial_version_sum.is_some() || self.initial_versions.contains_key(name);
         }
     }
 

@@ -98,7 +98,8 @@ impl Session {
         if is_new {
             watch.must_respond = watch.kind.needs_full_state();
             let version = Some(request.version_info).filter(|version| !version.is_empty());
-            watch.initial_sum = version.map(|text| Version::parse(&text).unwrap_or_default());
+            watch.initial_version_sum =
+                version.map(|text| Version::parse(&text).unwrap_or_default());
         } else if !request.response_nonce.is_empty() && request.response_nonce != watch.nonce {
             // Stale nonce: the request predates the latest response, so the client will resend it.
             return Ok(());

@@ -18,7 +18,7 @@ fn every_route_requires_its_permission() {
     assert!(rows.len() > 150, "{}", rows.len());
     for row in rows {
         let name_field = if let Target::Ai(field) = row.target { field } else { "" };
-        let method = if row.verb == Verb::Any { "POST" } else { row.verb.allowed() };
+        let method = if row.verb == Verb::Any { "POST" } else { row.verb.allowed_methods() };
         let method = method.trim_end_matches(", HEAD");
         let is_denied = |http: &Http| {
             let fields = [("namespaceId", "matrix"), (name_field, "name")];

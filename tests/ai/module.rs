@@ -110,14 +110,14 @@ fn path_row(row: &Route) -> String {
         (_, Target::Ai(field)) => format!("{action}, `{field}`"),
         _ => panic!("{row:?}"),
     };
-    let methods = row.verb.allowed().replace("GET, HEAD", "GET");
+    let methods = row.verb.allowed_methods().replace("GET, HEAD", "GET");
     format!("| {methods} | `{}` | {requires} |\n", row.path)
 }
 
 #[test]
 fn paths_doc_is_up_to_date() {
     let mut rows = nacre_ai::rows();
-    rows.sort_by_key(|row| (row.path, row.verb.allowed()));
+    rows.sort_by_key(|row| (row.path, row.verb.allowed_methods()));
     for pair in rows.windows(2) {
         assert_ne!((pair[0].path, pair[0].verb), (pair[1].path, pair[1].verb), "defined twice");
     }

@@ -85,7 +85,7 @@ fn downgrade_is_possible_only_until_the_version_rises() {
         nacre_testkit::skip::skipped("NACRE_OLD_BIN is not set; see tests/cluster/upgrade");
         return;
     };
-    let mut nodes = Nodes::start_as(old.clone().into(), 3);
+    let mut nodes = Nodes::start_with_binary(old.clone().into(), 3);
     let old_version = await_supported_version(&nodes);
     let restart = |node: &mut Server, binary| {
         node.kill();

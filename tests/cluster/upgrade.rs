@@ -37,7 +37,7 @@ fn an_older_version_is_replaced_node_by_node() {
         ));
         return;
     };
-    let mut nodes = Nodes::start_as(old.into(), 3);
+    let mut nodes = Nodes::start_with_binary(old.into(), 3);
     let addresses: Vec<NodeAddresses> =
         nodes.nodes.iter().map(NodeAddresses::from_server).collect();
     let mut clients = Clients::start_providers(addresses.clone());

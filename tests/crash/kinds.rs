@@ -13,7 +13,7 @@ use nacre_shards::durable::version;
 use nacre_storage::raft::from_backup::{self, RestoreMeta};
 use nacre_storage::raft::messages::{Request, Response};
 use nacre_storage::raft::types::{SnapshotMeta, StoredMembership, Vote, log_id};
-use nacre_storage::raft::{Directory, Disk, Group, Settings};
+use nacre_storage::raft::{Directory, Group, Settings, StorageThreads};
 use std::fs;
 use std::path::Path;
 use std::rc::Rc;
@@ -37,7 +37,7 @@ impl Node {
     async fn open(path: &Path) -> Self {
         let replica =
             ReplicaHandle::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
-        let disk = Disk::start(directory(path)).unwrap();
+        let disk = StorageThreads::start(directory(path)).unwrap();
         let settings = Settings { reserve_bytes: 0, ..Settings::default() };
         let group = Group::open(disk, settings, replica.state_machine()).await.unwrap();
         group.set_max_version(version::SUPPORTED);
@@ -46,7 +46,7 @@ impl Node {
     }
 
     fn dump(&self) -> Dump {
-        self.group.with(|replica| (replica.state().dump(), replica.state().revision()))
+        self.group.with_machine(|replica| (replica.state().dump(), replica.state().revision()))
     }
 
     async fn put_examples(&self, kind: &Descriptor) -> Vec<CommandReply> {

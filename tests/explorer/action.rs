@@ -46,7 +46,7 @@ pub enum Victim {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Names the operation that the next actions belong to.
+    /// Marks the start of a named operation.
     Begin(&'static str),
 
     // Operator actions.

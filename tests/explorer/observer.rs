@@ -222,7 +222,7 @@ impl Observer {
             let problem = format!("lists the dead HTTP providers {dead:?} as healthy");
             self.report(Invariant::DeadProviders, view.member, &problem);
         }
-        let beating = view.list(Service::Beating);
+        let beating = view.list(Service::Heartbeating);
         if beating.len() < self.nodes.len() {
             let problem = format!("lists only {beating:?} of the live HTTP providers as healthy");
             self.report(Invariant::LiveProviders, view.member, &problem);

@@ -86,7 +86,7 @@ fn continuation_flood_closes_the_connection() {
 fn header_bomb_closes_the_connection() {
     let mut wire = TestConnection::new();
     let mut bomb = header_block(&head_fields("/unary"));
-    hpack::encode::indexed_literal(&mut bomb, b"x", &[b'a'; 4_000]);
+    hpack::encode::write_indexed_literal(&mut bomb, b"x", &[b'a'; 4_000]);
     bomb.extend([0xbe; 200]);
     let error = wire.try_send(frame(HEADERS, END_HEADERS, 1, &bomb)).unwrap_err();
     assert_eq!(error.reason, Reason::HeaderBomb);
@@ -98,7 +98,7 @@ fn header_bomb_of_long_names_is_not_expanded() {
     // Send 4,000 three-byte fields, each of which refers to a 4,000-byte name in the HPACK table.
     let mut wire = TestConnection::new();
     let mut bomb = Vec::new();
-    hpack::encode::indexed_literal(&mut bomb, &[b'a'; 4_000], b"");
+    hpack::encode::write_indexed_literal(&mut bomb, &[b'a'; 4_000], b"");
     for _ in 0..4_000 {
         bomb.extend([0x0f, 0x2f, 0x00]);
     }
@@ -257,7 +257,7 @@ fn interned_header_limit_rejects_only_new_strings() {
     let indexed = |fields: &[(&str, &str)]| {
         let mut block = Vec::new();
         for (name, value) in fields {
-            hpack::encode::indexed_literal(&mut block, name.as_bytes(), value.as_bytes());
+            hpack::encode::write_indexed_literal(&mut block, name.as_bytes(), value.as_bytes());
         }
         block
     };

@@ -2,7 +2,7 @@
 //!
 //! Each target runs for NACRE_FUZZ_SECONDS (default 2). NACRE_FUZZ_SEED replays a printed seed.
 
-use nacre_transport::grpc::{Codec, Connection, Kind, Limits, Message};
+use nacre_transport::grpc::{CallKind, Codec, Connection, Limits, Message};
 use nacre_transport::http2::hpack::decode::DecodeBuffers;
 use nacre_transport::http2::hpack::{self, Atoms, Head, Table, huffman};
 
@@ -72,7 +72,7 @@ fn random_frame(random: &mut SeededRng, open: &mut u32) -> Vec<u8> {
         16 => frame(PRIORITY, 0, stream, &[0, 0, 0, 1, 9]),
         17 => {
             let mut block = Vec::new();
-            hpack::encode::indexed_literal(&mut block, b"x-a", &random_bytes(random, 50));
+            hpack::encode::write_indexed_literal(&mut block, b"x-a", &random_bytes(random, 50));
             let fields = super::support::header_block(&head_fields("/unary"));
             *open += 2;
             let first = frame(HEADERS, 0, *open, &fields);
@@ -108,11 +108,13 @@ fn feed_chunks(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Opti
     for (stream, method, text) in std::mem::take(&mut service.messages) {
         let (codec, out) = (&mut codec, &mut out);
         match (method.kind, random.below(4)) {
-            (Kind::Unary, 0..=2) => {
+            (CallKind::Unary, 0..=2) => {
                 connection.reply(stream, Message::from_slice(&text), codec, out)
             }
-            (Kind::Bidi, 0..=1) => connection.push(stream, Message::from_slice(&text), codec, out),
-            (Kind::Bidi, 2) => connection.finish(stream, codec, out),
+            (CallKind::Bidi, 0..=1) => {
+                connection.push(stream, Message::from_slice(&text), codec, out)
+            }
+            (CallKind::Bidi, 2) => connection.finish(stream, codec, out),
             _ => connection.fail(stream, nacre_transport::grpc::Status::Aborted, "x", codec, out),
         };
     }
@@ -197,7 +199,7 @@ fn random_header_blocks_stay_within_limits() {
             let mut block = random_bytes(random, 100);
             if random.below(2) == 0 {
                 let value = random_bytes(random, 100);
-                hpack::encode::indexed_literal(&mut block, b"name", &value);
+                hpack::encode::write_indexed_literal(&mut block, b"name", &value);
             }
             head.clear(500);
             let result = hpack::decode(&block, &mut table, &mut atoms, &mut strings, &mut head);

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use h2::client;
 use http::{HeaderName, HeaderValue, Request};
-use nacre_transport::grpc::{Codec, Connection, Kind, Message};
-use nacre_transport::http2::hpack::{Block, encode};
+use nacre_transport::grpc::{CallKind, Codec, Connection, Message};
+use nacre_transport::http2::hpack::{HeaderBlock, encode};
 use nacre_transport::http2::{self, Event};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
@@ -65,12 +65,12 @@ async fn serve_headers(mut io: DuplexStream, responses: Vec<Fields>) -> Vec<Fiel
             let fields =
                 core.head.fields(&core.atoms).map(|(name, value)| (text(name), text(value)));
             let mut block = Vec::new();
-            encode::status(&mut block, "200");
+            encode::write_status(&mut block, "200");
             for (name, value) in &responses[seen.len()] {
-                encode::literal(&mut block, name.as_bytes(), value.as_bytes());
+                encode::write_literal(&mut block, name.as_bytes(), value.as_bytes());
             }
             seen.push(fields.collect());
-            connection.respond(stream, Block::Plain(&block), &mut core, &mut out);
+            connection.respond(stream, HeaderBlock::Plain(&block), &mut core, &mut out);
         }
     }
     connection.release(&mut core).for_each(drop);
@@ -152,8 +152,8 @@ async fn serve_echo(mut io: DuplexStream) {
             let shared = Bytes::from(message);
             let message = Message { shared: Some(&shared), ..Message::default() };
             match method.kind {
-                Kind::Unary => connection.reply(stream, message, &mut codec, &mut out),
-                Kind::Bidi => connection.push(stream, message, &mut codec, &mut out),
+                CallKind::Unary => connection.reply(stream, message, &mut codec, &mut out),
+                CallKind::Bidi => connection.push(stream, message, &mut codec, &mut out),
             };
         }
         while connection.pending_bytes() > 0 {

@@ -1,7 +1,7 @@
 //! Memory of an idle connection.
 
 use super::support::{END_HEADERS, HEADERS, RecordingService, final_data_frame, frame};
-use nacre_transport::grpc::{Codec, Connection, Kind, Message};
+use nacre_transport::grpc::{CallKind, Codec, Connection, Message};
 use nacre_transport::http2::hpack::encode;
 
 /// Maximum memory of an idle connection with an open stream: the struct and its heap. A Java
@@ -24,8 +24,8 @@ fn replay(capture: &str, codec: &mut Codec) -> Connection {
         for (stream, method, message) in service.messages.drain(..) {
             let message = Message::from_slice(&message);
             match method.kind {
-                Kind::Unary => connection.reply(stream, message, codec, &mut out),
-                Kind::Bidi => connection.push(stream, message, codec, &mut out),
+                CallKind::Unary => connection.reply(stream, message, codec, &mut out),
+                CallKind::Bidi => connection.push(stream, message, codec, &mut out),
             };
         }
         out.clear();
@@ -66,7 +66,7 @@ fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
     for number in 0..500u32 {
         let mut block = super::support::header_block(&super::support::head_fields("/unary"));
         let timeout = format!("{}u", 29_994_383 - number);
-        encode::indexed_literal(&mut block, b"grpc-timeout", timeout.as_bytes());
+        encode::write_indexed_literal(&mut block, b"grpc-timeout", timeout.as_bytes());
         let stream = 2 * number + 1;
         wire.send(frame(HEADERS, END_HEADERS, stream, &block));
         wire.send(final_data_frame(stream, b"x"));

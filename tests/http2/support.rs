@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use nacre_transport::grpc::{
-    Closed, Codec, Connection, Kind, Limits, Message, Method, PlainPath, Progress, Service,
+    CallKind, Closed, Codec, Connection, Limits, Message, Method, PlainPath, Progress, Service,
 };
 use nacre_transport::http2::hpack::decode::DecodeBuffers;
 use nacre_transport::http2::hpack::{self, Atoms, Head, Table};
@@ -98,9 +98,9 @@ pub struct RecordingService {
 impl Service for RecordingService {
     fn route(&mut self, path: &[u8]) -> Option<Method> {
         match path {
-            b"/unary" | b"/Request/request" => Some(Method { id: 1, kind: Kind::Unary }),
+            b"/unary" | b"/Request/request" => Some(Method { id: 1, kind: CallKind::Unary }),
             b"/bidi" | b"/BiRequestStream/requestBiStream" => {
-                Some(Method { id: 2, kind: Kind::Bidi })
+                Some(Method { id: 2, kind: CallKind::Bidi })
             }
             _ => None,
         }

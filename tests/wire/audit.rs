@@ -5,7 +5,7 @@ use crate::wire::config_files::{ADMIN, create_namespace, import, publish_ok};
 use crate::wire::support::*;
 use crate::wire::tool::{data_dir, run_tool_with, tool};
 use nacre_api::http_api::consul;
-use nacre_api::http_api::route::{Action, Label, Route};
+use nacre_api::http_api::route::{Action, CompatibilityLabel, Route};
 use nacre_client::Profile;
 use nacre_client::raw::{RawPeer, header_block_with};
 use nacre_proto::standard::Message;
@@ -85,7 +85,7 @@ fn is_write(row: &Route, method: &str) -> bool {
     let is_read = matches!(row.access, Some((Action::Read, _)));
     let is_open = OPEN.iter().any(|end| row.path.ends_with(end));
     let is_reload = row.path.to_lowercase().contains("reload");
-    (method != "GET" || is_reload) && !is_read && !is_open && row.label != Label::Inner
+    (method != "GET" || is_reload) && !is_read && !is_open && row.label != CompatibilityLabel::Inner
 }
 
 const QUERY: &str = "namespaceId=dev&tenant=dev&group=G&groupName=G&dataId=d&content=hidden\

@@ -5,7 +5,7 @@
 
 use crate::wire::auth::{AuthServer, grpc};
 use crate::wire::support::*;
-use nacre_api::http_api::route::{Action, Label, Route};
+use nacre_api::http_api::route::{Action, CompatibilityLabel, Route};
 use nacre_api::http_api::rows;
 use nacre_client::Profile;
 use nacre_proto::request::Kind;
@@ -103,7 +103,7 @@ fn every_grpc_request_checks_its_permission() {
     let clients = ["naming", "config"]
         .map(|module| (module, client_as(&auth.server, Profile::module(module))));
     let mut checked = 0;
-    for kind in Kind::ALL.into_iter().filter(|kind| kind.has_request()) {
+    for kind in Kind::ALL.into_iter().filter(|kind| kind.has_handler()) {
         let Some((module, body, writes)) = grpc_case(kind) else { continue };
         let name = kind.name();
         let (_, client) = clients.iter().find(|entry| entry.0 == module).expect("a module");
@@ -258,7 +258,7 @@ fn every_http_route_checks_its_permission() {
                 };
                 let target = format!("{}?{QUERY}{more}", row.path_with("/nacos"));
                 let response = http.request_with(method, &target, lines, b"");
-                if row.label == Label::Inner {
+                if row.label == CompatibilityLabel::Inner {
                     assert_eq!(response.status, 410, "{method} {target}: only nodes ask that");
                     continue;
                 }

@@ -3,7 +3,7 @@
 use crate::wire::support::*;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use nacre_api::http_api::route::{Label, Route};
+use nacre_api::http_api::route::{CompatibilityLabel, Route};
 use nacre_api::http_api::rows;
 use nacre_testkit::http::Response;
 use nacre_testkit::http::raw::RawConnection;
@@ -110,7 +110,7 @@ pub fn send_bad_bodies(server: &Server) -> Vec<String> {
     let mut accepted = Vec::new();
     let mut http = RawConnection::connect(server);
     let (bodies, frames) = (malformed_bodies(), badly_framed_bodies());
-    for row in routes_with_ai().iter().filter(|row| row.label != Label::Inner) {
+    for row in routes_with_ai().iter().filter(|row| row.label != CompatibilityLabel::Inner) {
         for method in methods(row.verb) {
             let target = format!("{}?{VALID_PARAMS}", row.path_with("/nacos"));
             for (kind, body) in &bodies {

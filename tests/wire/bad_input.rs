@@ -7,7 +7,7 @@
 use crate::wire::bad_heads::{RawRequest, send_bad_bodies};
 use crate::wire::support::*;
 use nacre_api::http_api::operation::Handler;
-use nacre_api::http_api::route::{Label, Route, Verb, Version};
+use nacre_api::http_api::route::{CompatibilityLabel, Route, Verb, Version};
 use nacre_api::http_api::rows;
 use nacre_client::{Client, instance};
 use nacre_testkit::http::raw::RawConnection;
@@ -403,7 +403,7 @@ fn find_problem(row: &Route, method: &str, input: BadInput, response: &Response)
     let is_off = (is_unsupported || row.path.contains("/ai/")) && response.status == 501;
     let is_rejected = (400..500).contains(&response.status) || is_off;
     let is_ok = match is_rejected {
-        true if row.label == Label::Inner => response.status == 410,
+        true if row.label == CompatibilityLabel::Inner => response.status == 410,
         true => has_reason(response),
         false => {
             response.status == 200 && is_valid_for(row, method, input)

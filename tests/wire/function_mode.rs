@@ -81,7 +81,7 @@ fn grpc_has_no_handlers_for_the_disabled_module() {
     for (mode, disabled) in [("naming", Module::Config), ("config", Module::Naming)] {
         let server = start(mode);
         let client = client_as(&server, Profile::module(mode));
-        for kind in Kind::ALL.into_iter().filter(|kind| kind.has_request()) {
+        for kind in Kind::ALL.into_iter().filter(|kind| kind.has_handler()) {
             let (_, _, code, text) = outcome(&call(&client, kind.name(), &json!({})));
             assert_eq!(code == 302, kind.module() == disabled, "{}: {text}", kind.name());
         }

@@ -45,7 +45,7 @@ fn unresponsive_client_is_removed_with_its_instances() {
     let server = short_idle_server();
     let (dead, watcher) = (client(&server), client(&server));
     let service = service("dead");
-    dead.set_answer_detection(false);
+    dead.set_responds_to_detection(false);
     watcher.subscribe(&service, "").unwrap();
     let last = Instant::now();
     dead.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
@@ -67,7 +67,7 @@ fn requests_keep_a_client_alive_but_server_checks_do_not() {
     let service = service("activity");
     let started_at = Instant::now();
     let (calls, checks) = (client(&server), client(&server));
-    checks.set_answer_detection(false);
+    checks.set_responds_to_detection(false);
     checks.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let watcher = client(&server);
     let (mut last_call, mut pauses) = (started_at, 0);

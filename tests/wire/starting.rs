@@ -4,7 +4,7 @@
 use crate::wire::support::*;
 use nacre_client::envelope;
 use nacre_client::{Client, ClientError, Profile};
-use nacre_node::grpc_api::unary::{self, AuthGate, Unary};
+use nacre_node::grpc_api::unary::{self, AuthGate, UnaryOutcome};
 use nacre_proto::link::ConnectionSetupRequest;
 use nacre_shards::auth::Denial;
 use nacre_shards::key::{ConnKey, Core, CoreMap, Home};
@@ -44,7 +44,7 @@ fn early_response(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
     envelope::encode(kind, "", &[], b"{}", &mut bytes);
     match unary::translate(conn(0), 1, shard.is_started(), shard.function_mode(), DENY_ALL, &bytes)
     {
-        (_, Unary::Response(body)) => {
+        (_, UnaryOutcome::Response(body)) => {
             let Json::Owned(json) = &body.json else { panic!("an owned body: {body:?}") };
             Some((body.kind, String::from_utf8(json.clone()).unwrap()))
         }

@@ -3,20 +3,20 @@
 
 use ahash::RandomState;
 use nacre_bench::gauge::Gauge;
-use nacre_dns::{Dns, DnsSettings, Step, Transport, Zone};
+use nacre_dns::{Dns, DnsSettings, QueryStep, Transport, Zone};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::metrics::{Metrics, MetricsConfig};
 use nacre_proto::naming::Instance;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::clock::redo::RedoWindow;
+use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_runtime::engine::event_fd;
 use nacre_runtime::executor;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::host::{Host, IdGenerator};
-use nacre_shards::naming::view::{Frame, View};
+use nacre_shards::naming::view::{View, ViewParams};
 use nacre_shards::time::Now;
 use std::hint::black_box;
 use std::net::{IpAddr, Ipv4Addr};
@@ -51,7 +51,7 @@ fn build_view(key: &ServiceKey) -> Arc<View> {
         })
         .collect();
     let hasher = &RandomState::new();
-    let frame = Frame { service: key, revision: 1, cache_ms: 10_000, metadata: None, hasher };
+    let frame = ViewParams { service: key, revision: 1, cache_ms: 10_000, metadata: None, hasher };
     Arc::new(View::build(&frame, hosts.iter()))
 }
 
@@ -69,13 +69,13 @@ pub fn measure(gauge: &mut Gauge) {
     let shard = ShardClient::new(Arc::new(CoreWaker::new(event_fd().expect("a descriptor"))));
     let metrics = Metrics::with_config(1, MetricsConfig::default()).core(0);
     let epoch = Epoch::now();
-    let time = (epoch, RedoWindow::new(epoch, Duration::ZERO));
+    let time = (epoch, ReregistrationPeriod::new(epoch, Duration::ZERO));
     let dns = Rc::new(Dns::new(settings, shard.clone(), time, metrics, None));
     let mut out = [0; 1_232];
     let mut respond = || dns.respond((black_box(QUERY), LOCAL_IP), Transport::Udp, false, &mut out);
     let measured = executor::run(async {
         let key = ServiceKey::new("public", "DEFAULT_GROUP", "orders").expect("a valid name");
-        while !matches!(respond(), Step::Respond(_)) {
+        while !matches!(respond(), QueryStep::Respond(_)) {
             while let Some((ticket, call)) = shard.take_call() {
                 let services = vec![key.clone()];
                 match call {

@@ -1,7 +1,9 @@
 //! Parsing the HTTP/2 frame headers of a call: HEADERS and DATA, with a WINDOW_UPDATE in between.
 
 use nacre_bench::gauge::Gauge;
-use nacre_transport::http2::frame::{END_HEADERS, END_STREAM, Frame, HEAD_BYTES, Kind, write_head};
+use nacre_transport::http2::frame::{
+    END_HEADERS, END_STREAM, Frame, FrameKind, HEAD_BYTES, write_head,
+};
 use std::hint::black_box;
 
 /// Budget for parsing three frame headers, each of which takes a few memory loads.
@@ -9,9 +11,11 @@ const BUDGET_NS: u64 = 20;
 
 pub fn measure(gauge: &mut Gauge) {
     let mut wire = Vec::new();
-    for (bytes, kind, flags) in
-        [(8, Kind::Headers, END_HEADERS), (4, Kind::WindowUpdate, 0), (71, Kind::Data, END_STREAM)]
-    {
+    for (bytes, kind, flags) in [
+        (8, FrameKind::Headers, END_HEADERS),
+        (4, FrameKind::WindowUpdate, 0),
+        (71, FrameKind::Data, END_STREAM),
+    ] {
         write_head(&mut wire, bytes, kind, flags, 7);
         wire.resize(wire.len() + bytes, 0);
     }

@@ -20,7 +20,7 @@ pub fn measure(gauge: &mut Gauge) {
     let metrics = Metrics::new(1, &[]);
     let core = metrics.core(0);
     gauge.measure("histogram: server's metrics", METRICS_NS, 10_000, |at| {
-        core.request(Kind::HealthCheck, 0, black_box(at as u64 & 0xfff));
+        core.record_request(Kind::HealthCheck, 0, black_box(at as u64 & 0xfff));
     });
     let mut histogram =
         Histogram::<u64>::new_with_bounds(1, LATENCY_NS_MAX, SIGNIFICANT_DIGITS).expect("bounds");

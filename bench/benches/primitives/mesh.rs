@@ -3,7 +3,7 @@
 //! sleeping core (40 to 50 µs) is not included.
 
 use nacre_bench::gauge::Gauge;
-use nacre_runtime::channels::{ChannelSizes, CoreWaker, ports};
+use nacre_runtime::channels::{ChannelSizes, CoreWaker, create_ports};
 use nacre_runtime::engine::event_fd;
 use nacre_shards::key::Core;
 use std::hint::black_box;
@@ -21,7 +21,8 @@ type CoreRequest = [u64; 12];
 pub fn measure(gauge: &mut Gauge) {
     let core_waker = || Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
     let sizes = ChannelSizes { requests_max: 1_024, replies_max: 1_024 };
-    let mut endpoints = ports::<CoreRequest, CoreRequest>(&[core_waker(), core_waker()], sizes);
+    let mut endpoints =
+        create_ports::<CoreRequest, CoreRequest>(&[core_waker(), core_waker()], sizes);
     let mut remote = endpoints.pop().expect("two cores");
     let mut local = endpoints.pop().expect("two cores");
     gauge.measure("mesh: there and back", ROUND_TRIP_NS, 10_000, |at| {

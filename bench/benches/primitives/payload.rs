@@ -43,7 +43,7 @@ pub fn measure(gauge: &mut Gauge) {
         let bytes = payload(kind, body);
         gauge.measure(name, budget_ns, 10_000, |_| {
             let view = PayloadView::decode(black_box(&bytes)).expect("a payload");
-            let request = Request::parse(Kind::of(view.kind), view.body);
+            let request = Request::parse(Kind::from_type_name(view.kind), view.body);
             black_box(request.expect("a request"));
         });
     }

@@ -12,7 +12,7 @@ use nacre_node::reactor::parker::Parker;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::engine::{
-    CloseCause, Config, Engine, Handler, Sends, Socket, check_free, event_fd,
+    CloseCause, Config, Engine, Handler, Sends, Socket, check_address_unused, event_fd,
 };
 use nacre_runtime::process::cores::spawn_core;
 use std::net::SocketAddr;
@@ -66,7 +66,7 @@ impl Handler for Echo {
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (config, cores) = parse_arguments()?;
-    check_free(config.address)?;
+    check_address_unused(config.address)?;
     let epoch = Epoch::now();
     let stop = Arc::new(AtomicBool::new(false));
     let responses = Arc::new(AtomicU64::new(0));

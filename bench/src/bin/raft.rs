@@ -11,7 +11,7 @@ use hdrhistogram::Histogram;
 use nacre_runtime::executor;
 use nacre_shards::durable::{Record, Table};
 use nacre_storage::raft::MachineError;
-use nacre_storage::raft::{Directory, Disk, Group, Machine, Settings};
+use nacre_storage::raft::{Directory, Group, Machine, Settings, StorageThreads};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -130,7 +130,7 @@ async fn measure_throughput(group: &Group<MockMachine>, seconds: u64) {
             while now() < until {
                 let number = next.replace(next.get() + 1);
                 let sent = now();
-                group.put(command(number)).await.expect("a healthy disk");
+                group.propose_and_wait(command(number)).await.expect("a healthy disk");
                 let micros = sent.elapsed().as_micros() as u64;
                 latencies.borrow_mut().record(micros).expect("in range");
             }
@@ -172,14 +172,14 @@ async fn measure_latency(group: &Group<MockMachine>, seconds: u64) -> Histogram<
     while now() < until {
         number += 1;
         let sent = now();
-        group.put(command(number)).await.expect("a healthy disk");
+        group.propose_and_wait(command(number)).await.expect("a healthy disk");
         took.record(sent.elapsed().as_micros() as u64).expect("in range");
     }
     took
 }
 
-fn start_disk(dir: &Path) -> Disk {
-    Disk::start(Arc::new(Directory::new(dir).expect("a folder"))).expect("threads")
+fn start_disk(dir: &Path) -> StorageThreads {
+    StorageThreads::start(Arc::new(Directory::new(dir).expect("a folder"))).expect("threads")
 }
 
 fn run_on_executor<T: Send + 'static, F: Future<Output = T> + 'static>(
@@ -254,7 +254,7 @@ fn measure_restart(dir: &Path) {
         let group = group.expect("what a kill leaves");
         println!(
             "start after a kill, {} configs: {:.0} ms, {} ms of CPU",
-            group.with(|configs| configs.contents.len()),
+            group.with_machine(|configs| configs.contents.len()),
             started.elapsed().as_secs_f64() * 1e3,
             (cpu_time() - start_cpu).as_millis(),
         );

@@ -29,8 +29,9 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-/// Capacity of the push queue; overflow is dropped and counted by [`Client::pushes_lost`]. Kept
-/// small because each client allocates the whole queue, and some tests have thousands of clients.
+/// Capacity of the push queue; overflow is dropped and counted by [`Client::dropped_push_count`].
+/// Kept small because each client allocates the whole queue, and some tests have thousands of
+/// clients.
 pub const PUSHES_MAX: usize = 2_048;
 
 /// Timeout of a call. SDKs wait 3 s; the margin is for busy test machines.
@@ -106,7 +107,7 @@ impl Profile {
     }
 }
 
-/// How pushes are acknowledged. For `ClientDetectionRequest`, see [`Client::set_answer_detection`].
+/// How pushes other than detection ([`Client::set_responds_to_detection`]) are acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum AckMode {
     /// Acknowledge each push as soon as it is read.
@@ -316,7 +317,7 @@ impl Client {
     }
 
     /// Whether to respond to `ClientDetectionRequest` (default: yes).
-    pub fn set_answer_detection(&self, enabled: bool) {
+    pub fn set_responds_to_detection(&self, enabled: bool) {
         self.session.ack_policy().set_answer_detection(enabled);
     }
 
@@ -367,7 +368,7 @@ impl Client {
     }
 
     /// The number of pushes that were dropped because the queue was full. Zero in a correct test.
-    pub fn pushes_lost(&self) -> u64 {
+    pub fn dropped_push_count(&self) -> u64 {
         self.session.ack_policy().pushes_lost()
     }
 

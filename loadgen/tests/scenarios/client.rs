@@ -63,11 +63,11 @@ fn acknowledges_according_to_ack_mode() {
     registry.broadcast("NotifySubscriberRequest", &json!({"requestId": "1", "serviceInfo": {}}));
     let push = client.next_push(TIMEOUT).unwrap();
     assert_eq!(push.parse::<NotifySubscriberRequest>().unwrap().request_id.as_deref(), Some("1"));
-    client.set_answer_detection(false);
+    client.set_responds_to_detection(false);
     registry.broadcast("ClientDetectionRequest", &json!({"requestId": "2"}));
     client.next_push(TIMEOUT).unwrap();
     client.set_ack_mode(AckMode::Delay(Duration::from_millis(30)));
-    client.set_answer_detection(true);
+    client.set_responds_to_detection(true);
     let sent = Instant::now();
     registry.broadcast("ConnectResetRequest", &json!({"requestId": "3"}));
     wait_until("the late ack", || !registry.acks().is_empty());
@@ -80,7 +80,7 @@ fn acknowledges_according_to_ack_mode() {
     let expected =
         ["ClientDetectionResponse 4", "ConnectResetResponse 3", "NotifySubscriberResponse 1"];
     assert_eq!(acks, expected);
-    assert_eq!(client.pushes_lost(), 0);
+    assert_eq!(client.dropped_push_count(), 0);
 }
 
 #[test]

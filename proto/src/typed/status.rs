@@ -7,7 +7,7 @@ use crate::generated::google::rpc::bad_request::FieldViolation;
 use prost::Message;
 
 /// Encodes a gRPC status with a `google.rpc.BadRequest` detail that names the invalid field.
-pub fn bad_field(code: i32, field: &str, text: &str) -> Vec<u8> {
+pub fn encode_bad_request(code: i32, field: &str, text: &str) -> Vec<u8> {
     let violation = FieldViolation { field: field.to_owned(), description: text.to_owned() };
     let bad = BadRequest { field_violations: vec![violation] };
     let details = vec![Any::pack("google.rpc.BadRequest", &bad)];

@@ -248,7 +248,7 @@ impl Identities {
 
     /// Like [`Self::hidden_items`], by the name of an authenticated user. The name is empty while
     /// authentication is off.
-    pub fn hidden_by_name(&self, user: &str, namespace: &str) -> Option<HiddenItems> {
+    pub fn hidden_items_by_user_name(&self, user: &str, namespace: &str) -> Option<HiddenItems> {
         if user.is_empty() { None } else { self.hidden_items(&user.into(), namespace) }
     }
 

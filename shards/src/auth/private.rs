@@ -123,7 +123,7 @@ impl HiddenItems {
         hides(&self.claims, (ResourceKind::Naming, key.group(), key.service()), Some(&self.user))
     }
 
-    pub fn may_hide_in(&self, group: &str) -> bool {
+    pub fn may_hide_in_group(&self, group: &str) -> bool {
         self.claims.contains_key(group)
     }
 }

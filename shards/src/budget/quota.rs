@@ -12,7 +12,7 @@ pub const LEASE_GROUP_PREFIX: &str = "mcp-leases:";
 /// Returns the name under which a service's ephemeral instances count against a quota. This is its
 /// namespace, except for endpoint leases: those count separately for each endpoint namespace, under
 /// that namespace's quota.
-pub fn account(key: &ServiceKey) -> &str {
+pub fn quota_account(key: &ServiceKey) -> &str {
     let is_lease =
         key.namespace() == AI_CLIENTS_NAMESPACE && key.group().starts_with(LEASE_GROUP_PREFIX);
     if is_lease { key.group() } else { key.namespace() }

@@ -10,7 +10,7 @@ pub mod rules;
 
 use crate::key::ServiceKey;
 use crate::naming::fuzzy::Name;
-use crate::naming::linked::{Fallback, LinkedSource, Selection};
+use crate::naming::linked::{Fallback, LinkedSource, SourceSelection};
 use crate::naming::sources::SourceCopies;
 use arc_swap::{ArcSwap, Guard};
 use record::{Kind, Mode};
@@ -32,7 +32,7 @@ pub(crate) fn service_key([namespace, group, name]: Parts<'_>) -> ServiceKey {
 
 impl Sharing {
     /// The sources of a linked service, with none selected yet. `None` if it has no source.
-    pub fn selection(&self, key: &ServiceKey) -> Option<Selection> {
+    pub fn source_selection(&self, key: &ServiceKey) -> Option<SourceSelection> {
         let link = self.rules.link(Kind::Service, key.parts())?;
         let keys = self.rules.sources(Kind::Service, key.parts()).map(service_key);
         let sources: Vec<_> =
@@ -41,7 +41,7 @@ impl Sharing {
             min_available: link.min_available as usize,
             stable_ms: u64::from(link.stable_seconds) * 1_000,
         });
-        (!sources.is_empty()).then(|| Selection::new(sources, fallback))
+        (!sources.is_empty()).then(|| SourceSelection::new(sources, fallback))
     }
 
     /// The first source of a service that has instances.

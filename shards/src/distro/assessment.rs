@@ -5,8 +5,8 @@
 //! member keeps serving its clients.
 
 use super::limits::{
-    INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, INTERRUPTION_MS, LEADER_TRANSFER_MS,
-    RECONNECT_GRACE_FACTOR, RECONNECT_GRACE_MS, REPLACEMENT_MS,
+    INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, INTERRUPTION_MS_MAX, LEADER_TRANSFER_MS,
+    RECONNECT_GRACE_FACTOR, RECONNECT_GRACE_MS, REPLACEMENT_STABLE_MS,
 };
 use super::retention::Visibility;
 use std::collections::BTreeMap;
@@ -151,7 +151,7 @@ impl Streak {
         let first_ms = previous.map_or(now_ms, |streak| streak.first_ms);
         match holds {
             true => Some(Self { first_ms, last_ms: now_ms }),
-            false => previous.filter(|streak| now_ms < streak.last_ms + INTERRUPTION_MS),
+            false => previous.filter(|streak| now_ms < streak.last_ms + INTERRUPTION_MS_MAX),
         }
     }
 }
@@ -372,7 +372,7 @@ impl Assessment {
         let is_incomplete = has_held(timers.missing, INCOMPLETE_REPORT_MS);
         let lists = inputs.lists(is_incomplete);
         // Delayed because, when a partition heals, one node becomes complete just before the rest.
-        let is_replaced = has_held(timers.replacement, REPLACEMENT_MS);
+        let is_replaced = has_held(timers.replacement, REPLACEMENT_STABLE_MS);
         let mut excluded = inputs.excluded(lists == ListState::Complete);
         let lacks_instances = is_incomplete || lists == ListState::Stale;
         excluded.extend((lacks_instances && is_replaced).then_some(inputs.node));

@@ -15,7 +15,7 @@ const SHUTDOWN: u8 = 12;
 const CORE_LINKS: u8 = 14;
 const POLL: u8 = 15;
 
-/// Which of a departed node's publications are still listed.
+/// The subset of a departed node's publications that is still listed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RetentionStage {
     All,

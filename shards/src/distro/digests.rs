@@ -2,7 +2,7 @@
 
 use super::Digests;
 use super::item::Origin;
-use crate::key::{Core, CoreMap, SLOTS, ServiceKey, mix, slot_and_hash};
+use crate::key::{Core, CoreMap, SLOTS, ServiceKey, slot_and_hash, splitmix64};
 
 #[derive(Debug, Clone, Default)]
 pub struct SlotDigests {
@@ -63,7 +63,7 @@ fn fingerprint(service: &ServiceKey, client: Origin, version: u32) -> (u32, u64)
     let (slot, hash) = slot_and_hash(service);
     let origin =
         u64::from(client.core) << 56 ^ u64::from(client.slot) << 24 ^ u64::from(client.generation);
-    (slot, mix(mix(hash ^ origin) ^ u64::from(version)))
+    (slot, splitmix64(splitmix64(hash ^ origin) ^ u64::from(version)))
 }
 
 #[cfg(test)]

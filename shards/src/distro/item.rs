@@ -103,12 +103,12 @@ pub fn put(
     publication: &Publication,
 ) -> Vec<u8> {
     // Only visible instances are replicated. A hidden instance leaves an empty batch.
-    let visible = publication.visible().count();
+    let visible = publication.visible_hosts().count();
     let is_batch = matches!(publication, Publication::Batch(_)) || visible == 0;
     let mut writer = write_header(if is_batch { PUT_BATCH } else { PUT }, service, client);
     writer.u64(u64::from(version));
     writer.u64(visible as u64);
-    for host in publication.visible() {
+    for host in publication.visible_hosts() {
         host.encode(&mut writer);
     }
     writer.finish()

@@ -1,4 +1,4 @@
-//! Limits of core links and reconnecting clients. See [`crate::limits`] for other such limits.
+//! Limits of core links and reconnecting clients. Other Distro limits are in [`crate::limits`].
 
 use crate::limits::{DISTRO_COMPARE_MS, MEMBER_TIMEOUT_MS};
 
@@ -31,7 +31,7 @@ pub const RECONNECT_MS_PER_CLIENT: u64 = 1;
 pub const RECONNECTING_MIN: u32 = 100;
 
 /// Milliseconds after which reconnecting clients no longer extend the retention.
-pub const RETURN_WAIT_MS_MAX: u64 = 900_000;
+pub const RECONNECT_WAIT_MS_MAX: u64 = 900_000;
 
 /// How long a member's instances may be missing before this node reports incomplete lists and gives
 /// up its health checks. Exceeds the maximum age of a peer's report.
@@ -41,11 +41,11 @@ pub const INCOMPLETE_REPORT_MS: u64 = 3_000;
 pub const INCOMPLETE_UNREADY_MS: u64 = 10_000;
 
 /// How long another node must have had complete lists before it takes over this node's clients.
-pub const REPLACEMENT_MS: u64 = 5_000;
+pub const REPLACEMENT_STABLE_MS: u64 = 5_000;
 
 /// Longest interruption (a lost probe or a stall) that does not restart the timers for a missing
 /// member or a complete node.
-pub const INTERRUPTION_MS: u64 = 3_000;
+pub const INTERRUPTION_MS_MAX: u64 = 3_000;
 
 /// How long a voter must have more links than the leader before leadership is transferred.
 /// Including a probe timeout, writes resume within 10 s.

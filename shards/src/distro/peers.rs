@@ -61,7 +61,7 @@ pub enum PeerAction {
     Admit { connection: u64, core: Option<Core> },
     /// Log that a link was closed because its queue was full.
     Overflowed { to: String },
-    /// Log that a departed node's retention was extended because its clients are still returning.
+    /// Log that a departed node's retention was extended because clients are still reconnecting.
     Returning { node: u64, outstanding: u32 },
     /// Log that the removal of a node's instances is deferred because services would lose too many.
     Deferred { node: u64, services: u32 },

@@ -5,7 +5,7 @@
 
 use super::address_hash;
 use super::item::Origin;
-use crate::key::{ClientKey, mix};
+use crate::key::{ClientKey, splitmix64};
 
 /// One registration of an address. For the same address, a later registration compares greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,7 +26,9 @@ impl Registration {
     pub fn new(at_ms: u64, ip: &str, port: i32, node: u64) -> Self {
         let address = address_hash(ip, port);
         let time = (at_ms << TIME_SHIFT) & !MARKER_BIT;
-        let low = mix(address ^ mix(node ^ at_ms)) & ((1 << TIME_SHIFT) - 1) & !ADDRESS_MASK;
+        let low = splitmix64(address ^ splitmix64(node ^ at_ms))
+            & ((1 << TIME_SHIFT) - 1)
+            & !ADDRESS_MASK;
         Self(MARKER_BIT | time | low | address & ADDRESS_MASK)
     }
 

@@ -84,7 +84,7 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
         Cause::Repair => DISTRO_COMPARE_MS.max(reconnect_until_ms),
     };
     let for_visibility_ms = match (conditions.visibility, cause) {
-        // The client's own node has given up on it, and no other node has it.
+        // The client has timed out on its own node, and no other node has it.
         (_, Cause::Handover { .. } | Cause::Repair) if conditions.is_synced => 0,
         // An isolated node rejects heartbeats, so its HTTP clients fail over to the majority.
         (Visibility::Complete, _)

@@ -3,7 +3,7 @@
 //! A few clients register again within seconds, but hundreds of thousands take minutes, because the
 //! remaining nodes accept only thousands per second.
 
-use super::limits::{RECONNECT_MS_PER_CLIENT, RECONNECTING_MIN, RETURN_WAIT_MS_MAX};
+use super::limits::{RECONNECT_MS_PER_CLIENT, RECONNECT_WAIT_MS_MAX, RECONNECTING_MIN};
 
 /// Re-registration progress of a departed node's clients, or of this node's before it restarted.
 #[derive(Debug, Clone, Copy, Default)]
@@ -41,7 +41,7 @@ impl ReconnectProgress {
         let has_progress = outstanding < std::mem::replace(&mut self.outstanding, outstanding);
         let is_early = waited_ms < u64::from(outstanding) * RECONNECT_MS_PER_CLIENT;
         self.is_waiting &=
-            outstanding > 0 && waited_ms < RETURN_WAIT_MS_MAX && (has_progress || is_early);
+            outstanding > 0 && waited_ms < RECONNECT_WAIT_MS_MAX && (has_progress || is_early);
         self.is_waiting
     }
 }
@@ -83,6 +83,6 @@ mod tests {
     #[test]
     fn wait_for_returning_clients_is_capped() {
         let seconds = expiry_s(ReconnectProgress::new(300_000), |seconds| 300_000 - 10 * seconds);
-        assert_eq!(u64::from(seconds) * 1000, RETURN_WAIT_MS_MAX);
+        assert_eq!(u64::from(seconds) * 1000, RECONNECT_WAIT_MS_MAX);
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// The log entry of one `config apply` run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Apply<Text> {
+pub struct ApplyLogEntry<Text> {
     /// Sequence number in the log. In a proposal: the last number that the client read, or 0.
     pub number: u64,
     /// The config group that the apply was limited to; empty for all groups.
@@ -21,19 +21,19 @@ pub struct Apply<Text> {
     pub revision: Text,
 }
 
-impl<'a> Apply<&'a str> {
+impl<'a> ApplyLogEntry<&'a str> {
     pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let (number, group) = (reader.u64()?, reader.text()?);
         Ok(Self { number, group, digest: Md5(reader.array()?), revision: reader.text()? })
     }
 
-    pub(super) fn to_stored(self) -> Apply<String> {
+    pub(super) fn to_stored(self) -> ApplyLogEntry<String> {
         let Self { number, group, digest, revision } = self;
-        Apply { number, group: group.to_owned(), digest, revision: revision.to_owned() }
+        ApplyLogEntry { number, group: group.to_owned(), digest, revision: revision.to_owned() }
     }
 }
 
-impl<Text: AsRef<str>> Apply<Text> {
+impl<Text: AsRef<str>> ApplyLogEntry<Text> {
     /// Whether this run may have configs in common with a run that is limited to `group`.
     pub fn overlaps(&self, group: &str) -> bool {
         group.is_empty() || ["", group].contains(&self.group.as_ref())
@@ -54,4 +54,4 @@ impl<Text: AsRef<str>> Apply<Text> {
 }
 
 /// The `config apply` logs of one namespace by source, each oldest first.
-pub type NamespaceApplies = BTreeMap<Box<str>, Arc<[Apply<String>]>>;
+pub type NamespaceApplies = BTreeMap<Box<str>, Arc<[ApplyLogEntry<String>]>>;

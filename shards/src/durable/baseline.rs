@@ -5,7 +5,7 @@ use crate::budget::usage::Amount;
 use crate::codec::{DecodeError, Reader};
 use crate::config::md5::Md5;
 use crate::durable::answer::CommandReply;
-use crate::durable::applies::{Apply, NamespaceApplies};
+use crate::durable::applies::{ApplyLogEntry, NamespaceApplies};
 use crate::durable::footprint::OBJECT_BYTES;
 use crate::durable::kind::ApplyContext;
 use crate::durable::{Table, record};
@@ -136,7 +136,7 @@ impl Applies {
         self.0.get(namespace).cloned().unwrap_or_default()
     }
 
-    fn log(&self, namespace: &str, source: &str) -> &[Apply<String>] {
+    fn log(&self, namespace: &str, source: &str) -> &[ApplyLogEntry<String>] {
         self.0.get(namespace).and_then(|all| all.get(source)).map_or(&[], |log| log)
     }
 
@@ -145,7 +145,7 @@ impl Applies {
         &self,
         namespace: &str,
         source: &str,
-        new: Apply<&str>,
+        new: ApplyLogEntry<&str>,
     ) -> Result<(), CommandReply> {
         let unseen = self.log(namespace, source).iter().filter(|it| it.number > new.number);
         if unseen.filter(|it| it.overlaps(new.group)).all(|it| it.digest == new.digest) {
@@ -159,13 +159,13 @@ impl Applies {
         &mut self,
         namespace: &str,
         source: &str,
-        new: Apply<&str>,
+        new: ApplyLogEntry<&str>,
         cx: &mut ApplyContext,
     ) {
         let old = self.log(namespace, source);
         let number = old.last().map_or(1, |last| last.number + 1);
         let mut log = old[(old.len() + 1).saturating_sub(APPLIES_PER_SOURCE_MAX)..].to_vec();
-        log.push(Apply { number, ..new }.to_stored());
+        log.push(ApplyLogEntry { number, ..new }.to_stored());
         let mut writer = record::value(128 * log.len());
         log.iter().for_each(|apply| apply.write(&mut writer));
         let key = record::config_key(ConfigName { data_id: "", group: source, namespace });
@@ -188,7 +188,7 @@ impl Applies {
         let (_, source, namespace) = (key.text()?, key.text()?, key.text()?);
         let (mut reader, mut log) = (record::read_value(value)?, Vec::new());
         while !reader.rest().is_empty() {
-            log.push(Apply::read(&mut reader)?.to_stored());
+            log.push(ApplyLogEntry::read(&mut reader)?.to_stored());
         }
         self.store(namespace, source, log, cx);
         Ok(())
@@ -198,10 +198,11 @@ impl Applies {
         &mut self,
         namespace: &str,
         source: &str,
-        log: Vec<Apply<String>>,
+        log: Vec<ApplyLogEntry<String>>,
         cx: &mut ApplyContext,
     ) {
-        let amount = |log: &[Apply<String>]| log.iter().map(|it| it.footprint(source)).sum();
+        let amount =
+            |log: &[ApplyLogEntry<String>]| log.iter().map(|it| it.footprint(source)).sum();
         let [new, old]: [Amount; 2] = [amount(&log), amount(self.log(namespace, source))];
         if cx.scope.includes::<super::configs::Configs>() {
             cx.ledger.add(namespace, new - old);

@@ -8,7 +8,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::capacity::Capacities;
 use crate::config::md5::Md5;
 use crate::durable::answer::CommandReply;
-use crate::durable::applies::Apply;
+use crate::durable::applies::ApplyLogEntry;
 use crate::durable::capacity::{self, ConfigCounts};
 use crate::durable::command::{self, Command, Publish, Remove};
 use crate::key::ConfigName;
@@ -30,7 +30,7 @@ pub struct Batch<'a> {
     /// The source whose [baselines](super::baseline) the batch records. Empty: none.
     pub source: &'a str,
     /// The entry that the batch adds to the source's [apply log](super::applies).
-    pub apply: Option<Apply<&'a str>>,
+    pub apply: Option<ApplyLogEntry<&'a str>>,
     /// Encoded items, which [`Batch::read`] has validated.
     items: &'a [u8],
 }
@@ -175,7 +175,7 @@ impl<'a> Batch<'a> {
 
     pub(super) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let (namespace, source, items) = (reader.text()?, reader.text()?, reader.bytes()?);
-        let apply = (!reader.rest().is_empty()).then(|| Apply::read(reader)).transpose()?;
+        let apply = (!reader.rest().is_empty()).then(|| ApplyLogEntry::read(reader)).transpose()?;
         let mut reader = Reader::new(items);
         while !reader.rest().is_empty() {
             if Item::read(&mut reader)?.name().namespace != namespace {
@@ -207,7 +207,12 @@ impl BatchBuilder {
         self.0.u8(kind);
     }
 
-    pub fn finish(self, namespace: &str, source: &str, apply: Option<Apply<&str>>) -> Bytes {
+    pub fn finish(
+        self,
+        namespace: &str,
+        source: &str,
+        apply: Option<ApplyLogEntry<&str>>,
+    ) -> Bytes {
         Command::Batch(Batch { namespace, source, apply, items: &self.0.finish() }).encode()
     }
 }

@@ -228,7 +228,7 @@ impl History {
     }
 
     /// If the index takes more than `bytes_max`, returns a `before_ms` for a sweep that shrinks it.
-    pub fn excess_before_ms(&self, bytes_max: u64) -> Option<u64> {
+    pub fn sweep_cutoff_ms(&self, bytes_max: u64) -> Option<u64> {
         let last = self.items.get(SWEEP_ROWS_MAX).or(self.items.back())?;
         (self.index_bytes as u64 > bytes_max).then(|| last.at_ms.max(self.items[0].at_ms) + 1)
     }

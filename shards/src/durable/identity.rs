@@ -56,7 +56,7 @@ impl ResourceKind for IdentityState {
     const IN_DATABASE: bool = true;
 
     /// Nacos' schema has no table for the signing key of tokens.
-    fn is_stored(command: &Command<'_>) -> bool {
+    fn is_in_database(command: &Command<'_>) -> bool {
         !matches!(command, Command::Identity(IdentityChange::OfferKey { .. }))
     }
 

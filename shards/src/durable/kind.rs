@@ -27,7 +27,7 @@ pub(super) trait ResourceKind: Default {
 
     /// Returns true if the external database stores this command. Override for commands that go to
     /// the Raft log although the kind is in the database.
-    fn is_stored(_: &Command<'_>) -> bool {
+    fn is_in_database(_: &Command<'_>) -> bool {
         Self::IN_DATABASE
     }
 

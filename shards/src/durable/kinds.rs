@@ -88,8 +88,8 @@ macro_rules! kinds {
             }
 
             /// Whether the external database, if there is one, stores what this command changes.
-            pub fn is_stored(&self) -> bool {
-                $((<$kind>::OPCODES.contains(&self.opcode()) && <$kind>::is_stored(self)))||+
+            pub fn is_in_database(&self) -> bool {
+                $((<$kind>::OPCODES.contains(&self.opcode()) && <$kind>::is_in_database(self)))||+
             }
         }
     };

@@ -149,7 +149,7 @@ pub fn records_owned_by(tables: &Tables, user: &str) -> Vec<ConfigKey> {
 
 /// Builds the command that clears a resource's owner; `None` if `user` does not own it. The command
 /// is rejected with a conflict if the record changes first.
-pub fn release(tables: &Tables, key: &ConfigKey, user: &str) -> Option<Bytes> {
+pub fn clear_owner_command(tables: &Tables, key: &ConfigKey, user: &str) -> Option<Bytes> {
     let entry = tables.get_any(key.name())?;
     let record = entry.formal.as_ref()?;
     let (content, md5) = (without_owner(&record.content(), user)?, record.md5.hex());

@@ -362,8 +362,8 @@ mod tests {
         let history = fixture.state.history();
         let recent = |before| history.recent("public", (before, 2), |_, _| true);
         assert_eq!((recent(u64::MAX), recent(2)), ((vec![3, 2], Some(2)), (vec![1], None)));
-        assert_eq!(history.excess_before_ms(10_000), None);
-        assert!(history.excess_before_ms(100) > history.oldest_ms());
+        assert_eq!(history.sweep_cutoff_ms(10_000), None);
+        assert!(history.sweep_cutoff_ms(100) > history.oldest_ms());
     }
 
     #[test]

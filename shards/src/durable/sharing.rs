@@ -115,7 +115,7 @@ impl ResourceKind for SharingState {
     /// Publishes the rules, unless an external database holds the namespaces that they refer to.
     fn publish(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.is_dirty) && cx.scope == StateScope::All {
-            let rules = Arc::new(self.rules.into_next_epoch(&cx.tables.sharing().rules()));
+            let rules = Arc::new(self.rules.with_next_epoch(&cx.tables.sharing().rules()));
             cx.tables.sharing().update(|sharing| sharing.rules = rules.clone());
         }
     }

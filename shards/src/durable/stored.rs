@@ -53,7 +53,7 @@ pub enum StoredRow {
 }
 
 impl StoredRow {
-    pub fn deleted(&self) -> Self {
+    pub fn as_deleted(&self) -> Self {
         match self {
             Self::Config { key, .. } => {
                 Self::Config { key: key.clone(), formal: None, grays: [].into() }

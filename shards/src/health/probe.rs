@@ -15,15 +15,15 @@ const RESERVED_HEADERS: [&str; 4] =
 pub enum Probe {
     Connect,
     /// Sends one GET request, and expects status 200.
-    Get(Arc<Get>),
+    Get(Arc<HttpProbe>),
     /// Calls `grpc.health.v1.Health/Check` for this gRPC service, or for the whole server if empty.
     Grpc(Arc<str>),
     /// Logs in to MySQL or MariaDB and sends one command, which must succeed.
-    Query(Arc<Query>),
+    Query(Arc<MysqlProbe>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Get {
+pub struct HttpProbe {
     /// Starts with a slash, and contains no character that ends a request line.
     pub path: Box<str>,
     /// The `Host` header; defaults to the instance's address.
@@ -33,18 +33,18 @@ pub struct Get {
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Query {
+pub struct MysqlProbe {
     pub user: Box<str>,
     pub password: Box<str>,
     pub command: Box<str>,
 }
 
-impl Query {
+impl MysqlProbe {
     /// The query that Nacos users configure to fail the check if the server is read-only.
     pub const IS_READ_ONLY: &str = "show global variables where variable_name='read_only'";
 }
 
-impl fmt::Debug for Query {
+impl fmt::Debug for MysqlProbe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Query({:?} as {:?})", self.command, self.user)
     }
@@ -81,17 +81,17 @@ impl Probe {
             return Err(ProbeError::NulInCredentials);
         }
         let [user, password, command] = [user, password, command].map(Box::from);
-        Ok(Probe::Query(Arc::new(Query { user, password, command })))
+        Ok(Probe::Query(Arc::new(MysqlProbe { user, password, command })))
     }
 
     /// Creates an HTTP GET probe. A blank `path` means `/`; `headers` has the form
     /// `name:value|name:value`. Fails if either would produce an invalid request.
     pub fn get(path: &str, headers: &str) -> Result<Self, ProbeError> {
-        Get::new(path, headers).map(|get| Probe::Get(Arc::new(get)))
+        HttpProbe::new(path, headers).map(|get| Probe::Get(Arc::new(get)))
     }
 }
 
-impl Get {
+impl HttpProbe {
     fn new(path: &str, headers: &str) -> Result<Self, ProbeError> {
         if path.len() + headers.len() > PROBE_TEXT_BYTES_MAX {
             return Err(ProbeError::RequestTooLong);
@@ -159,9 +159,9 @@ mod tests {
 
     #[test]
     fn http_check_rejects_request_injection() {
-        let plain = Get::new("", "").unwrap();
+        let plain = HttpProbe::new("", "").unwrap();
         assert_eq!((&*plain.path, &*plain.headers, plain.host), ("/", "", None));
-        let full = Get::new("up?x=é", "A:1| host : h |Connection:x").unwrap();
+        let full = HttpProbe::new("up?x=é", "A:1| host : h |Connection:x").unwrap();
         assert_eq!((&*full.path, &*full.headers), ("/up?x=%C3%A9", "A: 1\r\n"));
         assert_eq!(full.host.as_deref(), Some("h"));
         for (path, headers) in [

@@ -6,7 +6,7 @@ use crate::key::{Core, Owner};
 use crate::limits::REJECTION_DELAY_MS;
 use crate::message::CoreRequest;
 use crate::message::call::Call;
-use crate::message::checked_call::Approved;
+use crate::message::checked_call::ApprovedCommand;
 use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::message::waiter::Waiter;
 use crate::validate::call::CallContext;
@@ -65,7 +65,8 @@ impl HomeState {
             Call::Lock(call) => return self.lock_api_call(waiter, call, turn),
             Call::Config(call) => return self.config_api_call(ticket, call, turn),
             Call::Watch { name, after } => {
-                let key = validate::call::key_of(&name, self.cx.env.settings.naming.param_check)?;
+                let key =
+                    validate::call::validated_key(&name, self.cx.env.settings.naming.param_check)?;
                 return self.watchers.watch_next(&mut self.cx, ticket, key, after, turn);
             }
             Call::CancelWatch => {
@@ -136,7 +137,7 @@ impl HomeState {
     fn propose_approved(
         &mut self,
         waiter: Waiter,
-        Approved { purpose, command }: Approved,
+        ApprovedCommand { purpose, command }: ApprovedCommand,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         let raft_core = self.cx.env.map.raft_core();

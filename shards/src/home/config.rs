@@ -100,7 +100,7 @@ impl ConfigListeners {
         self.send_deferred_responses(cx, turn);
     }
 
-    pub(crate) fn poll_due(
+    pub(crate) fn on_poll_timer(
         &mut self,
         cx: &mut Context,
         index: u32,
@@ -115,7 +115,7 @@ impl ConfigListeners {
     }
 
     /// Starts counting, for each changed config, the long polls that receive the change.
-    pub(crate) fn begin_receipts(&mut self, changes: &[ConfigChange], turn: &Turn<'_>) {
+    pub(crate) fn start_poll_receipts(&mut self, changes: &[ConfigChange], turn: &Turn<'_>) {
         for change in changes.iter().filter(|change| change.notifies) {
             self.polls.receipts.begin(&change.key, turn);
         }

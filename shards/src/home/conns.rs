@@ -20,7 +20,7 @@ use crate::auth::resource::Resource;
 use crate::config::table::Tables;
 use crate::containers::intern::Interner;
 use crate::containers::slab::END;
-use crate::home::conns::connection::{Connection, Links};
+use crate::home::conns::connection::{Connection, ConnectionResources};
 use crate::home::conns::storm::SetupRate;
 use crate::home::conns::table::ConnectionTable;
 use crate::home::conns::users::ConnectionUsers;
@@ -122,7 +122,7 @@ impl Connections {
         self.stall_window_until_ms = until_ms;
     }
 
-    pub(crate) fn restart_resets(&mut self) {
+    pub(crate) fn rewind_reset_cursor(&mut self) {
         self.reset_cursor = 0;
     }
 
@@ -146,7 +146,7 @@ impl Connections {
             return turn.reply(ticket, CallResult::Body(body));
         }
         if let Some(connection) = self.table.get(conn) {
-            let body = crate::response::naming::adapt(body, connection.quirks);
+            let body = crate::response::naming::apply_quirks(body, connection.quirks);
             turn.effects.push(Effect::Reply { conn, stream, body, delay_ms });
         }
     }
@@ -155,7 +155,7 @@ impl Connections {
         (connection.profile != END).then(|| self.profiles.get(connection.profile))
     }
 
-    pub(crate) fn links(&mut self, waiter: Waiter) -> Option<&mut Links> {
+    pub(crate) fn links(&mut self, waiter: Waiter) -> Option<&mut ConnectionResources> {
         self.table.get_mut(waiter.conn)?.links.as_deref_mut()
     }
 

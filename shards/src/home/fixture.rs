@@ -8,7 +8,7 @@ use crate::message::body::Body;
 use crate::message::effect::{Effect, Effects};
 use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, CoreRequest, Message};
-use crate::naming::view::{Filter, Frame, View};
+use crate::naming::view::{Filter, View, ViewParams};
 use crate::settings::Settings;
 use crate::time::Now;
 use ahash::RandomState;
@@ -208,7 +208,7 @@ pub fn subscribe(service: &ServiceKey, on: bool, clusters: &str) -> Request<'sta
 
 pub fn view(service: &ServiceKey, revision: u64) -> Arc<View> {
     let hasher = RandomState::with_seed(7);
-    let frame = Frame { service, revision, cache_ms: 10_000, metadata: None, hasher: &hasher };
+    let frame = ViewParams { service, revision, cache_ms: 10_000, metadata: None, hasher: &hasher };
     Arc::new(View::build(&frame, std::iter::empty()))
 }
 

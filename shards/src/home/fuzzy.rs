@@ -17,7 +17,7 @@ use crate::auth::private::may_be_private;
 use crate::auth::request::for_watch_pattern;
 use crate::auth::resource::for_service;
 use crate::containers::slab::END;
-use crate::home::conns::connection::Links;
+use crate::home::conns::connection::ConnectionResources;
 use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
 use crate::home::fuzzy::delivery::{ConnWatches, FuzzyTiming, PatternWatch, Payload};
@@ -47,7 +47,7 @@ pub trait FuzzyModule {
     const KIND: ResourceKind;
 
     fn timing(settings: &Settings) -> FuzzyTiming;
-    fn watches(links: &mut Links) -> &mut Option<Box<ConnWatches<Self::Name>>>;
+    fn watches(links: &mut ConnectionResources) -> &mut Option<Box<ConnWatches<Self::Name>>>;
     fn timer(slot: u32) -> Timer;
     /// Called when the server has ended a watch, to release state on other cores.
     fn on_watch_ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
@@ -85,7 +85,7 @@ impl FuzzyModule for Services {
         }
     }
 
-    fn watches(links: &mut Links) -> &mut Option<Box<ConnWatches<ServiceKey>>> {
+    fn watches(links: &mut ConnectionResources) -> &mut Option<Box<ConnWatches<ServiceKey>>> {
         &mut links.service_fuzzy
     }
 
@@ -179,7 +179,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     }
 
     /// Removes the watches of a closed connection.
-    pub(crate) fn leave_patterns(
+    pub(crate) fn remove_connection(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
@@ -250,7 +250,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     }
 
     /// Sends at most `left` of the messages that are due.
-    pub(crate) fn send_due(
+    pub(crate) fn send_due_messages(
         &mut self,
         cx: &mut Context,
         left: &mut usize,
@@ -342,7 +342,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Queues a connection, so that [`Self::send_due`] sends its due messages.
+    /// Queues a connection, so that [`Self::send_due_messages`] sends its due messages.
     pub(crate) fn resume(&mut self, cx: &mut Context, slot: u32) {
         if cx.env.phase == Phase::Stopping {
             return;
@@ -377,7 +377,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             return self.resume(cx, slot);
         }
         let timer = fuzzy.timer;
-        if !cx.env.wheel.covers(timer, due) {
+        if !cx.env.wheel.expires_by(timer, due) {
             let tick = cx.env.wheel.insert(due, M::timer(slot));
             watches_mut::<M>(&mut cx.conns, slot).expect("looked at above").timer = tick;
         }

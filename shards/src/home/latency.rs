@@ -4,7 +4,7 @@
 //! direct-mapped table, by topic and revision. Nothing here affects what is pushed.
 
 use crate::config::function_mode::Module;
-use crate::key::mix;
+use crate::key::splitmix64;
 use crate::limits::CHANGE_TIMES_MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl PushLatency {
 }
 
 fn index_and_tag(topic: u64, revision: u64) -> (usize, u32) {
-    let hash = mix(topic ^ revision);
+    let hash = splitmix64(topic ^ revision);
     (hash as usize % CHANGE_TIMES_MAX, (hash >> 32) as u32)
 }
 

@@ -54,7 +54,7 @@ impl CoreQueues {
     }
 
     /// Enables the injected bug [`crate::settings::PlantedBug::WaitingIsOvertaken`].
-    pub fn with_overtaking(self, has_reordering_bug: bool) -> Self {
+    pub fn with_reordering_bug(self, has_reordering_bug: bool) -> Self {
         Self { has_reordering_bug, ..self }
     }
 

@@ -11,7 +11,7 @@ use crate::home::conns::Connections;
 use crate::home::conns::connection::{Connection, Stage};
 use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::Subscriptions;
-use crate::inspect::Clock;
+use crate::inspect::UnixTimeConverter;
 use crate::key::{ClientKey, ConnKey, ServiceKey};
 use crate::limits::{CLIENT_SEARCH_MAX, INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use crate::message::inspection::InspectionReply;
@@ -29,7 +29,7 @@ impl Connections {
     /// Lists the connections from slot `from` on, or finds the one with `id`.
     pub(crate) fn inspect_connections(
         &self,
-        clock: Clock,
+        clock: UnixTimeConverter,
         id: Option<&str>,
         from: u32,
     ) -> InspectionReply {
@@ -64,7 +64,7 @@ impl Connections {
 
     fn connection_row(
         &self,
-        clock: Clock,
+        clock: UnixTimeConverter,
         slot: u32,
         connection: &Connection,
     ) -> Option<ConnectionRow> {
@@ -88,7 +88,11 @@ impl Connections {
         })
     }
 
-    pub(crate) fn inspect_ids(&self, clock: Clock, conns: &[ConnKey]) -> InspectionReply {
+    pub(crate) fn inspect_ids(
+        &self,
+        clock: UnixTimeConverter,
+        conns: &[ConnKey],
+    ) -> InspectionReply {
         let lookup = |conn: &ConnKey| {
             let connection = self.get(*conn);
             let row = |it: &Connection| (it.id(), clock.to_unix_ms(it.last_active_ms));
@@ -243,7 +247,7 @@ impl OwnerState {
     /// Lists heartbeat clients, then polling clients, optionally filtered by address.
     pub(crate) fn inspect_addresses(
         &self,
-        clock: Clock,
+        clock: UnixTimeConverter,
         address: Option<&Address>,
         mut at: Cursor,
     ) -> InspectionReply {
@@ -275,7 +279,7 @@ impl OwnerState {
 
     fn heartbeat_address_row(
         &self,
-        clock: Clock,
+        clock: UnixTimeConverter,
         heartbeats: &HeartbeatTable,
         address: Option<&Address>,
         at: u32,
@@ -299,7 +303,7 @@ impl OwnerState {
 
     fn poller_address_row(
         &self,
-        clock: Clock,
+        clock: UnixTimeConverter,
         address: Option<&Address>,
         at: u32,
     ) -> Option<AddressRow> {

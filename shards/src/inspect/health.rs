@@ -1,6 +1,6 @@
 //! Reports what determines the health of a service's instances.
 
-use crate::inspect::Clock;
+use crate::inspect::UnixTimeConverter;
 use crate::key::{ClientKey, ConnKey, ServiceKey};
 use crate::limits::INSPECTION_VISITS_MAX;
 use crate::message::checked_call::InstanceAddr;
@@ -15,7 +15,7 @@ impl OwnerState {
     /// then in persistent instances.
     pub(crate) fn inspect_health(
         &self,
-        clock: Clock,
+        clock: UnixTimeConverter,
         key: &ServiceKey,
         addresses: &[InstanceAddr],
         from: u32,
@@ -50,7 +50,7 @@ impl OwnerState {
 
     fn client_health(
         &self,
-        clock: Clock,
+        clock: UnixTimeConverter,
         key: &ServiceKey,
         client: ClientKey,
         host: &Host,
@@ -72,7 +72,7 @@ impl OwnerState {
 
     fn persistent_health(
         &self,
-        clock: Clock,
+        clock: UnixTimeConverter,
         key: &ServiceKey,
         address: &InstanceAddr,
     ) -> HealthSource {

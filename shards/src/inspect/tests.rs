@@ -31,7 +31,7 @@ fn push_ids(effects: &[Effect]) -> Vec<u64> {
 
 fn topic_trace(bench: &Fixture, topic: &Topic) -> TopicTrace {
     let now = Now { tick_ms: bench.now_ms, unix_ms: 1_700_000_000_000 + bench.now_ms };
-    let clock = Clock { now, run_time_ms: bench.now_ms - bench.stalled_ms };
+    let clock = UnixTimeConverter { now, run_time_ms: bench.now_ms - bench.stalled_ms };
     match bench.home.inspect_subscribers(clock, topic, 0) {
         InspectionReply::SubscriberTrace(trace) => *trace,
         other => panic!("{other:?}"),
@@ -326,7 +326,7 @@ fn inspect(shard: &mut crate::shard::Shard, now: Now, query: Inspection) -> Insp
 
 /// A shard with a service that each of `count` clients publishes to and polls.
 fn shard_with_clients(count: u32) -> (crate::shard::Shard, Now) {
-    use crate::message::call::{Call, MustExist, Name, Poller};
+    use crate::message::call::{Call, ExistenceCheck, Name, Poller};
     let mut shard = crate::shard::Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     let mut effects = crate::message::effect::Effects::default();
     let now = Now { tick_ms: 1_000, unix_ms: 1_700_000_000_000 };
@@ -342,7 +342,7 @@ fn shard_with_clients(count: u32) -> (crate::shard::Shard, Now) {
         shard.handle(now, Message::ApiCall { ticket: number, call }, &mut effects);
         let to = format!("192.0.2.1:{}", 1_000 + number).parse().unwrap();
         let poller = Some(Poller { to, user: None, agent: "a".into() });
-        let (clusters, needs) = (String::new(), MustExist::Nothing);
+        let (clusters, needs) = (String::new(), ExistenceCheck::Nothing);
         let call = Call::List { name: name(), clusters, healthy_only: false, needs, poller };
         shard.handle(now, Message::ApiCall { ticket: number, call }, &mut effects);
     }
@@ -415,7 +415,7 @@ fn connection_is_found_only_by_its_full_id() {
     bench.subscribe(conn, &key, true);
     bench.connect(5_001);
     let now = Now { tick_ms: bench.now_ms, unix_ms: 1_700_000_000_000 };
-    let clock = Clock { now, run_time_ms: bench.now_ms };
+    let clock = UnixTimeConverter { now, run_time_ms: bench.now_ms };
     let id = bench.home.cx.conns.get(conn).expect("it is there").id();
     let InspectionReply::Connections { rows, next: None } =
         bench.home.cx.conns.inspect_connections(clock, Some(&id), 0)

@@ -44,7 +44,7 @@ pub struct Poller {
 /// What must exist for an instance listing to succeed. Only `Nothing` follows links to other
 /// namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MustExist {
+pub enum ExistenceCheck {
     /// A client's read: includes the linked sources in use, and lists an unknown service as empty.
     Nothing,
     /// Lists only the service's own instances; an unknown service is listed as empty.
@@ -152,7 +152,7 @@ pub enum Call {
         name: Name,
         clusters: String,
         healthy_only: bool,
-        needs: MustExist,
+        needs: ExistenceCheck,
         poller: Option<Poller>,
     },
     /// Reads a service's own instances and the linked sources in other namespaces.

@@ -3,7 +3,7 @@
 use crate::auth::private::HiddenItems;
 use crate::durable::naming::EditMode;
 use crate::key::ServiceKey;
-use crate::message::call::{Case, MustExist, Name, Poller};
+use crate::message::call::{Case, ExistenceCheck, Name, Poller};
 use crate::message::waiter::Purpose;
 use crate::naming::host::{Edit, HeartbeatTimes, Host};
 use crate::naming::services::ServiceSettings;
@@ -22,7 +22,7 @@ pub enum CheckedCall {
     Approve {
         service: ServiceKey,
         check: Precondition,
-        approved: Approved,
+        approved: ApprovedCommand,
     },
     Deregister {
         service: ServiceKey,
@@ -66,7 +66,7 @@ pub enum CheckedCall {
     List {
         service: ServiceKey,
         filter: Filter,
-        needs: MustExist,
+        needs: ExistenceCheck,
         poller: Option<Poller>,
     },
     Sources {
@@ -139,7 +139,7 @@ impl CheckedCall {
 
 /// A command that passed the owner core's checks, and the type of response to send when it is done.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Approved {
+pub struct ApprovedCommand {
     pub purpose: Purpose,
     pub command: Bytes,
 }

@@ -1,6 +1,6 @@
 //! Calls of the config module other than plain reads.
 
-use crate::durable::applies::Apply;
+use crate::durable::applies::ApplyLogEntry;
 use crate::durable::command::{CapacityLimits, Scope};
 use crate::key::{ConfigKey, ConfigName, Core};
 use crate::message::result::CallError;
@@ -78,7 +78,7 @@ pub struct BatchRequest {
     /// The source, such as a Git directory, whose baselines the batch records; empty for none.
     pub source: String,
     /// The entry to append to the source's log of `config apply` runs.
-    pub apply: Option<Apply<String>>,
+    pub apply: Option<ApplyLogEntry<String>>,
     /// Checks the batch, but does not propose it.
     pub dry_run: bool,
     pub items: Vec<BatchItem>,
@@ -112,7 +112,7 @@ impl BatchItem {
         ConfigName { data_id, group, namespace }
     }
 
-    pub fn annotate(&self, error: CallError) -> CallError {
+    pub fn add_name_to_error(&self, error: CallError) -> CallError {
         let ConfigName { data_id, group, .. } = self.name();
         let text = format!("{group:.128}/{data_id:.256}: {}", error.text);
         CallError::new(error.reason, error.code, text)

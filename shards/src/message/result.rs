@@ -4,7 +4,7 @@ use crate::budget::BudgetRejection;
 use crate::durable::answer::CommitError;
 use crate::durable::query::StateReply;
 use crate::key::{NameError, ServiceKey};
-use crate::message::checked_call::{Approved, InstanceAddr};
+use crate::message::checked_call::{ApprovedCommand, InstanceAddr};
 use crate::message::inspection::InspectionReply;
 use crate::naming::detail::ServiceDetail;
 use crate::naming::host::Host;
@@ -46,7 +46,7 @@ pub enum CallResult {
     /// The instances found, each with whether it is ephemeral.
     InstanceRefs(Vec<(InstanceAddr, bool)>),
     /// Internal reply of an owner core: the command has passed its checks and must be proposed.
-    Approved(Approved),
+    Approved(ApprovedCommand),
     /// An encoded gRPC response, for calls that gRPC and HTTP share.
     Body(crate::message::body::Body),
     /// The configs that changed since a long poll began; empty if it timed out.

@@ -33,7 +33,7 @@ pub struct Params<'a> {
 /// An invalid parameter. The messages are Nacos'.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParamError {
-    #[error("{}", too_long(.name, *.max))]
+    #[error("{}", too_long_message(.name, *.max))]
     TooLong { name: &'static str, max: usize },
     #[error("Param '{name}' is illegal, illegal characters should not appear in the param.")]
     IllegalCharacters { name: &'static str },
@@ -70,7 +70,7 @@ pub fn validate_params(params: &Params<'_>, metadata_units_max: usize) -> Result
 
 pub const BAD_PORT: &str = "Param 'port' is illegal, the value should be between 0 and 65535.";
 
-pub fn too_long(name: &str, max: usize) -> String {
+pub fn too_long_message(name: &str, max: usize) -> String {
     format!("Param '{name}' is illegal, the param length should not exceed {max}.")
 }
 
@@ -93,7 +93,7 @@ fn check_field(
     is_legal: fn(&str) -> bool,
 ) -> Result<(), ParamError> {
     let Some(value) = value.filter(|value| !is_blank(value)) else { return Ok(()) };
-    if is_longer(value, units_max) {
+    if is_longer_than(value, units_max) {
         return Err(ParamError::TooLong { name, max: units_max });
     }
     if !is_legal(value) {
@@ -107,7 +107,7 @@ pub fn is_blank(text: &str) -> bool {
         && text.chars().all(char::is_whitespace)
 }
 
-pub fn is_longer(text: &str, units_max: usize) -> bool {
+pub fn is_longer_than(text: &str, units_max: usize) -> bool {
     // A UTF-16 unit is at least one byte of UTF-8.
     text.len() > units_max && text.encode_utf16().count() > units_max
 }
@@ -284,12 +284,12 @@ mod tests {
                 }
             }
             assert_eq!(error_text(params_with(name, &at_limit)), None);
-            assert_eq!(error_text(params_with(name, &over)), Some(too_long(name, *max)));
+            assert_eq!(error_text(params_with(name, &over)), Some(too_long_message(name, *max)));
         }
         // Each emoji is two UTF-16 units.
         let emojis = "😀".repeat(257);
         let input = Params { service: Some(&emojis), ..Params::default() };
-        assert_eq!(error_text(input), Some(too_long("serviceName", 512)));
+        assert_eq!(error_text(input), Some(too_long_message("serviceName", 512)));
     }
 
     #[test]
@@ -307,7 +307,7 @@ mod tests {
         }
         let metadata: Pairs = [("k12", long.as_str())].into_iter().collect();
         let input = Params { metadata: Some(&metadata), ..Params::default() };
-        assert_eq!(error_text(input), Some(too_long("Metadata", 1_024)));
+        assert_eq!(error_text(input), Some(too_long_message("Metadata", 1_024)));
     }
 
     #[test]

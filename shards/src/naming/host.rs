@@ -15,7 +15,7 @@ use crate::naming::check::is_blank;
 use crate::naming::digits::Digits;
 use crate::time::Now;
 use checked::CheckOptIn;
-pub use checked::{CheckStatus, KUBERNETES_MARKS};
+pub use checked::{CheckStatus, KUBERNETES_METADATA_KEYS};
 pub use edit::{Edit, cluster_or_default};
 use nacre_proto::json;
 use nacre_proto::naming::Instance;

@@ -28,7 +28,7 @@ impl LinkedSource {
 
 /// The sources of one service, and how many of them its list includes.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Selection {
+pub struct SourceSelection {
     pub sources: Vec<LinkedSource>,
     /// `None` means that all sources are always included.
     pub fallback: Option<Fallback>,
@@ -40,7 +40,7 @@ pub struct Selection {
     recovery: Option<(usize, u64)>,
 }
 
-impl Selection {
+impl SourceSelection {
     pub fn new(sources: Vec<LinkedSource>, fallback: Option<Fallback>) -> Self {
         Self { sources, fallback, ..Self::default() }
     }
@@ -50,13 +50,13 @@ impl Selection {
         self.fallback == other.fallback && self.sources.iter().map(|it| &it.key).eq(others)
     }
 
-    pub fn included(&self) -> &[LinkedSource] {
+    pub fn included_sources(&self) -> &[LinkedSource] {
         &self.sources[..self.included]
     }
 
     /// Whether an included source has instances.
     pub fn is_active(&self) -> bool {
-        self.included().iter().any(|source| source.copy.is_some())
+        self.included_sources().iter().any(|source| source.copy.is_some())
     }
 
     pub fn is_recovering(&self) -> bool {
@@ -64,12 +64,12 @@ impl Selection {
     }
 
     pub fn mark_served(&mut self) {
-        let last = self.included().iter().rposition(|source| source.copy.is_some());
+        let last = self.included_sources().iter().rposition(|source| source.copy.is_some());
         self.served = last.map_or(0, |at| at + 1);
     }
 
     /// How many sources the service needs besides `own` to have enough available addresses.
-    pub fn needed<'a>(&self, own: impl Iterator<Item = Cow<'a, Host>>) -> usize {
+    pub fn sources_needed<'a>(&self, own: impl Iterator<Item = Cow<'a, Host>>) -> usize {
         let Some(Fallback { min_available, .. }) = self.fallback else { return self.sources.len() };
         let mut addresses = BTreeSet::new();
         let mut suffices = |host: &Host| {
@@ -104,7 +104,7 @@ impl Selection {
     /// address that occurs in several is taken from the first in which it is available.
     pub fn combine<'a>(&'a self, own: &'a [impl Borrow<Host>]) -> Vec<(Option<usize>, &'a Host)> {
         let mut all: Vec<(_, &Host)> = own.iter().map(|host| (None, host.borrow())).collect();
-        for (at, source) in self.included().iter().enumerate() {
+        for (at, source) in self.included_sources().iter().enumerate() {
             all.extend(source.hosts().iter().map(|host| (Some(at), host)));
         }
         if all.first().map(|first| first.0) != all.last().map(|last| last.0) {
@@ -124,5 +124,5 @@ impl Selection {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceSources {
     pub own: Vec<Host>,
-    pub selection: Selection,
+    pub selection: SourceSelection,
 }

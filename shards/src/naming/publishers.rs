@@ -67,7 +67,7 @@ impl Publishers {
     /// All instances that are not hidden, in order.
     pub fn hosts(&self) -> impl Iterator<Item = &Host> {
         let publications = self.entries.iter().filter_map(|entry| entry.publication.as_deref());
-        publications.flat_map(Publication::visible)
+        publications.flat_map(Publication::visible_hosts)
     }
 
     /// Publications from position `at` on, with positions, which a withdrawal invalidates.

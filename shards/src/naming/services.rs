@@ -5,10 +5,10 @@ use crate::key::ServiceKey;
 use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS_MAX};
 use crate::naming::cores::CoreSet;
 use crate::naming::host::Host;
-use crate::naming::linked::Selection;
+use crate::naming::linked::SourceSelection;
 use crate::naming::publishers::Publishers;
 use crate::naming::replicated::{Entry, Override};
-use crate::naming::view::{BodyCache, Frame, ServiceMetadata, View};
+use crate::naming::view::{BodyCache, ServiceMetadata, View, ViewParams};
 use ahash::RandomState;
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -70,7 +70,7 @@ impl ReplicatedPart {
 /// The sources of a linked service that clients use (`owner/table/links.rs`).
 #[derive(Debug, Default)]
 pub struct LinkedPart {
-    pub selection: Selection,
+    pub selection: SourceSelection,
     /// The monotonic time until which this state is kept without subscribers.
     pub used_until_ms: u64,
     /// True while the metrics count the service as falling back to a source.
@@ -222,7 +222,7 @@ impl Service {
     /// the selection has changed.
     pub fn select_sources(&mut self, now_ms: u64) -> bool {
         let Some(part) = &self.linked else { return false };
-        let needed = part.selection.needed(self.hosts());
+        let needed = part.selection.sources_needed(self.hosts());
         self.linked.as_mut().is_some_and(|part| part.selection.update(now_ms, needed))
     }
 
@@ -254,10 +254,11 @@ impl Service {
         Some(ServiceMetadata { protect_threshold: explicit.settings.protect_threshold })
     }
 
-    fn build_view(&self, context: ViewContext<'_>, sources: Option<&Selection>) -> Arc<View> {
+    fn build_view(&self, context: ViewContext<'_>, sources: Option<&SourceSelection>) -> Arc<View> {
         let entry = self.entry();
-        let inherited = || sources?.included().iter().find_map(|it| it.copy.as_ref()?.metadata);
-        let frame = Frame {
+        let inherited =
+            || sources?.included_sources().iter().find_map(|it| it.copy.as_ref()?.metadata);
+        let frame = ViewParams {
             service: &self.key,
             revision: self.revision,
             cache_ms: context.cache_ms,
@@ -296,7 +297,7 @@ impl Service {
         Some(self.view(context))
     }
 
-    pub fn bodies(&mut self) -> &mut BodyCache {
+    pub fn body_cache(&mut self) -> &mut BodyCache {
         self.bodies.get_or_insert_default()
     }
 
@@ -346,7 +347,7 @@ impl Services {
     }
 
     /// Raises the revision floor. New services start above it, and missing ones are served with it.
-    pub fn raise_floor(&mut self, revision: u64) {
+    pub fn raise_revision_floor(&mut self, revision: u64) {
         self.revision_floor = self.revision_floor.max(revision);
     }
 
@@ -439,7 +440,7 @@ impl Services {
     }
 
     /// The revision to serve for a missing service. If created later, it gets a higher one.
-    pub fn absent_revision(&mut self, unix_ms: u64) -> u64 {
+    pub fn revision_for_missing_service(&mut self, unix_ms: u64) -> u64 {
         self.revision_floor = self.revision_floor.max(unix_ms);
         self.revision_floor
     }

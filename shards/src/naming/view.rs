@@ -99,7 +99,7 @@ impl HostSpan {
 
 /// The inputs for building a view, other than its instances.
 #[derive(Debug, Clone)]
-pub struct Frame<'a> {
+pub struct ViewParams<'a> {
     pub service: &'a ServiceKey,
     pub revision: u64,
     /// The `cacheMillis` field of the response.
@@ -114,7 +114,7 @@ const LINEAR_SEARCH_MAX: usize = 8;
 
 impl View {
     /// Builds the view, listing equal instances once (`naming.md` 5.1). About 0.1 µs per instance.
-    pub fn build<'h>(frame: &Frame<'_>, hosts: impl Iterator<Item = &'h Host>) -> Self {
+    pub fn build<'h>(frame: &ViewParams<'_>, hosts: impl Iterator<Item = &'h Host>) -> Self {
         let hosts = distinct_hosts(hosts.collect(), frame.hasher);
         let mut writer = Writer::new(frame, &hosts);
         for host in hosts.iter().filter(|host| host.enabled()) {
@@ -148,7 +148,7 @@ impl View {
         let Self { revision, cache_ms, ref service, .. } = *self;
         // The seed is irrelevant, because an empty view hashes nothing.
         let hasher = &RandomState::with_seeds(0, 0, 0, 0);
-        Self::build(&Frame { service, revision, cache_ms, metadata: None, hasher }, [].iter())
+        Self::build(&ViewParams { service, revision, cache_ms, metadata: None, hasher }, [].iter())
     }
 
     pub fn service(&self) -> &ServiceKey {
@@ -248,7 +248,7 @@ struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    fn new(frame: &Frame<'a>, hosts: &[&Host]) -> Self {
+    fn new(frame: &ViewParams<'a>, hosts: &[&Host]) -> Self {
         let grouped = GroupedName::new(frame.service);
         // n instances need n - 1 commas.
         let bytes = hosts.iter().map(|host| host.json_bytes(&grouped) + 1).sum::<usize>();

@@ -18,7 +18,7 @@ pub(super) fn admit(
     publication: &Publication,
 ) -> Result<(), BudgetRejection> {
     let budget = cx.env.tables.budget();
-    let check = |growth| budget.check_growth(quota::account(key), growth, Default::default());
+    let check = |growth| budget.check_growth(quota::quota_account(key), growth, Default::default());
     let new = publication.footprint(key);
     let Err(rejection) = check(new) else { return Ok(()) };
     let Some(service) = cx.services.service(key) else {

@@ -5,7 +5,7 @@ use crate::config::sharing::Sharing;
 use crate::distro::Route;
 use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
-use crate::message::call::{MustExist, Name, Page};
+use crate::message::call::{ExistenceCheck, Name, Page};
 use crate::message::checked_call::{CheckedCall, InstanceAddr};
 use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::naming::labels::{MATCHES_MAX, has_same_label};
@@ -120,10 +120,10 @@ fn api_list(
     cx: &mut Context<'_>,
     key: &ServiceKey,
     filter: Filter,
-    must_exist: MustExist,
+    must_exist: ExistenceCheck,
 ) -> Outcome {
     let mut has_cluster_settings = false;
-    let is_client = must_exist == MustExist::Nothing;
+    let is_client = must_exist == ExistenceCheck::Nothing;
     let found = match is_client {
         true => cx.services.find_for_client(cx.now, cx.env, key),
         false => cx.services.find(key),
@@ -132,7 +132,7 @@ fn api_list(
         Some(id) => {
             let service = cx.services.get(id).expect("indexed services exist");
             let name = filter.clusters.as_deref().unwrap_or_default();
-            has_cluster_settings = must_exist == MustExist::Cluster
+            has_cluster_settings = must_exist == ExistenceCheck::Cluster
                 && service.entry().is_some_and(|entry| entry.cluster(name).is_some());
             let context = cx.env.view_context();
             if is_client { service.view(context) } else { service.own_view(context) }
@@ -143,11 +143,11 @@ fn api_list(
         }
     };
     let exists = match must_exist {
-        MustExist::Nothing | MustExist::OwnOrEmpty => true,
-        MustExist::Service => {
+        ExistenceCheck::Nothing | ExistenceCheck::OwnOrEmpty => true,
+        ExistenceCheck::Service => {
             cx.services.exists(key) && (view.is_empty() || view.has_clusters(&filter))
         }
-        MustExist::Cluster => {
+        ExistenceCheck::Cluster => {
             cx.services.exists(key) && (has_cluster_settings || view.has_clusters(&filter))
         }
     };
@@ -190,7 +190,7 @@ fn api_names(
 ) -> Outcome {
     let mut linked = sharing.linked_services(namespace, &|_| true);
     linked.retain(|key| key.group() == group);
-    let hidden = hidden.filter(|it| it.may_hide_in(group));
+    let hidden = hidden.filter(|it| it.may_hide_in_group(group));
     if hidden.is_none() && linked.is_empty() {
         let (count, names) = directory.page(namespace, group, page);
         return names_page(count, names);

@@ -44,7 +44,7 @@ pub const CLIENT_REVISION: u64 = u64::MAX;
 const CLIENT_INTERVAL_MS: u32 = 20_000;
 
 /// Consecutive failures after which an ephemeral instance is hidden.
-const FAILURES_TO_HIDE: u16 = 3;
+const HIDE_AFTER_FAILURES: u16 = 3;
 
 /// The properties of an instance that its checks depend on. Its address is unique in its service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub struct CheckedInstance<'a> {
     pub check_port: i32,
     /// The kind of probe; `None` if its cluster's checker is unusable.
     pub probe: Option<Probe>,
-    /// The replicated health.
+    /// The health status in the replicated state.
     pub healthy: bool,
     /// Revision that `healthy` is from, sent with proposals; [`CLIENT_REVISION`] if ephemeral.
     pub revision: u64,
@@ -107,7 +107,7 @@ struct Record {
     last: Option<ProbeOutcome>,
     healthy: bool,
     /// True while the record is queued in [`Checks::updates`].
-    is_changing: bool,
+    is_update_queued: bool,
 }
 
 // A core may hold a hundred thousand records. The address takes about 16 more bytes.
@@ -243,7 +243,7 @@ impl Checks {
             state: State::Idle,
             last: None,
             healthy: instance.healthy,
-            is_changing: false,
+            is_update_queued: false,
         });
         self.index.insert(&(service, ip, port), at);
         self.ephemeral_count += usize::from(instance.revision == CLIENT_REVISION);
@@ -267,7 +267,7 @@ impl Checks {
 
     /// A random number below the bound; 0 for 0. (SplitMix64.)
     fn random_below(&mut self, bound: u32) -> u32 {
-        let high = crate::key::mix(self.rng) >> 32;
+        let high = crate::key::splitmix64(self.rng) >> 32;
         self.rng = self.rng.wrapping_add(0x9e37_79b9_7f4a_7c15);
         ((high * u64::from(bound)) >> 32) as u32
     }
@@ -286,7 +286,7 @@ impl Checks {
             record.healthy = instance.healthy;
             record.unhealthy_s = u32::try_from(context.now_ms / 1_000).unwrap_or(u32::MAX).max(1);
             record.streak = 0;
-            record.is_changing = false;
+            record.is_update_queued = false;
         }
         let old = std::mem::replace(&mut record.probe, probe);
         let old_port = std::mem::replace(&mut record.check_port, check_port);
@@ -295,7 +295,7 @@ impl Checks {
             return;
         }
         record.streak = 0;
-        record.is_changing = false;
+        record.is_update_queued = false;
         let was_unchecked = matches!(record.state, State::Unchecked(_));
         self.update_checkable(at, context.policy);
         if was_unchecked && self.records[at].state == State::Idle {
@@ -321,7 +321,7 @@ impl Checks {
             self.counters.unchecked[reason as usize] += 1;
             record.state = State::Unchecked(reason);
             record.tick = NO_TICK;
-            record.is_changing = false;
+            record.is_update_queued = false;
         }
     }
 
@@ -357,7 +357,7 @@ impl Checks {
     fn arm_timer(&mut self, at: u32, due_ms: u64, wheel: &mut Wheel) {
         let record = &mut self.records[at];
         record.due_ms = due_ms;
-        if record.state == State::Idle && !wheel.covers(record.tick, due_ms) {
+        if record.state == State::Idle && !wheel.expires_by(record.tick, due_ms) {
             record.tick = wheel.insert(due_ms, Timer::Check(at));
         }
     }
@@ -522,7 +522,7 @@ impl Checks {
         } else {
             record.streak = record.streak.saturating_add(1);
             self.counters.became_unhealthy += u64::from(record.streak == 1);
-            if record.streak < FAILURES_TO_HIDE {
+            if record.streak < HIDE_AFTER_FAILURES {
                 CheckStatus::Unhealthy
             } else {
                 CheckStatus::Hidden
@@ -545,7 +545,7 @@ impl Checks {
         let passed = outcome == ProbeOutcome::Passed;
         if passed == record.healthy {
             record.streak = 0;
-            record.is_changing = false;
+            record.is_update_queued = false;
             return;
         }
         record.streak = record.streak.saturating_add(1);
@@ -553,8 +553,8 @@ impl Checks {
             outcome,
             ProbeOutcome::Refused | ProbeOutcome::BadStatus | ProbeOutcome::DatabaseError
         );
-        if (is_conclusive || record.streak >= switches.check_times) && !record.is_changing {
-            record.is_changing = true;
+        if (is_conclusive || record.streak >= switches.check_times) && !record.is_update_queued {
+            record.is_update_queued = true;
             self.updates.push_back((at, record.generation));
         }
     }
@@ -571,9 +571,9 @@ impl Checks {
             && let Some((at, generation)) = self.updates.pop_front()
         {
             let is_current =
-                |record: &&mut Record| record.generation == generation && record.is_changing;
+                |record: &&mut Record| record.generation == generation && record.is_update_queued;
             let Some(record) = self.records.get_mut(at).filter(is_current) else { continue };
-            record.is_changing = false;
+            record.is_update_queued = false;
             let healthy = !record.healthy;
             match healthy {
                 true => self.counters.became_healthy += 1,
@@ -619,7 +619,7 @@ fn next_interval(
     (next as u32).clamp(bounds.min_ms, bounds.max_ms)
 }
 
-/// A health state that checks found and that differs from the replicated one.
+/// A probed health state that differs from the replicated one.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HealthUpdate {
     pub service: ServiceKey,

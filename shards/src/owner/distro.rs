@@ -67,7 +67,7 @@ impl Distro {
         waiter: Waiter,
         call: &CheckedCall,
     ) -> bool {
-        let client = forwarding::client_of(call);
+        let client = forwarding::client_address(call);
         let Some(to) = client.and_then(|(ip, port)| env.members.as_ref()?.remote_owner(ip, port))
         else {
             return false;
@@ -114,7 +114,7 @@ impl Distro {
     }
 
     /// Stores a long poll for [`Self::drain_distro`] to complete. Returns the one it replaces.
-    pub fn set_poll(&mut self, from: Core, waiter: Waiter) -> Option<(Core, Waiter)> {
+    pub fn replace_pending_poll(&mut self, from: Core, waiter: Waiter) -> Option<(Core, Waiter)> {
         self.poll.replace((from, waiter))
     }
 
@@ -305,11 +305,11 @@ pub(super) fn apply_items(
         }
     }
     if !full.is_empty() {
-        drop_missing(cx, retention, peer, &full);
+        remove_absent_publications(cx, retention, peer, &full);
     }
 }
 
-fn drop_missing(
+fn remove_absent_publications(
     cx: &mut Context<'_>,
     retention: &mut Retention,
     peer: Peer,

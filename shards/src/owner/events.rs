@@ -20,7 +20,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 fn published_hosts(service: &Service, publisher: ClientKey) -> Vec<Host> {
-    let hosts = service.publishers.get(publisher).into_iter().flat_map(Publication::visible);
+    let hosts = service.publishers.get(publisher).into_iter().flat_map(Publication::visible_hosts);
     hosts.map(|host| service.with_override(host).into_owned()).collect()
 }
 
@@ -237,7 +237,7 @@ fn find_duplicate<'a>(
         return None;
     }
     let others = service.publishers.iter_from(0).filter(|(_, client, _)| *client != publisher);
-    let mut hosts = others.flat_map(|(.., publication)| publication.visible());
+    let mut hosts = others.flat_map(|(.., publication)| publication.visible_hosts());
     hosts.find(|other| address(other) == address(host)).map(|other| service.with_override(other))
 }
 

@@ -11,7 +11,7 @@ use crate::naming::host::{HeartbeatTimes, Host};
 use nacre_proto::code::Code;
 
 /// The address of the calling client, if a single node is responsible for the call.
-pub fn client_of(call: &CheckedCall) -> Option<(&str, i32)> {
+pub fn client_address(call: &CheckedCall) -> Option<(&str, i32)> {
     match call {
         CheckedCall::Register { host, .. } => Some((host.ip(), host.port())),
         CheckedCall::Deregister { address, .. }
@@ -27,7 +27,7 @@ const HEARTBEAT: u8 = 3;
 /// Older nodes reject this opcode, in which case the mirrored instance expires instead.
 const DEREGISTER_MIRROR: u8 = 4;
 
-/// Encodes a call for which [`client_of`] returns a client.
+/// Encodes a call for which [`client_address`] returns a client.
 pub fn encode(call: &CheckedCall) -> Vec<u8> {
     let mut writer = Writer::with_capacity(160);
     match call {
@@ -146,7 +146,7 @@ pub fn decode_result(bytes: &[u8]) -> Result<CallResult, DecodeError> {
         4 => {
             let reason =
                 u16::try_from(reader.u32()?).map_err(|_| "a reason code exceeds 16 bits")?;
-            let code = Code::of(reader.u64()? as i32).unwrap_or(Code::ServerError);
+            let code = Code::from_number(reader.u64()? as i32).unwrap_or(Code::ServerError);
             let plain = reader.u8()? != 0;
             let text = reader.text()?.to_owned();
             CallResult::Rejected(CallError {

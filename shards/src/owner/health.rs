@@ -29,7 +29,7 @@ const HEALTH_BATCH_MS: u64 = 50;
 #[derive(Debug)]
 pub struct HealthChecks {
     checks: Checks,
-    /// Services whose check targets changed, without duplicates; `None` until `watch_checks`.
+    /// Services whose check targets changed, without duplicates; `None` until tracking starts.
     changed: Option<VecDeque<ServiceId>>,
     /// Running time before which no health changes are proposed, so that they are batched.
     next_batch_ms: u64,

@@ -18,7 +18,7 @@ use ahash::RandomState;
 
 /// Deadlines are rounded up to a multiple of this, so that a core wakes at most four times a second
 /// for heartbeats. Nacos checks every 5 s.
-const ROUND_MS: u64 = 256;
+const DEADLINE_GRANULARITY_MS: u64 = 256;
 
 /// Maximum recheck delay while expiry is suspended. Equals Nacos' check period.
 const RECHECK_MS: u64 = 5_000;
@@ -257,13 +257,13 @@ impl HeartbeatTable {
     fn deadline(record: &Record) -> u64 {
         let times = record.times;
         let allowed = if record.healthy { times.timeout.min(times.delete) } else { times.delete };
-        (record.last_ms + u64::from(allowed) + 1).next_multiple_of(ROUND_MS)
+        (record.last_ms + u64::from(allowed) + 1).next_multiple_of(DEADLINE_GRANULARITY_MS)
     }
 
     fn arm_timer(&mut self, at: u32, wheel: &mut Wheel) {
         let deadline = Self::deadline(&self.records[at]);
         let record = &mut self.records[at];
-        if !wheel.covers(record.tick, deadline) {
+        if !wheel.expires_by(record.tick, deadline) {
             record.tick = wheel.insert(deadline, Timer::Heartbeat(at));
         }
     }
@@ -276,7 +276,7 @@ impl HeartbeatTable {
 
     /// Returns the service and key of the instance, if other nodes would have removed it after
     /// `idle_ms` without its heartbeats.
-    pub fn expired_elsewhere(&self, at: u32, idle_ms: u64) -> Option<(ServiceId, ClientKey)> {
+    pub fn expired_on_peers(&self, at: u32, idle_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.route != Route::DIRECT)?;
         let is_late = idle_ms >= u64::from(record.times.timeout);
         is_late.then(|| (record.service, record.name.client()))

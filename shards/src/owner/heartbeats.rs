@@ -270,7 +270,7 @@ impl Heartbeats {
             return;
         }
         for at in 0..self.table.end() {
-            if let Some(client) = self.table.expired_elsewhere(at, gap_ms - MEMBER_TIMEOUT_MS) {
+            if let Some(client) = self.table.expired_on_peers(at, gap_ms - MEMBER_TIMEOUT_MS) {
                 self.disown(cx, retention, at, client);
             }
         }
@@ -300,7 +300,7 @@ impl Heartbeats {
         let Some(missed) = self.table.on_timer(at, tick, run_time_ms, cx.wheel) else {
             return false;
         };
-        self.on_missed(cx, missed);
+        self.on_missed_heartbeats(cx, missed);
         true
     }
 
@@ -326,7 +326,7 @@ impl Heartbeats {
         !is_excluded && retained.is_some_and(|retained| !retained.has_expired(*conditions))
     }
 
-    fn on_missed(&mut self, cx: &mut Context<'_>, missed: MissedHeartbeats) {
+    fn on_missed_heartbeats(&mut self, cx: &mut Context<'_>, missed: MissedHeartbeats) {
         let MissedHeartbeats { service: id, publisher, action } = missed;
         match action {
             TimeoutAction::Remove => {

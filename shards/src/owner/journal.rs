@@ -121,8 +121,8 @@ impl Journal {
 
     /// Cancels a read. It completes immediately, since every request needs a reply.
     pub fn cancel(&mut self, waiter: Waiter) {
-        for held in self.pending_reads.iter_mut().filter(|held| held.waiter == waiter) {
-            (held.until_ms, self.is_due) = (0, true);
+        for pending in self.pending_reads.iter_mut().filter(|pending| pending.waiter == waiter) {
+            (pending.until_ms, self.is_due) = (0, true);
         }
     }
 
@@ -138,15 +138,15 @@ impl Journal {
     pub fn take_replies(&mut self, now_ms: u64) -> Vec<(Core, Waiter, EventPage)> {
         self.is_due = false;
         let mut replies = Vec::new();
-        for mut held in std::mem::take(&mut self.pending_reads) {
-            let page = self.page(&held.read);
-            if page.events.is_empty() && !page.is_lost && now_ms < held.until_ms {
+        for mut pending in std::mem::take(&mut self.pending_reads) {
+            let page = self.page(&pending.read);
+            if page.events.is_empty() && !page.is_lost && now_ms < pending.until_ms {
                 // Events that the filter excluded are not scanned again.
                 self.is_due |= page.next != self.end();
-                held.read.after = Some(page.next);
-                self.pending_reads.push(held);
+                pending.read.after = Some(page.next);
+                self.pending_reads.push(pending);
             } else {
-                replies.push((held.from, held.waiter, page));
+                replies.push((pending.from, pending.waiter, page));
             }
         }
         replies
@@ -154,7 +154,7 @@ impl Journal {
 
     /// Called once a second. False if the journal has had no reader for long enough to be dropped.
     pub fn tick(&mut self, now_ms: u64) -> bool {
-        self.is_due |= self.pending_reads.iter().any(|held| held.until_ms <= now_ms);
+        self.is_due |= self.pending_reads.iter().any(|pending| pending.until_ms <= now_ms);
         !self.pending_reads.is_empty() || now_ms < self.last_read_ms + JOURNAL_RETENTION_MS
     }
 }

@@ -45,19 +45,19 @@ impl ListReaders {
         if after != Some(self.latest) {
             return Some(self.latest);
         }
-        self.complete(|held| held.from == from);
+        self.complete(|pending| pending.from == from);
         self.pending_reads.push(PendingRead { from, waiter, until_ms: now_ms + LIST_HOLD_MS });
         None
     }
 
     /// Cancels a read. It completes immediately, since every request needs a reply.
     fn cancel(&mut self, waiter: Waiter) {
-        self.complete(|held| held.waiter == waiter);
+        self.complete(|pending| pending.waiter == waiter);
     }
 
     fn complete(&mut self, matches: impl Fn(&PendingRead) -> bool) {
-        for held in self.pending_reads.iter_mut().filter(|held| matches(held)) {
-            (held.until_ms, self.is_due) = (0, true);
+        for pending in self.pending_reads.iter_mut().filter(|pending| matches(pending)) {
+            (pending.until_ms, self.is_due) = (0, true);
         }
     }
 
@@ -69,13 +69,13 @@ impl ListReaders {
     fn take_replies(&mut self, now_ms: u64) -> impl Iterator<Item = (Core, Waiter, u64)> {
         self.is_due = false;
         let latest = self.latest;
-        let due = self.pending_reads.extract_if(.., move |held| held.until_ms <= now_ms);
-        due.map(move |held| (held.from, held.waiter, latest))
+        let due = self.pending_reads.extract_if(.., move |pending| pending.until_ms <= now_ms);
+        due.map(move |pending| (pending.from, pending.waiter, latest))
     }
 
     /// Checks for timed-out reads. Called once a second.
     pub fn tick(&mut self, now_ms: u64) {
-        self.is_due |= self.pending_reads.iter().any(|held| held.until_ms <= now_ms);
+        self.is_due |= self.pending_reads.iter().any(|pending| pending.until_ms <= now_ms);
     }
 
     /// Handles a core's long poll or its cancellation. `None` if [`Self::drain`] replies later.

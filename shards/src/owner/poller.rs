@@ -331,7 +331,7 @@ impl Pollers {
         if record.repeat_ms != 0 {
             deadline = deadline.min(record.repeat_ms);
         }
-        if !wheel.covers(record.tick, deadline) {
+        if !wheel.expires_by(record.tick, deadline) {
             record.tick = wheel.insert(deadline, Timer::Poller(at));
         }
     }

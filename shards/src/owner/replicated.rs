@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 /// How long ephemeral registrations are rejected after a persistent one was approved. Exceeds the
 /// normal commit latency; if a commit is slower, a service may end up with both kinds.
-const CLAIM_MS: u64 = 5_000;
+const PERSISTENT_CLAIM_MS: u64 = 5_000;
 
 #[derive(Debug)]
 pub struct ReplicatedView {
@@ -95,7 +95,7 @@ impl ReplicatedView {
         if part.claimed_until_ms == 0 {
             self.claims.push_back(id);
         }
-        part.claimed_until_ms = now.tick_ms + CLAIM_MS;
+        part.claimed_until_ms = now.tick_ms + PERSISTENT_CLAIM_MS;
     }
 
     /// Applies the current replicated state. Costs one load if nothing changed, otherwise 2 µs for

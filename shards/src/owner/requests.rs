@@ -7,7 +7,7 @@ use crate::message::waiter::{QueryPurpose, Waiter};
 use crate::message::{CoreReply, RetainReason};
 use crate::naming::host::Publication;
 use crate::naming::services::ViewContext;
-use crate::naming::view::{Filter, Frame, View};
+use crate::naming::view::{Filter, View, ViewParams};
 use crate::owner::admission::admit;
 use crate::owner::context::Context;
 use crate::owner::retention::Retention;
@@ -24,8 +24,8 @@ pub fn publish(
     publication: Box<Publication>,
 ) -> CoreReply {
     let (kind, response): (_, fn() -> _) = match *publication {
-        Publication::One(_) => (Kind::Instance, response::naming::registered),
-        Publication::Batch(_) => (Kind::BatchInstance, response::naming::batch_registered),
+        Publication::One(_) => (Kind::Instance, response::naming::register_response),
+        Publication::Batch(_) => (Kind::BatchInstance, response::naming::batch_register_response),
     };
     let publisher = waiter.conn.into();
     if let Err(rejection) = admit(cx, key, Some(publisher), &publication) {
@@ -58,7 +58,7 @@ pub fn withdraw(
             cx.remove_publication(id, waiter.conn.into(), cause);
         }
     }
-    success_reply(waiter, response::naming::deregistered)
+    success_reply(waiter, response::naming::deregister_response)
 }
 
 /// Records a home core's interest, and returns the view for a subscriber whose connection is
@@ -106,7 +106,7 @@ pub fn query(
                 let body = error.body(nacre_proto::request::Kind::ServiceQuery);
                 return CoreReply::Response { waiter, body };
             } else {
-                service.bodies().get(&view, filter)
+                service.body_cache().get(&view, filter)
             }
         }
         None => {
@@ -127,7 +127,7 @@ pub fn query(
 /// The view of a service that is not in the table. It is not stored, so queries for random names
 /// use no memory permanently.
 pub fn empty_view(key: &ServiceKey, revision: u64, context: ViewContext<'_>) -> Arc<View> {
-    let frame = Frame {
+    let frame = ViewParams {
         service: key,
         revision,
         cache_ms: context.cache_ms,

@@ -6,7 +6,7 @@
 //! list: its client may have registered elsewhere and deregistered since.
 
 use crate::distro::item::{self, Origin};
-use crate::distro::limits::{HANDOVER_MS, RECONNECT_MS_PER_CLIENT, RETURN_WAIT_MS_MAX};
+use crate::distro::limits::{HANDOVER_MS, RECONNECT_MS_PER_CLIENT, RECONNECT_WAIT_MS_MAX};
 use crate::distro::registration::Registration;
 use crate::distro::retention::{self, Decision, Retained, Visibility, decide, is_slow_sdk};
 use crate::distro::{PurgeScope, Reply};
@@ -225,8 +225,8 @@ impl Retention {
         self.resumed.retain(|_, until_ms| run_time_ms < *until_ms);
         let moving = self.deadlines.len() as u64 * u64::from(cx.env.map.cores);
         let reconnect_until_ms = match cx.env.reachability.awaits_clients {
-            true => RETURN_WAIT_MS_MAX,
-            false => (moving * RECONNECT_MS_PER_CLIENT).min(RETURN_WAIT_MS_MAX),
+            true => RECONNECT_WAIT_MS_MAX,
+            false => (moving * RECONNECT_MS_PER_CLIENT).min(RECONNECT_WAIT_MS_MAX),
         };
         let mut left = CLEANED_PER_TICK_MAX;
         while left > 0

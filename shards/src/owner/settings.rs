@@ -5,7 +5,7 @@
 use crate::durable::command::Command;
 use crate::durable::naming::{NamingChange, ServiceRef};
 use crate::key::ServiceKey;
-use crate::message::checked_call::{Approved, Precondition};
+use crate::message::checked_call::{ApprovedCommand, Precondition};
 use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::message::waiter::Purpose;
 use crate::naming::detail::ServiceDetail;
@@ -22,7 +22,7 @@ type Outcome = Result<CallResult, CallError>;
 /// The result for a change that must be committed to the Raft log.
 pub(super) fn approved_result(change: NamingChange<'_>) -> CallResult {
     let command = Command::Naming(change).encode();
-    CallResult::Approved(Approved { purpose: Purpose::Http, command })
+    CallResult::Approved(ApprovedCommand { purpose: Purpose::Http, command })
 }
 
 /// Checks the command's precondition against the ephemeral instances that are registered.
@@ -31,7 +31,7 @@ pub(super) fn api_approve(
     log: &mut ReplicatedView,
     key: &ServiceKey,
     check: Precondition,
-    approved: Approved,
+    approved: ApprovedCommand,
 ) -> Outcome {
     match check {
         Precondition::Nothing => {}

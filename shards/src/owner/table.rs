@@ -9,7 +9,7 @@ mod links;
 mod revisions;
 
 use crate::auth::private::may_be_private;
-use crate::budget::quota::account;
+use crate::budget::quota::quota_account;
 use crate::budget::usage::Ledger;
 use crate::config::sharing::Sharing;
 use crate::config::table::Tables;
@@ -77,7 +77,7 @@ struct ChangeQueues {
     dirty_count: usize,
     /// Services whose polling clients have not been sent the latest state. No duplicates.
     polled_services: VecDeque<ServiceId>,
-    /// The highest revision given to a change.
+    /// The highest revision assigned so far.
     revision: u64,
     /// Exclusive lower bound for new revisions.
     floor: u64,
@@ -183,7 +183,7 @@ impl ServiceTable {
     }
 
     pub fn absent_revision(&mut self, unix_ms: u64) -> u64 {
-        self.services.absent_revision(unix_ms)
+        self.services.revision_for_missing_service(unix_ms)
     }
 
     /// Drops the service's replicated part if it is empty, then the service if it is idle.
@@ -248,7 +248,7 @@ impl ServiceTable {
 
         let earlier = self.events.snapshot(service, publisher);
         let old = service.publishers.get(publisher).map(|old| old.footprint(key));
-        self.ledger.add(account(key), publication.footprint(key) - old.unwrap_or_default());
+        self.ledger.add(quota_account(key), publication.footprint(key) - old.unwrap_or_default());
         let put = service.publishers.put(publisher, publication, &env.hasher);
         if let Some(distro) = &mut self.distro
             && (put != PutOutcome::Unchanged || version != 0)
@@ -294,7 +294,7 @@ impl ServiceTable {
         let Some((version, publication)) = service.publishers.get_with_version(publisher) else {
             return;
         };
-        self.ledger.add(account(&service.key), -publication.footprint(&service.key));
+        self.ledger.add(quota_account(&service.key), -publication.footprint(&service.key));
         let earlier = self.events.snapshot(service, publisher);
 
         let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };

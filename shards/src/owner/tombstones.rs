@@ -2,7 +2,7 @@
 
 use crate::distro::address_hash;
 use crate::distro::registration::Registration;
-use crate::key::{self, ServiceKey, mix};
+use crate::key::{self, ServiceKey, splitmix64};
 use crate::limits::{DISTRO_CHANGES_MAX, TOMBSTONE_TTL_MS};
 use std::collections::{HashMap, VecDeque};
 
@@ -14,7 +14,7 @@ pub struct Tombstones {
 }
 
 fn tombstone_key(service: &ServiceKey, ip: &str, port: i32) -> u64 {
-    mix(key::slot_and_hash(service).1 ^ address_hash(ip, port))
+    splitmix64(key::slot_and_hash(service).1 ^ address_hash(ip, port))
 }
 
 impl Tombstones {

@@ -7,7 +7,7 @@ use crate::codec::Reader;
 use crate::distro::item::{self, Items, Origin};
 use crate::distro::retention::is_slow_sdk;
 use crate::distro::{REPLY_BYTES, Reply};
-use crate::key::{ClientKey, ServiceKey, mix};
+use crate::key::{ClientKey, ServiceKey, splitmix64};
 use crate::limits::UNSAVED_CHANGES_MIN;
 use crate::naming::host::Publication;
 use crate::naming::services::{Service, Services};
@@ -96,7 +96,7 @@ fn origin(client: ClientKey) -> Origin {
             ((2 << 16) | (u64::from(peer.0) << 8) | u64::from(core), slot, generation)
         }
     };
-    let hash = mix(mix(source) ^ ((u64::from(slot) << 32) | u64::from(generation)));
+    let hash = splitmix64(splitmix64(source) ^ ((u64::from(slot) << 32) | u64::from(generation)));
     Origin { core: 0, slot: (hash >> 32) as u32, generation: hash as u32 }
 }
 

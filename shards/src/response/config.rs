@@ -17,7 +17,7 @@ use nacre_proto::request::Kind;
 const SUCCESS: &str = r#"{"resultCode":200,"errorCode":0,"success":true}"#;
 
 /// Builds a successful `ConfigQueryResponse` without copying the variant's content.
-pub fn found(variant: &Variant) -> Body {
+pub fn query_response(variant: &Variant) -> Body {
     let (before, shared) = (InlineBytes::concat(&[RESPONSE_PREFIX]), variant.escaped.clone());
     let json = Json::Shared { before, shared, after: variant.response_suffix().into() };
     Body::new("ConfigQueryResponse", json)

@@ -44,7 +44,7 @@ pub fn server_check(connection_id: &str) -> Body {
     Body::new("ServerCheckResponse", Json::Owned(out))
 }
 
-pub fn registered() -> Body {
+pub fn register_response() -> Body {
     static_body(
         "InstanceResponse",
         r#"{"resultCode":200,"errorCode":0,"type":"registerInstance","success":true}"#,
@@ -52,14 +52,14 @@ pub fn registered() -> Body {
 }
 
 /// `InstanceResponse` of a deregistration, also if nothing was registered.
-pub fn deregistered() -> Body {
+pub fn deregister_response() -> Body {
     static_body(
         "InstanceResponse",
         r#"{"resultCode":200,"errorCode":0,"type":"deregisterInstance","success":true}"#,
     )
 }
 
-pub fn batch_registered() -> Body {
+pub fn batch_register_response() -> Body {
     static_body(
         "BatchInstanceResponse",
         r#"{"resultCode":200,"errorCode":0,"type":"batchRegisterInstance","success":true}"#,
@@ -138,7 +138,7 @@ pub fn notify(request_id: u64, info: Bytes) -> Body {
 
 /// Adapts a message for a client with these quirks. The instances of a `ServiceInfo` stay shared
 /// with other clients; only the members after them are copied.
-pub fn adapt(mut body: Body, quirks: Quirks) -> Body {
+pub fn apply_quirks(mut body: Body, quirks: Quirks) -> Body {
     if quirks.requires_legacy_all_ips
         && matches!(body.kind, QUERY_RESPONSE | SUBSCRIBE_RESPONSE | NOTIFY_REQUEST)
         && let Json::Shared { shared, after, .. } = &mut body.json
@@ -290,8 +290,8 @@ pub fn exception(code: i32, text: &str) -> Body {
 /// The response to a proposed registration or deregistration of a persistent instance.
 pub fn proposal_response(purpose: Purpose, outcome: &Result<CommandReply, CommitError>) -> Body {
     match outcome {
-        Ok(CommandReply::Done { .. }) if purpose == Purpose::Register => registered(),
-        Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => deregistered(),
+        Ok(CommandReply::Done { .. }) if purpose == Purpose::Register => register_response(),
+        Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => deregister_response(),
         Ok(CommandReply::Rejected(rejection)) if rejection.code == Code::OverThreshold => {
             typed_error(Kind::PersistentInstance, Code::OverThreshold.number(), &rejection.text)
         }
@@ -310,7 +310,7 @@ pub fn error(code: i32, message: &str) -> Body {
     failure(ERROR_RESPONSE, "", RESULT_FAIL, code, message)
 }
 
-pub fn failure_as(response: &'static str, code: i32, message: &str) -> Body {
+pub fn failure_with_type(response: &'static str, code: i32, message: &str) -> Body {
     failure(response, "", RESULT_FAIL, code, message)
 }
 

@@ -9,7 +9,7 @@ impl Random {
     }
 
     pub fn next_u64(&mut self) -> u64 {
-        let number = crate::key::mix(self.0);
+        let number = crate::key::splitmix64(self.0);
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         number
     }

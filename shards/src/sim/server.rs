@@ -129,7 +129,7 @@ impl Input {
     }
 }
 
-pub struct Server {
+pub struct SimulatedCore {
     pub addr: ShardAddr,
     pub shard: Shard,
     pub inbox: VecDeque<Input>,
@@ -147,7 +147,7 @@ struct Slot {
     client: Option<usize>,
 }
 
-impl Server {
+impl SimulatedCore {
     pub fn new(core: Core, shard: Shard) -> Self {
         Self {
             addr: ShardAddr { node: 0, core },

@@ -22,7 +22,7 @@ use crate::durable::command::{Command, NamespaceDraft};
 use crate::durable::sharing::{self, examples};
 use crate::key::{ConfigKey, ConnKey};
 use crate::message::body::{Body, Json};
-use crate::message::call::{Call, MustExist, Name};
+use crate::message::call::{Call, ExistenceCheck, Name};
 use crate::message::config::{Poll, PollItem};
 use crate::message::result::CallResult;
 use crate::message::{self, Message};
@@ -347,7 +347,7 @@ impl World {
         }
     }
 
-    fn list(&mut self, name: usize, needs: MustExist) -> BTreeSet<usize> {
+    fn list(&mut self, name: usize, needs: ExistenceCheck) -> BTreeSet<usize> {
         let [namespace, group, service] = parts(name).map(str::to_owned);
         let (name, clusters) = (Name { namespace, group, service }, String::new());
         let ticket =
@@ -363,8 +363,16 @@ impl World {
 
     fn check_final_state(&mut self) {
         for name in 0..NAMES {
-            assert_eq!(self.list(name, MustExist::OwnOrEmpty), self.model.own_ports(name), "S2");
-            assert_eq!(self.list(name, MustExist::Nothing), self.model.ports(name), "query {name}");
+            assert_eq!(
+                self.list(name, ExistenceCheck::OwnOrEmpty),
+                self.model.own_ports(name),
+                "S2"
+            );
+            assert_eq!(
+                self.list(name, ExistenceCheck::Nothing),
+                self.model.ports(name),
+                "query {name}"
+            );
             let stored = self.node.state.tables().get(config_name(parts(name)));
             let stored = stored.and_then(|it| Some(it.formal.as_ref()?.content().into_owned()));
             assert_eq!(stored.as_ref(), self.model.formal.get(&name), "S2");

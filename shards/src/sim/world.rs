@@ -12,7 +12,7 @@ use crate::sim::faults::Faults;
 use crate::sim::net::{CoreMessage, Net, ShardAddr};
 use crate::sim::random::Random;
 use crate::sim::reading::DecodedMessage;
-use crate::sim::server::{Input, Server};
+use crate::sim::server::{Input, SimulatedCore};
 use crate::sim::workload::Action;
 use crate::sim::{Summary, oracle, workload};
 use crate::time::Now;
@@ -50,7 +50,7 @@ pub struct World {
     pub clock: Clock<Event>,
     pub net: Net,
     pub log: SimulatedLog,
-    pub servers: Vec<Server>,
+    pub servers: Vec<SimulatedCore>,
     pub clients: Vec<Option<Session>>,
     pub services: Vec<ServiceKey>,
     /// The queries of the probe (a client that reads the final state), with their responses.
@@ -82,7 +82,7 @@ impl World {
         let server = |core| {
             let core = Core(core);
             let shard = Shard::new(core, map, faults.settings.clone(), seed);
-            Server::new(core, shard.with_tables(log.tables.clone()))
+            SimulatedCore::new(core, shard.with_tables(log.tables.clone()))
         };
         Self {
             servers: (0..faults.cores).map(server).collect(),

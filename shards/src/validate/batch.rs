@@ -5,7 +5,7 @@ use crate::config::class::ConfigClass;
 use crate::config::md5::Md5;
 use crate::config::rules::ConfigSettings;
 use crate::config::table::Tables;
-use crate::durable::applies::Apply;
+use crate::durable::applies::ApplyLogEntry;
 use crate::durable::batch::BatchBuilder;
 use crate::durable::command::Command;
 use crate::limits::{APPLY_TEXT_BYTES_MAX, BATCH_BYTES_MAX, BATCH_ITEMS_MAX, SOURCE_BYTES_MAX};
@@ -41,14 +41,12 @@ pub fn build_command(
             "invalid source: expected at most {SOURCE_BYTES_MAX} bytes without control characters"
         )));
     }
-    let apply = batch.apply.as_ref().map(|Apply { number, group, digest, revision }| Apply {
-        number: *number,
-        group: &**group,
-        digest: *digest,
-        revision: &**revision,
+    let apply = batch.apply.as_ref().map(|ApplyLogEntry { number, group, digest, revision }| {
+        ApplyLogEntry { number: *number, group: &**group, digest: *digest, revision: &**revision }
     });
-    let is_long =
-        |apply: Apply<&str>| apply.group.len().max(apply.revision.len()) > APPLY_TEXT_BYTES_MAX;
+    let is_long = |apply: ApplyLogEntry<&str>| {
+        apply.group.len().max(apply.revision.len()) > APPLY_TEXT_BYTES_MAX
+    };
     if apply.is_some_and(|apply| batch.source.is_empty() || is_long(apply)) {
         return Err(CallError::invalid(format!(
             "invalid apply: expected a source, and at most {APPLY_TEXT_BYTES_MAX} bytes of group \
@@ -61,7 +59,7 @@ pub fn build_command(
             true => add_item(&mut builder, item, tables, rules, caller),
             false => Err(CallError::invalid("it occurs twice in the batch")),
         };
-        added.map_err(|error| item.annotate(error))?;
+        added.map_err(|error| item.add_name_to_error(error))?;
     }
     let command = builder.finish(&batch.namespace, &batch.source, apply);
     match command.len() {

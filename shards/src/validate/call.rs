@@ -7,7 +7,7 @@ use crate::durable::naming::{EditMode, NamingChange, ServiceRef};
 use crate::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 use crate::limits::{CLUSTERS_BYTES_MAX, SERVICE_TEXT_BYTES_MAX};
 use crate::message::call::{Address, Call, Name, Settings};
-use crate::message::checked_call::{Approved, CheckedCall, InstanceAddr, Precondition};
+use crate::message::checked_call::{ApprovedCommand, CheckedCall, InstanceAddr, Precondition};
 use crate::message::result::{CallError, ErrorKind};
 use crate::message::waiter::Purpose;
 use crate::naming::check;
@@ -100,7 +100,7 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
         Call::List { name, clusters, healthy_only, needs, poller } => {
             check(&Params { clusters: Some(&clusters), ..name.params() }, rules)?;
             if clusters.len() > CLUSTERS_BYTES_MAX {
-                return Err(CallError::invalid_param(check::too_long(
+                return Err(CallError::invalid_param(check::too_long_message(
                     "cluster",
                     CLUSTERS_BYTES_MAX,
                 )));
@@ -135,7 +135,7 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
             let draft = settings_draft(&settings);
             let change =
                 NamingChange::Update { service: ServiceRef::from_key(&service), settings: draft };
-            let approved = Approved::new(change, Purpose::Http);
+            let approved = ApprovedCommand::new(change, Purpose::Http);
             Ok(CheckedCall::Approve { service, check: Precondition::Exists, approved })
         }
         Call::Delete { name } => {
@@ -170,7 +170,10 @@ impl Name {
         let parts = parts.into_iter().chain([("serviceName", &self.service)]);
         for (name, text) in parts {
             if text.len() > FIELD_BYTES_MAX {
-                return Err(CallError::invalid_param(check::too_long(name, FIELD_BYTES_MAX)));
+                return Err(CallError::invalid_param(check::too_long_message(
+                    name,
+                    FIELD_BYTES_MAX,
+                )));
             }
         }
         Ok(ServiceKey::from_valid(&namespace, &group, &self.service))
@@ -189,7 +192,7 @@ impl Name {
 }
 
 /// Validates a name and returns its key, for calls that do not become a [`CheckedCall`].
-pub fn key_of(name: &Name, param_check: bool) -> Result<ServiceKey, CallError> {
+pub fn validated_key(name: &Name, param_check: bool) -> Result<ServiceKey, CallError> {
     if param_check {
         check(&name.params(), &NamingSettings::default())?;
     }
@@ -224,7 +227,7 @@ fn check_fields(instance: &Instance<'_>) -> Result<(), CallError> {
     let fields = [("ip", &instance.ip), ("cluster", &instance.cluster_name)];
     for (name, text) in fields {
         if text.as_ref().is_some_and(|text| text.len() > FIELD_BYTES_MAX) {
-            return Err(CallError::invalid_param(check::too_long(name, FIELD_BYTES_MAX)));
+            return Err(CallError::invalid_param(check::too_long_message(name, FIELD_BYTES_MAX)));
         }
     }
     if i32::try_from(instance.port).is_err() {

@@ -17,7 +17,7 @@ use crate::key::{ConfigName, PUBLIC};
 use crate::limits::{FUZZY_PATTERN_BYTES_MAX, GRAY_EXPRESSION_BYTES_MAX};
 use crate::message::result::CallError;
 use crate::naming::check;
-use crate::naming::check::{Params, is_blank, is_longer};
+use crate::naming::check::{Params, is_blank, is_longer_than};
 use crate::naming::fuzzy::{Pattern, Watch};
 use crate::response::naming::GrpcRejection;
 use crate::time::Now;
@@ -235,7 +235,7 @@ fn checked_content<'a>(
     let Some(content) = content.filter(|content| !is_blank(content)) else {
         return Err(invalid_error(format!("content is blank : {}", content.unwrap_or("null"))));
     };
-    if is_longer(content, rules.content_units_max) {
+    if is_longer_than(content, rules.content_units_max) {
         return Err(invalid_error(format!("invalid content, over {}", rules.content_units_max)));
     }
     Ok(content)
@@ -459,7 +459,7 @@ fn check_tag(tag: Option<&str>) -> Result<(), ValidationError> {
     if !has_only_legal_chars(tag.trim()) {
         return Err(exception_error(format!("invalid tag : {tag}")));
     }
-    if is_longer(tag, TAG_UNITS_MAX) {
+    if is_longer_than(tag, TAG_UNITS_MAX) {
         return Err(exception_error(format!("too long tag, over {TAG_UNITS_MAX}")));
     }
     Ok(())
@@ -472,12 +472,12 @@ fn check_attributes<'a>(
         if tags.split(',').nth(TAGS_MAX).is_some() {
             return Err(exception_error(format!("too much config_tags, over {TAGS_MAX}")));
         }
-        if tags.split(',').any(|tag| is_longer(tag, ONE_TAG_UNITS_MAX)) {
+        if tags.split(',').any(|tag| is_longer_than(tag, ONE_TAG_UNITS_MAX)) {
             return Err(exception_error(format!("too long tag, over {ONE_TAG_UNITS_MAX}")));
         }
     }
     for (key, units_max) in ATTRIBUTE_UNITS_MAX {
-        if member(key).is_some_and(|value| is_longer(value, units_max)) {
+        if member(key).is_some_and(|value| is_longer_than(value, units_max)) {
             return Err(exception_error(format!("too long {key}, over {units_max}")));
         }
     }

@@ -5,7 +5,7 @@ use crate::durable::command::GrayDraft;
 use crate::limits::GRAY_EXPRESSION_BYTES_MAX;
 use crate::message::config::NamedGray;
 use crate::message::result::{CallError, ErrorKind};
-use crate::naming::check::is_longer;
+use crate::naming::check::is_longer_than;
 use crate::validate::config::{has_only_legal_chars, truncate_text};
 use nacre_proto::code::Code;
 
@@ -13,7 +13,7 @@ use nacre_proto::code::Code;
 const NAME_UNITS_MAX: usize = 128;
 
 pub fn name(name: &str) -> Result<&str, CallError> {
-    if name.is_empty() || !has_only_legal_chars(name) || is_longer(name, NAME_UNITS_MAX) {
+    if name.is_empty() || !has_only_legal_chars(name) || is_longer_than(name, NAME_UNITS_MAX) {
         return Err(CallError::invalid(format!(
             "invalid grayName '{}': expected up to {NAME_UNITS_MAX} letters, digits and _ - . :",
             truncate_text(name)

@@ -73,7 +73,9 @@ impl<'a> Name<'a> {
             ("serviceName", self.service()),
         ];
         match parts.iter().find(|(_, text)| text.len() > FIELD_BYTES_MAX) {
-            Some((name, _)) => Err(GrpcRejection::param(&check::too_long(name, FIELD_BYTES_MAX))),
+            Some((name, _)) => {
+                Err(GrpcRejection::param(&check::too_long_message(name, FIELD_BYTES_MAX)))
+            }
             None => Ok(()),
         }
     }
@@ -113,10 +115,10 @@ pub(crate) fn check_params(
 pub(crate) fn check_fields(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
     let long = |text: &Option<Text<'_>>| text.as_ref().is_some_and(|t| t.len() > FIELD_BYTES_MAX);
     if long(&instance.ip) {
-        return Err(GrpcRejection::param(&check::too_long("ip", FIELD_BYTES_MAX)));
+        return Err(GrpcRejection::param(&check::too_long_message("ip", FIELD_BYTES_MAX)));
     }
     if long(&instance.cluster_name) {
-        return Err(GrpcRejection::param(&check::too_long("cluster", FIELD_BYTES_MAX)));
+        return Err(GrpcRejection::param(&check::too_long_message("cluster", FIELD_BYTES_MAX)));
     }
     if i32::try_from(instance.port).is_err() {
         return Err(GrpcRejection::param(check::BAD_PORT));
@@ -126,7 +128,7 @@ pub(crate) fn check_fields(instance: &Instance<'_>) -> Result<(), GrpcRejection>
 
 pub(crate) fn check_clusters(clusters: &str) -> Result<(), GrpcRejection> {
     if clusters.len() > CLUSTERS_BYTES_MAX {
-        return Err(GrpcRejection::param(&check::too_long("cluster", CLUSTERS_BYTES_MAX)));
+        return Err(GrpcRejection::param(&check::too_long_message("cluster", CLUSTERS_BYTES_MAX)));
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use crate::health::probe::Probe;
 use crate::key::ServiceKey;
 use crate::limits::SERVICE_TEXT_BYTES_MAX;
 use crate::message::call::{Cluster, Name};
-use crate::message::checked_call::{Approved, CheckedCall, Precondition};
+use crate::message::checked_call::{ApprovedCommand, CheckedCall, Precondition};
 use crate::message::result::CallError;
 use crate::message::waiter::Purpose;
 use crate::naming::check as checks;
@@ -20,7 +20,7 @@ use crate::naming::rules::NamingSettings;
 use crate::naming::services::ServiceSettings;
 use crate::validate::call::check;
 
-impl Approved {
+impl ApprovedCommand {
     pub(super) fn new(change: NamingChange<'_>, purpose: Purpose) -> Self {
         Self { purpose, command: Command::Naming(change).encode() }
     }
@@ -37,7 +37,7 @@ pub fn register_persistent(service: ServiceKey, host: &Host, purpose: Purpose) -
         service: ServiceRef::from_key(&service),
         instance: EncodedInstance(&encoded),
     };
-    let approved = Approved::new(change, purpose);
+    let approved = ApprovedCommand::new(change, purpose);
     CheckedCall::Approve { service, check: Precondition::Persistent, approved }
 }
 
@@ -49,7 +49,7 @@ pub fn deregister_persistent(
     purpose: Purpose,
 ) -> CheckedCall {
     let change = NamingChange::Deregister { service: ServiceRef::from_key(&service), ip, port };
-    let approved = Approved::new(change, purpose);
+    let approved = ApprovedCommand::new(change, purpose);
     CheckedCall::Approve { service, check: Precondition::Nothing, approved }
 }
 
@@ -71,7 +71,7 @@ pub(super) fn set_cluster(
     check(&params, rules)?;
     let service = name.required_key()?;
     if cluster.name.len() > FIELD_BYTES_MAX {
-        return Err(CallError::invalid_param(checks::too_long("cluster", FIELD_BYTES_MAX)));
+        return Err(CallError::invalid_param(checks::too_long_message("cluster", FIELD_BYTES_MAX)));
     }
     let check_port = i32::try_from(cluster.check_port)
         .map_err(|_| CallError::invalid_param(checks::BAD_PORT.to_owned()))?;
@@ -98,6 +98,6 @@ pub(super) fn set_cluster(
     };
     let change =
         NamingChange::SetCluster { service: ServiceRef::from_key(&service), cluster: draft };
-    let approved = Approved::new(change, Purpose::Http);
+    let approved = ApprovedCommand::new(change, Purpose::Http);
     Ok(CheckedCall::Approve { service, check: Precondition::Exists, approved })
 }

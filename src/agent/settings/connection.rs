@@ -71,7 +71,8 @@ pub fn env_var(name: &str) -> Option<String> {
 
 impl ConnectionSettings {
     pub fn new(options: &ConnectionOptions, namespace: Option<&str>) -> Result<Self, String> {
-        let addresses = list::words_or_all(options.server.as_deref().unwrap_or("127.0.0.1"));
+        let addresses =
+            list::words_or_whole_input(options.server.as_deref().unwrap_or("127.0.0.1"));
         let servers = addresses.map(|address| parse_server(address, options));
         let servers = servers.collect::<Result<_, _>>();
         Ok(Self {

@@ -6,7 +6,7 @@ use nacre_proto::code::Code;
 use nacre_proto::naming::Instance as WireInstance;
 use nacre_proto::text::Pairs;
 use nacre_runtime::executor;
-use nacre_shards::message::call::{Address, Call, Cluster, MustExist, Name, Settings};
+use nacre_shards::message::call::{Address, Call, Cluster, ExistenceCheck, Name, Settings};
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::naming::host::DEFAULT_CLUSTER;
 use nacre_shards::naming::replicated::Entry;
@@ -116,7 +116,7 @@ impl Store {
             name: service.to_name(),
             clusters: String::new(),
             healthy_only: false,
-            needs: MustExist::OwnOrEmpty,
+            needs: ExistenceCheck::OwnOrEmpty,
             poller: None,
         };
         let CallResult::Instances { view, filter } = self.call_shard(call).await? else {

@@ -13,7 +13,7 @@ use nacre_proto::list;
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use nacre_shards::key::PUBLIC;
-use nacre_shards::message::call::{Address, Call, Cluster, MustExist, Name, Settings};
+use nacre_shards::message::call::{Address, Call, Cluster, ExistenceCheck, Name, Settings};
 use nacre_shards::message::result::ErrorKind;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
@@ -138,7 +138,7 @@ pub(super) async fn get_nodes(api: &Api, input: &Input<'_>) -> Outcome {
 /// Looks up a list. Invalid names count as unknown.
 async fn lookup_list(api: &Api, key: ListKey<'_>) -> Result<ListLookup, CallError> {
     let (name, clusters) = (key.service(), key.cluster.to_owned());
-    let (needs, poller) = (MustExist::Cluster, None);
+    let (needs, poller) = (ExistenceCheck::Cluster, None);
     let call = Call::List { name, clusters, healthy_only: false, needs, poller };
     // A comma would separate several clusters.
     let result = match key.cluster.contains(',') {

@@ -6,7 +6,7 @@ use super::request::{X_FORWARDED_FOR, X_REAL_IP};
 use super::route::{Action, Route, RouteMatch};
 use super::{Api, permissions};
 use http::request::Parts;
-use nacre_node::audit::{self, Request, Source};
+use nacre_node::audit::{self, Request, RequestSource};
 use nacre_shards::auth::Denial;
 use nacre_transport::http1::Method;
 use nacre_transport::http1::header::HeaderMap;
@@ -64,10 +64,10 @@ fn request_source(
     (method, headers): (&Method, &HeaderMap),
     peer: IpAddr,
     from: IpAddr,
-) -> Source {
+) -> RequestSource {
     let claimed = headers.get(X_FORWARDED_FOR).or_else(|| headers.get(X_REAL_IP));
     let claimed = claimed.map(|value| String::from_utf8_lossy(value.as_bytes()));
-    Source {
+    RequestSource {
         api: if api.is_console { "console" } else { "http" },
         route: format!("{method} {}", route.path),
         peer: peer.to_canonical().to_string(),

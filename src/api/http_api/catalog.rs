@@ -17,7 +17,7 @@ use nacre_runtime::executor::for_each;
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
-use nacre_shards::message::call::{Call, Case, MustExist, Name, Page};
+use nacre_shards::message::call::{Call, Case, ExistenceCheck, Name, Page};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use std::cmp::Ordering;
@@ -242,7 +242,8 @@ pub(super) async fn get_instance_page(api: &Api, input: &Input<'_>) -> Outcome {
     let (clusters, name) = (input.text("clusterName"), input.name()?);
     let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
-    let call = Call::List { name, clusters, healthy_only, needs: MustExist::Service, poller: None };
+    let call =
+        Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Service, poller: None };
     let (view, filter) = api.fetch_view(call).await?;
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts) = view.hosts_page(&filter, start, items);
@@ -259,7 +260,8 @@ pub(super) async fn get_instances(api: &Api, input: &Input<'_>) -> Outcome {
     let page_no = input.required_int("pageNo")?;
     let page_size = input.required_int("pageSize")?.min(PAGE_SIZE_MAX);
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
-    let call = Call::List { name, clusters, healthy_only, needs: MustExist::Service, poller: None };
+    let call =
+        Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Service, poller: None };
     let (view, filter) = match api.fetch_view(call).await {
         Err(error) if error.reason == ErrorKind::NotFound && input.version == Version::V2 => {
             return Ok(list_with_count(input.version, 0, key, b"[]"));

@@ -166,7 +166,7 @@ async fn get_change(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 async fn list_changes(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let session = open_session(api, input, Action::Read).await?;
     let (all, mut rows) = (session.list(input.flag("open")? == Some(true)).await, Vec::new());
-    for_each(all, |stored| rows.push((session.actions(&stored.change), stored))).await;
+    for_each(all, |stored| rows.push((session.permitted_actions(&stored.change), stored))).await;
     let tables = api.tables.clone();
     Ok(Document::default().array(rows, move |(actions, stored)| {
         Some(json::summary_json(&tables, &stored.change, &actions))
@@ -181,8 +181,8 @@ async fn get_change_item(api: &Api, input: &Input<'_>) -> Result<Document, CallE
     let name = name.ok_or_else(|| {
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, "the change has no such item")
     })?;
-    let before = changes::content(&stored.undo, name)?;
-    let after = changes::content(&stored.batch, name)?;
+    let before = changes::published_content(&stored.undo, name)?;
+    let after = changes::published_content(&stored.batch, name)?;
     let bytes = before.iter().chain(&after).map(|(content, _)| content.len()).sum();
     let mut item = json!({ "digest": hex::encode(stored.change.digest) });
     (item["before"], item["after"]) =

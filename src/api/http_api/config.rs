@@ -27,7 +27,7 @@ mod write;
 use super::input::{self, Input};
 use super::operation::{ConfigRead, IntoOutcome};
 use super::response;
-use super::route::{Label, Version};
+use super::route::{CompatibilityLabel, Version};
 use super::{Api, CallError, Outcome};
 use archive::MetadataFormat;
 pub(super) use listeners::{ListenerQuery, local_listeners as own_listeners, visit_listeners};
@@ -162,7 +162,7 @@ fn format_rejection(mut rejection: CallError, version: Version) -> CallError {
 
 /// Rejects the additional v1 operations if their compatibility switch is off.
 fn check_compat_switch(api: &Api, input: &Input<'_>) -> Result<(), HandlerError> {
-    match api.gone_response(Label::Console, input.path) {
+    match api.gone_response(CompatibilityLabel::Console, input.path) {
         None => Ok(()),
         Some(reply) => Err(HandlerError::Response(Box::new(reply))),
     }

@@ -139,7 +139,7 @@ pub(super) async fn serve(
     let methods: &[Method] =
         if route.verb == Verb::Get { &[Method::GET, Method::HEAD] } else { &[Method::PUT] };
     if !methods.contains(&head.method) {
-        let allowed = route.verb.allowed();
+        let allowed = route.verb.allowed_methods();
         let text = format!("method not allowed; expected {allowed}");
         let reply = reply::text(StatusCode::METHOD_NOT_ALLOWED, text);
         return reply::with_header(reply, header::ALLOW, allowed);

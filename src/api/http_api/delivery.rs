@@ -9,7 +9,7 @@ use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{
     Inspection, InspectionReply, PushOutcome as Pushed, PushStage, SubscriberTrace, Topic,
 };
-use nacre_shards::validate::call::key_of;
+use nacre_shards::validate::call::validated_key;
 use serde_json::{Value, json};
 
 /// Maximum number of clients listed; all are counted.
@@ -43,7 +43,7 @@ pub(super) async fn config_delivery(api: &Api, key: ConfigKey) -> Outcome {
 /// The subscribers of a service: `/v3/console/ns/service/delivery`.
 pub(super) async fn service_delivery(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
-    let key = key_of(&name, false)?;
+    let key = validated_key(&name, false)?;
     // Rejects invalid names and unknown services.
     api.call_shard(Call::Service { name, with_instances: false }).await?;
     cluster_delivery(api, WatchKind::Service, [key.namespace(), key.group(), key.service()], false)
@@ -51,7 +51,7 @@ pub(super) async fn service_delivery(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 pub(super) async fn local_service_delivery(api: &Api, key: ServiceKey) -> Outcome {
-    let owner = api.core_query.map().owner(&key).0;
+    let owner = api.core_query.core_map().owner(&key).0;
     let query = Inspection::Service { service: key.clone() };
     let InspectionReply::Services { rows, .. } = api.inspect(owner, query).await? else {
         return Err(unexpected_reply());

@@ -5,7 +5,7 @@ use super::{CallError, Outcome};
 use bytes::Bytes;
 use futures_lite::{StreamExt, stream};
 use nacre_proto::json;
-use nacre_runtime::executor::cooperate;
+use nacre_runtime::executor::yield_if_slice_ended;
 use nacre_transport::http1::{DeadlineExtension, StatusCode, gzip, header, limits, reply};
 use serde_json::Value;
 use std::collections::VecDeque;
@@ -119,7 +119,7 @@ impl Document {
         let state = (self, unsent, deadline.cloned());
         let rest = stream::unfold(state, |(mut document, unsent, deadline)| async {
             deadline.iter().for_each(DeadlineExtension::on_chunk_sent);
-            cooperate().await;
+            yield_if_slice_ended().await;
             let chunk = (!document.parts.is_empty()).then(|| document.next_chunk())?;
             Some((chunk, (document, unsent, deadline)))
         });
@@ -135,7 +135,7 @@ impl Document {
     pub async fn into_bytes(mut self) -> Result<Bytes, CallError> {
         let (mut out, mut unsent) = (Vec::new(), UnsentBytes::default());
         while !self.parts.is_empty() {
-            cooperate().await;
+            yield_if_slice_ended().await;
             let chunk = self.next_chunk();
             unsent.resize(out.len() + chunk.len())?;
             out.extend_from_slice(&chunk);

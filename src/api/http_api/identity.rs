@@ -177,7 +177,7 @@ async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     let hash = hash_password(api, input.required("newPassword")?).await?;
     if let Some(claims) = &input.claims {
         // Recheck the caller, so that a password reset during hashing cannot be undone.
-        api.authenticator.check_current(&claims.user).map_err(denial_rejection)?;
+        api.authenticator.check_not_revoked(&claims.user).map_err(denial_rejection)?;
     }
     propose(api, IdentityChange::SetPassword { name, hash: Secret(&hash) }).await?;
     Ok(success_reply(input, "update user ok!"))

@@ -205,7 +205,7 @@ impl Input<'_> {
         if text.trim() == "null" {
             return Ok(Some(Pairs::default()));
         }
-        let pairs = open_api::metadata(text).ok_or_else(|| {
+        let pairs = open_api::parse_metadata(text).ok_or_else(|| {
             let text = format!("metadata format incorrect:{text}");
             CallError::new(ErrorKind::Invalid, Code::InstanceMetadataError, text)
         })?;

@@ -12,11 +12,11 @@ use super::{Api, Reply};
 use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::naming::Instance;
-use nacre_proto::open_api::{self, Beat};
+use nacre_proto::open_api::{self, HeartbeatParam};
 use nacre_proto::quirks::Quirks;
 use nacre_shards::durable::naming::EditMode;
 use nacre_shards::limits;
-use nacre_shards::message::call::{Address, Call, MustExist, Poller};
+use nacre_shards::message::call::{Address, Call, ExistenceCheck, Poller};
 use nacre_shards::message::checked_call::InstanceAddr;
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::host::{Edit, GroupedName, cluster_or_default};
@@ -107,7 +107,7 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (name, poller) = (input.name()?, udp_subscriber(input)?);
-    let call = Call::List { name, clusters, healthy_only, needs: MustExist::Nothing, poller };
+    let call = Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Nothing, poller };
     let quirks = Quirks::new(input.agent);
     let list =
         api.encode_instances(call, |view, filter| view.grouped_body_for(filter, quirks)).await?;
@@ -136,8 +136,13 @@ fn udp_subscriber(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
 pub(super) async fn list_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
-    let call =
-        Call::List { name, clusters, healthy_only: false, needs: MustExist::Nothing, poller: None };
+    let call = Call::List {
+        name,
+        clusters,
+        healthy_only: false,
+        needs: ExistenceCheck::Nothing,
+        poller: None,
+    };
     let hosts = api.encode_instances(call, |view, filter| view.hosts_body(filter, true)).await?;
     Ok(response::versioned_json(input.version, hosts))
 }
@@ -148,7 +153,7 @@ pub(super) async fn list_all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
-    let (needs, poller) = (MustExist::Service, None);
+    let (needs, poller) = (ExistenceCheck::Service, None);
     let call = Call::List { name, clusters, healthy_only, needs, poller };
     let hosts = api.encode_instances(call, |view, filter| view.hosts_body(filter, false)).await?;
     Ok(response::versioned_json(input.version, hosts))
@@ -172,7 +177,7 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let cluster = input.get_or_alias("clusterName", "cluster").unwrap_or_default().to_owned();
     let parsed = match input.get("beat") {
-        Some(text) => Beat::parse(text)
+        Some(text) => HeartbeatParam::parse(text)
             .map_err(|error| CallError::invalid(format!("Param 'beat' is illegal: {error}")))?,
         None => None,
     };
@@ -284,7 +289,7 @@ pub(super) fn parse_instances(input: &Input<'_>) -> Result<Vec<InstanceAddr>, Ca
     let invalid = |reason: &dyn std::fmt::Display| {
         CallError::invalid(format!("Param 'instances' is illegal: {reason}"))
     };
-    let instances = open_api::instances(text).map_err(|error| invalid(&error))?;
+    let instances = open_api::parse_instances(text).map_err(|error| invalid(&error))?;
     let to_address = |instance: Instance<'_>| {
         let port = i32::try_from(instance.port).map_err(|_| invalid(&"port"))?;
         Ok(InstanceAddr {

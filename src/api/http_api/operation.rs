@@ -4,7 +4,7 @@
 
 use super::document::Document;
 use super::input::Input;
-use super::route::{Access, Label, Route, Verb};
+use super::route::{Access, CompatibilityLabel, Route, Verb};
 use super::{Api, CONTENT_BYTES_MAX, ConsulHandler, FORM_BYTES_MAX, NodeInfo, Outcome};
 use super::{CallError, Reply};
 use nacre_node::rate_limit::Point;
@@ -118,7 +118,7 @@ const ROUTES_MAX: usize = 6;
 struct RouteBinding {
     verb: Verb,
     path: &'static str,
-    label: Label,
+    label: CompatibilityLabel,
     access: Access,
     resource: Option<&'static str>,
 }
@@ -244,7 +244,7 @@ impl Operation {
     }
 
     pub const fn route(self, verb: Verb, path: &'static str, access: Access) -> Self {
-        self.legacy_route(verb, path, Label::None, access)
+        self.legacy_route(verb, path, CompatibilityLabel::None, access)
     }
 
     /// Adds a v1 or v2 route, which the compatibility switch of its label turns off.
@@ -252,7 +252,7 @@ impl Operation {
         mut self,
         verb: Verb,
         path: &'static str,
-        label: Label,
+        label: CompatibilityLabel,
         access: Access,
     ) -> Self {
         self.bindings[self.binding_count] =
@@ -350,7 +350,7 @@ pub(super) mod prelude {
     pub(in crate::http_api) use super::{
         Effect, Format, Operation, Target, config, handler, naming,
     };
-    pub use crate::http_api::route::Label::{Admin, Console, Inner, Open};
+    pub use crate::http_api::route::CompatibilityLabel::{Admin, Console, Inner, Open};
     pub use crate::http_api::route::Verb::{Any, Delete, Get, Patch, Post, Put};
     use crate::http_api::route::{Access, Action, Scope};
     pub use nacre_node::rate_limit::Point;

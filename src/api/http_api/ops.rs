@@ -180,7 +180,7 @@ fn set_log_level(input: &Input<'_>) -> Outcome {
 
 /// A command to the Raft group (`ops.md` 7).
 #[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(rename_all = "camelCase", default, expecting = "struct Command")]
 struct RaftCommand {
     group_id: Option<String>,
     command: Option<String>,

@@ -24,8 +24,9 @@ pub fn decodable_encodings(headers: &header::HeaderMap) -> Option<&str> {
     let text = |name| headers.get(name)?.to_str().ok();
     let agent = text(header::USER_AGENT).unwrap_or_default();
     let has_client_version = headers.contains_key("client-version");
-    text(header::ACCEPT_ENCODING)
-        .filter(|accepted| !nacre_proto::quirks::may_lack_gzip(agent, has_client_version, accepted))
+    text(header::ACCEPT_ENCODING).filter(|accepted| {
+        !nacre_proto::quirks::may_lack_gzip_support(agent, has_client_version, accepted)
+    })
 }
 
 /// Collects parameters from the path, then the query, then a urlencoded or multipart body. A
@@ -75,8 +76,8 @@ fn collect_short_parameters<'a>(
             return Ok((form, &body[..end]));
         }
         form.add(&body[..end])?;
-    } else if let Some(boundary) = form::boundary(content_type) {
-        for part in form::parts(body, boundary)? {
+    } else if let Some(boundary) = form::multipart_boundary(content_type) {
+        for part in form::parse_multipart(body, boundary)? {
             if part.file_name.is_some() {
                 files.push(part);
                 continue;

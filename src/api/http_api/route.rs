@@ -37,7 +37,7 @@ impl Verb {
         })
     }
 
-    pub fn allowed(self) -> &'static str {
+    pub fn allowed_methods(self) -> &'static str {
         match self {
             Verb::Get => "GET, HEAD",
             Verb::Post => "POST",
@@ -51,7 +51,7 @@ impl Verb {
 
 /// The compatibility label of a route (`http-api.md` 1.7): the switch that turns it off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Label {
+pub enum CompatibilityLabel {
     /// `nacos.core.api.compatibility.client.enabled`.
     Open,
     /// `nacos.core.api.compatibility.admin.enabled`.
@@ -97,7 +97,7 @@ pub struct Route {
     pub verb: Verb,
     /// The path, relative to the context path unless the route [is at the root](Route::is_at_root).
     pub path: &'static str,
-    pub label: Label,
+    pub label: CompatibilityLabel,
     pub access: Access,
     pub target: Target,
     pub operation: &'static Operation,
@@ -122,7 +122,7 @@ impl Route {
 
     /// Whether only operators use the route: the console, the catalog and the v3 admin API.
     pub fn is_for_operators(&self) -> bool {
-        self.label == Label::Console
+        self.label == CompatibilityLabel::Console
             || matches!(self.access, Some((_, Scope::Admin | Scope::Console)))
     }
 
@@ -275,7 +275,7 @@ impl Routes {
 }
 
 pub fn allow_header(rows: &[Route], at: &[usize]) -> String {
-    let mut allowed: Vec<&str> = at.iter().map(|at| rows[*at].verb.allowed()).collect();
+    let mut allowed: Vec<&str> = at.iter().map(|at| rows[*at].verb.allowed_methods()).collect();
     allowed.dedup();
     allowed.push("OPTIONS");
     allowed.join(", ")

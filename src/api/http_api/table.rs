@@ -34,7 +34,7 @@ pub static ROWS: LazyLock<Vec<Route>> = LazyLock::new(|| {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http_api::route::{Label::None as Unlabelled, Verb::Any};
+    use crate::http_api::route::{CompatibilityLabel::None as Unlabelled, Verb::Any};
     use std::collections::HashSet;
 
     #[test]
@@ -43,7 +43,7 @@ mod tests {
         let mut any = HashSet::new();
         for row in ROWS.iter() {
             assert!(row.path.starts_with('/') && !row.path.ends_with('/'), "{}", row.path);
-            assert!(seen.insert((row.verb.allowed(), row.path)), "{} twice", row.path);
+            assert!(seen.insert((row.verb.allowed_methods(), row.path)), "{} twice", row.path);
             assert!(!any.contains(row.path), "{} stands behind a row for any verb", row.path);
             if row.verb == Any {
                 any.insert(row.path);

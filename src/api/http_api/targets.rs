@@ -11,7 +11,7 @@ use futures_lite::{StreamExt, stream};
 use futures_util::FutureExt;
 use nacre_node::telemetry::health::State;
 use nacre_proto::json;
-use nacre_runtime::executor::cooperate;
+use nacre_runtime::executor::yield_if_slice_ended;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial};
 use nacre_shards::key::{Core, ServiceKey};
@@ -107,7 +107,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
     let chunks = stream::iter(chunks).then(move |chunk| {
         let _ = &unsent;
         deadline.iter().for_each(DeadlineExtension::on_chunk_sent);
-        cooperate().map(|()| Ok(chunk))
+        yield_if_slice_ended().map(|()| Ok(chunk))
     });
     Ok(gzip::mark_compressible(reply::streamed(StatusCode::OK, CONTENT_TYPE, chunks)))
 }

@@ -1,7 +1,7 @@
 //! Audit records of the requests on the administration socket that write.
 
 use super::wire::{MemberChange, Request, UserChange};
-use nacre_node::audit::{self, Request as AuditRequest, Source};
+use nacre_node::audit::{self, Request as AuditRequest, RequestSource};
 use nacre_runtime::process::peer::Peer;
 use nacre_shards::auth::Resource;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
@@ -29,12 +29,12 @@ pub(super) fn start_record(request: &Request, peer: Peer) -> Option<Rc<AuditRequ
         | Request::Trace(_)
         | Request::Events(_) => return None,
     };
-    let source = Source {
+    let source = RequestSource {
         api: "admin",
         route: format!("nacre {command}"),
         peer: format!("pid:{}", Pid::as_raw(peer.pid)),
         from: "local".to_owned(),
-        ..Source::default()
+        ..RequestSource::default()
     };
     let audited = AuditRequest::new(source, true);
     let user = format!("uid:{}", peer.uid.as_raw());

@@ -44,7 +44,7 @@ pub struct AdminContext {
     pub readiness: Readiness,
     pub members: Members,
     pub metrics: Arc<Metrics>,
-    pub core_metrics: metrics::Core,
+    pub core_metrics: metrics::CoreMetricsHandle,
     pub node: Arc<Node>,
     pub shard_client: ShardClient,
     pub replica: Rc<ReplicaHandle>,

@@ -4,7 +4,7 @@ use super::labels;
 use crate::local_admin::verify::{EXIT_CORRUPT, EXIT_OK, unreadable_report};
 use nacre_node::kms::open_files;
 use nacre_storage::raft::Directory;
-use nacre_storage::raft::check::{CheckDepth, CheckReport, LogReport, StateReport, file_report};
+use nacre_storage::raft::check::{CheckDepth, CheckReport, LogReport, StateReport, check_files};
 use nacre_storage::raft::encoding::table;
 use nacre_storage::raft::types::{LogId, Membership, term_of};
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use std::path::Path;
 /// Describes the files in a directory as text or JSON. Returns the text and an exit code.
 pub fn inspect(dir: &Path, as_json: bool) -> (String, u8) {
     let opened = open_files(Directory::open_read_only(dir));
-    let report = match opened.and_then(|files| file_report(&*files, CheckDepth::Quick)) {
+    let report = match opened.and_then(|files| check_files(&*files, CheckDepth::Quick)) {
         Ok(report) => report,
         Err(error) => return unreadable_report(dir, &error),
     };

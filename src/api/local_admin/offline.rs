@@ -12,7 +12,7 @@ use nacre_runtime::process::cores;
 use nacre_storage::raft::check::{self, CheckDepth};
 use nacre_storage::raft::files::ReadOnlyDirectory;
 use nacre_storage::raft::store::LogFile;
-use nacre_storage::raft::{DIR, Directory, Disk, Files, Group, Settings, StoreError};
+use nacre_storage::raft::{DIR, Directory, Files, Group, Settings, StorageThreads, StoreError};
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
@@ -49,11 +49,11 @@ pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandRes
         Request::Trace(_) => only_running("tracing requires a running node"),
         Request::Events(_) => only_running("events require a running node"),
         Request::Configs(listing) => with_read_only_store(data, async |group| {
-            let tables = group.with(|replica| replica.state().tables().clone());
+            let tables = group.with_machine(|replica| replica.state().tables().clone());
             lists::list_configs(&tables, None, listing, &mut DirectWriter(sink)).await
         }),
         Request::Users => with_read_only_store(data, async |group| {
-            let tables = group.with(|replica| replica.state().tables().clone());
+            let tables = group.with_machine(|replica| replica.state().tables().clone());
             users::list_users(&tables, &mut DirectWriter(sink)).await
         }),
         Request::Backup => with_read_only_store(data, async |group| {
@@ -67,8 +67,8 @@ pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandRes
             let dir = Directory::open_read_only(&data.join(DIR)).into_writable();
             let files = open_files(dir).map_err(open_error)?;
             with_store(data, files, false, async |group| {
-                let tables = group.with(|replica| replica.state().tables().clone());
-                let put = async |command| group.put(command).await;
+                let tables = group.with_machine(|replica| replica.state().tables().clone());
+                let put = async |command| group.propose_and_wait(command).await;
                 users::apply_change(&tables, put, change).await
             })
         }
@@ -103,15 +103,15 @@ fn with_store(
         return Err(CommandError::cannot_run(text));
     }
     let files = open_files(Directory::open_read_only(&data.join(DIR))).map_err(open_error)?;
-    let checked = check::file_report(&*files, CheckDepth::Thorough);
+    let checked = check::check_files(&*files, CheckDepth::Thorough);
     if let Some(finding) = checked.map_err(open_error)?.findings.first() {
         let text =
             format!("WRONG {finding}\nrun `nacre verify` for all findings and recovery steps");
         return Err(CommandError::rejected(text));
     }
     let core_waker = Arc::new(CoreWaker::new(event_fd().map_err(open_error)?));
-    let disk = Disk::start(store).map_err(open_error)?;
-    let result = cores::run_here(async {
+    let disk = StorageThreads::start(store).map_err(open_error)?;
+    let result = cores::run_on_this_thread(async {
         let replica: Rc<ReplicaHandle> = ReplicaHandle::new(core_waker, Arc::default());
         // No disk space is reserved, because no clients are served.
         let settings = Settings {

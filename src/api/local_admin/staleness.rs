@@ -38,7 +38,7 @@ pub async fn check_running(
         return None;
     }
     for _ in 0..CONFIRMATION_ATTEMPTS {
-        if group.linearize().await {
+        if group.wait_for_read_index().await {
             return None;
         }
     }

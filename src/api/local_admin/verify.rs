@@ -6,7 +6,7 @@ use super::{backup, restore};
 use nacre_node::kms::Kms;
 use nacre_node::kms::open_files;
 use nacre_storage::raft::Directory;
-use nacre_storage::raft::check::{CheckDepth, CheckReport, file_report};
+use nacre_storage::raft::check::{CheckDepth, CheckReport, check_files};
 use std::fmt::Write;
 use std::io;
 use std::path::Path;
@@ -26,7 +26,7 @@ damaged files, and check the host's disk and memory.
 /// Checks every page and checksum of the files in a directory. Returns a report and an exit code.
 pub fn verify(dir: &Path) -> (String, u8) {
     let opened = open_files(Directory::open_read_only(dir));
-    match opened.and_then(|files| file_report(&*files, CheckDepth::Thorough)) {
+    match opened.and_then(|files| check_files(&*files, CheckDepth::Thorough)) {
         Ok(checked) => format_report(&checked),
         Err(error) => unreadable_report(dir, &error),
     }

@@ -10,7 +10,7 @@ use nacre_runtime::executor::sleep;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::message::call::Name;
-use nacre_shards::validate::call::key_of;
+use nacre_shards::validate::call::validated_key;
 use std::cell::OnceCell;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -42,7 +42,7 @@ impl Caller<'_> {
         loop {
             let epoch = authenticator.identities().load().epoch();
             if let Some((claims, action, kind, [namespace, group, name])) = grant.get() {
-                authenticator.check_current(&claims.user)?;
+                authenticator.check_not_revoked(&claims.user)?;
                 let resource = Resource::Item { namespace, group, kind: *kind, name };
                 authenticator.check_permission(&claims.user, *action, &resource)?;
             }
@@ -68,7 +68,7 @@ impl Caller<'_> {
     /// validated by the shard.
     pub async fn authorize_service(&self, action: Action, service: &Name) -> Outcome<()> {
         if self.api.is_auth_enabled() {
-            self.authorize(action, &for_service(&key_of(service, true)?)).await?;
+            self.authorize(action, &for_service(&validated_key(service, true)?)).await?;
         }
         Ok(())
     }

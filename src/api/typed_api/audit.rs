@@ -3,7 +3,7 @@
 use super::access::Caller;
 use super::{METHODS, Op, Outcome};
 use nacre_auth::Credentials;
-use nacre_node::audit::{self, Request, Source};
+use nacre_node::audit::{self, Request, RequestSource};
 use nacre_node::grpc_api::audit::resource_params;
 use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_transport::grpc::Status;
@@ -22,8 +22,13 @@ pub(super) fn start_request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
     let (path, ..) =
         audit::is_enabled().then(|| METHODS.iter().find(|method| method.1 == op))??;
     let (route_name, peer) = (path[1..].to_owned(), peer.to_canonical().to_string());
-    let source =
-        Source { api: "typed", route: route_name, from: peer.clone(), peer, ..Source::default() };
+    let source = RequestSource {
+        api: "typed",
+        route: route_name,
+        from: peer.clone(),
+        peer,
+        ..RequestSource::default()
+    };
     Some(Request::new(source, is_durable))
 }
 

@@ -1,4 +1,4 @@
-//! The methods on config changes.
+//! The typed API's calls for staged config changes.
 
 use super::access::Caller;
 use super::config::{batch_item, parse_key};
@@ -41,7 +41,7 @@ async fn session<'a>(
     caller.wait_for_read_barrier().await.map(|()| session)
 }
 
-fn key_in(session: &ChangeSession<'_>, key: Option<Key>) -> Outcome<ConfigKey> {
+fn config_key(session: &ChangeSession<'_>, key: Option<Key>) -> Outcome<ConfigKey> {
     let key = required("key", key)?;
     if !["", session.namespace].contains(&key.namespace.trim()) {
         return Err(RpcError::invalid("key.namespace", "a key is not in the change's namespace"));
@@ -57,7 +57,7 @@ pub async fn save(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let wire::SaveChangeRequest { id, digest, comment, writes, plan, .. } = decode_flat(message)?;
     let mut items = Vec::new();
     for mut write in writes {
-        let key = key_in(&session, write.key.take())?;
+        let key = config_key(&session, write.key.take())?;
         items.push(batch_item(write, key.name()));
     }
     let (namespace, source) = (session.namespace.to_owned(), String::new());
@@ -83,12 +83,14 @@ pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let change = Some(detail(&session, &stored.change));
     let mut response = wire::GetChangeResponse { change, ..Default::default() };
     if item.is_some() {
-        let key = key_in(&session, item)?;
+        let key = config_key(&session, item)?;
         if !stored.change.names().any(|name| name == key.name()) {
             return Err(RpcError::new(Status::NotFound, "the change has no such item"));
         }
-        response.base_content = changes::content(&stored.undo, key.name())?.unwrap_or_default().0;
-        response.content = changes::content(&stored.batch, key.name())?.unwrap_or_default().0;
+        response.base_content =
+            changes::published_content(&stored.undo, key.name())?.unwrap_or_default().0;
+        response.content =
+            changes::published_content(&stored.batch, key.name())?.unwrap_or_default().0;
     }
     Ok(response.encode_to_vec())
 }
@@ -142,7 +144,7 @@ fn summary(session: &ChangeSession<'_>, change: &Change) -> wire::Change {
         stage: change.progress.stage,
         approvers: change.approvals.iter().map(|it| it.approver.user.clone()).collect(),
         approvals_missing: review.approvals_missing(),
-        actions: session.actions(change).into_iter().map(str::to_owned).collect(),
+        actions: session.permitted_actions(change).into_iter().map(str::to_owned).collect(),
         reverts: change.reverts.unwrap_or(0),
         ..wire::Change::default()
     }

@@ -7,7 +7,7 @@ use super::updates::send_latest;
 use super::{Outcome, decode, required};
 use nacre_node::audit;
 use nacre_node::jobs::Tenant;
-use nacre_node::reactor::task_calls::{Client, EncodedMessage};
+use nacre_node::reactor::task_calls::{ClientHandle, EncodedMessage};
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::standard::Message;
@@ -205,7 +205,7 @@ fn content_bytes(lookup: &ReadResult) -> usize {
 }
 
 /// Encodes a response whose `content`, with this field number, is shared with other readers.
-fn with_content(
+fn encode_with_content(
     response: &impl Message,
     field: u32,
     lookup: &ReadResult,
@@ -217,7 +217,11 @@ fn with_content(
     Ok(EncodedMessage { head, shared })
 }
 
-pub async fn get(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<EncodedMessage> {
+pub async fn get(
+    caller: &Caller<'_>,
+    message: &[u8],
+    client: &ClientHandle,
+) -> Outcome<EncodedMessage> {
     let key = parse_key(decode::<GetConfigRequest>(message)?.key)?;
     caller.authorize(Action::Read, &for_config(&key)).await?;
     caller.wait_for_read_barrier().await?;
@@ -231,7 +235,7 @@ pub async fn get(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcom
         md5: variant.md5.to_hex(),
         modified_unix_ms: variant.modified_ms,
     };
-    with_content(&response, GET_CONTENT_FIELD, &lookup)
+    encode_with_content(&response, GET_CONTENT_FIELD, &lookup)
 }
 
 /// The MD5 of the config; empty if it is absent.
@@ -248,7 +252,7 @@ fn watch_response(lookup: ReadResult) -> Outcome<(EncodedMessage, String)> {
         r#type: config_type.unwrap_or_default().to_owned(),
         md5: md5_of(&lookup),
     };
-    Ok((with_content(&response, WATCH_CONTENT_FIELD, &lookup)?, response.md5))
+    Ok((encode_with_content(&response, WATCH_CONTENT_FIELD, &lookup)?, response.md5))
 }
 
 /// Whether the config differs from the client's copy, or changes within `hold_ms`. Like any long
@@ -271,7 +275,7 @@ async fn poll_changed(
     }
 }
 
-pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
+pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &ClientHandle) -> Outcome<Vec<u8>> {
     let WatchConfigRequest { key, after_md5: mut client_md5, cached_md5 } = decode(message)?;
     let key = parse_key(key)?;
     caller.authorize(Action::Read, &for_config(&key)).await?;

@@ -1,7 +1,7 @@
 //! The error of a typed call, as a gRPC status.
 
 use nacre_proto::code::Code;
-use nacre_proto::typed::status::bad_field;
+use nacre_proto::typed::status::encode_bad_request;
 use nacre_shards::auth::Denial;
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_transport::grpc::Status;
@@ -10,7 +10,7 @@ use nacre_transport::grpc::Status;
 pub struct RpcError {
     pub status: Status,
     pub text: String,
-    /// An encoded `google.rpc.Status`, or nothing.
+    /// An encoded `google.rpc.Status`; empty if there are no details.
     pub details: Vec<u8>,
 }
 
@@ -40,14 +40,14 @@ impl RpcError {
         let (status, text) = (Status::InvalidArgument, text.into());
         let details = match field {
             "" => Vec::new(),
-            field => bad_field(status as i32, field, &text),
+            field => encode_bad_request(status as i32, field, &text),
         };
         Self { status, text, details }
     }
 }
 
 /// The field that a Nacos error message refers to: `Param 'ip' is illegal, …`.
-fn field_of(text: &str) -> &'static str {
+fn field_from_message(text: &str) -> &'static str {
     let name = text.split('\'').nth(1).unwrap_or_default();
     FIELDS.iter().find(|(param, _)| *param == name).map_or("", |(_, field)| field)
 }
@@ -57,7 +57,7 @@ impl From<CallError> for RpcError {
         let text = rejection.text.into_owned();
         match rejection.reason {
             _ if rejection.code == Code::ResourceConflict => Self::new(Status::Aborted, text),
-            ErrorKind::Invalid => Self::invalid(field_of(&text), text),
+            ErrorKind::Invalid => Self::invalid(field_from_message(&text), text),
             ErrorKind::Forbidden => Self::new(Status::PermissionDenied, text),
             ErrorKind::NotFound => Self::new(Status::NotFound, text),
             ErrorKind::Conflict => Self::new(Status::Aborted, text),

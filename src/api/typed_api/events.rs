@@ -6,7 +6,7 @@ use super::reader::StreamAccess;
 use super::{Outcome, decode};
 use futures_lite::future;
 use nacre_node::reactor::events::{EventBatch, EventReader};
-use nacre_node::reactor::task_calls::Client;
+use nacre_node::reactor::task_calls::ClientHandle;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config::Key;
@@ -26,7 +26,7 @@ use nacre_shards::naming::host::Host;
 const FILTER_ENTRIES_MAX: usize = 256;
 const NAMESPACE_BYTES_MAX: usize = 128;
 
-pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
+pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &ClientHandle) -> Outcome<Vec<u8>> {
     let request: WatchEventsRequest = decode(message)?;
     check_limits(&request).inspect_err(|_| caller.api.metrics.inc(Counter::LimitEventFilter))?;
     let filter = parse_filter(&request)?;

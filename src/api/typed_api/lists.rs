@@ -70,7 +70,7 @@ mod tests {
     use ahash::RandomState;
     use nacre_shards::key::Core;
     use nacre_shards::naming::host::{Host, IdGenerator};
-    use nacre_shards::naming::view::Frame;
+    use nacre_shards::naming::view::ViewParams;
     use nacre_shards::time::Now;
 
     fn view(service: &str, revision: u64, ip: &str) -> View {
@@ -84,7 +84,7 @@ mod tests {
         let host = Host::new(&instance, &service, &mut IdGenerator::new(Core(0)), now);
         let hasher = RandomState::with_seed(7);
         let service = &service;
-        let frame = Frame { service, revision, cache_ms: 1, metadata: None, hasher: &hasher };
+        let frame = ViewParams { service, revision, cache_ms: 1, metadata: None, hasher: &hasher };
         View::build(&frame, std::iter::once(&host))
     }
 

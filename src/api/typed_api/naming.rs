@@ -8,7 +8,7 @@ use super::updates::send_latest;
 use super::{Outcome, TypedApi, decode, required};
 use bytes::Bytes;
 use futures_lite::future;
-use nacre_node::reactor::task_calls::{Client, EncodedMessage};
+use nacre_node::reactor::task_calls::{ClientHandle, EncodedMessage};
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::naming::Instance as Described;
 use nacre_proto::standard::Message;
@@ -21,11 +21,11 @@ use nacre_runtime::executor::sleep;
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::durable::answer::CommandReply as Decision;
-use nacre_shards::message::call::{Address, Call, MustExist, Name};
+use nacre_shards::message::call::{Address, Call, ExistenceCheck, Name};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::host::{HEART_BEAT_INTERVAL, HEART_BEAT_TIMEOUT, IP_DELETE_TIMEOUT};
 use nacre_shards::naming::view::{Filter, View};
-use nacre_shards::validate::call::key_of;
+use nacre_shards::validate::call::validated_key;
 use nacre_transport::grpc::Status;
 use std::ops::RangeInclusive;
 use std::pin::pin;
@@ -201,7 +201,7 @@ async fn heartbeat(caller: &Caller<'_>, request: &InstanceRequest) -> Outcome<bo
 }
 
 /// Keeps an instance registered as long as the stream is open.
-pub async fn hold(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
+pub async fn hold(caller: &Caller<'_>, message: &[u8], client: &ClientHandle) -> Outcome<Vec<u8>> {
     let request = InstanceRequest::read(caller, message).await?;
     if request.instance.persistent {
         let text = "a persistent instance cannot be held by a stream: use RegisterInstance";
@@ -246,7 +246,7 @@ pub fn list_call(message: &[u8]) -> Outcome<(Call, ReplyEncoder)> {
     let request: QueryInstancesRequest = decode(message)?;
     let name = parse_name(request.service)?;
     let clusters = request.clusters.join(",");
-    let (needs, healthy_only) = (MustExist::Nothing, request.healthy_only);
+    let (needs, healthy_only) = (ExistenceCheck::Nothing, request.healthy_only);
     let call = Call::List { name, clusters, healthy_only, needs, poller: None };
     Ok((call, ReplyEncoder::Listed))
 }
@@ -254,7 +254,7 @@ pub fn list_call(message: &[u8]) -> Outcome<(Call, ReplyEncoder)> {
 pub async fn query(
     caller: &Caller<'_>,
     message: &[u8],
-    client: &Client,
+    client: &ClientHandle,
 ) -> Outcome<EncodedMessage> {
     let (call, encoder) = list_call(message)?;
     if let Call::List { name, .. } = &call {
@@ -273,7 +273,11 @@ struct Update {
     position: Option<Rc<Position>>,
 }
 
-pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> Outcome<Vec<u8>> {
+pub async fn subscribe(
+    caller: &Caller<'_>,
+    message: &[u8],
+    client: &ClientHandle,
+) -> Outcome<Vec<u8>> {
     Box::pin(confirm_current(caller, message)).await?;
     let (feed, filter, mut after, accepts_deltas) = open_feed(caller, message)?;
     let mut subscriber = accepts_deltas.then(|| feed.delta_logs.subscribe(&filter));
@@ -317,7 +321,7 @@ pub async fn subscribe(caller: &Caller<'_>, message: &[u8], client: &Client) -> 
 fn open_feed(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64, bool)> {
     let request: SubscribeRequest = decode(message)?;
     let filter = filter(&request);
-    let key = key_of(&parse_name(request.service)?, true)?;
+    let key = validated_key(&parse_name(request.service)?, true)?;
     let feed = caller.api.feeds.watch(key).inspect_err(|_| {
         caller.api.metrics.inc(Counter::LimitSubscribedServices);
     })?;
@@ -334,9 +338,9 @@ async fn confirm_current(caller: &Caller<'_>, message: &[u8]) -> Outcome<()> {
     }
     let name = parse_name(request.service)?;
     caller.authorize_service(Action::Read, &name).await?;
-    let entry = caller.api.tables.services().get(&key_of(&name, true)?);
+    let entry = caller.api.tables.services().get(&validated_key(&name, true)?);
     if entry.is_none_or(|entry| entry.instances.is_empty()) {
-        let (clusters, needs) = (String::new(), MustExist::OwnOrEmpty);
+        let (clusters, needs) = (String::new(), ExistenceCheck::OwnOrEmpty);
         let call = Call::List { name, clusters, healthy_only: false, needs, poller: None };
         let reply = caller.api.call_shard(call).await?;
         if matches!(reply, CallResult::Instances { view, .. } if !view.is_empty()) {
@@ -373,7 +377,7 @@ pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     }
     let name = Name { namespace, group, service: String::new() };
     let all = Name { service: "all".to_owned(), ..name.clone() };
-    let key = key_of(&all, true)?;
+    let key = validated_key(&all, true)?;
     let resource = nacre_shards::auth::Resource::Item {
         namespace: key.namespace(),
         group: key.group(),
@@ -381,7 +385,8 @@ pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         name: "",
     };
     let user = caller.authorize(Action::Read, &resource).await?;
-    let hidden = caller.api.tables.identities().load().hidden_by_name(&user, key.namespace());
+    let hidden =
+        caller.api.tables.identities().load().hidden_items_by_user_name(&user, key.namespace());
     let page_size = if page_size == 0 { PAGE_SIZE_DEFAULT } else { page_size };
     let (page_no, page_size) = (i64::from(page.max(1)), i64::from(page_size));
     match caller.api.call_shard(Call::Names { name, page_no, page_size, hidden }).await? {

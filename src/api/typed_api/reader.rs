@@ -94,7 +94,7 @@ impl StreamAccess {
 
     /// Fails when the user is revoked; never completes otherwise.
     pub async fn until_revoked<T>(&self) -> Result<T, RpcError> {
-        Err(self.authenticator.revoked(self.user.as_ref()).await.into())
+        Err(self.authenticator.wait_until_revoked(self.user.as_ref()).await.into())
     }
 
     /// Completes when [`StreamAccess::recheck`] has a change of users or permissions to report.
@@ -109,7 +109,7 @@ impl StreamAccess {
     pub fn recheck(&mut self) -> Result<bool, RpcError> {
         let epoch = self.authenticator.identities().load().epoch();
         if let Some(user) = &self.user {
-            self.authenticator.check_current(user)?;
+            self.authenticator.check_not_revoked(user)?;
             let credentials = self.credentials();
             if credentials.token().is_some() {
                 self.authenticator.identify(&credentials, self.authenticator.now())?;

@@ -5,7 +5,7 @@
 
 use super::Outcome;
 use super::error::RpcError;
-use nacre_node::reactor::task_calls::{Client, EncodedMessage};
+use nacre_node::reactor::task_calls::{ClientHandle, EncodedMessage};
 use nacre_runtime::executor::sleep;
 use nacre_runtime::heap;
 use nacre_shards::message::result::CallError;
@@ -25,7 +25,7 @@ const RETRIES_MAX: u32 = 2 * STALL_MS / RETRY_MS;
 /// nothing to send. `encode` returns the message, and a result that describes what was sent. Both
 /// may be called repeatedly.
 pub async fn send_latest<S, T>(
-    client: &Client,
+    client: &ClientHandle,
     mut read: impl FnMut() -> Outcome<Option<(S, usize)>>,
     mut encode: impl FnMut(S) -> Outcome<(EncodedMessage, T)>,
 ) -> Outcome<Option<T>> {

@@ -51,16 +51,16 @@ impl Authenticator {
     }
 
     /// Checks that an authenticated user has not been deleted or given a new password since.
-    pub fn check_current(&self, user: &Subject) -> Result<(), Denial> {
+    pub fn check_not_revoked(&self, user: &Subject) -> Result<(), Denial> {
         if self.identities().load().is_revoked(user) { Err(Denial::Revoked) } else { Ok(()) }
     }
 
     /// Completes when the user is revoked. Never completes if `user` is `None`.
-    pub async fn revoked(&self, user: Option<&Subject>) -> Denial {
+    pub async fn wait_until_revoked(&self, user: Option<&Subject>) -> Denial {
         let Some(user) = user else { return std::future::pending().await };
         loop {
             let epoch = self.identities().load().epoch();
-            if let Err(denial) = self.check_current(user) {
+            if let Err(denial) = self.check_not_revoked(user) {
                 return denial;
             }
             self.identities_changed(epoch).await;

@@ -157,7 +157,7 @@ fn every_request_type_checks_its_permission() {
         assert_eq!(as_user("amy"), Ok(()), "{kind:?}");
         assert_eq!(as_user("nacos"), Ok(()), "{kind:?}");
     }
-    assert_eq!(rows + 1, Kind::ALL.iter().filter(|kind| kind.has_request()).count());
+    assert_eq!(rows + 1, Kind::ALL.iter().filter(|kind| kind.has_handler()).count());
     assert_eq!(env.authorize(&[], Kind::HealthCheck, "{}"), Ok(()), "the one that is free");
 }
 

@@ -55,7 +55,7 @@ impl fmt::Debug for Client {
 impl Client {
     pub fn new(oidc: Arc<Oidc>, tokens: Arc<TokenKeys>, epoch: Epoch) -> Self {
         let timeout = Some(Duration::from_millis(PROVIDER_TIMEOUT_MS));
-        let config = http::config(oidc.settings.trust.as_ref())
+        let config = http::base_config(oidc.settings.trust.as_ref())
             .proxy(Proxy::try_from_env())
             .timeout_global(timeout);
         let agent = config.build().new_agent();

@@ -156,7 +156,7 @@ pub fn run(
         namespaces: command
             .extra_namespace
             .iter()
-            .flat_map(|ids| list::words_or_all(ids))
+            .flat_map(|ids| list::words_or_whole_input(ids))
             .map(str::to_owned)
             .collect(),
         jobs: usize::from(command.jobs),

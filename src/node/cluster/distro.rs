@@ -19,7 +19,9 @@ use nacre_shards::distro::peers::{Caller, InstanceSync, PeerAction, PeerIdentity
 use nacre_shards::distro::{ForwardedCall, Request};
 use nacre_shards::key::{Core, CoreMap};
 use nacre_storage::raft::network::PeerChannel;
-use nacre_storage::raft::runtime::{OnceReceiver, OnceSender, once, spawn};
+use nacre_storage::raft::runtime::{
+    LocalOneshotReceiver, LocalOneshotSender, oneshot_channel, spawn,
+};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -33,7 +35,7 @@ pub struct Distro {
     /// Requested core links that wait for their admission, by connection.
     upgrades: RefCell<HashMap<u64, Upgrade>>,
     /// Reply channels for in-flight messages and calls from other nodes, by request number.
-    pending_replies: RefCell<HashMap<u64, OnceSender<Bytes>>>,
+    pending_replies: RefCell<HashMap<u64, LocalOneshotSender<Bytes>>>,
     last_request: Cell<u64>,
     started_at: Instant,
     core: usize,
@@ -110,7 +112,7 @@ impl Distro {
 
     /// Whether startup may finish after `waited` of initial sync, and how complete the sync is.
     pub fn initial_sync_result(&self, waited: Duration) -> Option<InstanceSync> {
-        self.peers.borrow().take_over_status(waited.as_millis() as u64)
+        self.peers.borrow().initial_sync_status(waited.as_millis() as u64)
     }
 
     pub fn set_serving(&self, instances: InstanceSync) {
@@ -181,10 +183,10 @@ impl Distro {
         (now() - self.started_at).as_millis() as u64
     }
 
-    fn register_request(&self) -> (u64, OnceReceiver<Bytes>) {
+    fn register_request(&self) -> (u64, LocalOneshotReceiver<Bytes>) {
         let number = self.last_request.get() + 1;
         self.last_request.set(number);
-        let (done, reply) = once();
+        let (done, reply) = oneshot_channel();
         self.pending_replies.borrow_mut().insert(number, done);
         (number, reply)
     }

@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes};
 use futures_lite::future;
 use nacre_runtime::executor::{now, sleep, with_timeout};
 use nacre_storage::raft::network::{CallError, PeerChannel, ResponseFuture, Transport};
-use nacre_storage::raft::runtime::{OnceSender, once, spawn};
+use nacre_storage::raft::runtime::{LocalOneshotSender, oneshot_channel, spawn};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::fmt;
@@ -140,7 +140,7 @@ impl Transport for Links {
 #[derive(Default)]
 struct Link {
     outbox: Outbox,
-    calls: RefCell<HashMap<u32, OnceSender<Result<Bytes, CallError>>>>,
+    calls: RefCell<HashMap<u32, LocalOneshotSender<Result<Bytes, CallError>>>>,
     next_call: Cell<u32>,
     hello: RefCell<Option<Hello>>,
     /// The hello of the last connection attempt, if it came from another cluster.
@@ -173,7 +173,7 @@ impl Link {
         let mut message = Vec::with_capacity(1 + request.len());
         message.push(service as u8);
         message.extend_from_slice(request);
-        let (done, outcome) = once();
+        let (done, outcome) = oneshot_channel();
         self.calls.borrow_mut().insert(number, done);
         if !self.outbox.put(number, message.into()) {
             self.calls.borrow_mut().remove(&number);
@@ -235,7 +235,7 @@ async fn run_link(
         link.last_attempt.set(Some((now(), connected.as_ref().err().map(io::Error::kind))));
         let hello = connected.as_ref().ok().map(|(.., hello)| hello);
         link.foreign_hello.replace(hello.filter(|hello| local.is_foreign(hello)).cloned());
-        let why = match connected
+        let reason = match connected
             .and_then(|parts| local.check_peer(&parts.2).map_err(io::Error::other).and(Ok(parts)))
         {
             Ok((stream, reader, hello)) => {
@@ -246,7 +246,7 @@ async fn run_link(
             Err(error) => error,
         };
         link.hello.take();
-        link.fail_all(&format!("{address}: {why}"));
+        link.fail_all(&format!("{address}: {reason}"));
         sleep(RECONNECT_DELAY).await;
     }
 }

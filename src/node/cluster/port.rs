@@ -93,7 +93,7 @@ impl PeerPort {
     }
 
     /// Counts a rejected connection and logs the reason, rate-limited.
-    fn reject(&self, peer: SocketAddr, why: &str) {
+    fn reject(&self, peer: SocketAddr, reason: &str) {
         self.rejected.set(self.rejected.get() + 1);
         let is_due = self.last_warning.get().is_none_or(|last| now() >= last + WARN_INTERVAL);
         if is_due {
@@ -102,7 +102,7 @@ impl PeerPort {
             tracing::warn!(
                 target: "nacre::cluster::port",
                 %peer,
-                reason = %why,
+                %reason,
                 total = count,
                 "rejected a connection on the peer port"
             );

@@ -1,4 +1,4 @@
-//! Decides where each member is, from the recorded addresses and the results of probes.
+//! Resolves each member's address from the recorded addresses and the results of probes.
 //!
 //! A member that responds at a new address has moved only if it is gone from the recorded one.
 //! Otherwise the new node runs on a copy of its data directory. Either conclusion needs a probe of
@@ -32,9 +32,10 @@ pub fn resolve<'a>(
         // Use the address that the process reports, which may be an alias of the recorded one.
         let running_at = match node == own.node {
             true => Some(own_address),
-            false => {
-                at_recorded.and_then(Observation::hello).filter(is_member).map(|of| &*of.address)
-            }
+            false => at_recorded
+                .and_then(Observation::hello)
+                .filter(is_member)
+                .map(|hello| &*hello.address),
         };
         let address = match (running_at, &elsewhere[..]) {
             (Some(address), _) => {

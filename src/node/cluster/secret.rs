@@ -25,7 +25,7 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// The beginning of an Ed25519 key in PKCS #8 (RFC 8410 7); its 32 bytes follow.
+/// The PKCS #8 prefix of an Ed25519 key (RFC 8410 7); the 32 key bytes follow.
 const PKCS8_PREFIX: [u8; 16] = [
     0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
 ];

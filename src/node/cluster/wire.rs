@@ -65,7 +65,7 @@ impl Outbox {
         .await;
     }
 
-    /// Sends messages as they come, until the connection breaks.
+    /// Sends queued messages until the connection fails.
     pub async fn send_all(&self, stream: &Stream) -> io::Error {
         loop {
             self.ready().await;
@@ -89,7 +89,7 @@ pub async fn send(stream: &Stream, call: u32, message: &[u8]) -> io::Result<()> 
     stream.write(&bytes).await
 }
 
-/// Reads messages. Belongs to one task.
+/// Reads framed messages. Owned by a single task.
 #[derive(Debug, Default)]
 pub struct Reader(BytesMut);
 

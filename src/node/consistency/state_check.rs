@@ -9,7 +9,7 @@ use nacre_runtime::executor::sleep;
 use nacre_shards::durable::Table;
 use nacre_shards::durable::command::Command;
 use nacre_storage::raft::encoding::Totals;
-use nacre_storage::raft::group::Roster;
+use nacre_storage::raft::group::MemberList;
 use nacre_storage::raft::store::redb_file::Identity;
 use nacre_storage::raft::{Group, Role};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +49,7 @@ pub struct StateChecker {
     pub dir: PathBuf,
     pub readiness: Readiness,
     pub members: Members,
-    pub metrics: metrics::Core,
+    pub metrics: metrics::CoreMetricsHandle,
 }
 
 #[derive(Debug)]
@@ -61,7 +61,7 @@ struct DigestComparison {
 
 impl DigestComparison {
     /// Whether a quorum agrees on a digest that differs from this node's.
-    fn is_contradicted(&self, roster: &Roster) -> bool {
+    fn is_contradicted(&self, roster: &MemberList) -> bool {
         self.peer_digests.values().filter(|digest| **digest != self.local).any(|digest| {
             let agreeing = self.peer_digests.iter().filter(|(_, other)| *other == digest);
             roster.is_quorum(&agreeing.map(|(node, _)| *node).collect())
@@ -134,7 +134,7 @@ impl StateChecker {
         }
     }
 
-    fn report_mismatches(&self, mismatched: &BTreeSet<u64>, roster: &Roster) {
+    fn report_mismatches(&self, mismatched: &BTreeSet<u64>, roster: &MemberList) {
         self.metrics.gauge(Gauge::StateMismatch, mismatched.len() as u64);
         let addresses: Vec<&str> = mismatched.iter().map(|node| &*roster.peers[node]).collect();
         let alert = (!addresses.is_empty())
@@ -146,7 +146,7 @@ impl StateChecker {
         tracing::error!(target: "nacre::consistency::state_check", "{DIVERGED_MESSAGE}");
         self.metrics.gauge(Gauge::StateDiverged, 1);
         self.members.set_alert(DIVERGED_ALERT, Some(DIVERGED_MESSAGE.to_owned()));
-        self.readiness.impair(Impairment::Diverged, true);
+        self.readiness.set_impairment(Impairment::Diverged, true);
     }
 }
 
@@ -185,7 +185,7 @@ mod tests {
         let peer_digests =
             peer_digests.iter().map(|(node, checksum)| (*node, digest(*checksum))).collect();
         let voters = voters.iter().map(|set| set.iter().copied().collect()).collect();
-        let roster = Roster { peers: BTreeMap::new(), voters };
+        let roster = MemberList { peers: BTreeMap::new(), voters };
         DigestComparison { index: 1, local: digest(0), peer_digests }.is_contradicted(&roster)
     }
 

@@ -39,7 +39,8 @@ async fn try_raise_version(group: &Group<Replica>, current: u16) -> Vec<String> 
     // Require an unchanged roster: a member added during the query has not reported its version.
     if blocking.is_empty() && !roster.voters.is_empty() && group.roster() == roster {
         let version = versions.into_values().fold(group.max_version(), u16::min);
-        if let Err(error) = group.put(Command::RaiseVersion { version }.encode()).await {
+        if let Err(error) = group.propose_and_wait(Command::RaiseVersion { version }.encode()).await
+        {
             tracing::info!(target: "nacre::consistency::upgrade", version, %error, "failed to raise the cluster version; retrying");
         }
     }

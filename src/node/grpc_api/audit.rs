@@ -1,6 +1,6 @@
 //! Audit records of the SDKs' write requests.
 
-use crate::audit::{self, Request as AuditRequest, Source};
+use crate::audit::{self, Request as AuditRequest, RequestSource};
 use nacre_auth::{Authenticator, Credentials};
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind, Request};
@@ -79,7 +79,7 @@ fn describe_request(
         None if may_write(kind) => Resource::Named(""),
         None => return None,
     };
-    let source = Source {
+    let source = RequestSource {
         api: "grpc",
         route: kind.name().to_owned(),
         peer: peer.to_canonical().to_string(),

@@ -1,12 +1,12 @@
 //! The two gRPC methods (`grpc-protocol.md` 1.1).
 
-use nacre_transport::grpc::{Kind, Method};
+use nacre_transport::grpc::{CallKind, Method};
 
 /// `/Request/request`: the unary method, with one request and one response payload.
-pub const UNARY: Method = Method { id: 0, kind: Kind::Unary };
+pub const UNARY: Method = Method { id: 0, kind: CallKind::Unary };
 
 /// `/BiRequestStream/requestBiStream`: receives the setup and acknowledgements, and sends pushes.
-pub const STREAM: Method = Method { id: 1, kind: Kind::Bidi };
+pub const STREAM: Method = Method { id: 1, kind: CallKind::Bidi };
 
 /// The method of a path; `None` results in `UNIMPLEMENTED`.
 pub fn method_for_path(path: &[u8]) -> Option<Method> {

@@ -9,20 +9,20 @@ use nacre_proto::standard::health::{
 use nacre_proto::standard::reflection::{DESCRIPTORS, Schema};
 use nacre_proto::standard::{DecodeError, Message};
 use nacre_shards::config::function_mode::FunctionMode;
-use nacre_transport::grpc::{Kind, Method, Status};
+use nacre_transport::grpc::{CallKind, Method, Status};
 use std::sync::OnceLock;
 
 /// `grpc.health.v1.Health/Check`.
-const CHECK: Method = Method { id: 2, kind: Kind::Unary };
+const CHECK: Method = Method { id: 2, kind: CallKind::Unary };
 
 /// `grpc.health.v1.Health/List`.
-const LIST: Method = Method { id: 3, kind: Kind::Unary };
+const LIST: Method = Method { id: 3, kind: CallKind::Unary };
 
 /// `grpc.health.v1.Health/Watch`: one request, then the status now and each change.
-pub const WATCH: Method = Method { id: 4, kind: Kind::Bidi };
+pub const WATCH: Method = Method { id: 4, kind: CallKind::Bidi };
 
 /// `ServerReflection/ServerReflectionInfo`, both versions.
-const REFLECT: Method = Method { id: 5, kind: Kind::Bidi };
+const REFLECT: Method = Method { id: 5, kind: CallKind::Bidi };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StandardResponse {

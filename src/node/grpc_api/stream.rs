@@ -13,7 +13,7 @@ const OK: i64 = 200;
 /// Translates one message of the stream; `Err` is the reason for dropping it.
 pub fn translate(conn: ConnKey, bytes: &[u8]) -> Result<Message<'_>, &'static str> {
     let view = PayloadView::decode(bytes).map_err(|_| "malformed Payload message")?;
-    match Kind::of(view.kind) {
+    match Kind::from_type_name(view.kind) {
         Kind::ConnectionSetup => translate_setup(conn, &view),
         Kind::Response => translate_ack(conn, &view),
         Kind::Unknown => Err("unknown type"),

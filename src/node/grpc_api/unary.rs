@@ -22,7 +22,7 @@ use nacre_shards::time::Now;
 use std::rc::Rc;
 
 #[derive(Debug)]
-pub enum Unary<'a> {
+pub enum UnaryOutcome<'a> {
     Message(Message<'a>),
     /// A request that creates a subscription or registers ephemeral instances. The shard must first
     /// be sent the connection's authenticated user; see [`user_message`].
@@ -83,31 +83,31 @@ pub fn translate<'a>(
     mode: FunctionMode,
     gate: AuthGate<'_>,
     bytes: &'a [u8],
-) -> (Kind, Unary<'a>) {
+) -> (Kind, UnaryOutcome<'a>) {
     let view = match PayloadView::decode(bytes) {
         Ok(view) => view,
-        Err(error) => return (Kind::Unknown, Unary::Malformed(error.to_string())),
+        Err(error) => return (Kind::Unknown, UnaryOutcome::Malformed(error.to_string())),
     };
-    let kind = Kind::of(view.kind);
+    let kind = Kind::from_type_name(view.kind);
     let unary = match kind {
-        Kind::ClusterOnly => Unary::Response(response::naming::error(
+        Kind::ClusterOnly => UnaryOutcome::Response(response::naming::error(
             Code::BadGateway.number(),
             &format!(" invoke {} from sdk is forbidden", view.kind),
         )),
-        _ if !started => Unary::Response(response::naming::error(
+        _ if !started => UnaryOutcome::Response(response::naming::error(
             Code::InvalidServerStatus.number(),
             "Server is starting,please try later.",
         )),
-        Kind::Ai => Unary::Ai,
-        Kind::ServerCheck => Unary::Message(Message::ServerCheck { conn, stream }),
+        Kind::Ai => UnaryOutcome::Ai,
+        Kind::ServerCheck => UnaryOutcome::Message(Message::ServerCheck { conn, stream }),
         Kind::ConnectionSetup | Kind::Response | Kind::NoHandler | Kind::Unknown => {
-            Unary::Response(response::naming::error(
+            UnaryOutcome::Response(response::naming::error(
                 Code::NoHandler.number(),
                 "RequestHandler Not Found",
             ))
         }
         _ => match disabled_module(mode, kind) {
-            Some(module) => Unary::Response(response::naming::error(
+            Some(module) => UnaryOutcome::Response(response::naming::error(
                 Code::NoHandler.number(),
                 &format!("RequestHandler Not Found: {}", module.disabled_message()),
             )),
@@ -137,7 +137,7 @@ fn translate_large_request<'a>(
     kind: Kind,
     gate: AuthGate<'_>,
     view: &PayloadView<'a>,
-) -> Unary<'a> {
+) -> UnaryOutcome<'a> {
     if let Err(error) = gate.authenticate(view) {
         return handle_auth_error(conn, stream, kind, view, error);
     }
@@ -146,7 +146,7 @@ fn translate_large_request<'a>(
         Err(error @ RequestError::Busy) => (Code::OverThreshold, error),
         Err(error @ RequestError::TooLarge) => (Code::InvalidParam, error),
     };
-    Unary::Response(response::naming::typed_error(kind, code.number(), &error.to_string()))
+    UnaryOutcome::Response(response::naming::typed_error(kind, code.number(), &error.to_string()))
 }
 
 /// Translates a supported request. As in Nacos, the body is parsed before authorization.
@@ -156,7 +156,7 @@ fn translate_request<'a>(
     kind: Kind,
     gate: AuthGate<'_>,
     view: &PayloadView<'a>,
-) -> Unary<'a> {
+) -> UnaryOutcome<'a> {
     let mut request = Request::parse(kind, view.body).map_err(|error| error.to_string());
     let (mut principal, mut author) = (None, None);
     if let Ok(Some(request)) = &mut request {
@@ -175,8 +175,8 @@ fn translate_request<'a>(
     let (app, tag) = (view.header("app"), view.header("Vipserver-Tag"));
     let call = Message::Call { conn, stream, app, tag, author, request };
     match principal {
-        Some(principal) => Unary::Subscription(principal, call),
-        None => Unary::Message(call),
+        Some(principal) => UnaryOutcome::Subscription(principal, call),
+        None => UnaryOutcome::Message(call),
     }
 }
 
@@ -184,7 +184,7 @@ fn is_registration(kind: Kind) -> bool {
     matches!(kind, Kind::Instance | Kind::BatchInstance)
 }
 
-/// The message that reports the connection's user to the shard before a [`Unary::Subscription`].
+/// Reports the connection's user to the shard before a [`UnaryOutcome::Subscription`].
 pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
     let user = &claims.user;
     if is_registration(kind) {
@@ -200,16 +200,16 @@ fn handle_auth_error<'a>(
     kind: Kind,
     view: &PayloadView<'_>,
     error: AuthorizeError,
-) -> Unary<'a> {
+) -> UnaryOutcome<'a> {
     match error {
         AuthorizeError::Denied(denial) => {
-            Unary::Message(Message::Denied { conn, stream, kind, denial })
+            UnaryOutcome::Message(Message::Denied { conn, stream, kind, denial })
         }
-        AuthorizeError::NeedsPolicyCheck(checks) => Unary::NeedsPolicyCheck(checks),
+        AuthorizeError::NeedsPolicyCheck(checks) => UnaryOutcome::NeedsPolicyCheck(checks),
         AuthorizeError::NeedsPasswordCheck => {
             let mut credentials = Credentials::default();
             view.headers().for_each(|(name, value)| credentials.add(name, value));
-            Unary::NeedsPasswordCheck(credentials.owned())
+            UnaryOutcome::NeedsPasswordCheck(credentials.owned())
         }
     }
 }
@@ -235,7 +235,7 @@ mod tests {
         match translate(CONN, 1, started, FunctionMode::All, DENY_ALL, &encode_payload(kind, "{}"))
             .1
         {
-            Unary::Response(body) => {
+            UnaryOutcome::Response(body) => {
                 assert_eq!(body.kind, "ErrorResponse");
                 let json = body.json.chunks().concat();
                 Some((body.error_code, String::from_utf8(json).expect("JSON is UTF-8")))
@@ -273,15 +273,15 @@ mod tests {
         let bytes = encode_payload("ServerCheckRequest", "not even JSON");
         let (kind, unary) = translate(CONN, 3, true, FunctionMode::All, DENY_ALL, &bytes);
         assert_eq!(kind, Kind::ServerCheck);
-        assert!(matches!(unary, Unary::Message(Message::ServerCheck { stream: 3, .. })));
+        assert!(matches!(unary, UnaryOutcome::Message(Message::ServerCheck { stream: 3, .. })));
         let bytes = encode_payload("InstanceRequest", "{\"type\":");
         let (_, unary) = translate(CONN, 5, true, FunctionMode::All, DENY_ALL, &bytes);
-        assert!(matches!(unary, Unary::Message(Message::Call { request: Err(_), .. })));
+        assert!(matches!(unary, UnaryOutcome::Message(Message::Call { request: Err(_), .. })));
     }
 
     #[test]
     fn malformed_payload_fails_the_call() {
         let (_, unary) = translate(CONN, 1, true, FunctionMode::All, DENY_ALL, &[0xff, 0xff, 0xff]);
-        assert!(matches!(unary, Unary::Malformed(_)));
+        assert!(matches!(unary, UnaryOutcome::Malformed(_)));
     }
 }

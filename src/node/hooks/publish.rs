@@ -4,7 +4,7 @@ use super::{Plugins, encryption, format};
 use crate::jobs::{self, Deadline, JobError};
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::Text;
-use nacre_runtime::executor::cooperate;
+use nacre_runtime::executor::yield_if_slice_ended;
 use nacre_runtime::{heap, panic};
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::gray::{BETA, TAG_PREFIX};
@@ -30,7 +30,7 @@ pub async fn hash_content(request: &mut Request) {
     let mut hasher = Md5Hasher::default();
     for step in request.content.as_deref().unwrap_or_default().as_bytes().chunks(STEP_BYTES) {
         hasher.update(step);
-        cooperate().await;
+        yield_if_slice_ended().await;
     }
     request.content_md5 = Some(hasher.finish().0);
 }
@@ -67,7 +67,7 @@ impl Plugins {
             }
             if item.action == BatchAction::Publish {
                 let prepared = self.prepare(tables, &mut item.request).await;
-                prepared.map_err(|error| item.annotate(error))?;
+                prepared.map_err(|error| item.add_name_to_error(error))?;
             }
         }
         Ok(())

@@ -3,7 +3,7 @@
 use super::limits::{READ_CHUNK_BYTES, RESPONSE_BYTES_MAX};
 use super::peer::{Peer, classify_error};
 use nacre_shards::health::check::ProbeOutcome;
-use nacre_shards::health::probe::Get;
+use nacre_shards::health::probe::HttpProbe;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 
@@ -12,10 +12,10 @@ const CODE_OFFSET: usize = 9;
 /// Bytes needed to parse the status: up to the code and its delimiter.
 const STATUS_PREFIX_BYTES: usize = CODE_OFFSET + 4;
 
-fn encode_request(to: SocketAddr, get: &Get) -> Vec<u8> {
+fn encode_request(to: SocketAddr, get: &HttpProbe) -> Vec<u8> {
     let default_host = to.to_string();
     let host = get.host.as_deref().unwrap_or(&default_host);
-    let Get { path, headers, .. } = get;
+    let HttpProbe { path, headers, .. } = get;
     format!(
         "GET {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: nacre-health-check\r\n\
          Accept: */*\r\nConnection: close\r\n{headers}\r\n"
@@ -27,7 +27,7 @@ fn encode_request(to: SocketAddr, get: &Get) -> Vec<u8> {
 pub(super) async fn fetch_status(
     peer: &Peer,
     to: SocketAddr,
-    get: &Get,
+    get: &HttpProbe,
 ) -> Result<(u16, usize), ProbeOutcome> {
     send(peer, &encode_request(to, get)).await.map_err(classify_error)?;
     let mut start = [0; STATUS_PREFIX_BYTES];

@@ -5,7 +5,7 @@ use super::{PREFER_MINIMAL, get, grpc, query};
 use nacre_runtime::executor::{Pollable, connect, with_timeout};
 use nacre_runtime::process::open_files;
 use nacre_shards::health::check::ProbeOutcome;
-use nacre_shards::health::probe::{Get, Probe};
+use nacre_shards::health::probe::{HttpProbe, Probe};
 use rustix::io::Errno;
 use std::io;
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -91,7 +91,7 @@ pub(super) async fn close(peer: &Peer) {
 }
 
 /// Maps a status to an outcome by Nacos' rules and [`PREFER_MINIMAL`]. Redirects are not followed.
-fn classify_status(status: u16, get: &Get) -> ProbeOutcome {
+fn classify_status(status: u16, get: &HttpProbe) -> ProbeOutcome {
     let is_minimal = |header: &str| header.eq_ignore_ascii_case(PREFER_MINIMAL);
     match status {
         200 => ProbeOutcome::Passed,

@@ -7,7 +7,7 @@
 use super::limits::QUERY_RESPONSE_BYTES_MAX;
 use super::peer::Protocol;
 use nacre_shards::health::check::ProbeOutcome;
-use nacre_shards::health::probe::Query;
+use nacre_shards::health::probe::MysqlProbe;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
@@ -58,7 +58,7 @@ enum Stage {
 }
 
 pub(super) struct MySqlSession<'a> {
-    query: &'a Query,
+    query: &'a MysqlProbe,
     to: IpAddr,
     stage: Stage,
     /// The server's authentication challenge.
@@ -70,7 +70,7 @@ pub(super) struct MySqlSession<'a> {
 }
 
 impl<'a> MySqlSession<'a> {
-    pub fn new(to: IpAddr, query: &'a Query) -> Self {
+    pub fn new(to: IpAddr, query: &'a MysqlProbe) -> Self {
         let (nonce, input) = (Vec::new(), Vec::new());
         Self { query, to, stage: Stage::Greeting, nonce, input, bytes_read: 0, tls: None }
     }
@@ -112,7 +112,7 @@ impl<'a> MySqlSession<'a> {
             Stage::Columns if is_end_packet(packet) => self.stage = Stage::Rows(0),
             Stage::Columns => {}
             Stage::Rows(count) => {
-                let checks_read_only = *self.query.command == *Query::IS_READ_ONLY;
+                let checks_read_only = *self.query.command == *MysqlProbe::IS_READ_ONLY;
                 if is_end_packet(packet) {
                     return Err(match checks_read_only && count == 0 {
                         true => ProbeOutcome::Failed,

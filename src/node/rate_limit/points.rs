@@ -63,7 +63,7 @@ static POINT_BY_KIND: [Option<Point>; Kind::ALL.len()] = {
     let mut points = [None; Kind::ALL.len()];
     let mut at = 0;
     while at < points.len() {
-        let name = Kind::ALL[at].limit_point().as_bytes();
+        let name = Kind::ALL[at].rate_limit_point().as_bytes();
         let mut point = 0;
         while !name.is_empty() && !const_bytes_eq(name, Point::ALL[point].name().as_bytes()) {
             point += 1;

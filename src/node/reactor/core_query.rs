@@ -29,7 +29,7 @@ impl CoreQuery {
         (0..self.map.cores).map(Core)
     }
 
-    pub fn map(&self) -> CoreMap {
+    pub fn core_map(&self) -> CoreMap {
         self.map
     }
 

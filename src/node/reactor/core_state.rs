@@ -12,7 +12,7 @@ use super::secured::{self, HandshakeQueues};
 use super::shard_client::ShardClient;
 use super::task_calls::TaskCalls;
 use crate::grpc_api::audit;
-use crate::grpc_api::unary::{self, AuthGate, Unary};
+use crate::grpc_api::unary::{self, AuthGate, UnaryOutcome};
 use crate::probe::Prober;
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::metrics;
@@ -88,7 +88,7 @@ pub struct CoreState {
     /// The last precise clock reading, taken once per event-loop iteration and after each received
     /// chunk, so that a call's latency includes only the work on its own chunk.
     pub read_ns: u64,
-    pub metrics: metrics::Core,
+    pub metrics: metrics::CoreMetricsHandle,
     pub node: Arc<Node>,
     checks: DeadlineQueue,
     pub(super) delayed: DelayedReplies,
@@ -107,7 +107,7 @@ impl CoreState {
         codec: grpc::Codec,
         CoreHandles { shard_client, authenticator, deferred, prober, task_calls }: CoreHandles,
         mut clock: Clock,
-        metrics: metrics::Core,
+        metrics: metrics::CoreMetricsHandle,
         node: Arc<Node>,
     ) -> Self {
         let now = clock.tick().now;
@@ -169,7 +169,7 @@ impl CoreState {
             let (conn, stream, started) = (call.conn, call.stream, self.shard.is_started());
             let mode = self.shard.function_mode();
             let message = match unary::translate(conn, stream, started, mode, gate, &call.bytes) {
-                (kind, Unary::Message(message)) => {
+                (kind, UnaryOutcome::Message(message)) => {
                     match self.deferred.barrier_for(kind, &message) {
                         Some(barrier) if !matches!(decision, CallDecision::Linearized(_)) => {
                             let call = DeferredCall { conn, stream, bytes: call.bytes.clone() };
@@ -188,12 +188,12 @@ impl CoreState {
                         _ => message,
                     }
                 }
-                (kind, Unary::Subscription(claims, message)) => {
+                (kind, UnaryOutcome::Subscription(claims, message)) => {
                     let user = unary::user_message(conn, kind, &claims);
                     self.shard.handle(self.now, user, &mut self.effects);
                     message
                 }
-                (kind, Unary::NeedsPolicyCheck(checks)) => {
+                (kind, UnaryOutcome::NeedsPolicyCheck(checks)) => {
                     let from = self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
                     let call = DeferredCall { conn, stream, bytes: call.bytes.clone() };
                     if self.deferred.check_policy(&self.authenticator, checks, from, call) {

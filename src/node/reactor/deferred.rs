@@ -104,7 +104,7 @@ impl DeferredCalls {
     /// Rejects an instance list request while this node's lists are incomplete. The reply is
     /// delayed, so that the SDK follows its redirect before it retries.
     pub fn list_rejection(&self, conn: ConnKey, stream: u32, kind: Kind) -> Option<Effect> {
-        let barrier = self.0.read_barrier.as_ref().filter(|_| kind.reads_lists())?;
+        let barrier = self.0.read_barrier.as_ref().filter(|_| kind.reads_service_state())?;
         let body = response::naming::typed_error(kind, 503, &barrier.check_lists(conn).err()?.text);
         Some(Effect::Reply { conn, stream, body, delay_ms: REJECTION_DELAY_MS })
     }

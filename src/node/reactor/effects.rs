@@ -20,7 +20,7 @@ use nacre_shards::limits::{REJECTION_DELAY_MS, RETAINED_CAPACITY};
 use nacre_shards::message::Message;
 use nacre_shards::message::body::{Body, Json};
 use nacre_shards::message::effect::{CloseReason, Effect};
-use nacre_shards::response::naming::{failure_as, typed_error};
+use nacre_shards::response::naming::{failure_with_type, typed_error};
 use nacre_transport::grpc::{self, Outcome};
 
 impl CoreState {
@@ -48,7 +48,7 @@ impl CoreState {
                 let code = Code::ServerError.number();
                 let body = match Kind::ALL.iter().find(|kind| kind.response_kind() == body.kind) {
                     Some(kind) => typed_error(*kind, code, &text),
-                    None => failure_as(body.kind, code, &text),
+                    None => failure_with_type(body.kind, code, &text),
                 };
                 // The delay slows down SDKs, which query a changed config until they have it.
                 let delay_ms = REJECTION_DELAY_MS;
@@ -118,7 +118,7 @@ impl CoreState {
         });
         if let Some(arrival) = take_arrival(&mut self.arrivals, &mut link.calls, stream) {
             let waited_ns = self.read_ns.saturating_sub(arrival.at_ns);
-            self.metrics.request(arrival.kind, body.error_code, (waited_ns + 500) / 1_000);
+            self.metrics.record_request(arrival.kind, body.error_code, (waited_ns + 500) / 1_000);
             self.metrics.record_latency(Series::Grpc(arrival.kind), waited_ns);
             if let Some(counter) = rejection_counter(arrival.kind, body.error_code) {
                 self.metrics.inc(counter);

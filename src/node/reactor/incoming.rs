@@ -54,7 +54,7 @@ pub struct IncomingHandler<'a> {
     pub conn: ConnKey,
     pub now: Now,
     pub now_ns: u64,
-    pub metrics: &'a metrics::Core,
+    pub metrics: &'a metrics::CoreMetricsHandle,
     pub shard: &'a mut Shard,
     pub effects: &'a mut Effects,
     pub arrivals: &'a mut Vec<PendingUnaryCall>,
@@ -148,12 +148,11 @@ impl Service for IncomingHandler<'_> {
 
 impl IncomingHandler<'_> {
     fn on_unary(&mut self, stream: u32, bytes: &[u8]) {
-        let (started, gate) =
-            (self.shard.is_started(), AuthGate::Authenticator(self.authenticator, self.now));
-        let mode = self.shard.function_mode();
+        let (started, mode) = (self.shard.is_started(), self.shard.function_mode());
+        let gate = AuthGate::Authenticator(self.authenticator, self.now);
         let (kind, unary) = unary::translate(self.conn, stream, started, mode, gate, bytes);
         self.arrivals.push(PendingUnaryCall { stream, kind, at_ns: self.now_ns });
-        if let unary::Unary::Message(message) = &unary {
+        if let unary::UnaryOutcome::Message(message) = &unary {
             let peer = || self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
             if let Some(request) = audit::request(self.authenticator, bytes, message, peer) {
                 self.audit.begin_sdk_call(self.conn, stream, request, self.now.tick_ms);
@@ -172,7 +171,7 @@ impl IncomingHandler<'_> {
             return self.effects.push(rejection);
         }
         match unary {
-            unary::Unary::NeedsPasswordCheck(credentials) => {
+            unary::UnaryOutcome::NeedsPasswordCheck(credentials) => {
                 let from = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
                 let call = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
                 if !self.deferred.verify_password(self.authenticator, credentials, from, call) {
@@ -180,7 +179,7 @@ impl IncomingHandler<'_> {
                     self.dispatch(Message::Denied { conn: self.conn, stream, kind, denial });
                 }
             }
-            unary::Unary::NeedsPolicyCheck(checks) => {
+            unary::UnaryOutcome::NeedsPolicyCheck(checks) => {
                 let from = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
                 let call = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
                 if !self.deferred.check_policy(self.authenticator, checks, from, call) {
@@ -188,29 +187,31 @@ impl IncomingHandler<'_> {
                     self.dispatch(Message::Denied { conn: self.conn, stream, kind, denial });
                 }
             }
-            unary::Unary::Message(message) => match self.deferred.barrier_for(kind, &message) {
-                None if kind != Kind::ConfigPublish => self.dispatch(message),
-                None => {
-                    if let Some(message) = self.task_calls.payloads().defer_large_publish(message) {
-                        self.dispatch(message);
+            unary::UnaryOutcome::Message(message) => {
+                match self.deferred.barrier_for(kind, &message) {
+                    None if kind != Kind::ConfigPublish => self.dispatch(message),
+                    None => {
+                        let immediate = self.task_calls.payloads().defer_large_publish(message);
+                        if let Some(message) = immediate {
+                            self.dispatch(message);
+                        }
+                    }
+                    Some(barrier) => {
+                        let call = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
+                        let effect = self.deferred.defer_linearizable_read(&barrier, call, None);
+                        self.effects.list.extend(effect);
                     }
                 }
-                Some(barrier) => {
-                    let call = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
-                    self.effects
-                        .list
-                        .extend(self.deferred.defer_linearizable_read(&barrier, call, None));
-                }
-            },
-            unary::Unary::Subscription(claims, message) => {
+            }
+            unary::UnaryOutcome::Subscription(claims, message) => {
                 self.dispatch(unary::user_message(self.conn, kind, &claims));
                 self.dispatch(message);
             }
-            unary::Unary::Response(body) => {
+            unary::UnaryOutcome::Response(body) => {
                 self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms: 0 });
             }
-            unary::Unary::Ai => self.on_ai_request(stream, bytes),
-            unary::Unary::Malformed(text) => {
+            unary::UnaryOutcome::Ai => self.on_ai_request(stream, bytes),
+            unary::UnaryOutcome::Malformed(text) => {
                 let failure = standard::StandardResponse::Fail(Status::Internal, text);
                 self.postponed.responses.push((stream, failure));
             }
@@ -233,7 +234,7 @@ impl IncomingHandler<'_> {
         let connection = calls.connection(conn);
         let Some(handler) = calls.handler() else {
             let (code, text) = (Code::ServerNotImplemented.number(), "the AI registry is disabled");
-            let body = response::naming::failure_as(response_kind, code, text);
+            let body = response::naming::failure_with_type(response_kind, code, text);
             return connection.respond(stream, body);
         };
         let peer = self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);

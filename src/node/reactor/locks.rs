@@ -28,7 +28,7 @@ use nacre_shards::message::Message;
 use nacre_shards::message::lock::{LockAction, LockCall, LockError, LockReply, LockRequest};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::message::waiter::Waiter;
-use nacre_storage::raft::runtime::once;
+use nacre_storage::raft::runtime::oneshot_channel;
 use sessions::LockSessions;
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
@@ -48,7 +48,7 @@ const STARTING: LockError = LockError::Uncommitted(CommitError::Starting);
 pub struct LockService {
     replica: Rc<ReplicaHandle>,
     epoch: Epoch,
-    metrics: metrics::Core,
+    metrics: metrics::CoreMetricsHandle,
     sessions: RefCell<LockSessions>,
     /// Pending notifications to this node's clients that a lock is reserved for them.
     offers: RefCell<Vec<Offer>>,
@@ -57,7 +57,11 @@ pub struct LockService {
 
 impl LockService {
     /// Must be called before the Raft group is opened.
-    pub fn new(replica: Rc<ReplicaHandle>, epoch: Epoch, metrics: metrics::Core) -> Rc<Self> {
+    pub fn new(
+        replica: Rc<ReplicaHandle>,
+        epoch: Epoch,
+        metrics: metrics::CoreMetricsHandle,
+    ) -> Rc<Self> {
         let (sessions, offers, is_maintained) = Default::default();
         let service = Rc::new(Self { replica, epoch, metrics, sessions, offers, is_maintained });
         let weak = Rc::downgrade(&service);
@@ -279,7 +283,7 @@ impl LockService {
 
     fn read<T>(&self, read: impl FnOnce(&Locks) -> T) -> Result<T, LockError> {
         let group = self.replica.group().ok_or(STARTING)?;
-        group.try_with(|replica| read(replica.state().locks())).ok_or(STARTING)
+        group.try_with_machine(|replica| read(replica.state().locks())).ok_or(STARTING)
     }
 
     fn submit(
@@ -302,7 +306,7 @@ impl LockService {
         &self,
         operation: LockOperation<'_>,
     ) -> impl Future<Output = Result<LockOutcome, LockError>> + use<> {
-        let (sender, receiver) = once();
+        let (sender, receiver) = oneshot_channel();
         self.submit(operation, move |result| {
             // Ignore the error: the waiting task may have ended.
             let _ = sender.put(result);

@@ -27,7 +27,7 @@ impl Parker {
     ///
     /// `is_idle` checks the channels from other cores. It runs after the [`CoreWaker`] has marked
     /// this core as asleep, so that no message is missed. Before this call, wake the cores to which
-    /// messages were sent ([`Port::wake_written`](nacre_runtime::channels::Port::wake_written)).
+    /// messages were sent ([`nacre_runtime::channels::Port::wake_receivers`]).
     pub async fn park(
         &self,
         engine: &mut Engine,

@@ -13,7 +13,7 @@ use nacre_shards::auth::Subject;
 use nacre_shards::key::ConnKey;
 use nacre_shards::message::Message;
 use nacre_shards::message::body::Body;
-use nacre_storage::raft::runtime::{OnceSender, once};
+use nacre_storage::raft::runtime::{LocalOneshotSender, oneshot_channel};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
@@ -54,7 +54,7 @@ struct PayloadCallsInner {
     core_waker: Arc<CoreWaker>,
     handler: OnceCell<Handler>,
     output: RefCell<VecDeque<(ConnKey, u32, PayloadOutput)>>,
-    pending: RefCell<HashMap<u32, OnceSender<Body>>>,
+    pending: RefCell<HashMap<u32, LocalOneshotSender<Body>>>,
     last_stream: Cell<u32>,
 }
 
@@ -157,7 +157,7 @@ impl Connection {
         let shared = &self.calls.0;
         let stream = shared.last_stream.get().checked_add(2).unwrap_or(2);
         shared.last_stream.set(stream);
-        let (sender, response) = once();
+        let (sender, response) = oneshot_channel();
         shared.pending.borrow_mut().insert(stream, sender);
         self.send(
             stream,

@@ -15,7 +15,7 @@ use nacre_shards::key::ConnKey;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::reset::{Reset, ResetScope};
 use nacre_shards::message::result::{CallError, CallResult, Unavailable};
-use nacre_storage::raft::runtime::{OnceSender, once};
+use nacre_storage::raft::runtime::{LocalOneshotSender, oneshot_channel};
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
@@ -55,11 +55,11 @@ pub struct ReadBarrier(Rc<BarrierInner>);
 
 struct BarrierInner {
     shard_client: ShardClient,
-    metrics: metrics::Core,
+    metrics: metrics::CoreMetricsHandle,
     readiness: Readiness,
     is_linearizable: bool,
     /// Reads that wait for the next quorum confirmation.
-    queue: RefCell<Vec<OnceSender<bool>>>,
+    queue: RefCell<Vec<LocalOneshotSender<bool>>>,
     is_running: Cell<bool>,
 }
 
@@ -72,7 +72,7 @@ impl fmt::Debug for ReadBarrier {
 impl ReadBarrier {
     pub fn new(
         shard_client: ShardClient,
-        metrics: metrics::Core,
+        metrics: metrics::CoreMetricsHandle,
         readiness: Readiness,
         is_linearizable: bool,
     ) -> Self {
@@ -115,7 +115,7 @@ impl ReadBarrier {
         if self.0.queue.borrow().len() >= READS_WAITING_MAX {
             return Err(self.count_rejection(ReadError::QueueFull));
         }
-        let (sender, confirmed) = once();
+        let (sender, confirmed) = oneshot_channel();
         self.0.queue.borrow_mut().push(sender);
         if !self.0.is_running.replace(true) {
             executor::spawn(self.0.clone().run_rounds()).detach();
@@ -164,7 +164,7 @@ mod tests {
     use crate::telemetry::metrics::Metrics;
     use nacre_runtime::channels::CoreWaker;
     use nacre_runtime::engine::event_fd;
-    use nacre_runtime::process::cores::run_here;
+    use nacre_runtime::process::cores::run_on_this_thread;
     use nacre_storage::raft::runtime::spawn;
     use std::sync::Arc;
 
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn reads_queued_during_a_read_index_round_share_the_next_round() {
-        run_here(async {
+        run_on_this_thread(async {
             let shard_client = ShardClient::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
             let metrics = Metrics::new(1, &[]);
             let barrier =

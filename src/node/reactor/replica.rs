@@ -32,7 +32,9 @@ use nacre_shards::message::Message;
 use nacre_shards::message::result::{CallError, CallResult};
 use nacre_shards::message::waiter::{Purpose, Waiter};
 use nacre_sql::{Database, DatabaseChannels};
-use nacre_storage::raft::{self, Disk, Group, Machine, MachineError, ProposeError, StoreError};
+use nacre_storage::raft::{
+    self, Group, Machine, MachineError, ProposeError, StorageThreads, StoreError,
+};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::io;
@@ -250,7 +252,7 @@ impl ReplicaHandle {
     /// The future contains the whole Raft engine, so it is boxed to be compiled only in this crate.
     pub fn open_group(
         &self,
-        disk: Disk,
+        disk: StorageThreads,
         settings: raft::Settings,
     ) -> BoxedLocal<Result<Group<Replica>, StoreError>> {
         Box::pin(Group::open(disk, settings, self.state_machine()))
@@ -280,7 +282,7 @@ impl ReplicaHandle {
     /// Returns the external database if it stores the data that this command changes.
     fn database_for(&self, command: &[u8]) -> Option<Rc<Database>> {
         let database = self.database()?;
-        Command::decode(command).is_ok_and(|command| command.is_stored()).then_some(database)
+        Command::decode(command).is_ok_and(|command| command.is_in_database()).then_some(database)
     }
 
     /// Executes a command and waits for its result.
@@ -300,14 +302,14 @@ impl ReplicaHandle {
 
     async fn execute(&self, command: Bytes) -> Result<Decision, SubmitError> {
         let Some(database) = self.database_for(&command) else {
-            let (done, outcome) = raft::runtime::once();
+            let (done, outcome) = raft::runtime::oneshot_channel();
             self.propose_to_group(command, move |result| {
                 // The caller may have stopped waiting.
                 let _ = done.put(result);
             });
             return outcome.await.unwrap_or(Err(SubmitError::Group(ProposeError::Stopped)));
         };
-        let (done, outcome) = raft::runtime::once();
+        let (done, outcome) = raft::runtime::oneshot_channel();
         database.change(command, move |result| {
             // The caller may have stopped waiting.
             let _ = done.put(result);
@@ -443,7 +445,7 @@ impl ReplicaHandle {
             // These tasks are bounded: each core has at most one query of either kind in flight.
             return executor::spawn(async move {
                 respond(match group {
-                    Some(group) if group.linearize().await => {
+                    Some(group) if group.wait_for_read_index().await => {
                         CallResult::StateReply(Box::new(StateReply::Current))
                     }
                     _ => CallResult::Rejected(ReadError::Unconfirmed.into()),
@@ -459,7 +461,7 @@ impl ReplicaHandle {
                 .query(&query, move |reply| respond(CallResult::StateReply(Box::new(reply))));
         }
         let found = self.group().and_then(|group| {
-            Some((group.try_with(|replica| replica.state.lookup(&query))?, group))
+            Some((group.try_with_machine(|replica| replica.state.lookup(&query))?, group))
         });
         let Some((lookup, group)) = found else {
             return respond(CallResult::Rejected(CommitError::Starting.into()));

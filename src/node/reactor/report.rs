@@ -124,7 +124,7 @@ fn socket_activity(sends: &Sends) -> u64 {
     counters.receives + counters.sends + counters.accepted + counters.closed
 }
 
-fn copy_component_counters(metrics: &metrics::Core, sources: Sources<'_>) {
+fn copy_component_counters(metrics: &metrics::CoreMetricsHandle, sources: Sources<'_>) {
     for &counter in Counter::ALL {
         if let Some(total) = counter.read(sources) {
             metrics.set(counter, total);
@@ -146,7 +146,7 @@ fn copy_component_counters(metrics: &metrics::Core, sources: Sources<'_>) {
         .gauge(Gauge::ConnectionsUnset, (sources.shard.connections as u64).saturating_sub(set_up));
 }
 
-fn update_raft_gauges(metrics: &metrics::Core, status: &Status) {
+fn update_raft_gauges(metrics: &metrics::CoreMetricsHandle, status: &Status) {
     let behind = |ahead: Option<u64>, index: Option<u64>| {
         ahead.map_or(0, |ahead| ahead.saturating_sub(index.unwrap_or(0)))
     };

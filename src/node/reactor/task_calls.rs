@@ -18,7 +18,7 @@ use nacre_runtime::executor::{self, Task};
 use nacre_runtime::heap;
 use nacre_shards::key::ConnKey;
 use nacre_shards::limits::PUSH_WINDOW;
-use nacre_transport::grpc::{Kind, Message, Method, Status};
+use nacre_transport::grpc::{CallKind, Message, Method, Status};
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::fmt;
@@ -35,7 +35,12 @@ pub trait Handler {
 
     /// Handles a unary call without spawning a task, which costs as much as a shard call. Returns
     /// `reply` if the call needs a task.
-    fn handle_inline(self: Rc<Self>, _: Method, _: &[u8], reply: Reply) -> Option<Reply> {
+    fn handle_inline(
+        self: Rc<Self>,
+        _: Method,
+        _: &[u8],
+        reply: ReplyHandle,
+    ) -> Option<ReplyHandle> {
         Some(reply)
     }
 
@@ -54,7 +59,7 @@ pub struct Call {
     /// The request's header fields that may carry credentials.
     pub metadata: Metadata,
     pub peer: IpAddr,
-    pub client: Client,
+    pub client: ClientHandle,
 }
 
 /// An encoded message: `head`, followed by `shared`.
@@ -158,13 +163,13 @@ impl StreamBackpressure {
     }
 }
 
-pub struct Reply {
+pub struct ReplyHandle {
     calls: TaskCalls,
     conn: ConnKey,
     stream: u32,
 }
 
-impl Reply {
+impl ReplyHandle {
     pub fn end(self, output: CallOutput) {
         self.send(output);
     }
@@ -188,12 +193,12 @@ impl Reply {
 }
 
 /// A handle through which a handler task communicates with its client.
-pub struct Client {
-    reply: Reply,
+pub struct ClientHandle {
+    reply: ReplyHandle,
     flow: Rc<StreamBackpressure>,
 }
 
-impl Client {
+impl ClientHandle {
     pub fn end(self, output: CallOutput) {
         self.reply.end(output);
     }
@@ -319,8 +324,8 @@ impl TaskCalls {
         peer: IpAddr,
     ) {
         let Some(handler) = self.handler(method) else { return };
-        let mut reply = Reply { calls: self.clone(), conn, stream };
-        if method.kind == Kind::Unary {
+        let mut reply = ReplyHandle { calls: self.clone(), conn, stream };
+        if method.kind == CallKind::Unary {
             match Rc::clone(&handler).handle_inline(method, message, reply) {
                 Some(unused) => reply = unused,
                 None => return,
@@ -339,7 +344,7 @@ impl TaskCalls {
             return;
         }
         let flow = Rc::new(StreamBackpressure::default());
-        let client = Client { reply, flow: Rc::clone(&flow) };
+        let client = ClientHandle { reply, flow: Rc::clone(&flow) };
         let metadata = self.take_metadata(conn, stream).unwrap_or_default();
         let queue = Rc::<InboxQueue>::default();
         let inbox = Inbox::new(&queue, &self.0.inbox_bytes);

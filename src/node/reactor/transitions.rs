@@ -25,7 +25,7 @@ pub(super) fn report(tables: &Tables, webhook: Option<&Queue>, command: &[u8], r
     for (stored, event) in transitions {
         let request = Request::record_transition(&stored.change, event);
         if event.kind == EventKind::Completed {
-            let command = &contents::completion(stored, event.at_ms);
+            let command = &contents::completion_batch(stored, event.at_ms);
             if let Some(submission) = CommandSubmission::new(Some(request), command) {
                 submission.finish(Ok(&reply));
             }

@@ -62,7 +62,7 @@ impl Readiness {
     }
 
     /// Sets or clears an impairment. The node is not ready while any is set.
-    pub fn impair(&self, impairment: Impairment, is_set: bool) {
+    pub fn set_impairment(&self, impairment: Impairment, is_set: bool) {
         match is_set {
             true => self.0.impairments.fetch_or(impairment as u8, Ordering::AcqRel),
             false => self.0.impairments.fetch_and(!(impairment as u8), Ordering::AcqRel),
@@ -226,11 +226,11 @@ mod tests {
         use Impairment::{Behind, Diverged, Foreign, Forked, IncompleteView};
         for impairment in [Behind, Diverged, Foreign, Forked, IncompleteView] {
             let readiness = Readiness::new();
-            readiness.impair(impairment, true);
+            readiness.set_impairment(impairment, true);
             assert!(readiness.check_lists().is_ok(), "no node is better: {impairment:?}");
             readiness.set_replacement(ServerAddr::from_member("127.0.0.1:8848"));
             assert!(readiness.check_lists().is_err(), "{impairment:?}");
-            readiness.impair(impairment, false);
+            readiness.set_impairment(impairment, false);
             assert!(readiness.check_lists().is_ok(), "{impairment:?}");
         }
     }
@@ -238,13 +238,13 @@ mod tests {
     #[test]
     fn a_node_is_ready_only_without_any_impairment() {
         let readiness = Readiness::new();
-        readiness.impair(Impairment::Behind, true);
+        readiness.set_impairment(Impairment::Behind, true);
         assert_eq!(readiness.get(), State::Starting);
         readiness.set(State::Up);
-        readiness.impair(Impairment::Diverged, true);
-        readiness.impair(Impairment::Behind, false);
+        readiness.set_impairment(Impairment::Diverged, true);
+        readiness.set_impairment(Impairment::Behind, false);
         assert_eq!(readiness.get(), State::Impaired);
-        readiness.impair(Impairment::Diverged, false);
+        readiness.set_impairment(Impairment::Diverged, false);
         assert_eq!(readiness.get(), State::Up);
     }
 }

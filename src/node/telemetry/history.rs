@@ -113,7 +113,7 @@ mod tests {
         let (metrics, mut sampler) = (Metrics::new(2, &[]), Sampler::default());
         for at in 0..100 {
             let core = metrics.core(at % 2);
-            core.request(Kind::Instance, 0, 1);
+            core.record_request(Kind::Instance, 0, 1);
             core.record_latency(
                 Series::PUSHES[at % 2],
                 if at < 90 { 1_000_000 } else { 50_000_000 },

@@ -124,7 +124,7 @@ impl CoreMetrics {
     }
 
     /// Counts a completed request. `error_code` is that of the response, 0 for success.
-    pub fn request(&self, kind: Kind, error_code: i32, latency_us: u64) {
+    pub fn record_request(&self, kind: Kind, error_code: i32, latency_us: u64) {
         let row = &self.kinds[request::kind_labels(kind).index];
         let column = request::outcome_index(error_code);
         row.count[column].add(1);
@@ -231,18 +231,18 @@ pub struct Metrics {
 }
 
 #[derive(Debug, Clone)]
-pub struct Core {
+pub struct CoreMetricsHandle {
     metrics: Arc<Metrics>,
     core: usize,
 }
 
-impl Core {
+impl CoreMetricsHandle {
     pub fn node_gauge(&self, gauge: Gauge) -> u64 {
         self.metrics.gauge(gauge)
     }
 }
 
-impl Deref for Core {
+impl Deref for CoreMetricsHandle {
     type Target = CoreMetrics;
 
     fn deref(&self) -> &CoreMetrics {
@@ -266,9 +266,9 @@ impl Metrics {
         })
     }
 
-    pub fn core(self: &Arc<Self>, core: usize) -> Core {
+    pub fn core(self: &Arc<Self>, core: usize) -> CoreMetricsHandle {
         assert!(core < self.cores.len(), "a core of this node");
-        Core { metrics: Arc::clone(self), core }
+        CoreMetricsHandle { metrics: Arc::clone(self), core }
     }
 
     pub fn config(&self) -> &MetricsConfig {
@@ -435,9 +435,9 @@ mod tests {
     fn counts_requests_by_type_outcome_and_latency() {
         let metrics = Metrics::new(2, &[]);
         let (first, second) = (metrics.core(0), metrics.core(1));
-        first.request(Kind::Instance, 0, 3);
-        second.request(Kind::Instance, 0, 1_500);
-        first.request(Kind::Instance, 503, 20_000_000);
+        first.record_request(Kind::Instance, 0, 3);
+        second.record_request(Kind::Instance, 0, 1_500);
+        first.record_request(Kind::Instance, 503, 20_000_000);
         assert_eq!(metrics.outcome_totals(Kind::Instance, request::outcome_index(0)), (2, 1_503));
         assert_eq!(
             metrics.outcome_totals(Kind::Instance, request::outcome_index(503)),
@@ -453,11 +453,11 @@ mod tests {
     fn max_latency_expires_after_two_windows() {
         let metrics = Metrics::new(1, &[]);
         let core = metrics.core(0);
-        core.request(Kind::HealthCheck, 0, 900);
+        core.record_request(Kind::HealthCheck, 0, 900);
         core.rotate_window(1_000);
         assert_eq!(metrics.max_us(Kind::HealthCheck), 900);
         core.rotate_window(MAX_WINDOW_MS);
-        core.request(Kind::HealthCheck, 0, 100);
+        core.record_request(Kind::HealthCheck, 0, 100);
         assert_eq!(metrics.max_us(Kind::HealthCheck), 900);
         core.rotate_window(2 * MAX_WINDOW_MS);
         assert_eq!(metrics.max_us(Kind::HealthCheck), 100);

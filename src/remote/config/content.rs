@@ -4,7 +4,7 @@ use super::api::Key;
 use crate::error::{Error, format_list};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::config::rules::ConfigSettings;
-use nacre_shards::naming::check::{is_blank, is_longer};
+use nacre_shards::naming::check::{is_blank, is_longer_than};
 use nacre_shards::validate;
 use std::io::Read;
 
@@ -73,7 +73,7 @@ impl Validator {
         if is_new && let Err(error) = validate::config::http_name(name, &rules) {
             report(&crate::explain::explain_invalid(&error.text));
         }
-        if is_longer(content, rules.content_units_max) {
+        if is_longer_than(content, rules.content_units_max) {
             return report(&format!("longer than {} characters", rules.content_units_max));
         }
         if content.contains('\0') {

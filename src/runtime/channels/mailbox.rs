@@ -59,7 +59,7 @@ pub struct Port<A, T> {
 }
 
 /// The ports of all cores, in order. `core_wakers[i]` wakes core `i`.
-pub fn ports<A, T>(core_wakers: &[Arc<CoreWaker>], sizes: ChannelSizes) -> Vec<Port<A, T>> {
+pub fn create_ports<A, T>(core_wakers: &[Arc<CoreWaker>], sizes: ChannelSizes) -> Vec<Port<A, T>> {
     let cores = core_wakers.len();
     assert!(cores > 0 && cores <= usize::from(u16::MAX));
     let inbox = |core_waker: &Arc<CoreWaker>| Inbox {

@@ -8,7 +8,7 @@ use std::time::Duration;
 /// The re-registration period, shared by all cores. While it lasts, a missing instance may not have
 /// re-registered yet, so its removal is not announced.
 #[derive(Debug, Clone)]
-pub struct RedoWindow {
+pub struct ReregistrationPeriod {
     epoch: Epoch,
     duration: Duration,
     /// When the node started serving, in µs since process start. Log replay may take longer than
@@ -18,7 +18,7 @@ pub struct RedoWindow {
 
 const NOT_STARTED: u64 = u64::MAX;
 
-impl RedoWindow {
+impl ReregistrationPeriod {
     /// A period that has not started yet.
     pub fn new(epoch: Epoch, duration: Duration) -> Self {
         Self { epoch, duration, started_us: Arc::new(AtomicU64::new(NOT_STARTED)) }
@@ -51,12 +51,12 @@ mod tests {
     #[test]
     fn period_starts_when_the_node_serves() {
         let hour = Duration::from_secs(3_600);
-        let redo = RedoWindow::new(Epoch::now(), hour);
+        let redo = ReregistrationPeriod::new(Epoch::now(), hour);
         assert_eq!(redo.remaining(), hour);
         redo.clone().begin();
         let left = redo.remaining();
         assert!(left <= hour && left > hour / 2 && !redo.is_over());
-        let none = RedoWindow::new(Epoch::now(), Duration::ZERO);
+        let none = ReregistrationPeriod::new(Epoch::now(), Duration::ZERO);
         assert!(none.is_over());
     }
 }

@@ -44,7 +44,7 @@ impl Listener {
 /// Fails if another process listens on the address already. The listeners of all cores share their
 /// port (SO_REUSEPORT), so without this check a second process of the same user would silently take
 /// half of the connections. Call once per process, before the first `bind_listener`.
-pub fn check_free(address: SocketAddr) -> Result<(), EngineError> {
+pub fn check_address_unused(address: SocketAddr) -> Result<(), EngineError> {
     let failed = |what| move |source| EngineError::Listen { address, what, source };
     let fd = socket(address).map_err(failed("open a socket"))?;
     bind(&fd, address).map_err(failed("bind"))

@@ -11,7 +11,7 @@ const ITEMS_PER_STEP: usize = 64;
 
 /// Yields if this round's slice has ended. Call it between the steps of work that grows with the
 /// data. Every task completes at least one step per round.
-pub async fn cooperate() {
+pub async fn yield_if_slice_ended() {
     if has_slice_ended() {
         // One yield is not enough: hyper polls a pending body up to 16 times in one round.
         let round = current().round.get();
@@ -34,7 +34,7 @@ fn has_slice_ended() -> bool {
 pub async fn for_each<T>(items: impl IntoIterator<Item = T>, mut each: impl FnMut(T)) {
     for (index, item) in items.into_iter().enumerate() {
         if index % ITEMS_PER_STEP == ITEMS_PER_STEP - 1 {
-            cooperate().await;
+            yield_if_slice_ended().await;
         }
         each(item);
     }
@@ -50,9 +50,9 @@ mod tests {
     #[test]
     fn polling_again_in_the_same_round_does_not_extend_the_slice() {
         let work = async {
-            cooperate().await;
+            yield_if_slice_ended().await;
             std::thread::sleep(TIME_SLICE);
-            let mut next = std::pin::pin!(cooperate());
+            let mut next = std::pin::pin!(yield_if_slice_ended());
             for _ in 0..3 {
                 assert_eq!(futures_lite::future::poll_once(&mut next).await, None);
             }

@@ -56,7 +56,7 @@ impl Placement {
 }
 
 /// Runs a future on this thread until it ends. For command-line tools, which have no cores.
-pub fn run_here<T>(work: impl Future<Output = T>) -> io::Result<T> {
+pub fn run_on_this_thread<T>(work: impl Future<Output = T>) -> io::Result<T> {
     executor::run(work)
 }
 

@@ -77,9 +77,9 @@ impl Stop {
     }
 
     /// Returns a guard that keeps all cores running for a limited time after a stop request.
-    pub fn hold(&self) -> Hold {
+    pub fn hold(&self) -> ShutdownDelayGuard {
         self.shared.holds.fetch_add(1, Ordering::AcqRel);
-        Hold { stop: self.clone() }
+        ShutdownDelayGuard { stop: self.clone() }
     }
 
     pub fn is_held(&self) -> bool {
@@ -132,11 +132,11 @@ pub enum StopReason {
 
 /// A guard that delays shutdown; see [`Stop::hold`].
 #[derive(Debug)]
-pub struct Hold {
+pub struct ShutdownDelayGuard {
     stop: Stop,
 }
 
-impl Drop for Hold {
+impl Drop for ShutdownDelayGuard {
     fn drop(&mut self) {
         self.stop.shared.holds.fetch_sub(1, Ordering::AcqRel);
     }

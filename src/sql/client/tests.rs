@@ -53,7 +53,7 @@ fn rows_are_visible_before_the_writer_gets_its_reply() {
     executor::run(async {
         let mock = MockDatabase::new(4);
         mock.make_ready().await;
-        let (done, replied) = nacre_storage::raft::runtime::once();
+        let (done, replied) = nacre_storage::raft::runtime::oneshot_channel();
         let tables = mock.tables.clone();
         mock.database.change(Bytes::from_static(b"x"), move |outcome| {
             let _ = done.put((outcome, tables.get(NAME).is_some()));

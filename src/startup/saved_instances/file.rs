@@ -64,12 +64,12 @@ pub fn encrypt(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
     let path = data.join(NAME);
     // An unreadable file needs no encryption: it is never loaded, and a snapshot replaces it.
     let Ok(plain) = fs::read(&path).and_then(parse_chunks) else { return Ok(()) };
-    if !plain.iter().any(|payload| cipher.must_seal(payload)) {
+    if !plain.iter().any(|payload| cipher.needs_encryption(payload)) {
         return Ok(());
     }
     let mut file = HEADER.to_vec();
     for payload in plain {
-        let is_plain = cipher.must_seal(&payload);
+        let is_plain = cipher.needs_encryption(&payload);
         let payload = Vec::from(payload);
         file.extend(encode_chunk(&if is_plain { cipher.seal(NAME, payload)? } else { payload }));
     }

@@ -34,7 +34,7 @@ impl SmallFileCipher {
     }
 
     /// Whether these bytes are plaintext and should be rewritten encrypted.
-    pub fn must_seal(&self, bytes: &[u8]) -> bool {
+    pub fn needs_encryption(&self, bytes: &[u8]) -> bool {
         self.0.is_some() && !bytes.starts_with(SEALED_HEADER)
     }
 }
@@ -49,8 +49,8 @@ mod tests {
         let sealing = SmallFileCipher::new(Some(key));
         assert_eq!(plain.seal("a", b"text".to_vec()).unwrap(), b"text");
         let sealed = sealing.seal("a", b"text".to_vec()).unwrap();
-        assert!(sealing.must_seal(b"text") && !sealing.must_seal(&sealed));
-        assert!(!plain.must_seal(b"text"));
+        assert!(sealing.needs_encryption(b"text") && !sealing.needs_encryption(&sealed));
+        assert!(!plain.needs_encryption(b"text"));
         assert_eq!(sealing.open("a", sealed.clone()).unwrap(), b"text");
         assert_eq!(sealing.open("a", b"text".to_vec()).unwrap(), b"text");
         assert!(sealing.open("b", sealed.clone()).is_err());

@@ -84,7 +84,7 @@ pub enum CheckDepth {
 }
 
 /// Checks both files. Nothing is written, not even redb's repairs.
-pub fn file_report(files: &dyn Files, thoroughness: CheckDepth) -> std::io::Result<CheckReport> {
+pub fn check_files(files: &dyn Files, thoroughness: CheckDepth) -> std::io::Result<CheckReport> {
     let mut look = CheckReport::default();
     let mut digest = Digest::default();
     let names = [log_file::NAME, state_file::NAME];

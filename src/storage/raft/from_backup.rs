@@ -8,7 +8,7 @@ use super::counters::Counters;
 use super::encoding::Totals;
 use super::error::StoreError;
 use super::files::Files;
-use super::group::fresh_identity;
+use super::group::generate_identity;
 use super::store::redb_file::Identity;
 use super::store::{LogFile, StateFile, StoreContext};
 use super::types::{Membership, StoredMembership, Vote, log_id};
@@ -39,7 +39,7 @@ pub fn create(
     chunks: impl Iterator<Item = std::io::Result<Bytes>>,
 ) -> Result<Identity, StoreError> {
     let rejected = |error: std::io::Error| StoreError::Rejected(error.to_string());
-    let identity = fresh_identity().map_err(rejected)?;
+    let identity = generate_identity().map_err(rejected)?;
     let shared =
         StoreContext { files, health: Arc::default(), counters: Arc::new(Counters::default()) };
     let last = log_id(meta.term, meta.index);

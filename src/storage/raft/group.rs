@@ -16,7 +16,7 @@ mod queue;
 mod read_index;
 mod status;
 
-pub use consistency::Roster;
+pub use consistency::MemberList;
 pub use join::{AdminError, JoinError, JoinStatus};
 pub use queue::ProposeError;
 pub use status::{Role, State, Status};
@@ -32,7 +32,7 @@ use super::network::{Peers, StandaloneTransport, Transport};
 use super::runtime::{TaskHandle, spawn};
 use super::snapshot::{SnapshotStream, StateCopy};
 use super::store::redb_file::Identity;
-use super::store::{Disk, Store};
+use super::store::{StorageThreads, Store};
 use super::timing::Timing;
 use super::types::{Entry, LogId, Membership, Payload, StoredMembership, Types, term_of};
 use crate::at_rest::SmallFileCipher;
@@ -150,7 +150,11 @@ impl<M: Machine> Group<M> {
     /// on the Raft core.
     ///
     /// Fails without modifying anything on a disk error, corruption, or another node's files.
-    pub async fn open(disk: Disk, settings: Settings, machine: M) -> Result<Self, StoreError> {
+    pub async fn open(
+        disk: StorageThreads,
+        settings: Settings,
+        machine: M,
+    ) -> Result<Self, StoreError> {
         let store = Store::new(disk).map_err(open_error)?;
         match Self::open_with_store(&store, settings, machine).await {
             Ok(group) => Ok(group),
@@ -253,8 +257,8 @@ impl<M: Machine> Group<M> {
         self.0.propose(command, Box::new(on_result));
     }
 
-    pub async fn put(&self, command: Bytes) -> Result<M::Output, ProposeError> {
-        let (done, outcome) = super::runtime::once();
+    pub async fn propose_and_wait(&self, command: Bytes) -> Result<M::Output, ProposeError> {
+        let (done, outcome) = super::runtime::oneshot_channel();
         self.propose(command, move |result| {
             // The caller may have stopped waiting.
             let _ = done.put(result);
@@ -263,8 +267,8 @@ impl<M: Machine> Group<M> {
     }
 
     /// Calls `inspect` with the machine, as of the last applied command (published or not).
-    pub fn with<T>(&self, inspect: impl FnOnce(&mut M) -> T) -> T {
-        self.0.applied.with(inspect)
+    pub fn with_machine<T>(&self, inspect: impl FnOnce(&mut M) -> T) -> T {
+        self.0.applied.with_machine(inspect)
     }
 
     /// Reads records of one [`Table`] as of the last applied command, in the order of `keys`.
@@ -284,7 +288,7 @@ impl<M: Machine> Group<M> {
 
     /// Returns true if the log's latest membership, applied or not, has other voters.
     pub async fn has_other_voters(&self) -> Result<bool, StoreError> {
-        let entries = self.0.log.entries_after(self.0.applied.last()).await?;
+        let entries = self.0.log.entries_after(self.0.applied.last_applied()).await?;
         Ok(!self.0.is_sole_voter_after(&entries))
     }
 
@@ -350,7 +354,7 @@ fn open_error(error: std::io::Error) -> StoreError {
 /// Records the init mode of a new data directory before its files exist. Returns their IDs.
 fn init_markers(settings: &Settings) -> std::io::Result<Identity> {
     match settings.init_mode {
-        InitMode::Standalone | InitMode::Existing => fresh_identity(),
+        InitMode::Standalone | InitMode::Existing => generate_identity(),
         InitMode::Forming(identity) => Marker::Forming.set(&settings.dir).map(|()| identity),
         InitMode::Joining(identity) => {
             Marker::Forming.clear(&settings.dir)?;
@@ -359,7 +363,7 @@ fn init_markers(settings: &Settings) -> std::io::Result<Identity> {
     }
 }
 
-pub fn fresh_identity() -> std::io::Result<Identity> {
+pub fn generate_identity() -> std::io::Result<Identity> {
     let bytes: [u8; 24] = random()?;
     let (node, cluster) = bytes.split_at(8);
     let node = u64::from_le_bytes(node.try_into().expect("eight bytes"));
@@ -428,7 +432,7 @@ impl<M: Machine> Inner<M> {
     /// In a group of one, applies all entries of the log. An entry on this node's disk is committed
     /// there, so nothing has to be written first. Returns whether it is a group of one.
     async fn replay_as_sole_voter(&self) -> Result<bool, StoreError> {
-        let entries = self.log.entries_after(self.applied.last()).await?;
+        let entries = self.log.entries_after(self.applied.last_applied()).await?;
         let alone = self.is_sole_voter_after(&entries);
         if alone || self.settings.applies_whole_log {
             let mut applier = self.applied.applier().await;
@@ -453,9 +457,10 @@ impl<M: Machine> Inner<M> {
     /// and has applied everything.
     async fn start_raft(&self) -> Result<(), StoreError> {
         // Read the membership from the log, because openraft's metrics do not contain it yet.
-        let alone = self.is_sole_voter_after(&self.log.entries_after(self.applied.last()).await?);
+        let alone =
+            self.is_sole_voter_after(&self.log.entries_after(self.applied.last_applied()).await?);
         let (last, _, vote) = self.log.bounds_and_vote();
-        let is_pristine = last.is_none() && vote.is_none() && self.applied.last().is_none();
+        let is_pristine = last.is_none() && vote.is_none() && self.applied.last_applied().is_none();
         let node = self.identity.node;
         let applier = self.applied.applier().await;
         let raft = Raft::new(node, self.config(), self.peers.clone(), self.log.clone(), applier);

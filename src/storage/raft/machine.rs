@@ -161,7 +161,7 @@ impl<M: Machine> AppliedState<M> {
         self.checkpointed.set(checkpointed);
     }
 
-    pub fn last(&self) -> Option<LogId> {
+    pub fn last_applied(&self) -> Option<LogId> {
         self.last.get()
     }
 
@@ -183,12 +183,12 @@ impl<M: Machine> AppliedState<M> {
         self.outputs.wait_visible(index).await;
     }
 
-    pub fn with<T>(&self, inspect: impl FnOnce(&mut M) -> T) -> T {
+    pub fn with_machine<T>(&self, inspect: impl FnOnce(&mut M) -> T) -> T {
         inspect(&mut self.machine.borrow_mut())
     }
 
     /// Like [`with`](Self::with), but `None` while a snapshot is being loaded.
-    pub fn try_with<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
+    pub fn try_with_machine<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
         Some(read(&mut *self.machine.try_borrow_mut().ok()?))
     }
 

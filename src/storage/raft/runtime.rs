@@ -14,7 +14,9 @@ pub use channel::{Channel, ChannelReceiver, ChannelSender, ChannelWeakSender};
 pub use instant::CoreInstant;
 pub use lock::{LocalGuard, LocalMutex};
 pub use nacre_runtime::executor::WakerSet;
-pub use once::{LocalOneshot, OnceReceiver, OnceSender, SenderDropped, once};
+pub use once::{
+    LocalOneshot, LocalOneshotReceiver, LocalOneshotSender, SenderDropped, oneshot_channel,
+};
 pub use watch::{LocalWatch, LocalWatchReceiver, LocalWatchSender};
 
 use nacre_runtime::executor;
@@ -37,7 +39,7 @@ where
     F: Future + 'static,
     F::Output: 'static,
 {
-    let (done, outcome) = once();
+    let (done, outcome) = oneshot_channel();
     executor::spawn(async move {
         // The handle may have been dropped.
         let _ = done.put(future.await);
@@ -111,7 +113,7 @@ impl AsyncRuntime for CoreRuntime {
 }
 
 #[derive(Debug)]
-pub struct TaskHandle<T>(OnceReceiver<T>);
+pub struct TaskHandle<T>(LocalOneshotReceiver<T>);
 
 impl<T> Future for TaskHandle<T> {
     type Output = Result<T, SenderDropped>;
@@ -171,7 +173,7 @@ mod tests {
     #[test]
     fn dropping_handle_does_not_cancel_task() {
         CoreRuntime::new(1).block_on(async {
-            let (done, outcome) = once();
+            let (done, outcome) = oneshot_channel();
             drop(spawn(async move {
                 CoreRuntime::sleep(Duration::from_millis(1)).await;
                 done.put(7).expect("somebody waits");

@@ -21,7 +21,7 @@ use super::counters::Counters;
 use super::error::StoreError;
 use super::files::{DiskHealth, Files};
 use super::limits::STORAGE_JOBS_MAX;
-use super::runtime::{OnceReceiver, once};
+use super::runtime::{LocalOneshotReceiver, oneshot_channel};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
 use nacre_runtime::executor;
@@ -51,7 +51,7 @@ pub struct StoreContext {
 /// because a thread inherits the CPU affinity of its creator. This value then moves to the Raft
 /// core.
 #[derive(Debug)]
-pub struct Disk {
+pub struct StorageThreads {
     shared: StoreContext,
     log: Thread<LogFile>,
     state: Thread<StateFile>,
@@ -61,7 +61,7 @@ pub struct Disk {
     core_waker: Arc<CoreWaker>,
 }
 
-impl Disk {
+impl StorageThreads {
     pub fn start(files: Arc<dyn Files>) -> io::Result<Self> {
         let core_waker = Arc::new(CoreWaker::new(event_fd()?));
         // Sending a result never blocks: the queue holds one for every unfinished job.
@@ -114,8 +114,8 @@ pub struct Store {
 
 impl Store {
     /// Creates the store on the Raft core and spawns the task that receives the job results.
-    pub fn new(disk: Disk) -> io::Result<Rc<Self>> {
-        let Disk { shared, log, state, early_reader, results, core_waker } = disk;
+    pub fn new(disk: StorageThreads) -> io::Result<Rc<Self>> {
+        let StorageThreads { shared, log, state, early_reader, results, core_waker } = disk;
         let woken = Pollable::new(core_waker.descriptor()?)?;
         let store = Rc::new(Self {
             shared,
@@ -248,7 +248,7 @@ impl Store {
         worker: &Worker<F>,
         work: impl FnOnce(&mut F) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
-        let (done, outcome): (_, OnceReceiver<Result<T, StoreError>>) = once();
+        let (done, outcome): (_, LocalOneshotReceiver<Result<T, StoreError>>) = oneshot_channel();
         let then = move |result| {
             // The caller may have stopped waiting.
             let _ = done.put(result);

@@ -14,7 +14,7 @@ mod versions;
 
 use crate::raft::files::sim::SimFiles;
 use crate::raft::runtime::CoreRuntime;
-use crate::raft::{Disk, Files, Group, ProposeError, Settings, StoreError};
+use crate::raft::{Files, Group, ProposeError, Settings, StorageThreads, StoreError};
 use bytes::Bytes;
 use openraft::AsyncRuntime;
 use std::cell::Cell;
@@ -54,8 +54,8 @@ async fn with_timeout<T>(work: impl Future<Output = T>) -> T {
     CoreRuntime::timeout(TIMEOUT, work).await.expect("in time")
 }
 
-fn start_disk(files: &SimFiles) -> Disk {
-    Disk::start(Arc::new(files.clone()) as Arc<dyn Files>).unwrap()
+fn start_disk(files: &SimFiles) -> StorageThreads {
+    StorageThreads::start(Arc::new(files.clone()) as Arc<dyn Files>).unwrap()
 }
 
 async fn open(files: &SimFiles) -> Result<Group<TestMachine>, StoreError> {
@@ -67,12 +67,12 @@ async fn open_with(files: &SimFiles, settings: Settings) -> Result<Group<TestMac
 }
 
 async fn put(group: &Group<TestMachine>, pairs: &[(&str, &str)]) -> Result<u64, ProposeError> {
-    with_timeout(group.put(set_command(pairs))).await
+    with_timeout(group.propose_and_wait(set_command(pairs))).await
 }
 
 fn get(group: &Group<TestMachine>, key: &str) -> Option<String> {
     let text = |value: &Bytes| String::from_utf8(value.to_vec()).unwrap();
-    group.with(|toy| toy.values.get(key.as_bytes()).map(text))
+    group.with_machine(|toy| toy.values.get(key.as_bytes()).map(text))
 }
 
 /// Returns the files as the next process would find them after a kill: all writes, synced or not.

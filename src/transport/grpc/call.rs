@@ -6,7 +6,7 @@ use crate::http2::hpack::{Atoms, Head};
 use crate::upload::Upload;
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum CallKind {
     #[default]
     Unary,
     /// Any number of messages in both directions.
@@ -16,7 +16,7 @@ pub enum Kind {
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Method {
     pub id: u8,
-    pub kind: Kind,
+    pub kind: CallKind,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -57,7 +57,9 @@ pub struct Call {
 impl Call {
     /// True for an open bidirectional stream after its first message: it may idle indefinitely.
     pub fn is_idle_stream(&self) -> bool {
-        self.stage == CallStage::Reading && self.method.kind == Kind::Bidi && self.received_first
+        self.stage == CallStage::Reading
+            && self.method.kind == CallKind::Bidi
+            && self.received_first
     }
 }
 

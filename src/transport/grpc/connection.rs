@@ -10,14 +10,14 @@ mod deadline;
 mod intake;
 mod response;
 
-use super::call::{self, Call, CallStage, Kind, Method, RequestKind};
+use super::call::{self, Call, CallKind, CallStage, Method, RequestKind};
 use super::codec::Codec;
 use super::status::Status;
 use crate::http2::hpack::encode;
-use crate::http2::{self, Body, Closed, End, ErrorCode, Event};
+use crate::http2::{self, Body, Closed, ErrorCode, Event, ResponseEnd};
 
 pub use crate::http2::SendResult as Outcome;
-pub use crate::http2::hpack::Block;
+pub use crate::http2::hpack::HeaderBlock;
 
 /// Receives the calls of a connection. Responses are sent after `receive` has returned.
 pub trait Service {
@@ -32,8 +32,8 @@ pub trait Service {
     ) {
     }
     /// The response headers to send when a bidirectional stream opens.
-    fn head(&mut self, _stream: u32) -> Block<'_> {
-        Block::OkHeaders
+    fn head(&mut self, _stream: u32) -> HeaderBlock<'_> {
+        HeaderBlock::OkHeaders
     }
     /// Signals that the next message was received compressed.
     fn on_inflated(&mut self, _stream: u32) {}
@@ -144,7 +144,7 @@ impl Connection {
                     self.schedule_check(started_ms.wrapping_add(timeout_ms));
                 }
                 service.on_start(stream, method, codec.http2.head.fields(&codec.http2.atoms));
-                if method.kind == Kind::Bidi {
+                if method.kind == CallKind::Bidi {
                     self.open_response(stream, service.head(stream), codec, out);
                 }
                 if end {
@@ -206,7 +206,7 @@ impl Connection {
     /// Resets every bidirectional stream with CANCEL, as Nacos does when it stops.
     pub fn reset_bidi(&mut self, codec: &mut Codec, out: &mut Vec<u8>) {
         let bidi = |stream: &&http2::stream::Stream<Call>| {
-            stream.call.method.kind == Kind::Bidi && stream.call.stage != CallStage::Done
+            stream.call.method.kind == CallKind::Bidi && stream.call.stage != CallStage::Done
         };
         let ids: Vec<u32> =
             self.http2.streams().iter().filter(bidi).map(|stream| stream.id).collect();

@@ -37,9 +37,9 @@ impl Status {
 
 /// Appends `grpc-status` and, if `text` is not empty, `grpc-message` to a header block.
 pub fn write(block: &mut Vec<u8>, status: Status, text: &str) {
-    encode::literal(block, b"grpc-status", status.text().as_bytes());
+    encode::write_literal(block, b"grpc-status", status.text().as_bytes());
     if !text.is_empty() {
-        encode::literal(block, b"grpc-message", &percent_encode(text));
+        encode::write_literal(block, b"grpc-message", &percent_encode(text));
     }
 }
 

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use memchr::{memchr, memchr2, memmem};
-use nacre_runtime::executor::cooperate;
+use nacre_runtime::executor::yield_if_slice_ended;
 use std::borrow::Cow;
 use std::fmt;
 
@@ -103,7 +103,7 @@ impl<'a> Form<'a> {
     /// Like [`Form::add`], but yields between slices, so large input does not block the core.
     pub async fn add_in_slices(&mut self, mut text: &'a [u8]) -> Result<(), FormError> {
         while !text.is_empty() {
-            cooperate().await;
+            yield_if_slice_ended().await;
             let separators = text.iter().take(SLICE_BYTES).take_while(|byte| **byte == b'&');
             let pair;
             (pair, text) = split_once_at(b'&', &text[separators.count()..]);
@@ -148,7 +148,7 @@ async fn decode_in_slices(mut text: &[u8]) -> Result<Cow<'_, str>, DecodeError> 
     }
     let mut bytes = Vec::with_capacity(text.len());
     while !text.is_empty() {
-        cooperate().await;
+        yield_if_slice_ended().await;
         // Do not end a slice inside a percent escape.
         let end = match text.get(SLICE_BYTES - 2..SLICE_BYTES) {
             Some(last) => memchr(b'%', last).map_or(SLICE_BYTES, |at| SLICE_BYTES - 2 + at),
@@ -238,7 +238,7 @@ pub struct MultipartPart {
     pub content: Bytes,
 }
 
-pub fn boundary(content_type: &str) -> Option<&str> {
+pub fn multipart_boundary(content_type: &str) -> Option<&str> {
     let (kind, rest) = content_type.split_once(';')?;
     if !kind.trim().eq_ignore_ascii_case("multipart/form-data") {
         return None;
@@ -254,7 +254,7 @@ pub fn boundary(content_type: &str) -> Option<&str> {
 ///
 /// # Errors
 /// The body is malformed, a part has no name, or there are more than [`PARTS_MAX`] parts.
-pub fn parts(body: &Bytes, boundary: &str) -> Result<Vec<MultipartPart>, FormError> {
+pub fn parse_multipart(body: &Bytes, boundary: &str) -> Result<Vec<MultipartPart>, FormError> {
     const NO_END: FormError = FormError::Multipart("no closing boundary");
     let opening = format!("--{boundary}");
     let between = format!("\r\n--{boundary}");
@@ -400,15 +400,15 @@ mod tests {
                     --xyz\r\ncontent-disposition: form-data; name=\"file\"; filename=\"a.zip\"\r\n\
                     Content-Type: application/zip\r\n\r\nPK\r\n--x\r\n--xyz--\r\n";
         let body = Bytes::from_static(text.as_bytes());
-        let parts = parts(&body, "xyz").unwrap();
+        let parts = parse_multipart(&body, "xyz").unwrap();
         assert_eq!((&*parts[0].name, &parts[0].content[..]), ("namespace", &b"dev"[..]));
         assert_eq!(parts[1].file_name.as_deref(), Some("a.zip"));
         assert_eq!(&parts[1].content[..], b"PK\r\n--x");
         assert_eq!(parts.len(), 2);
-        assert_eq!(boundary("multipart/form-data; boundary=\"xyz\""), Some("xyz"));
-        assert_eq!(boundary("Multipart/Form-Data;charset=x; BOUNDARY=a-b"), Some("a-b"));
+        assert_eq!(multipart_boundary("multipart/form-data; boundary=\"xyz\""), Some("xyz"));
+        assert_eq!(multipart_boundary("Multipart/Form-Data;charset=x; BOUNDARY=a-b"), Some("a-b"));
         for none in ["text/plain; boundary=x", "multipart/form-data", "multipart/form-data; x=y"] {
-            assert_eq!(boundary(none), None, "{none}");
+            assert_eq!(multipart_boundary(none), None, "{none}");
         }
     }
 
@@ -417,7 +417,7 @@ mod tests {
         let named = |disposition: &[u8]| {
             let head: &[u8] = b"--x\r\nContent-Type: text/plain\r\nContent-Disposition: form-data";
             let body = [head, disposition, b"\r\n\r\n1\r\n--x--"].concat();
-            let part = parts(&Bytes::from(body), "x")?.remove(0);
+            let part = parse_multipart(&Bytes::from(body), "x")?.remove(0);
             Ok((part.name, part.file_name))
         };
         let file = |name: &str| Ok(("file".to_owned(), Some(name.to_owned())));
@@ -447,7 +447,7 @@ mod tests {
                 "a part without an empty line after its headers",
             ),
         ] {
-            let result = parts(&Bytes::from_static(body.as_bytes()), "x");
+            let result = parse_multipart(&Bytes::from_static(body.as_bytes()), "x");
             assert_eq!(result, Err(FormError::Multipart(problem)), "{body}");
         }
     }
@@ -456,11 +456,11 @@ mod tests {
         #[test]
         fn arbitrary_input_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             let _ = Form::default().add(&bytes);
-            let _ = parts(&Bytes::from(bytes.clone()), "b");
+            let _ = parse_multipart(&Bytes::from(bytes.clone()), "b");
             let mut framed = b"--b\r\n".to_vec();
             framed.extend_from_slice(&bytes);
             framed.extend_from_slice(b"\r\n--b--");
-            let _ = parts(&Bytes::from(framed), "b");
+            let _ = parse_multipart(&Bytes::from(framed), "b");
         }
 
         #[test]

@@ -5,7 +5,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures_lite::{Stream, StreamExt, stream};
 use hyper::header::{self, HeaderValue};
-use nacre_runtime::executor::cooperate;
+use nacre_runtime::executor::yield_if_slice_ended;
 use std::io::{self, Write};
 
 /// Largest body that is compressed in one step (up to 2 ms); longer ones are compressed as sent.
@@ -79,7 +79,7 @@ fn compress_chunks(
                 };
                 input = chunk?;
             }
-            cooperate().await;
+            yield_if_slice_ended().await;
             gzip.write_all(&input.split_to(input.len().min(STEP_BYTES)))?;
         }
         let output = Bytes::from(std::mem::take(gzip.get_mut()));

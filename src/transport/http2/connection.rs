@@ -23,7 +23,7 @@ use super::abuse::{FrameClass, FrameLimiter};
 use super::core::Core;
 use super::error::{Closed, ErrorCode, Reason};
 use super::flow::{ReceiveWindow, SendWindow};
-use super::frame::{self, FRAME_BYTES_MAX, Frame, HEAD_BYTES, Kind, PREFACE};
+use super::frame::{self, FRAME_BYTES_MAX, Frame, FrameKind, HEAD_BYTES, PREFACE};
 use super::hpack;
 use super::limits;
 use super::settings;
@@ -249,7 +249,7 @@ impl<C: Default> Connection<C> {
         };
         self.check_frame(&frame)?;
         let total = HEAD_BYTES + frame.bytes;
-        if frame.kind == Kind::Data {
+        if frame.kind == FrameKind::Data {
             *input = &input[HEAD_BYTES..];
             self.begin_data_frame(&frame, core, out)
         } else if input.len() < total {
@@ -265,7 +265,7 @@ impl<C: Default> Connection<C> {
     /// Validates a frame as far as its header allows.
     fn check_frame(&mut self, frame: &Frame) -> Result<(), Reason> {
         if self.flags & SETTINGS_SEEN == 0
-            && (frame.kind != Kind::Settings || frame.has(frame::ACK))
+            && (frame.kind != FrameKind::Settings || frame.has(frame::ACK))
         {
             return Err(Reason::Protocol);
         }
@@ -274,7 +274,7 @@ impl<C: Default> Connection<C> {
         }
         // No other frame may come between the parts of a header block (RFC 9113, 4.3).
         let block = self.partial.as_ref().map_or(0, |partial| partial.block_stream);
-        let expected = frame.kind == Kind::Continuation && frame.stream == block;
+        let expected = frame.kind == FrameKind::Continuation && frame.stream == block;
         if block != 0 && !expected { Err(Reason::Protocol) } else { Ok(()) }
     }
 
@@ -289,16 +289,18 @@ impl<C: Default> Connection<C> {
             self.flags &= !WAITING;
         }
         match frame.kind {
-            Kind::Headers => self.on_headers(frame, payload, core, out),
-            Kind::Continuation => self.on_continuation(frame, payload, core, out),
-            Kind::RstStream => self.on_rst_stream(frame, payload, core),
-            Kind::WindowUpdate => self.on_window_update(frame, payload, core, out),
-            Kind::Priority => self.on_priority(frame, payload, core, out),
-            Kind::Settings => self.on_settings(frame, payload, core, out).map(|()| None),
-            Kind::Ping => self.on_ping(frame, payload, core, out).map(|()| None),
-            Kind::GoAway => self.on_go_away(frame, payload, core).map(|()| None),
-            Kind::Unknown => self.limiter.take_token(FrameClass::Idle, core.now_ms).map(|()| None),
-            Kind::PushPromise | Kind::Data => Err(Reason::Protocol),
+            FrameKind::Headers => self.on_headers(frame, payload, core, out),
+            FrameKind::Continuation => self.on_continuation(frame, payload, core, out),
+            FrameKind::RstStream => self.on_rst_stream(frame, payload, core),
+            FrameKind::WindowUpdate => self.on_window_update(frame, payload, core, out),
+            FrameKind::Priority => self.on_priority(frame, payload, core, out),
+            FrameKind::Settings => self.on_settings(frame, payload, core, out).map(|()| None),
+            FrameKind::Ping => self.on_ping(frame, payload, core, out).map(|()| None),
+            FrameKind::GoAway => self.on_go_away(frame, payload, core).map(|()| None),
+            FrameKind::Unknown => {
+                self.limiter.take_token(FrameClass::Idle, core.now_ms).map(|()| None)
+            }
+            FrameKind::PushPromise | FrameKind::Data => Err(Reason::Protocol),
         }
     }
 

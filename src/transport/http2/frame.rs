@@ -18,7 +18,7 @@ pub const PRIORITY_FLAG: u8 = 0x20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Kind {
+pub enum FrameKind {
     Data = 0x0,
     Headers = 0x1,
     /// Deprecated, but some clients still send it.
@@ -35,7 +35,7 @@ pub enum Kind {
     Unknown = 0xff,
 }
 
-impl Kind {
+impl FrameKind {
     fn from_wire(byte: u8) -> Self {
         match byte {
             0x0 => Self::Data,
@@ -57,7 +57,7 @@ impl Kind {
 pub struct Frame {
     /// The payload length.
     pub bytes: usize,
-    pub kind: Kind,
+    pub kind: FrameKind,
     pub flags: u8,
     /// The stream ID; 0 for the connection itself.
     pub stream: u32,
@@ -69,7 +69,7 @@ impl Frame {
         let head = input.first_chunk::<HEAD_BYTES>()?;
         Some(Self {
             bytes: u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize,
-            kind: Kind::from_wire(head[3]),
+            kind: FrameKind::from_wire(head[3]),
             flags: head[4],
             stream: u32::from_be_bytes([head[5], head[6], head[7], head[8]]) & 0x7fff_ffff,
         })
@@ -80,36 +80,36 @@ impl Frame {
     }
 }
 
-pub fn encode_header(bytes: usize, kind: Kind, flags: u8, stream: u32) -> [u8; HEAD_BYTES] {
+pub fn encode_header(bytes: usize, kind: FrameKind, flags: u8, stream: u32) -> [u8; HEAD_BYTES] {
     debug_assert!(bytes <= FRAME_BYTES_MAX);
     let [_, length @ ..] = (bytes as u32).to_be_bytes();
     let id = stream.to_be_bytes();
     [length[0], length[1], length[2], kind as u8, flags, id[0], id[1], id[2], id[3]]
 }
 
-pub fn write_head(out: &mut Vec<u8>, bytes: usize, kind: Kind, flags: u8, stream: u32) {
+pub fn write_head(out: &mut Vec<u8>, bytes: usize, kind: FrameKind, flags: u8, stream: u32) {
     out.extend_from_slice(&encode_header(bytes, kind, flags, stream));
 }
 
 pub fn write_window_update(out: &mut Vec<u8>, stream: u32, increment: u32) {
-    write_head(out, 4, Kind::WindowUpdate, 0, stream);
+    write_head(out, 4, FrameKind::WindowUpdate, 0, stream);
     out.extend_from_slice(&increment.to_be_bytes());
 }
 
 pub fn write_reset(out: &mut Vec<u8>, stream: u32, code: ErrorCode) {
-    write_head(out, 4, Kind::RstStream, 0, stream);
+    write_head(out, 4, FrameKind::RstStream, 0, stream);
     out.extend_from_slice(&(code as u32).to_be_bytes());
 }
 
 pub fn write_ping(out: &mut Vec<u8>, flags: u8, opaque: &[u8]) {
-    write_head(out, opaque.len(), Kind::Ping, flags, 0);
+    write_head(out, opaque.len(), FrameKind::Ping, flags, 0);
     out.extend_from_slice(opaque);
 }
 
 /// Appends a GOAWAY. Debug text that does not fit into a frame is truncated.
 pub fn write_go_away(out: &mut Vec<u8>, last_stream: u32, code: ErrorCode, debug: &str) {
     let debug = &debug.as_bytes()[..debug.len().min(FRAME_BYTES_MAX - 8)];
-    write_head(out, 8 + debug.len(), Kind::GoAway, 0, 0);
+    write_head(out, 8 + debug.len(), FrameKind::GoAway, 0, 0);
     out.extend_from_slice(&last_stream.to_be_bytes());
     out.extend_from_slice(&(code as u32).to_be_bytes());
     out.extend_from_slice(debug);
@@ -121,9 +121,9 @@ mod tests {
 
     #[test]
     fn frame_header_round_trips() {
-        let bytes = encode_header(16_384, Kind::Data, END_STREAM | PADDED, 0x7fff_ffff);
+        let bytes = encode_header(16_384, FrameKind::Data, END_STREAM | PADDED, 0x7fff_ffff);
         let frame = Frame::parse(&bytes).unwrap();
-        assert_eq!((frame.bytes, frame.kind, frame.stream), (16_384, Kind::Data, 0x7fff_ffff));
+        assert_eq!((frame.bytes, frame.kind, frame.stream), (16_384, FrameKind::Data, 0x7fff_ffff));
         assert!(frame.has(PADDED) && !frame.has(END_HEADERS));
         assert_eq!(Frame::parse(&bytes[..8]), None);
     }

@@ -1,7 +1,7 @@
 //! SETTINGS frames of both sides (RFC 9113, 6.5).
 
 use super::error::Reason;
-use super::frame::{self, Kind};
+use super::frame::{self, FrameKind};
 use super::limits;
 
 const HEADER_TABLE_SIZE: u16 = 0x1;
@@ -62,7 +62,7 @@ pub fn write_local(out: &mut Vec<u8>, streams_max: u32) {
         (INITIAL_WINDOW_SIZE, limits::STREAM_WINDOW_BYTES),
         (MAX_HEADER_LIST_SIZE, limits::HEADER_LIST_BYTES),
     ];
-    frame::write_head(out, ours.len() * PARAMETER_BYTES, Kind::Settings, 0, 0);
+    frame::write_head(out, ours.len() * PARAMETER_BYTES, FrameKind::Settings, 0, 0);
     for (id, value) in ours {
         out.extend_from_slice(&id.to_be_bytes());
         out.extend_from_slice(&value.to_be_bytes());

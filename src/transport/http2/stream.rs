@@ -24,10 +24,10 @@ pub const END_QUEUED: u8 = 4;
 pub const HEAD_SENT: u8 = 8;
 
 #[derive(Debug, Clone, Copy)]
-pub enum End<'a> {
+pub enum ResponseEnd<'a> {
     Open,
     Stream,
-    Trailers(super::hpack::Block<'a>),
+    Trailers(super::hpack::HeaderBlock<'a>),
 }
 
 #[derive(Debug)]

@@ -27,7 +27,7 @@ const ADDRESSES_MAX: usize = 16;
 
 /// The base configuration of all clients: no redirects, no proxy, and HTTP error statuses are not
 /// errors. Without `trust`, HTTPS requests fail.
-pub fn config(trust: Option<&Trust>) -> ConfigBuilder<AgentScope> {
+pub fn base_config(trust: Option<&Trust>) -> ConfigBuilder<AgentScope> {
     let roots = trust.map(Trust::roots).unwrap_or_default();
     let roots: Vec<_> = roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
     let tls = TlsConfig::builder()
@@ -44,7 +44,7 @@ pub fn config(trust: Option<&Trust>) -> ConfigBuilder<AgentScope> {
 /// A client that resolves the host and opens a new connection for each request. `io_timeout`
 /// limits connecting and each read and write; `exchange_timeout` limits the TLS handshake, the
 /// request and the response together.
-pub fn single_use(
+pub fn single_use_agent(
     trust: Option<&Trust>,
     io_timeout: Duration,
     exchange_timeout: Duration,
@@ -61,7 +61,7 @@ pub fn restricted_single_use_agent(
     exchange_timeout: Duration,
     is_allowed: impl Fn(IpAddr) -> bool + Send + Sync + 'static,
 ) -> Agent {
-    let config = config(trust)
+    let config = base_config(trust)
         .max_idle_connections(0)
         .timeout_connect(Some(io_timeout))
         .timeout_per_read(Some(io_timeout))
@@ -186,7 +186,8 @@ mod tests {
                         std::thread::sleep(Duration::from_millis(10));
                     }
                 });
-                let agent = single_use(None, Duration::from_secs(60), Duration::from_millis(200));
+                let agent =
+                    single_use_agent(None, Duration::from_secs(60), Duration::from_millis(200));
                 let error = agent.get(&url).call().unwrap_err();
                 assert!(matches!(error, Error::Timeout(Timeout::Global)), "{scheme}: {error}");
             });

@@ -47,7 +47,7 @@ impl RequestError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outbound::http::{read_body, single_use};
+    use crate::outbound::http::{read_body, single_use_agent};
     use std::io::{BufRead, BufReader, Read, Write};
     use std::net::{Shutdown, TcpListener};
 
@@ -72,7 +72,7 @@ mod tests {
                     let _ = stream.read_to_end(&mut Vec::new());
                 });
             }
-            let response = single_use(None, io_timeout, total_timeout).get(&url).call();
+            let response = single_use_agent(None, io_timeout, total_timeout).get(&url).call();
             let error = response.and_then(|response| read_body(response, 4)).unwrap_err();
             RequestError::new(error, io_timeout, total_timeout).to_string()
         })

@@ -32,12 +32,18 @@ pub enum Service {
     /// HTTP providers that have used every node, and die when the fault begins.
     Dead,
     /// HTTP providers that keep sending heartbeats, and fail over to another node on errors.
-    Beating,
+    Heartbeating,
 }
 
 impl Service {
-    pub const ALL: [Self; 6] =
-        [Self::Live, Self::Moved, Self::Disabled, Self::DisabledLater, Self::Dead, Self::Beating];
+    pub const ALL: [Self; 6] = [
+        Self::Live,
+        Self::Moved,
+        Self::Disabled,
+        Self::DisabledLater,
+        Self::Dead,
+        Self::Heartbeating,
+    ];
 }
 
 pub fn port(member: usize) -> u16 {
@@ -238,7 +244,7 @@ impl Requests {
                     let has_fault = self.progress().has_fault;
                     !has_fault && self.heartbeat(server, member, service).is_ok()
                 };
-                [Service::Dead, Service::Beating].into_iter().all(heartbeat)
+                [Service::Dead, Service::Heartbeating].into_iter().all(heartbeat)
             };
             let has_used_every_node = (0..count).all(is_accepted);
             self.progress().has_used_every_node[member] = has_used_every_node;
@@ -246,7 +252,7 @@ impl Requests {
         }
         let mut server = member;
         while !self.progress().is_stopped {
-            if self.heartbeat(server, member, Service::Beating).is_err() {
+            if self.heartbeat(server, member, Service::Heartbeating).is_err() {
                 server = (server + 1) % count;
             }
             thread::sleep(INTERVAL);

@@ -32,7 +32,7 @@ impl Nodes {
         nodes
     }
 
-    pub fn start_as(binary: PathBuf, count: usize) -> Self {
+    pub fn start_with_binary(binary: PathBuf, count: usize) -> Self {
         let mut nodes = Self::spawn_all(binary, count, Vec::new());
         nodes.nodes.iter_mut().for_each(Server::wait);
         nodes

@@ -180,7 +180,7 @@ pub fn recorded_requests() -> BTreeMap<(String, String), Value> {
             }
         }
     }
-    largest.retain(|(kind, _), _| Kind::of(kind).module() != Module::Internal);
+    largest.retain(|(kind, _), _| Kind::from_type_name(kind).module() != Module::Internal);
     largest
 }
 
@@ -224,7 +224,7 @@ fn json_values(recorded: &Value, values: &mut BoundaryValues) -> Vec<Value> {
 fn every_nacos_request_field_handles_boundary_values() {
     let recorded = recorded_requests();
     for kind in Kind::ALL.into_iter().filter(|kind| kind.module() != Module::Internal) {
-        let is_recorded = recorded.keys().any(|(name, _)| Kind::of(name) == kind);
+        let is_recorded = recorded.keys().any(|(name, _)| Kind::from_type_name(name) == kind);
         assert!(is_recorded, "add a request of type {} to proto/testdata", kind.name());
     }
     let send = |server: &Server, values: &mut BoundaryValues| {

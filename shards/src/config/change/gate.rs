@@ -70,7 +70,7 @@ impl Observation {
         all.map(|((position, ip), counts)| (*position, &**ip, *counts))
     }
 
-    pub fn selected(&self, change: &Change) -> impl Iterator<Item = ListenerCounts> {
+    pub fn selected_listeners(&self, change: &Change) -> impl Iterator<Item = ListenerCounts> {
         let selected =
             self.candidates().take_while(|(position, ..)| *position < change.progress.threshold);
         selected.map(|(.., counts)| counts)
@@ -102,7 +102,7 @@ impl InstanceLoss {
 
 /// The leader's timers for one rollout. Not replicated: a new leader restarts the bake time.
 #[derive(Debug, Default)]
-pub struct Gate {
+pub struct RolloutGate {
     stage: u32,
     last_ms: u64,
     grace_until_ms: u64,
@@ -113,7 +113,7 @@ pub struct Gate {
     blocked_since_ms: Option<u64>,
 }
 
-impl Gate {
+impl RolloutGate {
     pub fn new(change: &Change, now_ms: u64) -> Self {
         let grace_ms = if change.progress.stage > 0 { RECONNECT_GRACE_MS } else { 0 };
         Self { grace_until_ms: now_ms + grace_ms, ..Self::default() }
@@ -228,9 +228,10 @@ fn blocking_reason(
     if let Some(text) = loss {
         return Some((Reason::InstancesLost, text));
     }
-    let (total, updated) = observed.selected(change).fold((0, 0), |(total, updated), counts| {
-        (total + u64::from(counts.total), updated + u64::from(counts.updated))
-    });
+    let (total, updated) =
+        observed.selected_listeners(change).fold((0, 0), |(total, updated), counts| {
+            (total + u64::from(counts.total), updated + u64::from(counts.updated))
+        });
     if observed.candidates().next().is_none() || (change.progress.stage > 0 && total == 0) {
         return Some((Reason::NoListeners, "no selected client listens to the configs".to_owned()));
     }

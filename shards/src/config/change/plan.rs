@@ -122,7 +122,7 @@ impl Plan {
         Ok(())
     }
 
-    pub fn watches(&self, group: &str, name: &str) -> bool {
+    pub fn watches_service(&self, group: &str, name: &str) -> bool {
         self.services.is_empty()
             || self.services.iter().any(|service| service.group == group && service.name == name)
     }

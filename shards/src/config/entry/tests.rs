@@ -1,5 +1,5 @@
 use super::*;
-use crate::response::config::found;
+use crate::response::config::query_response;
 
 fn draft<'a>(content: &'a str, details: Details<'a>) -> VariantDraft<'a> {
     let md5 = Md5::digest(content);
@@ -7,7 +7,7 @@ fn draft<'a>(content: &'a str, details: Details<'a>) -> VariantDraft<'a> {
 }
 
 fn response_json(variant: &Variant) -> String {
-    let found = found(variant);
+    let found = query_response(variant);
     String::from_utf8(found.json.chunks().concat()).unwrap()
 }
 

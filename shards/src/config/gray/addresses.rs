@@ -17,7 +17,7 @@ fn parse(text: &str) -> Option<IpAddr> {
 /// Fails if the list is empty or an item is not an IP address.
 pub fn normalize(addresses: &str) -> Result<String, AddressError> {
     let checked = |text| parse(text).map(|_| text).ok_or_else(|| AddressError(text.to_owned()));
-    Ok(list::words_or_all(addresses).map(checked).collect::<Result<Vec<_>, _>>()?.join(","))
+    Ok(list::words_or_whole_input(addresses).map(checked).collect::<Result<Vec<_>, _>>()?.join(","))
 }
 
 /// Whether the list contains the client. Also accepts unnormalized lists stored by other servers.

@@ -25,7 +25,7 @@ impl<'a> NameRanges<'a> {
     pub fn new(filter: &'a Filter, tables: &Tables) -> Option<Self> {
         let Filter { namespace, data_id, group, .. } = filter;
         let has_gaps = filter.hidden.as_ref().is_some_and(|hidden| match group.name_range() {
-            Some(NameRange::Exact(group)) => hidden.may_hide_in(group),
+            Some(NameRange::Exact(group)) => hidden.may_hide_in_group(group),
             _ => true,
         });
         if has_gaps || !filter.is_name_only() {

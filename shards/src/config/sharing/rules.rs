@@ -133,13 +133,15 @@ impl Rules {
     pub fn source_namespaces(&self, kind: Kind, consumer: &str) -> BTreeSet<&str> {
         let links = self.links_of(consumer).iter().filter(|link| link.header.kind == kind);
         links
-            .flat_map(|link| link.sources.iter().filter(|source| self.is_offered(link, source)))
+            .flat_map(|link| {
+                link.sources.iter().filter(|source| self.is_exported_for_link(link, source))
+            })
             .map(|source| &*source.namespace)
             .collect()
     }
 
     /// Whether a source exports any of the names that a link matches.
-    pub fn is_offered(&self, link: &Link, source: &Source) -> bool {
+    pub fn is_exported_for_link(&self, link: &Link, source: &Source) -> bool {
         self.exports_of(&source.namespace).iter().any(|export| supplies_link(export, link, source))
     }
 
@@ -189,7 +191,7 @@ impl Rules {
     }
 
     /// Makes these rules the successor of `previous`, with the next epoch.
-    pub(crate) fn into_next_epoch(&self, previous: &Self) -> Self {
+    pub(crate) fn with_next_epoch(&self, previous: &Self) -> Self {
         let (epoch, mut config_epochs) = (previous.epoch + 1, previous.config_epochs.clone());
         for (one, other) in [(self, previous), (previous, self)] {
             for link in one.links.values().flatten().filter(|it| it.header.kind == Kind::Config) {

@@ -64,7 +64,7 @@ impl Tables {
     }
 
     /// The config that is served to a client that matches no gray release.
-    pub fn for_most_clients(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
+    pub fn for_default_client(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
         Some(self.resolve(name, |_| false)?.entry().clone())
     }
 

@@ -112,15 +112,15 @@ fn complete_node_expects_different_lists_only_around_a_fault() {
         [|cluster| cluster.blocked = vec![(1, 2), (2, 1)], |cluster| cluster.isolate(1)];
     for fault in faults {
         let mut cluster = Cluster::new(3);
-        cluster.run_for(INTERRUPTION_MS);
+        cluster.run_for(INTERRUPTION_MS_MAX);
         assert_eq!(cluster.per_node(Assessment::peers_may_differ), [false; 3]);
         fault(&mut cluster);
         cluster.run_for(INCOMPLETE_UNREADY_MS);
         assert!(cluster.nodes[0].peers_may_differ());
         cluster.blocked.clear();
-        cluster.run_for(INTERRUPTION_MS - STEP_MS);
+        cluster.run_for(INTERRUPTION_MS_MAX - STEP_MS);
         assert!(cluster.nodes[0].peers_may_differ(), "redirected clients are still arriving");
-        cluster.run_for(2 * INTERRUPTION_MS);
+        cluster.run_for(2 * INTERRUPTION_MS_MAX);
         assert_eq!(cluster.per_node(Assessment::peers_may_differ), [false; 3]);
     }
 }
@@ -129,10 +129,10 @@ fn complete_node_expects_different_lists_only_around_a_fault() {
 fn node_that_is_behind_owns_no_health_checks_unless_all_are_behind() {
     let mut cluster = Cluster::new(3);
     cluster.behind = vec![1];
-    cluster.run_for(REPLACEMENT_MS);
+    cluster.run_for(REPLACEMENT_STABLE_MS);
     assert_eq!(cluster.per_node(|node| node.excluded.clone()), [[1]; 3]);
     cluster.behind = vec![0, 1, 2];
-    cluster.run_for(2 * INTERRUPTION_MS);
+    cluster.run_for(2 * INTERRUPTION_MS_MAX);
     assert_eq!(cluster.per_node(|node| node.excluded.len()), [0; 3]);
 }
 
@@ -164,7 +164,7 @@ fn unready_node_stays_unready_during_brief_isolation() {
         assert_eq!(cluster.readiness(), [true, false, true], "step {step}");
     }
     cluster.isolate(1);
-    cluster.run_for(INTERRUPTION_MS + STEP_MS);
+    cluster.run_for(INTERRUPTION_MS_MAX + STEP_MS);
     assert_eq!(cluster.readiness(), [true; 3]);
 }
 
@@ -246,7 +246,7 @@ fn incomplete_nodes_stay_ready_briefly_after_a_peer_recovers() {
     cluster.failing_links = vec![(2, 1), (1, 0), (0, 2)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
     cluster.failing_links.pop();
-    cluster.run_for(REPLACEMENT_MS);
+    cluster.run_for(REPLACEMENT_STABLE_MS);
     assert_eq!(cluster.readiness(), [true; 3]);
     cluster.run_for(2 * STEP_MS);
     assert_eq!(cluster.readiness(), [false, false, true]);

@@ -90,7 +90,9 @@ fn only_the_latest_connection_of_a_peer_is_admitted() {
     {
         links.admit(Peer(peer), connection, slots);
     }
-    let admitted = |links: &CoreLinks<u32>| [5, 6, 7, 8].map(|of| links.admitted(of).is_some());
+    let admitted = |links: &CoreLinks<u32>| {
+        [5, 6, 7, 8].map(|connection| links.admitted(connection).is_some())
+    };
     assert_eq!(admitted(&links), [false, true, true, true]);
     links.revoke(Peer(1));
     assert_eq!(admitted(&links), [false, false, true, false]);

@@ -198,8 +198,8 @@ fn expiry_waits_for_quorum_and_grace_period() {
 fn startup_without_quorum_waits_only_for_the_take_over_timeout() {
     let mut node = Node::starting(&[]);
     node.run_for(TAKE_OVER_MS);
-    assert_eq!(node.peers.take_over_status(TAKE_OVER_MS - 1), None);
-    assert_eq!(node.peers.take_over_status(TAKE_OVER_MS), Some(InstanceSync::Partial));
+    assert_eq!(node.peers.initial_sync_status(TAKE_OVER_MS - 1), None);
+    assert_eq!(node.peers.initial_sync_status(TAKE_OVER_MS), Some(InstanceSync::Partial));
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn startup_with_quorum_waits_for_relay_unless_peer_is_older() {
         (end(true), Some(InstanceSync::Complete)),
     ] {
         node.deliver(first_run(2), &vec![Control::RetainedEnd(end).to_item(0)], &[]);
-        assert_eq!(node.peers.take_over_status(60_000), expected, "{end:?}");
+        assert_eq!(node.peers.initial_sync_status(60_000), expected, "{end:?}");
     }
 }
 
@@ -293,9 +293,9 @@ fn flapping_core_link_delays_startup_for_a_limited_time() {
     let mut node = Node::starting(&[2, 3]);
     node.run_for(TICK_MS);
     node.open_links(&[0, 1]);
-    assert_eq!(node.peers.take_over_status(UNREACHABLE_RETENTION_MS), None);
+    assert_eq!(node.peers.initial_sync_status(UNREACHABLE_RETENTION_MS), None);
     assert_eq!(
-        node.peers.take_over_status(2 * UNREACHABLE_RETENTION_MS),
+        node.peers.initial_sync_status(2 * UNREACHABLE_RETENTION_MS),
         Some(InstanceSync::Partial)
     );
 }
@@ -306,5 +306,5 @@ fn startup_waits_for_a_slow_core_link() {
     node.run_for(TICK_MS);
     node.open_links(&[0, 1]);
     node.peers.last_tick_ms += 60_000;
-    assert_eq!(node.peers.take_over_status(60_000), None);
+    assert_eq!(node.peers.initial_sync_status(60_000), None);
 }

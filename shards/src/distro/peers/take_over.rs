@@ -28,7 +28,7 @@ pub struct RetainedTransfer {
 impl Peers {
     /// Returns `None` while a starting node must keep waiting, otherwise whether it has all
     /// instances. `waited_ms` is the time since it began to send.
-    pub fn take_over_status(&self, waited_ms: u64) -> Option<InstanceSync> {
+    pub fn initial_sync_status(&self, waited_ms: u64) -> Option<InstanceSync> {
         let (mut synced, mut has_all) = (Vec::new(), true);
         let longest_ms = self.retention_ms.max(TAKE_OVER_MS);
         for (address, feed) in &self.feeds {

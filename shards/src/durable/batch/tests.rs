@@ -172,7 +172,7 @@ fn apply_log_is_conditional_bounded_and_persisted() {
         builder.finish(
             "n",
             "s",
-            Some(Apply { number, group, digest: Md5::digest(files), revision: "r" }),
+            Some(ApplyLogEntry { number, group, digest: Md5::digest(files), revision: "r" }),
         )
     };
     let log = |state: &ReplicatedState| {

@@ -121,7 +121,7 @@ pub(super) fn merge_attributes(stored: &mut StoredChange, bases: &[Option<&Varia
 }
 
 /// Builds the batch that writes a change's contents at `at_ms`, attributed to the change's author.
-pub fn completion(stored: &StoredChange, at_ms: u64) -> Bytes {
+pub fn completion_batch(stored: &StoredChange, at_ms: u64) -> Bytes {
     let (change, mut builder) = (&stored.change, BatchBuilder::default());
     let (source_user, source_ip) = (&*change.author, &*change.author_ip);
     for item in items(&stored.batch) {

@@ -4,7 +4,7 @@ mod simulation;
 use super::request::ChangeOperation;
 use crate::auth::api_token::{ApiToken, TOKENS_MAX};
 use crate::config::change::ChangeAction::*;
-use crate::config::change::gate::{Gate, ListenerCounts, Observation, Step};
+use crate::config::change::gate::{ListenerCounts, Observation, RolloutGate, Step};
 use crate::config::change::limits::*;
 use crate::config::change::plan::{ALL_ADDRESSES, Baseline, position};
 use crate::config::change::policy::Policy;
@@ -162,7 +162,7 @@ const EXITED_CLIENT: ClientState = [false; 3];
 fn first_step(is_node_down: bool, state: fn(u64, bool) -> ClientState) -> (u64, Step) {
     let mut replicas = Replicas::new(&["a"], policy(1));
     let mut change = start_rollout(&mut replicas, "a").unwrap();
-    let mut gate = Gate::new(&change, 0);
+    let mut gate = RolloutGate::new(&change, 0);
     for second in 0..100 {
         let (mut observed, mut healthy) = (Observation::default(), BTreeMap::new());
         observed.unreachable.extend((is_node_down && second > 0).then(|| "node".to_owned()));

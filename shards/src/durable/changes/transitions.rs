@@ -279,7 +279,7 @@ impl<'a> Transaction<'a> {
         self.check_bases(&stored.change)?;
         let bases: Vec<_> = stored.change.names().map(|name| self.configs.formal(name)).collect();
         contents::merge_attributes(&mut stored, &bases);
-        let batch = contents::completion(&stored, *at_ms);
+        let batch = contents::completion_batch(&stored, *at_ms);
         let reply = self.configs.apply_batch(&decode(&batch)?, self.cx);
         if matches!(reply, CommandReply::Rejected(_)) {
             return Err(reply);

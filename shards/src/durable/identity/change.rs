@@ -2,7 +2,7 @@
 
 use crate::auth::identities::{PermissionAction, Secret};
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::naming::check::{is_blank, is_longer};
+use crate::naming::check::{is_blank, is_longer_than};
 
 /// Maximum length of a user or role name in UTF-16 units: the size of Nacos' column.
 pub const NAME_UNITS_MAX: usize = 50;
@@ -63,7 +63,7 @@ fn validate(text: &str, field: &'static str, units_max: usize) -> Result<(), Val
     if is_blank(text) {
         return Err(format!("{field} is blank").into());
     }
-    if is_longer(text, units_max) || text.chars().any(char::is_control) {
+    if is_longer_than(text, units_max) || text.chars().any(char::is_control) {
         return Err(format!("{field} is illegal, at most {units_max} characters").into());
     }
     Ok(())

@@ -48,7 +48,7 @@ fn examples_cover_every_declared_opcode_and_table() {
         assert_eq!(opcodes, kind.opcodes.iter().copied().collect(), "{name}");
         let versions = kind.min_version..=version::SUPPORTED;
         assert!(commands.iter().all(|it| versions.contains(&it.required_version())), "{name}");
-        assert_eq!(commands.iter().any(Command::is_stored), kind.in_database, "{name}");
+        assert_eq!(commands.iter().any(Command::is_in_database), kind.in_database, "{name}");
         let records = apply_examples(&mut ReplicatedState::new(Arc::default()), kind);
         let records = records.iter().filter(|record| record.key != "revision");
         let tables: BTreeSet<_> = records.map(|record| record.table).collect();

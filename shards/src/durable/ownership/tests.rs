@@ -150,7 +150,7 @@ fn clearing_the_owner_keeps_the_record_size() {
         records_owned_by(&tables, "ali").is_empty() && records_owned_by(&tables, "").is_empty()
     );
     assert_eq!(records_owned_by(&tables, "alice"), [key(RECORD)]);
-    store.apply(&release(&tables, &key(RECORD), "alice").unwrap());
+    store.apply(&clear_owner_command(&tables, &key(RECORD), "alice").unwrap());
     assert!(store.readers(VERSION).is_empty() && records_owned_by(&tables, "alice").is_empty());
     let entry = tables.get_any(key(RECORD).name()).unwrap();
     let released = entry.formal.as_ref().unwrap().content();

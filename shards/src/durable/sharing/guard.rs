@@ -157,7 +157,9 @@ impl SharingValidator<'_> {
             let text = format!("link {} has the same patterns: add the source to it", same.name);
             return reject(Code::ResourceConflict, text);
         }
-        for source in link.sources.iter().filter(|source| !self.rules.is_offered(link, source)) {
+        for source in
+            link.sources.iter().filter(|source| !self.rules.is_exported_for_link(link, source))
+        {
             self.check_namespace(&source.namespace)?;
             let (from, kind, group) = (&source.namespace, kind.name(), source.group_for(group));
             let text = format!(

@@ -175,7 +175,7 @@ fn database_state_copies_the_signing_key_from_the_raft_log() {
     let tables = Arc::<Tables>::default();
     let mut log = ReplicatedState::with_scope(tables.clone(), StateScope::Log);
     let offer = Command::Identity(IdentityChange::OfferKey { key: b"k" });
-    assert!(!offer.is_stored());
+    assert!(!offer.is_in_database());
     log.apply(1, &offer.encode(), &mut Vec::new());
     log.publish();
     assert!(tables.identities().load().signing_key().is_none());

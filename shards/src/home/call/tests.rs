@@ -88,8 +88,8 @@ fn requests_are_routed_to_owner_and_responses_return() {
         panic!()
     };
     assert_eq!((sent_waiter, key), (&waiter, &service(0)));
-    let effects =
-        bench.owner_reply(CoreReply::Response { waiter, body: response::naming::registered() });
+    let effects = bench
+        .owner_reply(CoreReply::Response { waiter, body: response::naming::register_response() });
     assert_eq!(only_reply(&effects).0, "InstanceResponse");
 
     let effects = bench.register(conn, &service(0), "deregisterInstance");
@@ -141,7 +141,8 @@ fn full_queue_rejects_with_delay_until_a_reply_arrives() {
     let effects = bench.handle(Message::Disconnected { conn });
     assert_eq!(requests(&effects).len(), 0, "the withdraw waits behind the publishes");
     let gone = Waiter::without_response(conn_key(1));
-    let answer = || CoreReply::Response { waiter: gone, body: response::naming::registered() };
+    let answer =
+        || CoreReply::Response { waiter: gone, body: response::naming::register_response() };
     let mut sent = Vec::new();
     for _ in 0..2 * share {
         bench.owner_reply(answer());

@@ -49,7 +49,7 @@ impl LinkNotifier {
 
     /// Queues jobs for changed exported configs and for changed sharing rules. Returns `changes`
     /// adjusted for links: a deleted config still exists for clients if a source has it.
-    pub fn observe(
+    pub fn queue_changes(
         &mut self,
         home: &mut HomeState,
         mut changes: Arc<[ConfigChange]>,
@@ -74,7 +74,7 @@ impl LinkNotifier {
         }
         for at in 0..changes.len() {
             let ConfigChange { key, presence, .. } = &changes[at];
-            let served = || home.cx.env.config_tables.for_most_clients(key.name());
+            let served = || home.cx.env.config_tables.for_default_client(key.name());
             if *presence == Some(NameChange::Deleted) && served().is_some_and(|it| it.key != *key) {
                 Arc::make_mut(&mut changes)[at].presence = Some(NameChange::Added);
                 record_watched_names(home, &changes[at..=at]);
@@ -83,7 +83,7 @@ impl LinkNotifier {
         changes
     }
 
-    pub fn notify_some(&mut self, home: &mut HomeState, turn: &Turn<'_>) {
+    pub fn run_next_jobs(&mut self, home: &mut HomeState, turn: &Turn<'_>) {
         let (tables, mut visits) = (home.cx.env.config_tables.clone(), 0);
         while visits < NAMES_PER_TURN
             && let Some(job) = self.jobs.pop_front()
@@ -104,7 +104,7 @@ impl LinkNotifier {
             visits += changes.len();
             home.configs_changed(&changes);
             changes.retain(|change| home.listeners.polls.count(&change.key) > 0);
-            home.listeners.begin_receipts(&changes, turn);
+            home.listeners.start_poll_receipts(&changes, turn);
         }
     }
 
@@ -188,6 +188,6 @@ fn record_watched_names(home: &mut HomeState, changes: &[ConfigChange]) {
 
 /// Returns `change`, or `None` if the served config has since been recreated or deleted again.
 fn change_if_current(tables: &Tables, key: &ConfigKey, change: NameChange) -> Option<NameChange> {
-    let exists = tables.for_most_clients(key.name()).is_some();
+    let exists = tables.for_default_client(key.name()).is_some();
     (exists == (change == NameChange::Added)).then_some(change)
 }

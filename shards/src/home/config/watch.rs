@@ -87,7 +87,7 @@ impl Scan {
 }
 
 fn exists(tables: &Tables, key: &ConfigKey) -> bool {
-    tables.for_most_clients(key.name()).is_some()
+    tables.for_default_client(key.name()).is_some()
 }
 
 /// Parses `dataId+group+tenant`, the format in which clients list the names they know.

@@ -47,7 +47,7 @@ pub struct Connection {
     /// The peer's address. IPv4 is stored as IPv4-mapped IPv6.
     peer_ip: Ipv6Addr,
     /// Publications, listeners and watches; allocated on first use.
-    pub links: Option<Box<Links>>,
+    pub links: Option<Box<ConnectionResources>>,
     /// `clientIp` from the setup request, if it differs from the peer's address.
     pub client_ip: Option<Box<str>>,
     /// The accept time. Wraps around.
@@ -85,7 +85,7 @@ const _: () =
 
 /// The publications, listeners, watches and lock state of a connection that has any.
 #[derive(Debug, Default)]
-pub struct Links {
+pub struct ConnectionResources {
     pub published: PublishedServices,
     pub service_fuzzy: Option<Box<ConnWatches<ServiceKey>>>,
     pub listeners: SubscriptionList,
@@ -160,7 +160,7 @@ impl Connection {
         }
     }
 
-    pub fn next_request(&mut self) -> u64 {
+    pub fn next_request_number(&mut self) -> u64 {
         self.requests += 1;
         self.requests
     }

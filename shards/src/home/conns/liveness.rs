@@ -87,7 +87,7 @@ impl Connections {
         let Some(connection) = self.table.at(slot) else { return };
         let Some(deadline) = connection.deadline(&env.settings, now_ms) else { return };
         let deadline = deadline.next_multiple_of(DEADLINE_STEP_MS);
-        if !env.wheel.covers(connection.timer, deadline) {
+        if !env.wheel.expires_by(connection.timer, deadline) {
             let tick = env.wheel.insert(deadline, Timer::Connection(slot));
             self.table.at_mut(slot).expect("looked at above").timer = tick;
         }
@@ -157,7 +157,7 @@ impl Connections {
     fn send_detection(&mut self, env: &mut Env, conn: ConnKey, turn: &mut Turn<'_>) {
         let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.get_mut(conn) else { return };
-        let number = connection.next_request();
+        let number = connection.next_request_number();
         connection.waiting = ExpectedResponse::Detection;
         connection.waiting_number = number as u32;
         connection.waiting_until = (now_ms as u32).wrapping_add(env.settings.detection_ms);
@@ -192,7 +192,7 @@ impl Connections {
                     && connection.loses_state_on_close()
                     && !env.settings.has_bug(PlantedBug::RedirectClosesEarly) =>
             {
-                connection.waiting_number = connection.next_request() as u32;
+                connection.waiting_number = connection.next_request_number() as u32;
                 connection.waiting_until =
                     (turn.run_time_ms as u32).wrapping_add(REDIRECT_TIMEOUT_MS);
             }
@@ -224,7 +224,7 @@ impl Connections {
     }
 
     /// Sends reset requests to the next connections, at most `left`.
-    pub(crate) fn reset_some(
+    pub(crate) fn send_next_resets(
         &mut self,
         env: &mut Env,
         left: &mut usize,
@@ -282,7 +282,7 @@ impl Connections {
         let is_free =
             |it: &&mut Connection| it.waiting == ExpectedResponse::Nothing && !it.congested;
         let Some(connection) = self.table.get_mut(conn).filter(is_free) else { return };
-        let number = connection.next_request();
+        let number = connection.next_request_number();
         connection.waiting = ExpectedResponse::OptionalReset;
         connection.waiting_number = number as u32;
         connection.waiting_until = (turn.run_time_ms as u32).wrapping_add(OPTIONAL_REDIRECT_MS);
@@ -317,7 +317,7 @@ impl Connections {
         if connection.stage != Stage::Registered || connection.waiting == ExpectedResponse::Reset {
             return;
         }
-        let number = connection.next_request();
+        let number = connection.next_request_number();
         connection.waiting = ExpectedResponse::Reset;
         connection.waiting_number = number as u32;
         let moves = env.settings.has_peers && connection.loses_state_on_close();

@@ -83,7 +83,7 @@ impl PublishedServices {
     }
 
     /// Undoes the insertion of a rejected request, unless a later one for the service is in flight.
-    pub fn retract(&mut self, service: &ServiceKey) {
+    pub fn undo_insert(&mut self, service: &ServiceKey) {
         let latest = match &self.index {
             Some(index) => index.get(service).map(|indexed| indexed.latest_request),
             None => self.position(service).map(|at| request_id(&self.list[at])),
@@ -151,9 +151,9 @@ mod tests {
             let (first, second) = (key(0), key(0));
             published.insert(&first, &hasher);
             published.insert(&second, &hasher);
-            published.retract(&first);
+            published.undo_insert(&first);
             assert!(published.contains(&first), "{others}");
-            published.retract(&second);
+            published.undo_insert(&second);
             assert_eq!((published.contains(&first), published.len()), (false, others));
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::containers::slab::END;
 use crate::home::conns::ability::abilities;
-use crate::home::conns::connection::{Connection, ExpectedResponse, Links, Stage};
+use crate::home::conns::connection::{Connection, ConnectionResources, ExpectedResponse, Stage};
 use crate::home::conns::published::PublishedServices;
 use crate::home::conns::{Close, Connections};
 use crate::home::env::Env;
@@ -124,7 +124,7 @@ impl Connections {
         !self.withdrawals.is_empty()
     }
 
-    pub(crate) fn withdraw_some(&mut self, env: &mut Env, turn: &mut Turn<'_>) {
+    pub(crate) fn continue_withdrawals(&mut self, env: &mut Env, turn: &mut Turn<'_>) {
         if let Some(withdrawal) = self.withdrawals.pop_front() {
             self.withdraw_slice(env, withdrawal, turn);
         }
@@ -194,13 +194,13 @@ impl Connections {
         true
     }
 
-    /// Marks a connection as `Closing`. Returns its [`Links`], and whether it counts as redirected.
+    /// Marks a connection as `Closing`. Returns its resources, and whether it counts as redirected.
     pub(crate) fn detach(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
         turn: &Turn<'_>,
-    ) -> Option<(Option<Box<Links>>, bool)> {
+    ) -> Option<(Option<Box<ConnectionResources>>, bool)> {
         let connection = self.table.get_mut(conn)?;
         connection.stage = Stage::Closing;
         let profile = std::mem::replace(&mut connection.profile, END);

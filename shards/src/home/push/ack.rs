@@ -42,9 +42,9 @@ impl<M: PushModule> Subscriptions<M> {
         self.records[index].stage = Stage::Idle;
         M::acknowledged(self, cx, index, turn.run_time_ms);
         let subscription = &mut self.records[index];
-        let held = std::mem::replace(&mut subscription.held_back, false);
+        let was_held_back = std::mem::replace(&mut subscription.held_back, false);
         self.trace_event(cx, index, TraceEvent::Acknowledged, turn.now.unix_ms);
-        if held && cx.env.settings.has_bug(PlantedBug::AckDropsDeferredPush) {
+        if was_held_back && cx.env.settings.has_bug(PlantedBug::AckDropsDeferredPush) {
             return Ok(());
         }
         // With a push delay, the end of the delay triggers the next push, not the ack.
@@ -121,7 +121,7 @@ impl<M: PushModule> Subscriptions<M> {
         let subscription = &mut self.records[index];
         subscription.deadline = deadline as u32;
         let timer = subscription.timer;
-        if !cx.env.wheel.covers(timer, deadline) {
+        if !cx.env.wheel.expires_by(timer, deadline) {
             let tick = cx.env.wheel.insert(deadline, M::subscription_timer(index));
             self.records[index].timer = tick;
         }
@@ -151,12 +151,12 @@ impl<M: PushModule> Subscriptions<M> {
             self.arm_timer(cx, index, deadline);
             return Ok(());
         }
-        let (stage, held) = (subscription.stage, subscription.held_back);
+        let (stage, was_held_back) = (subscription.stage, subscription.held_back);
         let overdue_ms = deadline + self.ack_grace_ms(index, now_ms);
         match stage {
             // `on_output_written` restarts the timeout.
             Stage::InFlight if self.is_unwritten(cx, index) => {}
-            Stage::InFlight if held => self.on_hold_timeout(cx, index, now_ms),
+            Stage::InFlight if was_held_back => self.on_coalescing_timeout(cx, index, now_ms),
             Stage::InFlight if overdue_ms > now_ms => {
                 let tick = cx.env.wheel.insert(overdue_ms, M::subscription_timer(index));
                 self.records[index].timer = tick;
@@ -171,7 +171,7 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     /// Handles the coalescing timeout: sends the newer state without the previous push's ack.
-    fn on_hold_timeout(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
+    fn on_coalescing_timeout(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
         let behind = self.is_behind(index);
         let subscription = &mut self.records[index];
         subscription.held_back = false;

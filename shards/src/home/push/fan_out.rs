@@ -24,7 +24,7 @@ use crate::settings::PlantedBug;
 
 impl<M: PushModule> Subscriptions<M> {
     /// Returns whether the subscriber may get a push; if not, marks the subscription withheld.
-    pub(crate) fn may_be_pushed(&mut self, cx: &mut Context, index: u32) -> bool {
+    pub(crate) fn authorize_or_withhold(&mut self, cx: &mut Context, index: u32) -> bool {
         let key = &self.topic_of(index).key;
         let (slot, resource) = (self.records[index].conn, M::resource(key));
         let is_allowed = match resource {
@@ -252,7 +252,7 @@ impl<M: PushModule> Subscriptions<M> {
 
     /// Pushes the latest state, unless the connection is congested or the user lacks permission.
     fn push(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
-        if !self.may_be_pushed(cx, index) {
+        if !self.authorize_or_withhold(cx, index) {
             return false;
         }
         let slot = self.records[index].conn;
@@ -264,7 +264,7 @@ impl<M: PushModule> Subscriptions<M> {
             return false;
         }
         let conn = ConnKey { home, slot, generation: connection.generation };
-        let (number, quirks) = (connection.next_request(), connection.quirks);
+        let (number, quirks) = (connection.next_request_number(), connection.quirks);
         let is_charged = M::is_charged(&self.records[index].client);
         let must_repeat = M::before_push(self, cx, index, quirks);
         let subscription = &mut self.records[index];
@@ -281,7 +281,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
         M::deliveries(&mut cx.env.counters).sent += 1;
         self.trace_event(cx, index, TraceEvent::Sent, turn.now.unix_ms);
-        let body = response::naming::adapt(M::message(self, cx, index, number), quirks);
+        let body = response::naming::apply_quirks(M::message(self, cx, index, number), quirks);
         turn.effects.push(Effect::Push { conn, body });
         let timeout = u64::from(M::ack_timeout_ms(&cx.env.settings));
         self.arm_timer(cx, index, turn.run_time_ms + timeout);
@@ -329,7 +329,7 @@ impl<M: PushModule> Subscriptions<M> {
 
     /// The first part of a drain: large topics, then single subscriptions. `others_wait` is true if
     /// fuzzy watches need a part of the budget.
-    pub(crate) fn push_first(
+    pub(crate) fn push_paced_and_ready(
         &mut self,
         cx: &mut Context,
         budget: usize,

@@ -132,7 +132,7 @@ impl PushModule for Configs {
     }
 
     fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64) {
-        if let Some((topic, revision)) = all.take_change(index) {
+        if let Some((topic, revision)) = all.take_acked_change(index) {
             cx.latency.record_ack(Module::Config, topic, revision);
         }
         let is_behind = all.is_behind(index);

@@ -19,7 +19,7 @@ use crate::home::push::subscription::{FanOut, Stage};
 use crate::home::push::{Subscriptions, id};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ServiceKey;
-use crate::limits::{FIRST_PUSH_DELAY_MS, STORM_HOLD_MS, STORM_SERVICE_MS};
+use crate::limits::{FIRST_PUSH_DELAY_MS, STORM_HOLD_MS, STORM_SERVICE_PERIOD_MS};
 use crate::message::body::Body;
 use crate::naming::view::{BodyCache, Filter, View};
 use crate::response;
@@ -117,7 +117,7 @@ impl PushModule for Services {
     }
 
     fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64) {
-        if let Some((topic, revision)) = all.take_change(index) {
+        if let Some((topic, revision)) = all.take_acked_change(index) {
             cx.latency.record_ack(Module::Naming, topic, revision);
         }
         let subscription = &all.records[index];
@@ -193,7 +193,7 @@ impl Subscriptions<Services> {
         now_ms: u64,
     ) -> Option<u32> {
         let since_ms = self.topics[service].state.since_ms;
-        let has_recovered = (now_ms as u32).wrapping_sub(since_ms) >= STORM_SERVICE_MS;
+        let has_recovered = (now_ms as u32).wrapping_sub(since_ms) >= STORM_SERVICE_PERIOD_MS;
         if cx.env.settings.push_delay_ms.is_some() || has_recovered || !cx.conns.is_storm(now_ms) {
             return cx.env.settings.push_delay_ms;
         }

@@ -173,7 +173,7 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     /// The topic's hash and the revision of an acknowledged push, if it carried a change.
-    pub fn take_change(&mut self, index: u32) -> Option<(u64, u64)> {
+    pub fn take_acked_change(&mut self, index: u32) -> Option<(u64, u64)> {
         let subscription = &mut self.records[index];
         let carries_change = subscription.flags & CARRIES_CHANGE != 0;
         subscription.flags &= !CARRIES_CHANGE;

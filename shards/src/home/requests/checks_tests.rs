@@ -357,7 +357,7 @@ fn lengths_are_bounded_without_param_check() {
 
 mod properties {
     use super::*;
-    use crate::naming::view::{Frame, View};
+    use crate::naming::view::{View, ViewParams};
     use ahash::RandomState;
     use proptest::option::of;
     use proptest::prelude::*;
@@ -415,7 +415,7 @@ mod properties {
                 return Ok(());
             };
             let hasher = RandomState::with_seeds(1, 2, 3, 4);
-            let frame = Frame {
+            let frame = ViewParams {
                 service: &service, revision: 1, cache_ms: 1, metadata: None, hasher: &hasher,
             };
             let view = View::build(&frame, publication.hosts().iter());

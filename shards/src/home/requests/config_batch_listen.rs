@@ -94,7 +94,7 @@ pub fn permissions<'r>(
 
 /// Removes the contexts of a batch listen for which `is_allowed` returns false. Returns false if
 /// there were some and none is left. Other requests are not changed.
-pub fn retain(
+pub fn retain_allowed(
     request: &mut Request<'_>,
     mut is_allowed: impl FnMut(&Resource<'_>) -> bool,
 ) -> bool {

@@ -41,7 +41,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         // A query for a tag never returns the formal config.
         let formal = entry.and_then(|entry| entry.formal.as_ref()).filter(|_| op.tag.is_none());
         let (body, md5) = match gray.or(formal) {
-            Some(variant) => (response::config::found(variant), Some(variant.md5)),
+            Some(variant) => (response::config::query_response(variant), Some(variant.md5)),
             None => (response::config::not_found_response(op.tag), None),
         };
         if listens {

@@ -140,7 +140,7 @@ impl Connections {
                     && connection.stage == Stage::Registered
                     && !connection.congested
                 {
-                    let request_id = id::for_connection(connection.next_request());
+                    let request_id = id::for_connection(connection.next_request_number());
                     let body = response::lock::lock_available_push(request_id, key, owner);
                     turn.effects.push(Effect::Push { conn: waiter.conn, body });
                 }

@@ -1,6 +1,6 @@
 //! The permission of each request type.
 
-use super::config_batch_listen::retain;
+use super::config_batch_listen::retain_allowed;
 use super::permission;
 use crate::auth::request::for_watch_pattern;
 use crate::auth::resource::{Action, Resource, ResourceKind};
@@ -51,7 +51,7 @@ fn every_request_type_has_the_expected_permission() {
         assert_eq!(required_permission(kind, body), expected, "{kind:?}");
         rows += 1;
     }
-    assert_eq!(rows, Type::ALL.iter().filter(|kind| kind.has_request()).count());
+    assert_eq!(rows, Type::ALL.iter().filter(|kind| kind.has_handler()).count());
 }
 
 #[test]
@@ -80,14 +80,14 @@ fn batch_listen_drops_unauthorized_configs() {
             *namespace == expected
         }
     };
-    assert!(retain(&mut request, in_namespace("m")));
+    assert!(retain_allowed(&mut request, in_namespace("m")));
     let Request::ConfigBatchListen(listen) = &request else {
         panic!("the request type must not change")
     };
     let left = listen.contexts.as_ref().unwrap();
     assert_eq!((left.len(), left[0].data_id.as_deref()), (1, Some("e")));
-    assert!(!retain(&mut request, in_namespace("n")), "no context is left");
+    assert!(!retain_allowed(&mut request, in_namespace("n")), "no context is left");
     let empty = br#"{"configListenContexts":[]}"#;
     let mut request = Request::parse(Type::ConfigBatchListen, empty).unwrap().unwrap();
-    assert!(retain(&mut request, |_| false), "an empty listen is not refused");
+    assert!(retain_allowed(&mut request, |_| false), "an empty listen is not refused");
 }

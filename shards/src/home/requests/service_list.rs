@@ -30,7 +30,7 @@ impl UnaryRequest for ServiceListRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let namespace = self.namespace.as_deref().unwrap_or_default();
         let identities = home.cx.env.config_tables.identities();
-        let hidden = identities.load().hidden_by_name(call.author, namespace);
+        let hidden = identities.load().hidden_items_by_user_name(call.author, namespace);
         let checked = check(self, &home.cx.env.settings.naming, hidden)?;
         home.read(call.waiter, checked, response, turn)
     }

@@ -11,7 +11,7 @@ const SERVICE_KEY: &str = "preserved.health.grpc.service";
 const TLS_KEY: &str = "preserved.health.grpc.tls";
 
 /// Metadata keys of instances imported from Kubernetes, by settings and by a `ServiceDiscovery`.
-pub const KUBERNETES_MARKS: [&str; 2] = ["kubernetes.service", "kubernetes.discovery"];
+pub const KUBERNETES_METADATA_KEYS: [&str; 2] = ["kubernetes.service", "kubernetes.discovery"];
 
 /// Whether an instance has opted in to gRPC checks. Cached outside the metadata, because every
 /// registration reads it.
@@ -45,7 +45,7 @@ impl Host {
     pub fn is_from_kubernetes(&self) -> bool {
         !self.ephemeral() && {
             let metadata = self.metadata_pairs();
-            KUBERNETES_MARKS.iter().any(|key| metadata.get(key).is_some())
+            KUBERNETES_METADATA_KEYS.iter().any(|key| metadata.get(key).is_some())
         }
     }
 
@@ -78,7 +78,7 @@ impl Host {
 }
 
 impl Publication {
-    pub fn visible(&self) -> impl Iterator<Item = &Host> {
+    pub fn visible_hosts(&self) -> impl Iterator<Item = &Host> {
         self.hosts().iter().filter(|host| !host.is_hidden())
     }
 
@@ -137,7 +137,7 @@ mod tests {
         assert!(!all.hosts()[0].healthy() && all.hosts()[1].healthy(), "only who asks");
         assert!(all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
         assert!(!all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
-        assert_eq!(all.visible().count(), 1);
+        assert_eq!(all.visible_hosts().count(), 1);
         assert!(all.set_status("10.0.0.1", 80, CheckStatus::Healthy));
         assert_eq!(all, before);
     }

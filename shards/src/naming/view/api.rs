@@ -79,7 +79,7 @@ mod tests {
     use super::*;
     use crate::key::{Core, ServiceKey};
     use crate::naming::host::{Host, IdGenerator};
-    use crate::naming::view::Frame;
+    use crate::naming::view::ViewParams;
     use crate::time::Now;
     use ahash::RandomState;
     use nacre_proto::naming::Instance;
@@ -99,7 +99,7 @@ mod tests {
             };
             let hosts = [instance(1, "a"), instance(2, "b")];
             for count in 0..=2 {
-                let frame = Frame {
+                let frame = ViewParams {
                     service: &key,
                     revision: 7,
                     cache_ms: 10_000,

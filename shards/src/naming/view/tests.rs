@@ -34,7 +34,7 @@ fn build_view(specs: &[HostSpec], metadata: Option<ServiceMetadata>) -> View {
     let hosts: Vec<Host> = specs.iter().copied().map(host).collect();
     let hasher = hasher();
     let service = service();
-    let frame = Frame {
+    let frame = ViewParams {
         service: &service,
         revision: 1_795_264_929_711,
         cache_ms: 10_000,

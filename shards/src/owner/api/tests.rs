@@ -7,7 +7,7 @@ use crate::durable::state::ReplicatedState;
 use crate::key::{Core, CoreMap};
 use crate::limits::TIMERS_PER_TURN_MAX;
 use crate::message::call::Poller;
-use crate::message::checked_call::{Approved, Precondition};
+use crate::message::checked_call::{ApprovedCommand, Precondition};
 use crate::message::effect::Effect;
 use crate::message::waiter::{Purpose, Waiter};
 use crate::message::{CoreReply, CoreRequest};
@@ -114,7 +114,7 @@ impl Fixture {
             settings: settings_draft(settings),
         };
         let command = Command::Naming(change).encode();
-        let approved = Approved { purpose: Purpose::Http, command };
+        let approved = ApprovedCommand { purpose: Purpose::Http, command };
         self.call(CheckedCall::Approve { service: key, check: Precondition::Exists, approved })
     }
 
@@ -145,7 +145,7 @@ impl Fixture {
             user: None,
             agent: "Nacos-Java-Client:v1.4.8".into(),
         });
-        let (filter, needs) = (Filter::all(), MustExist::Nothing);
+        let (filter, needs) = (Filter::all(), ExistenceCheck::Nothing);
         match self.call(CheckedCall::List { service: key(), filter, needs, poller }) {
             CallResult::Instances { view, filter } => {
                 serde_json::from_slice(&view.grouped_body(&filter)).unwrap()
@@ -622,7 +622,7 @@ fn manual_health_requires_cluster_without_checker() {
         };
         let change = NamingChange::SetCluster { service: ServiceRef::from_key(&key), cluster };
         let command = Command::Naming(change).encode();
-        let approved = Approved { purpose: Purpose::Http, command };
+        let approved = ApprovedCommand { purpose: Purpose::Http, command };
         bench.call(CheckedCall::Approve { service: key, check: Precondition::Exists, approved })
     };
     assert_eq!(set(&mut bench, r#"{"type":"NONE"}"#), CallResult::Done);
@@ -655,7 +655,7 @@ fn checker_receives_instances_and_its_health_changes_are_replicated() {
     let mut bench = Fixture::new();
     bench.add_persistent(IP_A, true);
     assert_eq!(check_changes(&mut bench), [], "no checker yet");
-    bench.state.watch_checks();
+    bench.state.track_check_changes();
     let put = |ip: &str, healthy, port| (ip.to_owned(), Some(healthy), port);
     assert_eq!(check_changes(&mut bench), [put(IP_A, true, 80)]);
     bench.add_persistent("10.0.0.2", true);

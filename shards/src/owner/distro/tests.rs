@@ -491,7 +491,7 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
     (0..4).for_each(|n| publish(&mut local, n, 0, 1));
     let mut file = snapshot(&mut local);
     for step in 0..2_000 {
-        let random = crate::key::mix(step);
+        let random = crate::key::splitmix64(step);
         let (n, slot) = (random as u32 % 4, (random >> 8) as u32 % 8);
         match (random >> 16) % 6 {
             0 | 1 => publish(&mut local, n, slot, 2 + step as i64),

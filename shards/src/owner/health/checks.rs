@@ -1,11 +1,11 @@
 //! Tracks which persistent instances need health checks.
 //!
-//! The checker starts with [`HealthChecks::watch_checks`], then takes changes service by service
-//! ([`HealthChecks::take_checks`]). An instance is reported as a whole each time its address, its
-//! cluster's checker or its replicated health changed, and once more when it is removed. Health
-//! changes are proposed in batches (`Proposals::propose_health`). When the Raft log has accepted
-//! one, it comes back as a change. One that does not come back was lost (a full disk, a lost
-//! leader) and must be proposed again. Proposing the current state changes nothing.
+//! The checker starts with [`HealthChecks::track_check_changes`], then takes changes service by
+//! service ([`HealthChecks::take_checks`]). An instance is reported as a whole each time its
+//! address, its cluster's checker or its replicated health changed, and once more when it is
+//! removed. Health changes are proposed in batches (`Proposals::propose_health`). When the Raft log
+//! has accepted one, it comes back as a change. One that does not come back was lost (a full disk,
+//! a lost leader) and must be proposed again. Proposing the current state changes nothing.
 
 use crate::key::ServiceKey;
 use crate::naming::replicated::{CheckTarget, Entry, PersistentInstance};
@@ -24,7 +24,7 @@ pub enum CheckChange {
 
 impl HealthChecks {
     /// Starts reporting changes for health checks. Existing instances count as changed.
-    pub fn watch_checks(&mut self, services: &mut ServiceTable) {
+    pub fn track_check_changes(&mut self, services: &mut ServiceTable) {
         let mut checks = VecDeque::new();
         for id in services.ids() {
             let Some(service) = services.get(id) else { continue };

@@ -38,7 +38,7 @@ impl Fixture {
         log.loaded();
         tables.set_ready();
         owner.set_tables(tables);
-        owner.watch_checks();
+        owner.track_check_changes();
         Self { owner, log, now: Now { tick_ms: 1_000, unix_ms: 1_700_000_001_000 } }
     }
 

@@ -63,7 +63,10 @@ fn missed_heartbeats_mark_unhealthy_then_remove_on_time() {
         for ((at_ms, key, action), (after, expected_action)) in seen.into_iter().zip(expected) {
             assert_eq!((key, action), (publisher, expected_action));
             let idle_ms = at_ms - 1_000;
-            assert!(idle_ms > after && idle_ms <= after + ROUND_MS + 16, "{idle_ms} {after}");
+            assert!(
+                idle_ms > after && idle_ms <= after + DEADLINE_GRANULARITY_MS + 16,
+                "{idle_ms} {after}"
+            );
         }
         assert!(bench.heartbeats.is_empty() && bench.heartbeats.index.is_empty());
     }

@@ -144,7 +144,7 @@ impl Heartbeats {
         if let Some(at) = self.table.find(id, ip, port)
             && self.table.registered(at) > registration
         {
-            // The local one is later, but was not replicated if it changed nothing.
+            // The local registration is later, but was not replicated if unchanged.
             self.rekey(cx, id, at);
             return false;
         }

@@ -9,7 +9,7 @@ use super::exports::needs_copy;
 use crate::config::sharing::Sharing;
 use crate::key::ServiceKey;
 use crate::message::effect::Effect;
-use crate::naming::linked::{Selection, ServiceSources};
+use crate::naming::linked::{ServiceSources, SourceSelection};
 use crate::naming::services::{LinkedPart, ServiceId};
 use crate::owner::environment::Environment;
 use crate::owner::list_readers::ListReaders;
@@ -89,12 +89,15 @@ impl ServiceTable {
     pub fn sources_of(&self, now: Now, key: &ServiceKey) -> ServiceSources {
         let service = self.service(key);
         let own: Vec<_> = service.iter().flat_map(|it| it.hosts()).map(Cow::into_owned).collect();
-        let mut selection = self.sharing().selection(key).unwrap_or_default();
+        let mut selection = self.sharing().source_selection(key).unwrap_or_default();
         match service.and_then(|service| service.linked.as_ref()) {
             Some(part) if part.selection.has_same_link(&selection) => {
                 selection = part.selection.clone();
             }
-            _ => _ = selection.update(now.tick_ms, selection.needed(own.iter().map(Cow::Borrowed))),
+            _ => {
+                _ = selection
+                    .update(now.tick_ms, selection.sources_needed(own.iter().map(Cow::Borrowed)))
+            }
         }
         ServiceSources { own, selection }
     }
@@ -107,7 +110,7 @@ impl ServiceTable {
         if std::mem::replace(&mut service.rules_epoch, epoch) == epoch {
             return;
         }
-        let selection = sharing.selection(&service.key);
+        let selection = sharing.source_selection(&service.key);
         if selection.is_some() && service.linked.is_none() {
             service.linked = Some(Box::<LinkedPart>::default());
             self.links.sweep.push_back(id);
@@ -115,7 +118,7 @@ impl ServiceTable {
         self.set_selection(now, id, selection.unwrap_or_default());
     }
 
-    fn set_selection(&mut self, now: Now, id: ServiceId, new: Selection) {
+    fn set_selection(&mut self, now: Now, id: ServiceId, new: SourceSelection) {
         let Some(service) = self.services.get(id) else { return };
         let part = service.linked.as_mut().filter(|part| !part.selection.has_same_link(&new));
         let Some(part) = part else { return };
@@ -165,7 +168,7 @@ impl ServiceTable {
                     continue;
                 };
                 selection.sources[at].copy = copy.cloned();
-                if at < selection.included().len() {
+                if at < selection.included_sources().len() {
                     service.select_sources(now.tick_ms);
                     self.changes.bump_revision(now, id, service);
                 }
@@ -232,7 +235,7 @@ impl ServiceTable {
                 self.links.sweep.push_back(id);
                 continue;
             }
-            self.set_selection(now, id, Selection::default());
+            self.set_selection(now, id, SourceSelection::default());
             if let Some(service) = self.services.get(id) {
                 (service.linked, service.rules_epoch) = (None, 0);
             }

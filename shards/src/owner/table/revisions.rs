@@ -35,7 +35,7 @@ impl ServiceTable {
     /// restart or on another node.
     pub fn set_revision_floor(&mut self, revision: u64) {
         self.changes.floor = self.changes.floor.max(revision);
-        self.services.raise_floor(revision);
+        self.services.raise_revision_floor(revision);
     }
 
     /// The highest revision that was served.
@@ -86,7 +86,7 @@ impl ServiceTable {
         let Some(service) = self.services.get(id).filter(|_| is_isolated(env)) else {
             return false;
         };
-        let sources = service.linked.iter().flat_map(|part| part.selection.included());
+        let sources = service.linked.iter().flat_map(|part| part.selection.included_sources());
         let copied_ms = sources.filter_map(|it| Some(it.copy.as_ref()?.paced_until_ms));
         let changed_ms = copied_ms.fold(service.changed_ms, u64::max);
         if now.tick_ms < changed_ms + RECONNECT_MS {

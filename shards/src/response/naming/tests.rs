@@ -54,9 +54,9 @@ fn rebuild_recorded_message(kind: &str, sent: &Value) -> Option<Body> {
     Some(match kind {
         "HealthCheckResponse" => health(),
         "ServerCheckResponse" => server_check(sent["connectionId"].as_str().unwrap()),
-        "InstanceResponse" if sent["type"] == "registerInstance" => registered(),
-        "InstanceResponse" => deregistered(),
-        "BatchInstanceResponse" => batch_registered(),
+        "InstanceResponse" if sent["type"] == "registerInstance" => register_response(),
+        "InstanceResponse" => deregister_response(),
+        "BatchInstanceResponse" => batch_register_response(),
         "QueryServiceResponse" => query(info()),
         "SubscribeServiceResponse" => subscribe(info()),
         "NotifySubscriberRequest" => notify(id(), info()),
@@ -163,11 +163,11 @@ fn legacy_all_ips_rewrite_shares_instances_and_keeps_user_data() {
     let hyperf = Quirks::new("Nacos-Hyperf-Client:v3.1");
     let info = Bytes::from(r#"{"hosts":[{"metadata":{"allIps":"x"}}],"allIps":false}"#.to_owned());
     for body in [query(info.clone()), subscribe(info.clone()), notify(1, info.clone())] {
-        assert_eq!(adapt(body.clone(), Quirks::default()), body);
-        let adapted = adapt(body.clone(), hyperf);
+        assert_eq!(apply_quirks(body.clone(), Quirks::default()), body);
+        let adapted = apply_quirks(body.clone(), hyperf);
         assert_eq!(adapted.json.chunks()[1].as_ptr(), info.as_ptr());
         assert_eq!(text(&adapted), text(&body).replace(r#"allIps":false"#, r#"allIPs":false"#));
         let config = Body { kind: "ConfigQueryResponse", ..body };
-        assert_eq!(adapt(config.clone(), hyperf), config);
+        assert_eq!(apply_quirks(config.clone(), hyperf), config);
     }
 }

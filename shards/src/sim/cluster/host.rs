@@ -6,7 +6,7 @@ use crate::sim::cluster::node::Node;
 use crate::sim::random::Random;
 
 /// Revisions that a node skips after a crash, because its file reserves them ahead.
-const REVISIONS_AHEAD: u64 = 240_000;
+const RESERVED_REVISIONS: u64 = 240_000;
 
 pub struct Host {
     pub id: u64,
@@ -47,7 +47,7 @@ impl Host {
     pub fn crash(&mut self, random: &mut Random) -> Option<Node> {
         let node = self.node.take()?;
         let served = node.servers.iter().map(|server| server.shard.highest_revision()).max();
-        self.revision = served.unwrap_or(0) + random.pick(&[0, REVISIONS_AHEAD]);
+        self.revision = served.unwrap_or(0) + random.pick(&[0, RESERVED_REVISIONS]);
         Some(node)
     }
 }

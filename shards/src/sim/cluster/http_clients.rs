@@ -12,7 +12,7 @@ const HEARTBEAT_MS: u64 = 5_000;
 const RETRY_MS: u64 = 500;
 
 /// Maximum delay of a heartbeat.
-const LATE_MS_MAX: u64 = 4_000;
+const HEARTBEAT_DELAY_MS_MAX: u64 = 4_000;
 
 /// How long after it was sent an unanswered registration may still be executed.
 const IN_FLIGHT_MS: u64 = 30_000;
@@ -134,7 +134,7 @@ impl World {
         let rotating = (self.healed && number <= 3).then(|| number as usize % self.hosts.len());
         let preferred = state.preferred_host.or(rotating).filter(|host| serving.contains(host));
         let host = preferred.unwrap_or_else(|| self.random.pick(&serving));
-        let late_ms = self.random.pick(&[0, 0, 0, LATE_MS_MAX]);
+        let late_ms = self.random.pick(&[0, 0, 0, HEARTBEAT_DELAY_MS_MAX]);
         let late_ms = if is_heartbeat { self.random.between(0, late_ms) } else { 0 };
         self.log(|_| format!("beater {client} asks node {host} in {late_ms} ms: {call:?}"));
         self.summary.heartbeats += 1;

@@ -13,7 +13,7 @@ pub struct Link {
     pub connection: u64,
     /// The incarnation of the node that accepted the connection.
     incarnation: u64,
-    /// Nothing arrives until this time.
+    /// The link drops all messages until this time.
     pub cut_until_ms: u64,
     /// Like `cut_until_ms`, but only for the core links that carry any of these slots.
     pub cut_slots: Option<(SlotRange, u64)>,

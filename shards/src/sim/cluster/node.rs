@@ -15,7 +15,7 @@ use crate::shard::{DrainLimits, Shard};
 use crate::sim::cluster::core_links::Connection;
 use crate::sim::net::{CoreMessage, Net, ShardAddr};
 use crate::sim::random::Random;
-use crate::sim::server::{Input, Server};
+use crate::sim::server::{Input, SimulatedCore};
 use crate::sim::world::EPOCH_MS;
 use crate::time::Now;
 use std::collections::{BTreeMap, VecDeque};
@@ -70,7 +70,7 @@ pub struct Node {
     began_ms: u64,
     pub ahead_ms: u64,
     pub map: CoreMap,
-    pub servers: Vec<Server>,
+    pub servers: Vec<SimulatedCore>,
     net: Net,
     pub peers: Peers,
     pub assessment: Assessment,
@@ -103,7 +103,7 @@ impl Node {
         peers.planted_bug = planted;
         let server = |core| {
             let shard = Shard::new(Core(core), map, settings.clone(), run.incarnation);
-            Server::new(Core(core), shard.with_revisions_above(revision))
+            SimulatedCore::new(Core(core), shard.with_revisions_above(revision))
         };
         Self {
             run,
@@ -183,7 +183,7 @@ impl Node {
         self.call(Requester::Redirect, Call::Reset { core, reset }, now_ms);
     }
 
-    /// Begins to drop the instances of the last run that are due.
+    /// Begins to purge the expired instances of the last run.
     pub fn expire_last_run(&mut self, now_ms: u64) {
         let (elapsed_ms, conditions) = (now_ms - self.serving_since_ms, self.peers.conditions());
         if let Some(scope) =

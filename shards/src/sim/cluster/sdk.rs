@@ -55,16 +55,16 @@ impl World {
     /// Runs a client's redo task, which registers its instances again.
     pub(super) fn redo(&mut self, client: usize) {
         self.send_requests(client);
-        let of = &self.clients[client];
-        if of.sdk == Sdk::Python && of.online.is_some() && self.random.percent(10) {
+        let state = &self.clients[client];
+        if state.sdk == Sdk::Python && state.online.is_some() && self.random.percent(10) {
             self.switch_later(client);
         }
     }
 
     /// The time until a client that has lost its connection opens another one, ms.
     pub(super) fn reconnect_delay_ms(&mut self, client: usize) -> u64 {
-        let of = &self.clients[client];
-        let longest_ms = if of.sdk == Sdk::Python { PYTHON_HEALTH_MS } else { 1_000 };
+        let state = &self.clients[client];
+        let longest_ms = if state.sdk == Sdk::Python { PYTHON_HEALTH_MS } else { 1_000 };
         self.random.between(1, longest_ms)
     }
 

@@ -458,7 +458,7 @@ impl World {
         let tick_ms = node.tick_ms(now_ms);
         node.peers.tick(tick_ms);
         if let Phase::Syncing { since_ms } = node.phase
-            && let Some(instances) = node.peers.take_over_status(tick_ms - since_ms)
+            && let Some(instances) = node.peers.initial_sync_status(tick_ms - since_ms)
         {
             if instances == InstanceSync::Complete && node.last_run.is_some() {
                 node.phase = Phase::Clearing;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::key::Core;
-use crate::message::call::MustExist;
+use crate::message::call::ExistenceCheck;
 use nacre_proto::text::Pairs;
 
 fn name(service: &str) -> Name {
@@ -109,7 +109,7 @@ fn stored_fields_are_limited_without_param_check() {
             name: name("s"),
             clusters: long.clone(),
             healthy_only: false,
-            needs: MustExist::Nothing,
+            needs: ExistenceCheck::Nothing,
             poller: None,
         },
         Call::Create {

@@ -8,7 +8,7 @@ use futures_lite::future::BoxedLocal;
 use futures_util::{StreamExt, stream};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::sleep;
-use nacre_shards::config::change::gate::{Gate, Step};
+use nacre_shards::config::change::gate::{RolloutGate, Step};
 use nacre_shards::config::change::limits::closed_bytes_max;
 use nacre_shards::config::change::table::StoredChange;
 use nacre_shards::config::change::{Actor, Change, Reason};
@@ -46,11 +46,11 @@ impl Api {
     }
 }
 
-async fn evaluate_rollout(api: &Api, change: &Change, gate: Option<Gate>) -> Gate {
+async fn evaluate_rollout(api: &Api, change: &Change, gate: Option<RolloutGate>) -> RolloutGate {
     let mut observed = survey::cluster_listeners(api, change).await;
     observed.healthy = survey::healthy_instances(api, change).await.ok();
     let now_ms = api.authenticator.now().tick_ms;
-    let mut gate = gate.unwrap_or_else(|| Gate::new(change, now_ms));
+    let mut gate = gate.unwrap_or_else(|| RolloutGate::new(change, now_ms));
     let Some((step, text)) = gate.decide(change, &observed, now_ms) else { return gate };
     let mut result = submit(api, change, step, text).await;
     // A quota or the memory budget would also reject the next attempt.

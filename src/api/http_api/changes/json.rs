@@ -107,7 +107,7 @@ pub fn detail_json(session: &ChangeSession<'_>, change: &Change) -> Value {
             "text": event.text,
         })
     };
-    let mut json = summary_json(session.tables, change, &session.actions(change));
+    let mut json = summary_json(session.tables, change, &session.permitted_actions(change));
     json["events"] = change.events.iter().map(event).collect();
     json
 }
@@ -140,8 +140,8 @@ pub fn clients_json(change: &Change, observed: &Observation) -> Value {
     });
     json!({
         "addresses": observed.candidates().count(),
-        "selected": observed.selected(change).count(),
-        "updated": observed.selected(change).filter(|it| it.updated == it.total).count(),
+        "selected": observed.selected_listeners(change).count(),
+        "updated": observed.selected_listeners(change).filter(|it| it.updated == it.total).count(),
         "rows": rows.collect::<Value>(),
         "unreachable": observed.unreachable,
     })

@@ -93,7 +93,7 @@ pub async fn healthy_instances(
                     && change
                         .plan
                         .as_ref()
-                        .is_some_and(|plan| plan.watches(key.group(), key.service()))
+                        .is_some_and(|plan| plan.watches_service(key.group(), key.service()))
             });
             let hosts = watched.flat_map(|(_, hosts)| hosts);
             for host in hosts.filter(|host| host.healthy() && host.enabled()) {

@@ -132,7 +132,7 @@ impl AddressScan {
     }
 
     pub async fn next(&mut self, api: &Api) -> Result<Option<Vec<AddressRow>>, CallError> {
-        if self.core >= api.core_query.map().cores {
+        if self.core >= api.core_query.core_map().cores {
             return Ok(None);
         }
         let query = Inspection::Addresses { address: self.address.clone(), at: self.cursor };
@@ -219,7 +219,7 @@ pub async fn publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>,
         from = next;
         let mut by_owner: HashMap<Core, Vec<ServiceKey>> = HashMap::new();
         for service in services {
-            by_owner.entry(api.core_query.map().owner(&service).0).or_default().push(service);
+            by_owner.entry(api.core_query.core_map().owner(&service).0).or_default().push(service);
         }
         for (core, services) in by_owner {
             let mut at = Some(Cursor::default());

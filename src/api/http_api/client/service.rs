@@ -9,13 +9,13 @@ use crate::http_api::{Api, Outcome, identity, memory, unexpected_reply};
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::key::{Core, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::call::{Call, MustExist, Name};
+use nacre_shards::message::call::{Call, ExistenceCheck, Name};
 use nacre_shards::message::inspection::clients::{
     Client, Cursor, PublisherRow, ServiceFilter, SubscriberRow,
 };
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::ErrorKind;
-use nacre_shards::validate::call::key_of;
+use nacre_shards::validate::call::validated_key;
 use nacre_transport::http1::{StatusCode, reply};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -41,12 +41,12 @@ impl<'a> AddressFilter<'a> {
 }
 
 pub(super) fn service_key(api: &Api, input: &Input<'_>) -> Result<ServiceKey, CallError> {
-    key_of(&input.name()?, api.info.config.param_check)
+    validated_key(&input.name()?, api.info.config.param_check)
 }
 
 pub async fn list_publishers(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let (key, filter) = (service_key(api, input)?, AddressFilter::from_input(input)?);
-    let core = api.core_query.map().owner(&key).0;
+    let core = api.core_query.core_map().owner(&key).0;
     let mut rows: Vec<PublisherRow> = Vec::new();
     let mut at = Some(Cursor::default());
     while let Some(cursor) = at {
@@ -262,7 +262,7 @@ pub async fn list_instance_statuses(api: &Api, input: &Input<'_>) -> Outcome {
         name,
         clusters: String::new(),
         healthy_only: false,
-        needs: MustExist::Service,
+        needs: ExistenceCheck::Service,
         poller: None,
     };
     let hosts =

@@ -14,7 +14,7 @@ use nacre_proto::text::Pairs;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::md5::Md5;
-use nacre_shards::durable::applies::Apply;
+use nacre_shards::durable::applies;
 use nacre_shards::durable::baseline::BaselinesUnsupported;
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::PUBLIC;
@@ -28,14 +28,14 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "struct Body")]
 struct BatchBody<T> {
     items: Vec<T>,
     apply: Option<ApplyLogEntry>,
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "struct LogEntry")]
 pub struct ApplyLogEntry {
     after: u64,
     group: String,
@@ -44,11 +44,16 @@ pub struct ApplyLogEntry {
 }
 
 impl ApplyLogEntry {
-    pub fn into_request(self) -> Result<Apply<String>, CallError> {
+    pub fn into_request(self) -> Result<applies::ApplyLogEntry<String>, CallError> {
         let digest = Md5::parse(&self.digest).ok_or_else(|| {
             CallError::invalid("invalid digest: expected 32 lower-case hexadecimal digits")
         })?;
-        Ok(Apply { number: self.after, group: self.group, digest, revision: self.revision })
+        Ok(applies::ApplyLogEntry {
+            number: self.after,
+            group: self.group,
+            digest,
+            revision: self.revision,
+        })
     }
 }
 
@@ -212,7 +217,7 @@ pub(super) async fn get_baselines(api: &Api, input: &Input<'_>) -> HandlerResult
     .await;
     let log = all.applies.get(&*input.text("source")).into_iter().flat_map(|log| log.iter());
     let applies = log.filter(|apply| apply.overlaps(group.unwrap_or_default())).map(|apply| {
-        let Apply { number, group, digest, revision } = apply;
+        let applies::ApplyLogEntry { number, group, digest, revision } = apply;
         json!({ "number": number, "group": group, "digest": digest.to_hex(), "revision": revision })
     });
     let (unsupported, applies) = (json!(unsupported), applies.collect::<Value>());

@@ -34,7 +34,7 @@ pub struct Permits {
     holders: Rc<RefCell<Vec<Tenant>>>,
     limit: PermitLimit,
     rejection: (&'static str, Counter),
-    metrics: metrics::Core,
+    metrics: metrics::CoreMetricsHandle,
 }
 
 #[derive(Debug)]
@@ -44,20 +44,24 @@ pub struct Permit {
 }
 
 impl Permits {
-    pub fn for_searches(metrics: metrics::Core) -> Self {
+    pub fn for_searches(metrics: metrics::CoreMetricsHandle) -> Self {
         Self::new(SEARCHES, (SEARCHES_FULL, Counter::LimitSearches), metrics)
     }
 
     /// Permits for files that are generated while they are sent.
-    pub fn for_exports(metrics: metrics::Core) -> Self {
+    pub fn for_exports(metrics: metrics::CoreMetricsHandle) -> Self {
         Self::new(EXPORTS, (EXPORTS_FULL, Counter::LimitExports), metrics)
     }
 
-    pub fn for_imports(metrics: metrics::Core) -> Self {
+    pub fn for_imports(metrics: metrics::CoreMetricsHandle) -> Self {
         Self::new(IMPORTS, (IMPORTS_FULL, Counter::LimitImports), metrics)
     }
 
-    fn new(limit: PermitLimit, full: (&'static str, Counter), metrics: metrics::Core) -> Self {
+    fn new(
+        limit: PermitLimit,
+        full: (&'static str, Counter),
+        metrics: metrics::CoreMetricsHandle,
+    ) -> Self {
         Self { holders: Rc::default(), limit, rejection: full, metrics }
     }
 

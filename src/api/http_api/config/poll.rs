@@ -102,7 +102,7 @@ async fn wait_for_changes(
     needs_quorum: bool,
 ) -> Result<Vec<ChangedConfig>, CallError> {
     let call = Call::Config(ConfigCall::Poll(poll));
-    let revoked = api.authenticator.revoked(user);
+    let revoked = api.authenticator.wait_until_revoked(user);
     let revoked = revoked.map(|denial| CallResult::Rejected(identity::denial_rejection(denial)));
     let pending = api.shard_client.call_cancellable(call, Call::Config(ConfigCall::CancelPoll));
     let mut changed = match future::or(pending, revoked).await {

@@ -35,8 +35,10 @@ pub async fn wait_for_change(api: &Api, input: &Input<'_>) -> Result<Value, Call
         None
     };
     let revoked = async {
-        let denial =
-            api.authenticator.revoked(input.claims.as_ref().map(|claims| &claims.user)).await;
+        let denial = api
+            .authenticator
+            .wait_until_revoked(input.claims.as_ref().map(|claims| &claims.user))
+            .await;
         Some(CallResult::Rejected(identity::denial_rejection(denial)))
     };
     match future::or(revoked, future::or(changed, unchanged)).await {

@@ -8,7 +8,7 @@ use crate::http_api::route::Version;
 use crate::http_api::{memory, response};
 use nacre_node::telemetry::members::MemberStatus;
 use nacre_proto::code::Code;
-use nacre_runtime::executor::{cooperate, for_each};
+use nacre_runtime::executor::{for_each, yield_if_slice_ended};
 use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::durable::naming::EditMode;
 use nacre_shards::key::{ConfigKey, Core};
@@ -113,7 +113,7 @@ pub async fn local_page(
 ) -> Result<Value, CallError> {
     let mut clients: Vec<Value> = Vec::new();
     for _ in 0..QUERIES_MAX {
-        if core >= api.core_query.map().cores {
+        if core >= api.core_query.core_map().cores {
             return Ok(json!({ "rows": clients, "next": null }));
         }
         if clients.len() >= size {
@@ -227,7 +227,7 @@ async fn encode_array<T>(
 ) -> Result<Value, CallError> {
     let mut all = Vec::new();
     for row in rows {
-        cooperate().await;
+        yield_if_slice_ended().await;
         all.push(encode(row));
         memory::check_list_memory(all.len())?;
     }
@@ -297,7 +297,7 @@ async fn listened_configs(
             return Err(unexpected_reply());
         };
         let to_json = |(key, client_md5): &(ConfigKey, Option<_>)| {
-            let entry = api.tables.for_most_clients(key.name());
+            let entry = api.tables.for_default_client(key.name());
             let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
             let name = key.name();
             json!({

@@ -10,7 +10,7 @@ use crate::http_api::client::find::connection_ids;
 use crate::http_api::input::Input;
 use nacre_shards::health::check::{ProbeOutcome, SkipReason};
 use nacre_shards::key::{ConnKey, ServiceKey};
-use nacre_shards::message::call::{Call, MustExist, Page};
+use nacre_shards::message::call::{Call, ExistenceCheck, Page};
 use nacre_shards::message::checked_call::InstanceAddr;
 use nacre_shards::message::inspection::health::HealthSource;
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
@@ -22,13 +22,13 @@ const PAGE_SIZE_MAX: i64 = 500;
 pub async fn get_health_page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let (clusters, name) = (input.text("clusterName"), input.name()?);
     let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
-    let key = nacre_shards::validate::call::key_of(&name, false)?;
+    let key = nacre_shards::validate::call::validated_key(&name, false)?;
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts, counts) = if input.flag("withInstances")? == Some(true) {
         let page = listing::instance_page(api, input, start, items).await?;
         (page.match_count, page.instances, Some(page.counts))
     } else {
-        let (needs, poller) = (MustExist::Service, None);
+        let (needs, poller) = (ExistenceCheck::Service, None);
         let call = Call::List { name, clusters, healthy_only: false, needs, poller };
         let (view, filter) = api.fetch_view(call).await?;
         let (count, hosts) = view.hosts_page(&filter, start, items);
@@ -99,7 +99,7 @@ pub async fn local_health(
 ) -> Result<Value, CallError> {
     let (namespace, group, name) = service;
     let service = ServiceKey::new(namespace, group, name)?;
-    let core = api.core_query.map().owner(&service).0;
+    let core = api.core_query.core_map().owner(&service).0;
     let to_address = |(ip, port, cluster): &InstanceKey| InstanceAddr {
         ip: ip.as_str().into(),
         port: *port,

@@ -126,7 +126,7 @@ impl BlockingQuery<'_> {
         if let Some(claims) = &request.claims
             && std::mem::replace(&mut self.epoch, epoch) != epoch
         {
-            api.authenticator.check_current(&claims.user).map_err(denial_rejection)?;
+            api.authenticator.check_not_revoked(&claims.user).map_err(denial_rejection)?;
             let may_read = |key| request.check_permission(Action::Read, key);
             self.services.iter().try_for_each(may_read).map_err(denial_rejection)?;
         }

@@ -6,7 +6,7 @@ use nacre_shards::key::{DEFAULT_GROUP, SLOTS, ServiceKey};
 use nacre_shards::message::call::{Address, Call, Name};
 use nacre_shards::naming::host::Host;
 use nacre_shards::naming::replicated::Entry;
-use nacre_shards::validate::call::key_of;
+use nacre_shards::validate::call::validated_key;
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 
@@ -78,7 +78,7 @@ pub fn consul_name(key: &ServiceKey) -> &str {
 
 /// Whether a service's name is valid in a query. Invalid names exist if validation is disabled.
 pub fn can_be_queried(key: &ServiceKey) -> bool {
-    key_of(&service_name(key), true).is_ok_and(|valid| valid == *key)
+    validated_key(&service_name(key), true).is_ok_and(|valid| valid == *key)
 }
 
 pub fn deregister_call(service: &ServiceKey, host: &Host) -> Call {

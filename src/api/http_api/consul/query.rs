@@ -13,7 +13,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use nacre_shards::auth::Action;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{Call, MustExist};
+use nacre_shards::message::call::{Call, ExistenceCheck};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::view::View;
 use std::collections::BTreeSet;
@@ -152,7 +152,8 @@ async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: Selectio
 }
 
 async fn current_view(api: &Api, key: &ServiceKey) -> Result<Arc<View>, CallError> {
-    let (name, clusters, needs) = (instance::service_name(key), String::new(), MustExist::Nothing);
+    let (name, clusters, needs) =
+        (instance::service_name(key), String::new(), ExistenceCheck::Nothing);
     let call = Call::List { name, clusters, healthy_only: false, needs, poller: None };
     Ok(api.fetch_view(call).await?.0)
 }

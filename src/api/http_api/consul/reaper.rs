@@ -106,7 +106,7 @@ async fn last_outcome(
     let address =
         InstanceAddr { ip: host.ip().into(), port: host.port(), cluster: host.cluster().into() };
     let query = Inspection::Health { service: service.clone(), addresses: vec![address], from: 0 };
-    let owner = api.core_query.map().owner(service).0;
+    let owner = api.core_query.core_map().owner(service).0;
     let InspectionReply::Health { found, .. } = api.core_query.inspect(owner, query).await? else {
         return None;
     };

@@ -38,7 +38,7 @@ pub enum RegistrationError {
 
 /// Consul's `AgentServiceRegistration`. Other fields are ignored.
 #[derive(Deserialize, Default)]
-#[serde(default, rename_all = "PascalCase")]
+#[serde(default, rename_all = "PascalCase", expecting = "struct Body")]
 struct RegistrationBody {
     #[serde(rename = "ID")]
     id: String,

@@ -8,14 +8,14 @@ use http::request::Parts;
 use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
 use nacre_auth::{Credentials, Scope};
-use nacre_node::audit::{self, Source};
+use nacre_node::audit::{self, RequestSource};
 use nacre_node::telemetry::health::State;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
 use nacre_shards::message::call::Name;
 use nacre_shards::message::result::CallError;
-use nacre_shards::validate::call::key_of;
+use nacre_shards::validate::call::validated_key;
 use nacre_transport::http1::form::{self, Form};
 use nacre_transport::http1::header::{self, HeaderName};
 use nacre_transport::http1::{ConnectionInfo, pause};
@@ -53,7 +53,7 @@ impl<'a> Request<'a> {
         let source = source(peer, head, &api.info.trusted_proxies);
         let audit = (route.verb == Verb::Put && audit::is_enabled()).then(|| {
             let claimed = header_str(head, X_FORWARDED_FOR).or_else(|| header_str(head, X_REAL_IP));
-            let source = Source {
+            let source = RequestSource {
                 api: "consul",
                 route: format!("PUT {}", route.path),
                 peer: peer.to_string(),
@@ -115,7 +115,7 @@ impl<'a> Request<'a> {
     /// Builds a service key. Consul's datacenter (`dc`) selects the namespace.
     fn key_in(&self, group: &str, service: &str) -> Result<ServiceKey, CallError> {
         let namespace = self.get("dc").unwrap_or_default().to_owned();
-        key_of(&Name { namespace, group: group.into(), service: service.into() }, true)
+        validated_key(&Name { namespace, group: group.into(), service: service.into() }, true)
     }
 
     /// Waits before another attempt. Returns false if the retry window has ended.

@@ -3,7 +3,7 @@
 use super::{ParamLocation, ParamType, Parameter, RouteInput, route_input};
 use crate::http_api::operation::{Format, Handler};
 use crate::http_api::permissions::is_public;
-use crate::http_api::route::{Action, Label, Route, Scope, Verb, Version, WILDCARD};
+use crate::http_api::route::{Action, CompatibilityLabel, Route, Scope, Verb, Version, WILDCARD};
 use nacre_transport::http1::Method;
 use serde_json::{Map, Value, json};
 
@@ -115,13 +115,13 @@ pub(super) fn scope_name(scope: Scope) -> &'static str {
     }
 }
 
-pub(super) fn switch_name(label: Label) -> Option<&'static str> {
+pub(super) fn switch_name(label: CompatibilityLabel) -> Option<&'static str> {
     match label {
-        Label::Open => Some("client"),
-        Label::Admin => Some("admin"),
-        Label::Console => Some("console"),
-        Label::Inner => Some("inner"),
-        Label::None => None,
+        CompatibilityLabel::Open => Some("client"),
+        CompatibilityLabel::Admin => Some("admin"),
+        CompatibilityLabel::Console => Some("console"),
+        CompatibilityLabel::Inner => Some("inner"),
+        CompatibilityLabel::None => None,
     }
 }
 
@@ -177,7 +177,7 @@ fn request_body_json(input: &RouteInput, method: &Method) -> Option<Value> {
 fn responses_json(row: &Route) -> Value {
     let result = content(Format::Envelope);
     match (row.operation.handler, row.label) {
-        (_, Label::Inner) => {
+        (_, CompatibilityLabel::Inner) => {
             return json!({ "410": { "description": "For nodes of older versions only", "content": {
                 "application/json": { "schema": { "$ref": "#/components/schemas/Error" } } } } });
         }

@@ -2,7 +2,7 @@
 
 use super::document::{scope_name, switch_name};
 use crate::http_api::operation::Handler;
-use crate::http_api::route::{Action, Label, Route};
+use crate::http_api::route::{Action, CompatibilityLabel, Route};
 use crate::http_api::table::ROWS;
 use std::fmt::Write;
 use std::path::Path;
@@ -29,7 +29,7 @@ Generated from the route table (`table.rs`) by
 ";
 
 fn render_row(row: &Route) -> String {
-    let methods = row.verb.allowed().replace("GET, HEAD", "GET");
+    let methods = row.verb.allowed_methods().replace("GET, HEAD", "GET");
     let access = row.access.map_or_else(
         || "-".to_owned(),
         |(action, scope)| {
@@ -38,7 +38,7 @@ fn render_row(row: &Route) -> String {
         },
     );
     let support = match (row.operation.handler, row.label) {
-        (_, Label::Inner) => "410: used only by nodes of older versions".to_owned(),
+        (_, CompatibilityLabel::Inner) => "410: used only by nodes of older versions".to_owned(),
         (Handler::Unsupported(reason), _) => format!("501: {reason}"),
         _ => "yes".to_owned(),
     };
@@ -48,7 +48,7 @@ fn render_row(row: &Route) -> String {
 
 fn render_page() -> String {
     let mut rows: Vec<&Route> = ROWS.iter().collect();
-    rows.sort_by_key(|row| (row.path, row.verb.allowed()));
+    rows.sort_by_key(|row| (row.path, row.verb.allowed_methods()));
     let mut page = HEAD.to_owned();
     for row in rows {
         let _ = writeln!(page, "{}", render_row(row));

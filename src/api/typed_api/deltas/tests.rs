@@ -2,7 +2,7 @@ use super::*;
 use crate::typed_api::ListCache;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::naming::host::{Host, IdGenerator};
-use nacre_shards::naming::view::{Frame, ServiceMetadata};
+use nacre_shards::naming::view::{ServiceMetadata, ViewParams};
 use nacre_shards::time::Now;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
@@ -17,7 +17,7 @@ fn view(revision: u64, instances: &[NacosInstance], protect_threshold: Option<f3
     let hosts: Vec<_> = instances.iter().map(host).collect();
     let metadata = protect_threshold.map(|protect_threshold| ServiceMetadata { protect_threshold });
     let hasher = &RandomState::with_seed(7);
-    let frame = Frame { service, revision, cache_ms: 1, metadata, hasher };
+    let frame = ViewParams { service, revision, cache_ms: 1, metadata, hasher };
     Arc::new(View::build(&frame, hosts.iter()))
 }
 

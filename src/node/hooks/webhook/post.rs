@@ -76,7 +76,7 @@ pub(super) struct Client {
 
 impl Client {
     pub fn new(address: &Address) -> Self {
-        let agent = http::single_use(address.trust.as_ref(), IO_TIMEOUT, EXCHANGE_TIMEOUT);
+        let agent = http::single_use_agent(address.trust.as_ref(), IO_TIMEOUT, EXCHANGE_TIMEOUT);
         Self { agent, address: address.clone() }
     }
 

@@ -1,13 +1,13 @@
 use super::*;
 use nacre_transport::grpc::message::Prefix;
-use nacre_transport::http2::frame::{self, Kind};
+use nacre_transport::http2::frame::{self, FrameKind};
 use nacre_transport::http2::hpack::{encode, integer};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener};
 
 const STREAM: u32 = 1;
 
-fn encode_frame(kind: Kind, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+fn encode_frame(kind: FrameKind, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let mut out = frame::encode_header(payload.len(), kind, flags, stream).to_vec();
     out.extend_from_slice(payload);
     out
@@ -16,13 +16,13 @@ fn encode_frame(kind: Kind, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 fn header_block(fields: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     for (name, value) in fields {
-        encode::indexed_literal(&mut block, name.as_bytes(), value.as_bytes());
+        encode::write_indexed_literal(&mut block, name.as_bytes(), value.as_bytes());
     }
     block
 }
 
 fn headers_frame(fields: &[(&str, &str)], more: u8) -> Vec<u8> {
-    encode_frame(Kind::Headers, frame::END_HEADERS | more, STREAM, &header_block(fields))
+    encode_frame(FrameKind::Headers, frame::END_HEADERS | more, STREAM, &header_block(fields))
 }
 
 fn data_frame(status: ServingStatus) -> Vec<u8> {
@@ -32,10 +32,10 @@ fn data_frame(status: ServingStatus) -> Vec<u8> {
 
 fn health_response(status: ServingStatus) -> Vec<u8> {
     [
-        encode_frame(Kind::Settings, 0, 0, &[0, 4, 0, 1, 0, 0]),
-        encode_frame(Kind::WindowUpdate, 0, 0, &[0, 1, 0, 0]),
+        encode_frame(FrameKind::Settings, 0, 0, &[0, 4, 0, 1, 0, 0]),
+        encode_frame(FrameKind::WindowUpdate, 0, 0, &[0, 1, 0, 0]),
         headers_frame(&[(":status", "200"), ("content-type", "application/grpc")], 0),
-        encode_frame(Kind::Data, 0, STREAM, &data_frame(status)),
+        encode_frame(FrameKind::Data, 0, STREAM, &data_frame(status)),
         headers_frame(&[("grpc-status", "0")], frame::END_STREAM),
     ]
     .concat()
@@ -79,7 +79,7 @@ fn responses_map_to_outcomes() {
         (error_response("200", "14"), ProbeOutcome::BadStatus),
         (error_response("200", "0"), ProbeOutcome::Failed),
         (only("503"), ProbeOutcome::Failed),
-        (encode_frame(Kind::RstStream, 0, STREAM, &[0, 0, 0, 7]), ProbeOutcome::Failed),
+        (encode_frame(FrameKind::RstStream, 0, STREAM, &[0, 0, 0, 7]), ProbeOutcome::Failed),
         (b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), ProbeOutcome::Failed),
         (b"\x15\x03\x01\x00\x02\x02\x50xx".to_vec(), ProbeOutcome::Failed),
     ] {
@@ -102,8 +102,8 @@ fn split_padded_and_hpack_indexed_headers_are_decoded() {
     let padded = [&[3][..], &[0, 0, 0, 0, 16], start, &[0; 3]].concat();
     let flags = frame::PADDED | frame::PRIORITY_FLAG | frame::END_STREAM;
     let bytes = [
-        encode_frame(Kind::Headers, flags, STREAM, &padded),
-        encode_frame(Kind::Continuation, frame::END_HEADERS, STREAM, end),
+        encode_frame(FrameKind::Headers, flags, STREAM, &padded),
+        encode_frame(FrameKind::Continuation, frame::END_HEADERS, STREAM, end),
     ];
     assert_eq!(outcome_for_response(&bytes.concat()), ProbeOutcome::Unimplemented);
     // The trailers refer to an HPACK entry that the headers added.
@@ -111,21 +111,21 @@ fn split_padded_and_hpack_indexed_headers_are_decoded() {
     integer::write(&mut trailers, 62, 7, 0x80);
     let bytes = [
         headers_frame(&[(":status", "200"), ("grpc-status", "12")], 0),
-        encode_frame(Kind::Headers, frame::END_HEADERS | frame::END_STREAM, STREAM, &trailers),
+        encode_frame(FrameKind::Headers, frame::END_HEADERS | frame::END_STREAM, STREAM, &trailers),
     ];
     assert_eq!(outcome_for_response(&bytes.concat()), ProbeOutcome::Unimplemented);
 }
 
 #[test]
 fn endless_or_malformed_response_fails() {
-    let ping = encode_frame(Kind::Ping, 0, 0, b"12345678");
+    let ping = encode_frame(FrameKind::Ping, 0, 0, b"12345678");
     let endless = ping.repeat(2 * GRPC_RESPONSE_BYTES_MAX / ping.len() + 1);
     for bytes in [
         endless,
-        encode_frame(Kind::Continuation, 0, STREAM, &[]),
-        encode_frame(Kind::Data, frame::PADDED, STREAM, &[9, 1]),
-        encode_frame(Kind::Headers, frame::END_HEADERS, STREAM, &[0x80]),
-        encode_frame(Kind::Headers, frame::PRIORITY_FLAG, STREAM, &[0]),
+        encode_frame(FrameKind::Continuation, 0, STREAM, &[]),
+        encode_frame(FrameKind::Data, frame::PADDED, STREAM, &[9, 1]),
+        encode_frame(FrameKind::Headers, frame::END_HEADERS, STREAM, &[0x80]),
+        encode_frame(FrameKind::Headers, frame::PRIORITY_FLAG, STREAM, &[0]),
     ] {
         assert_eq!(outcome_for_response(&bytes), ProbeOutcome::Failed);
     }

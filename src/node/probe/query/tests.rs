@@ -16,7 +16,7 @@ const SHA2_PROOF: [u8; 32] = [
     0x38, 0x06, 0x4a, 0x16, 0xf1, 0xd0, 0x92, 0x36, 0x83, 0xab, 0x88, 0x67, 0x63, 0x15, 0x2d, 0x75,
 ];
 
-fn query(command: &str) -> Arc<Query> {
+fn query(command: &str) -> Arc<MysqlProbe> {
     let Ok(Probe::Query(query)) = Probe::query("me", "secret", command) else { panic!() };
     query
 }
@@ -66,7 +66,7 @@ fn result_set(rows: &[[&str; 2]]) -> Vec<u8> {
 
 /// Feeds the server's packets in order. Returns the outcome and everything the client sent.
 fn run_session(
-    query: &Query,
+    query: &MysqlProbe,
     parts: &[Vec<u8>],
     chunk_size: usize,
 ) -> (Option<ProbeOutcome>, Vec<u8>) {
@@ -101,7 +101,7 @@ fn outcome_is_independent_of_chunking() {
     let error = |number| packet(number, b"\xff\x15\x04#28000Access denied");
     let logged_in = || vec![greeting(CAPABILITIES, "mysql_native_password"), ok_packet(2)];
     let with_response = |response: Vec<u8>| [logged_in(), vec![response]].concat();
-    let is_read_only = Query::IS_READ_ONLY;
+    let is_read_only = MysqlProbe::IS_READ_ONLY;
     let cases = [
         ("select 1", with_response(result_set(&[["1", "x"]])), Some(ProbeOutcome::Passed)),
         ("select 1 where false", with_response(result_set(&[])), Some(ProbeOutcome::Passed)),
@@ -197,6 +197,6 @@ proptest::proptest! {
         let prefix = [greeting(CAPABILITIES, "caching_sha2_password"), ok_packet(2), result_set(&[])];
         let mut parts = prefix[..stage].to_vec();
         parts.extend(payloads.iter().map(|payload| packet(0, payload)));
-        let _ = run_session(&query(Query::IS_READ_ONLY), &parts, 5);
+        let _ = run_session(&query(MysqlProbe::IS_READ_ONLY), &parts, 5);
     }
 }

@@ -4,7 +4,7 @@ use ahash::AHashMap;
 use nacre_shards::durable::locks::change::LockOutcome;
 use nacre_shards::durable::locks::claim::Session;
 use nacre_shards::message::waiter::Waiter;
-use nacre_storage::raft::runtime::{OnceReceiver, OnceSender, once};
+use nacre_storage::raft::runtime::{LocalOneshotReceiver, LocalOneshotSender, oneshot_channel};
 use std::hash::{BuildHasher, RandomState};
 
 /// The lock sessions of this node, bounded by its connections and pending calls. Connection
@@ -15,7 +15,7 @@ pub struct LockSessions {
     /// The reply address to which each connection's lock notifications are sent.
     connections: AHashMap<Session, Waiter>,
     calls: AHashMap<Waiter, Session>,
-    grants: AHashMap<Session, OnceSender<LockOutcome>>,
+    grants: AHashMap<Session, LocalOneshotSender<LockOutcome>>,
 }
 
 impl Default for LockSessions {
@@ -49,10 +49,10 @@ impl LockSessions {
 
     /// Registers a call, and returns its session and a receiver for the grant. The receiver fails
     /// when the call is removed.
-    pub fn add_call(&mut self, waiter: Waiter) -> (Session, OnceReceiver<LockOutcome>) {
+    pub fn add_call(&mut self, waiter: Waiter) -> (Session, LocalOneshotReceiver<LockOutcome>) {
         self.calls_started += 1;
         let session = Session { process: self.process, id: self.calls_started << 1 | 1 };
-        let (sender, receiver) = once();
+        let (sender, receiver) = oneshot_channel();
         self.calls.insert(waiter, session);
         self.grants.insert(session, sender);
         (session, receiver)

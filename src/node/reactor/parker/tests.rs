@@ -1,7 +1,7 @@
 //! Sleeping and waking of a core, on a real executor with a real engine.
 
 use super::*;
-use nacre_runtime::channels::{ChannelSizes, MeshMessage, Port, ports};
+use nacre_runtime::channels::{ChannelSizes, MeshMessage, Port, create_ports};
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::engine::{CloseCause, Config, Handler, Sends, Socket, event_fd};
 use nacre_runtime::executor::Pollable;
@@ -105,7 +105,7 @@ fn messages_wake_a_sleeping_core() {
     const MESSAGES: u64 = 5_000;
     let core_wakers = [core_waker(), core_waker()];
     let sizes = ChannelSizes { requests_max: 4, replies_max: 4 };
-    let mut both = ports::<(), u64>(&core_wakers, sizes);
+    let mut both = create_ports::<(), u64>(&core_wakers, sizes);
     let (second, mut first) = (both.pop().unwrap(), both.pop().unwrap());
     first.send_reply(Core(1), 1).unwrap();
     let play = |mut port: Port<(), u64>, to: Core| {

@@ -1,11 +1,11 @@
 use super::*;
 use nacre_runtime::engine::event_fd;
-use nacre_storage::raft::{Directory, Disk, Settings};
+use nacre_storage::raft::{Directory, Settings, StorageThreads};
 use std::path::Path;
 
 async fn open_replica(dir: &Path) -> (Rc<ReplicaHandle>, Group<Replica>) {
     let replica = ReplicaHandle::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
-    let disk = Disk::start(Arc::new(Directory::new(dir).unwrap())).unwrap();
+    let disk = StorageThreads::start(Arc::new(Directory::new(dir).unwrap())).unwrap();
     let settings = Settings { reserve_bytes: 0, ..Settings::default() };
     let group = replica.open_group(disk, settings).await.unwrap();
     replica.set_group(group.clone());
@@ -27,7 +27,10 @@ fn single_member_raises_the_cluster_version_on_demand() {
         assert!(matches!(replica.put(gated).await, Ok(Decision::Done { .. })));
         assert_eq!(replica.cluster_version(), 2);
         let unknown = replica.put(Bytes::from_static(b"\x01\x7f")).await;
-        assert!(matches!(unknown, Ok(Decision::Rejected(_))) && group.unsupported().is_none());
+        assert!(
+            matches!(unknown, Ok(Decision::Rejected(_)))
+                && group.unsupported_data_error().is_none()
+        );
         group.stop().await;
         let (replica, group) = open_replica(&dir).await;
         assert_eq!(replica.cluster_version(), 2);

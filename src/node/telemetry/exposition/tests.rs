@@ -43,9 +43,9 @@ fn sample_metrics() -> Arc<Metrics> {
     core.gauge(Gauge::Services, 2);
     core.gauge(Gauge::ConnectionsNaming, 3);
     core.gauge(Gauge::ConnectionsUnset, 1);
-    core.request(Kind::Instance, 0, 40);
-    core.request(Kind::Instance, 0, 3);
-    core.request(Kind::Instance, 503, 1_000);
+    core.record_request(Kind::Instance, 0, 40);
+    core.record_request(Kind::Instance, 0, 3);
+    core.record_request(Kind::Instance, 503, 1_000);
     core.record_http(0, "GET", 404, 2_000);
     core.add(Counter::StoreFsyncMicroseconds, 1_500);
     core.gauge(Gauge::HttpConnections, 3);

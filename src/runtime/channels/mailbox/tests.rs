@@ -9,7 +9,7 @@ const SIZES: ChannelSizes = ChannelSizes { requests_max: 4, replies_max: 6 };
 fn create_mesh(cores: usize, sizes: ChannelSizes) -> Vec<Port<u32, u64>> {
     let core_wakers: Vec<_> =
         (0..cores).map(|_| Arc::new(CoreWaker::new(event_fd().unwrap()))).collect();
-    ports(&core_wakers, sizes)
+    create_ports(&core_wakers, sizes)
 }
 
 fn drain_messages(port: &mut Port<u32, u64>, budget: usize) -> Vec<(u16, MeshMessage<u32, u64>)> {

@@ -151,7 +151,7 @@ fn ipv4_and_ipv6_share_a_port(kind: Kind) {
     let (stream, socket) = bed.connect_pair();
     assert_eq!(bed.log(socket).peer, Some(stream.local_addr().unwrap()));
     // A second process of the same user must not be able to share the port.
-    let error = check_free(v4).unwrap_err().to_string();
+    let error = check_address_unused(v4).unwrap_err().to_string();
     assert!(error.contains("another process"), "{error}");
 }
 

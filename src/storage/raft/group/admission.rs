@@ -188,7 +188,7 @@ impl<M: Machine> Inner<M> {
 
     /// Promotes a learner once it has stored every entry committed before its request.
     async fn promote(&self, raft: &OpenRaft<M>, node: u64, replaced: BTreeSet<u64>) -> Outcome {
-        let committed = self.applied.last().index();
+        let committed = self.applied.last_applied().index();
         let has_data = |node: u64| Self::matched_index(raft, node) >= committed;
         if !wait_until(self.settings.timing.quorum_timeout(), || has_data(node)).await {
             return Err("the leader is still replicating to this node, or cannot reach it".into());
@@ -288,7 +288,7 @@ impl<M: Machine> Inner<M> {
         // openraft rejects membership changes until a quorum has acknowledged a new leader, so wait
         // for that. After a timeout, the change below fails.
         let term = raft.metrics().borrow_watched().current_term;
-        let is_established = || self.applied.last().is_some_and(|id| term_of(&id) >= term);
+        let is_established = || self.applied.last_applied().is_some_and(|id| term_of(&id) >= term);
         wait_until(self.settings.timing.quorum_timeout(), is_established).await;
         let changed = with_timeout(RPC_TIMEOUT, raft.change_membership(change, false)).await;
         self.admission.is_changing.set(false);

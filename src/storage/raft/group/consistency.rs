@@ -14,14 +14,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The members according to the newest membership in the log, committed or not.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Roster {
+pub struct MemberList {
     /// Addresses of the voters and learners other than this node.
     pub peers: BTreeMap<u64, String>,
     /// The sets of voters: two during a joint consensus, else one.
     pub voters: Vec<BTreeSet<u64>>,
 }
 
-impl Roster {
+impl MemberList {
     pub fn is_quorum(&self, members: &BTreeSet<u64>) -> bool {
         let has_majority =
             |voters: &BTreeSet<u64>| voters.intersection(members).count() * 2 > voters.len();
@@ -31,23 +31,23 @@ impl Roster {
 
 impl<M: Machine> Group<M> {
     /// The error, if this node has stopped applying the log because it needs a newer binary.
-    pub fn unsupported(&self) -> Option<StoreError> {
+    pub fn unsupported_data_error(&self) -> Option<StoreError> {
         self.0.store.first_error().filter(|error| matches!(error, StoreError::Unsupported(_)))
     }
 
     /// Like [`Group::with`], but `None` while a snapshot is being loaded into the machine.
-    pub fn try_with<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
-        self.0.applied.try_with(read)
+    pub fn try_with_machine<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
+        self.0.applied.try_with_machine(read)
     }
 
     /// Returns the current members; empty while the Raft instance is not running.
-    pub fn roster(&self) -> Roster {
-        let Some(raft) = &*self.0.raft.borrow() else { return Roster::default() };
+    pub fn roster(&self) -> MemberList {
+        let Some(raft) = &*self.0.raft.borrow() else { return MemberList::default() };
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
         let peers = membership.nodes().filter(|(id, _)| **id != self.0.identity.node);
-        Roster {
+        MemberList {
             peers: peers.map(|(id, node)| (*id, node.addr.clone())).collect(),
             voters: membership.get_joint_config().clone(),
         }

@@ -25,7 +25,7 @@ impl<M: Machine> Inner<M> {
             .2
             .is_none_or(|own| own.leader_id.term <= vote.leader_id.term);
         let mut ids = id.into_iter().chain(entries.iter().map(|entry| entry.log_id));
-        let applied = self.applied.last();
+        let applied = self.applied.last_applied();
         if is_current && applied.is_some_and(|applied| ids.any(|id| contradicts(&id, &applied))) {
             self.is_forked.set(true);
         }

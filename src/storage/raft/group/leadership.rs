@@ -153,7 +153,7 @@ impl<M: Machine> Inner<M> {
         self.leadership.is_paused.set(true);
         let last = || self.log.bounds_and_vote().0.index();
         let has_log = || Self::matched_index(raft, target) >= last();
-        wait_until(election, || has_log() && self.applied.last().index() >= last()).await;
+        wait_until(election, || has_log() && self.applied.last_applied().index() >= last()).await;
         if to.is_some() && !has_log() {
             return Err(TransferError::Lagging);
         }

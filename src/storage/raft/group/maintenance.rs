@@ -126,7 +126,7 @@ impl<M: Machine> Inner<M> {
             self.applied.set_checkpointed(head.applied);
             Ok(opened)
         });
-        self.log.reload(opened.await?, self.applied.last())?;
+        self.log.reload(opened.await?, self.applied.last_applied())?;
         self.start_raft().await
     }
 

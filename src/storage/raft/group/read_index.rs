@@ -14,7 +14,7 @@ use openraft::ReadPolicy;
 impl<M: Machine> Group<M> {
     /// Waits until readers on this node see every write that was committed before the call. False
     /// if that cannot be confirmed within [`READ_INDEX_TIMEOUT`].
-    pub async fn linearize(&self) -> bool {
+    pub async fn wait_for_read_index(&self) -> bool {
         let linearized = async {
             loop {
                 match self.0.read_index().await {

@@ -91,14 +91,14 @@ impl<M: Machine> Inner<M> {
             membership_index: None,
             members: Vec::new(),
             last_log: last.index(),
-            applied: self.applied.last().index(),
+            applied: self.applied.last_applied().index(),
             checkpointed: self.applied.checkpointed().index(),
             purged: purged.index(),
             counters: self.store.shared.counters.read(),
         };
         if let Some(raft) = &*self.raft.borrow() {
             status.leader = self.leader(raft).map(|(leader, _)| leader);
-            let applied_term = self.applied.last().as_ref().map(term_of);
+            let applied_term = self.applied.last_applied().as_ref().map(term_of);
             status.is_current = status.leader.is_some() && applied_term == Some(status.term);
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();

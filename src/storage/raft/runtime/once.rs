@@ -20,10 +20,10 @@ struct Slot<T> {
 }
 
 #[derive(Debug)]
-pub struct OnceSender<T>(Rc<RefCell<Slot<T>>>);
+pub struct LocalOneshotSender<T>(Rc<RefCell<Slot<T>>>);
 
 #[derive(Debug)]
-pub struct OnceReceiver<T>(Rc<RefCell<Slot<T>>>);
+pub struct LocalOneshotReceiver<T>(Rc<RefCell<Slot<T>>>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SenderDropped;
@@ -36,23 +36,23 @@ impl fmt::Display for SenderDropped {
 
 impl std::error::Error for SenderDropped {}
 
-pub fn once<T>() -> (OnceSender<T>, OnceReceiver<T>) {
+pub fn oneshot_channel<T>() -> (LocalOneshotSender<T>, LocalOneshotReceiver<T>) {
     let slot = Slot { value: None, receiver: None, sender_dropped: false, receiver_dropped: false };
     let slot = Rc::new(RefCell::new(slot));
-    (OnceSender(slot.clone()), OnceReceiver(slot))
+    (LocalOneshotSender(slot.clone()), LocalOneshotReceiver(slot))
 }
 
 impl Oneshot for LocalOneshot {
-    type Sender<T> = OnceSender<T>;
-    type Receiver<T> = OnceReceiver<T>;
+    type Sender<T> = LocalOneshotSender<T>;
+    type Receiver<T> = LocalOneshotReceiver<T>;
     type ReceiverError = SenderDropped;
 
     fn channel<T>() -> (Self::Sender<T>, Self::Receiver<T>) {
-        once()
+        oneshot_channel()
     }
 }
 
-impl<T> OnceSender<T> {
+impl<T> LocalOneshotSender<T> {
     pub fn put(self, value: T) -> Result<(), T> {
         let mut slot = self.0.borrow_mut();
         if slot.receiver_dropped {
@@ -64,13 +64,13 @@ impl<T> OnceSender<T> {
     }
 }
 
-impl<T> OneshotSender<T> for OnceSender<T> {
+impl<T> OneshotSender<T> for LocalOneshotSender<T> {
     fn send(self, value: T) -> Result<(), T> {
         self.put(value)
     }
 }
 
-impl<T> Drop for OnceSender<T> {
+impl<T> Drop for LocalOneshotSender<T> {
     fn drop(&mut self) {
         let mut slot = self.0.borrow_mut();
         slot.sender_dropped = true;
@@ -82,7 +82,7 @@ impl<T> Drop for OnceSender<T> {
     }
 }
 
-impl<T> Future for OnceReceiver<T> {
+impl<T> Future for LocalOneshotReceiver<T> {
     type Output = Result<T, SenderDropped>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
@@ -98,7 +98,7 @@ impl<T> Future for OnceReceiver<T> {
     }
 }
 
-impl<T> Drop for OnceReceiver<T> {
+impl<T> Drop for LocalOneshotReceiver<T> {
     fn drop(&mut self) {
         self.0.borrow_mut().receiver_dropped = true;
     }

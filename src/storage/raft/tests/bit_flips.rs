@@ -2,7 +2,7 @@
 //! data, and a restarted node must never serve wrong data.
 
 use super::*;
-use crate::raft::check::{CheckDepth, file_report};
+use crate::raft::check::{CheckDepth, check_files};
 use crate::raft::files::sim::SeededRng;
 
 /// Number of bits to flip. `NACRE_FLIPS` overrides it.
@@ -37,10 +37,10 @@ fn stopped_node_files() -> SimFiles {
 #[test]
 fn verify_detects_bit_flips_that_affect_data() {
     let disk = stopped_node_files();
-    let intact = file_report(&disk, CheckDepth::Thorough).unwrap();
+    let intact = check_files(&disk, CheckDepth::Thorough).unwrap();
     assert_eq!(intact.findings, []);
     assert_eq!(
-        file_report(&disk, CheckDepth::Thorough).unwrap().digest,
+        check_files(&disk, CheckDepth::Thorough).unwrap().digest,
         intact.digest,
         "looking changes nothing"
     );
@@ -61,7 +61,7 @@ fn verify_detects_bit_flips_that_affect_data() {
         let mask = 1 << seed.below(8);
         disk.flip_bits(name, at, mask);
         // A panic on invalid contents counts as a finding.
-        let after = mute_panics(|| file_report(&disk, CheckDepth::Thorough)).unwrap();
+        let after = mute_panics(|| check_files(&disk, CheckDepth::Thorough)).unwrap();
         seen += usize::from(!after.findings.is_empty());
         if after.findings.is_empty() && after.digest != intact.digest {
             missed.push(format!("{name} byte {at} mask {mask:#x}"));
@@ -75,7 +75,7 @@ fn verify_detects_bit_flips_that_affect_data() {
 #[test]
 fn startup_after_bit_flip_fails_or_serves_intact_data() {
     let disk = stopped_node_files();
-    let values = |group: &Group<TestMachine>| group.with(|toy| toy.values.clone());
+    let values = |group: &Group<TestMachine>| group.with_machine(|toy| toy.values.clone());
     let intact = block_on(async {
         let group = open(&disk).await.unwrap();
         let intact = values(&group);
@@ -113,14 +113,14 @@ fn startup_after_bit_flip_fails_or_serves_intact_data() {
 #[test]
 fn file_report_describes_contents_and_missing_files() {
     let files = stopped_node_files();
-    let report = file_report(&files, CheckDepth::Quick).unwrap();
+    let report = check_files(&files, CheckDepth::Quick).unwrap();
     let (log, state) = (report.log.unwrap(), report.state.unwrap());
     assert!(log.purged.is_some() && log.entries > 90 && log.commands == log.entries);
     assert_eq!(state.head.applied.map(|id| id.index()), log.last.map(|id| id.index()));
     assert_eq!(log.identity, state.identity);
     files.delete_file("state.redb");
-    let report = file_report(&files, CheckDepth::Thorough).unwrap();
+    let report = check_files(&files, CheckDepth::Thorough).unwrap();
     assert!(report.findings[0].what.contains("missing"), "{:?}", report.findings);
     files.delete_file("log.wal");
-    assert!(file_report(&files, CheckDepth::Thorough).is_err());
+    assert!(check_files(&files, CheckDepth::Thorough).is_err());
 }

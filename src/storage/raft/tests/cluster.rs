@@ -148,16 +148,16 @@ fn large_write_to_lost_leader_does_not_delay_others() {
         let leader = (0..members.count()).find(|at| group(*at).status().role == Role::Leader);
         let leader = leader.expect("a leader");
         let follower = group((leader + 1) % members.count());
-        follower.put(write(1)).await.unwrap();
+        follower.propose_and_wait(write(1)).await.unwrap();
         // The connections stay open, as they do when the leader's process hangs.
         members.network().stall(leader, FAULT_PERIOD);
         let start = now();
         let large = [&write(2)[..], &vec![0; 11 << 20]].concat();
-        let result = follower.put(large.into()).await;
+        let result = follower.propose_and_wait(large.into()).await;
         assert!(matches!(result, Err(ProposeError::Interrupted(_))), "{result:?}");
-        follower.put(write(3)).await.unwrap();
+        follower.propose_and_wait(write(3)).await.unwrap();
         assert!(now() - start < Duration::from_secs(10), "{:?}", now() - start);
-        assert_eq!(follower.with(|it| it.state[&0].clone()), [1, 3], "it is not repeated");
+        assert_eq!(follower.with_machine(|it| it.state[&0].clone()), [1, 3], "it is not repeated");
         members.network().heal();
         sleep(Duration::from_secs(1)).await;
         members.stop_all().await;

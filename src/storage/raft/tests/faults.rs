@@ -153,7 +153,7 @@ fn full_disk_is_read_only_until_space_is_freed() {
         for key in 0..acknowledged {
             assert!(get(&group, &format!("key{key}")).is_some());
         }
-        group.with(|toy| assert_eq!(toy.loaded, 1, "the state in memory was never lost"));
+        group.with_machine(|toy| assert_eq!(toy.loaded, 1, "the state in memory was never lost"));
     });
     let files = files_after_kill(&files);
     block_on(async {
@@ -231,7 +231,7 @@ fn checkpoint_is_retried_after_full_disk() {
     let files = files_after_kill(&files);
     block_on(async {
         let group = open(&files).await.unwrap();
-        group.with(|toy| {
+        group.with_machine(|toy| {
             assert_eq!((toy.values.len(), toy.positions.len()), (20, 0));
         });
         with_timeout(group.stop()).await;

@@ -1,7 +1,7 @@
 //! Tests of records that are not loaded at the start, and of files in an older format.
 
 use super::*;
-use crate::raft::check::{CheckDepth, file_report};
+use crate::raft::check::{CheckDepth, check_files};
 use crate::raft::counters::{Count, Counters};
 use crate::raft::encoding::{put_log_id, put_vote};
 use crate::raft::files::GuardedFile;
@@ -72,7 +72,7 @@ fn disk_only_records_are_read_on_demand() {
     for files in [files.clone(), files_after_kill(&files)] {
         block_on(async {
             let group = open(&files).await.unwrap();
-            assert_eq!(group.with(|toy| toy.values.len()), 300);
+            assert_eq!(group.with_machine(|toy| toy.values.len()), 300);
             assert_eq!(
                 read_history_row(&group, "past.7").await,
                 Ok(Some(Bytes::from_static(LONG_VALUE.as_bytes())))
@@ -88,7 +88,7 @@ fn disk_only_records_are_read_on_demand() {
             assert_eq!(read_history_row(&group, "past.7").await, Ok(None));
             with_timeout(group.stop()).await;
         });
-        assert_eq!(file_report(&files, CheckDepth::Thorough).unwrap().findings, []);
+        assert_eq!(check_files(&files, CheckDepth::Thorough).unwrap().findings, []);
     }
 }
 
@@ -135,9 +135,9 @@ fn legacy_log_conversion_survives_power_loss() {
         put(&group, &[("behind", &"v".repeat(100_000))]).await.unwrap();
         with_timeout(group.stop()).await;
     });
-    let before = file_report(&files, CheckDepth::Thorough).unwrap();
+    let before = check_files(&files, CheckDepth::Thorough).unwrap();
     convert_to_legacy_log(&files);
-    let error = file_report(&files, CheckDepth::Thorough).unwrap_err().to_string();
+    let error = check_files(&files, CheckDepth::Thorough).unwrap_err().to_string();
     assert!(error.contains("start nacre once"), "{error}");
     // Cut the power at every call of the conversion: one of the two files must stay complete.
     for calls in 1.. {
@@ -155,10 +155,10 @@ fn legacy_log_conversion_survives_power_loss() {
         block_on(async {
             let group = open(&copy).await.unwrap();
             assert_eq!(get(&group, "behind").map(|value| value.len()), Some(100_000));
-            assert_eq!(group.with(|toy| toy.values.len()), 301);
+            assert_eq!(group.with_machine(|toy| toy.values.len()), 301);
             with_timeout(group.stop()).await;
         });
-        let after = file_report(&copy, CheckDepth::Thorough).unwrap();
+        let after = check_files(&copy, CheckDepth::Thorough).unwrap();
         assert_eq!(after.findings, []);
         assert_eq!(after.log.unwrap().identity, before.log.as_ref().unwrap().identity);
         assert!(!copy.exists(legacy::NAME).unwrap());
@@ -172,7 +172,7 @@ fn legacy_log_conversion_survives_power_loss() {
 fn older_format_is_read_and_upgraded_on_first_write() {
     let files = stopped_node_files();
     set_format(&files, "state.redb", NEW_FILE_FORMAT - 1);
-    assert_eq!(file_report(&files, CheckDepth::Thorough).unwrap().findings, []);
+    assert_eq!(check_files(&files, CheckDepth::Thorough).unwrap().findings, []);
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "key299").as_deref(), Some("v"));
@@ -182,7 +182,7 @@ fn older_format_is_read_and_upgraded_on_first_write() {
     assert_eq!(format_of(&files, "state.redb"), NEW_FILE_FORMAT);
     block_on(async {
         let group = open(&files).await.unwrap();
-        assert_eq!(group.with(|toy| toy.values.len()), 301);
+        assert_eq!(group.with_machine(|toy| toy.values.len()), 301);
         with_timeout(group.stop()).await;
     });
 }

@@ -4,20 +4,20 @@ use super::toy::{TestMachine, set_command};
 use super::{block_on, with_timeout};
 use crate::raft::files::sim::SimFiles;
 use crate::raft::from_backup::{RestoreMeta, create};
-use crate::raft::{Disk, Group, Settings};
+use crate::raft::{Group, Settings, StorageThreads};
 use bytes::Bytes;
 use std::sync::Arc;
 
 async fn make_backup() -> (RestoreMeta, Vec<Bytes>) {
-    let disk = Disk::start(Arc::new(SimFiles::default())).unwrap();
+    let disk = StorageThreads::start(Arc::new(SimFiles::default())).unwrap();
     let group = Group::open(disk, Settings::default(), TestMachine::default()).await.unwrap();
     let long = "v".repeat(20_000);
     for number in 0..200 {
-        group.put(set_command(&[(&format!("k{number}"), &long)])).await.unwrap();
+        group.propose_and_wait(set_command(&[(&format!("k{number}"), &long)])).await.unwrap();
     }
     let mut copied = group.copy().await.unwrap();
     // Later writes are not part of the backup.
-    group.put(set_command(&[("later", "x")])).await.unwrap();
+    group.propose_and_wait(set_command(&[("later", "x")])).await.unwrap();
     group.checkpoint().await.unwrap();
     let mut chunks = Vec::new();
     while let Some(chunk) = copied.chunks.next().await.unwrap() {
@@ -43,18 +43,18 @@ fn restored_group_has_backup_data_and_accepts_writes() {
         let whole = chunks.iter().cloned().map(Ok);
         let identity = create(Arc::new(files.clone()), meta.clone(), whole).unwrap();
         for round in 0..2 {
-            let disk = Disk::start(Arc::new(files.clone())).unwrap();
+            let disk = StorageThreads::start(Arc::new(files.clone())).unwrap();
             let group =
                 Group::open(disk, Settings::default(), TestMachine::default()).await.unwrap();
             let status = group.status();
             assert_eq!((status.node, status.members.len()), (identity.node, 1));
             assert!(status.term > meta.term && status.applied > Some(meta.index));
-            group.with(|toy| {
+            group.with_machine(|toy| {
                 assert_eq!(toy.values.get(&b"k199"[..]).map(Bytes::len), Some(20_000));
                 assert_eq!(toy.values.get(&b"later"[..]), None);
                 assert_eq!(toy.values.contains_key(&b"new"[..]), round == 1);
             });
-            group.put(set_command(&[("new", "y")])).await.unwrap();
+            group.propose_and_wait(set_command(&[("new", "y")])).await.unwrap();
             group.stop().await;
         }
     }));

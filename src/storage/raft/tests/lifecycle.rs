@@ -24,7 +24,7 @@ fn acknowledged_writes_survive_restart() {
         assert_eq!(get(&group, "a"), None);
         assert_eq!(get(&group, "b").as_deref(), Some("2"));
         assert_eq!(get(&group, "c").as_deref(), Some("3"));
-        group.with(|toy| {
+        group.with_machine(|toy| {
             assert_eq!(toy.loaded, 1);
             assert!(toy.positions.is_empty(), "the stop wrote a checkpoint: nothing is replayed");
         });
@@ -48,7 +48,7 @@ fn without_a_checkpoint_the_log_is_replayed() {
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "a").as_deref(), Some("99"));
-        group.with(|toy| assert_eq!(toy.positions.len(), 100));
+        group.with_machine(|toy| assert_eq!(toy.positions.len(), 100));
         let status = group.status();
         assert_eq!((status.node, status.cluster), (first.node, first.cluster));
         assert!(status.term > first.term);
@@ -141,7 +141,7 @@ fn log_is_purged_up_to_the_checkpoint() {
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "last").as_deref(), Some("1"));
-        group.with(|toy| assert_eq!(toy.values.len(), 5));
+        group.with_machine(|toy| assert_eq!(toy.values.len(), 5));
         assert!(group.status().purged > Some(10));
         with_timeout(group.stop()).await;
     });

@@ -36,7 +36,7 @@ async fn run_writer(
         let text = format!("{number}:{padding}");
         let keys = [format!("{writer}/a"), format!("{writer}/b")];
         let command = set_command(&[(&keys[0], &text), (&keys[1], &text)]);
-        match group.put(command).await {
+        match group.propose_and_wait(command).await {
             Ok(_) => ranges.borrow_mut().get_mut(&writer).unwrap().0 = number,
             Err(_) => return,
         }

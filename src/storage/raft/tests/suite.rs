@@ -5,7 +5,7 @@ use crate::raft::files::Directory;
 use crate::raft::log::Log;
 use crate::raft::machine::{AppliedState, Applier};
 use crate::raft::store::redb_file::Identity;
-use crate::raft::store::{Disk, Store};
+use crate::raft::store::{StorageThreads, Store};
 use crate::raft::types::{Entry, Membership, Payload, Types, log_id};
 use openraft::StorageError;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tempfile::TempDir;
 
-async fn build(disk: Disk) -> (Log, Applier<TestMachine>) {
+async fn build(disk: StorageThreads) -> (Log, Applier<TestMachine>) {
     let store = Store::new(disk).unwrap();
     let identity = Identity { node: 1, cluster: 2 };
     let opened = store.run_log_job(move |file| file.open(identity, false)).await.unwrap();
@@ -59,7 +59,7 @@ struct DiskStoreBuilder;
 impl StoreBuilder<Types, Log, Applier<TestMachine>, TempDir> for DiskStoreBuilder {
     async fn build(&self) -> Result<(TempDir, Log, Applier<TestMachine>), StorageError<Types>> {
         let dir = TempDir::new().unwrap();
-        let disk = Disk::start(Arc::new(Directory::new(dir.path()).unwrap())).unwrap();
+        let disk = StorageThreads::start(Arc::new(Directory::new(dir.path()).unwrap())).unwrap();
         let (log, applier) = build(disk).await;
         Ok((dir, log, applier))
     }

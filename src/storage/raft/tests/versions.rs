@@ -3,7 +3,7 @@
 use super::*;
 use crate::raft::Machine;
 use crate::raft::MachineError;
-use crate::raft::check::{CheckDepth, file_report};
+use crate::raft::check::{CheckDepth, check_files};
 use crate::raft::encoding::{Totals, put_chunk, record_checksum};
 use crate::raft::limits::{BATCH_COMMANDS_MAX, CHUNK_BYTES};
 use crate::raft::messages::{Request, Response};
@@ -85,11 +85,11 @@ fn startup_loads_all_tables_except_the_disk_only_one() {
         let group = open_as(&files, RecordingMachine::default()).await.unwrap();
         // Large enough that each table contains a chunk boundary.
         for table in [Table::Global, Table::DISK_ONLY, Table::Cluster].repeat(4) {
-            group.put(vec![table as u8; CHUNK_BYTES / 2].into()).await.unwrap();
+            group.propose_and_wait(vec![table as u8; CHUNK_BYTES / 2].into()).await.unwrap();
         }
         with_timeout(group.stop()).await;
         let group = open_as(&files, RecordingMachine::default()).await.unwrap();
-        assert_eq!(group.with(|journal| journal.records), 8);
+        assert_eq!(group.with_machine(|journal| journal.records), 8);
         with_timeout(group.stop()).await;
     });
 }
@@ -100,20 +100,23 @@ fn unknown_command_halts_node_and_newer_binary_resumes_at_its_entry() {
         let (files, older) =
             (SimFiles::default(), || RecordingMachine { is_older: true, records: 0 });
         let group = open_as(&files, older()).await.unwrap();
-        group.put(Bytes::from_static(b"\x01")).await.unwrap();
+        group.propose_and_wait(Bytes::from_static(b"\x01")).await.unwrap();
         let before = group.status().applied;
         for command in [&b"\x01"[..], b"\x01!", b"\x01"] {
             group.propose(Bytes::from_static(command), |outcome| assert!(outcome.is_err()));
         }
-        wait_until(|| group.unsupported().is_some()).await;
-        assert_eq!((group.with(|journal| journal.records), group.status().applied), (1, before));
+        wait_until(|| group.unsupported_data_error().is_some()).await;
+        assert_eq!(
+            (group.with_machine(|journal| journal.records), group.status().applied),
+            (1, before)
+        );
         group.checkpoint().await.unwrap();
         assert_eq!(group.status().checkpointed, before);
         with_timeout(group.stop()).await;
         let error = open_as(&files, older()).await.err();
         assert!(matches!(error, Some(StoreError::Unsupported(_))), "{error:?}");
         let group = open_as(&files, RecordingMachine::default()).await.unwrap();
-        assert_eq!(group.with(|journal| journal.records), 4);
+        assert_eq!(group.with_machine(|journal| journal.records), 4);
         with_timeout(group.stop()).await;
     });
 }
@@ -129,13 +132,13 @@ fn checkpoint_never_contains_a_partly_applied_entry() {
         for _ in 0..BATCH_COMMANDS_MAX {
             group.propose(Bytes::from_static(b"\x01"), |outcome| outcome.unwrap());
         }
-        while group.with(|journal| journal.records) == 0 {
+        while group.with_machine(|journal| journal.records) == 0 {
             yield_now().await;
         }
         assert_eq!(group.status().applied, before, "the entry is partly applied");
         group.checkpoint().await.unwrap();
         let head =
-            file_report(&files_after_kill(&files), CheckDepth::Quick).unwrap().state.unwrap().head;
+            check_files(&files_after_kill(&files), CheckDepth::Quick).unwrap().state.unwrap().head;
         assert_eq!((head.applied.map(|id| id.index()), head.totals.count()), (before, 0));
         with_timeout(group.stop()).await;
     });
@@ -164,7 +167,7 @@ fn a_snapshot_with_an_unknown_table_halts_the_node_and_changes_nothing() {
         let files = SimFiles::default();
         let group = open_loader(&files).await.unwrap();
         assert!(matches!(send_snapshot(&group, 200, b"key").await, Response::Failed(_)));
-        assert!(group.unsupported().unwrap().message().contains("unknown table 200"));
+        assert!(group.unsupported_data_error().unwrap().message().contains("unknown table 200"));
         with_timeout(group.stop()).await;
         let group = open_loader(&files).await.unwrap();
         assert!(group.status().applied < Some(100));
@@ -179,11 +182,14 @@ fn a_snapshot_with_an_unknown_record_halts_the_node_and_a_newer_binary_loads_it(
         let group = open_loader(&files).await.unwrap();
         let response = send_snapshot(&group, Table::Global as u8, b"of the future").await;
         assert!(matches!(response, Response::Failed(_)));
-        assert!(group.unsupported().unwrap().message().contains("of the future"));
+        assert!(group.unsupported_data_error().unwrap().message().contains("of the future"));
         with_timeout(group.stop()).await;
         assert!(matches!(open_loader(&files).await.err(), Some(StoreError::Unsupported(_))));
         let group = open_as(&files, RecordingMachine::default()).await.unwrap();
-        assert_eq!((group.with(|journal| journal.records), group.status().applied), (1, Some(100)));
+        assert_eq!(
+            (group.with_machine(|journal| journal.records), group.status().applied),
+            (1, Some(100))
+        );
         with_timeout(group.stop()).await;
     });
 }

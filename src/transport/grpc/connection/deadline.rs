@@ -73,7 +73,7 @@ impl Connection {
     fn reset_stalled(&mut self, codec: &mut Codec, out: &mut Vec<u8>, service: &mut impl Service) {
         let (stalled, others): (Vec<_>, Vec<_>) =
             self.http2.streams().iter().partition(|stream| stream.pending.is_some());
-        if !others.iter().any(|stream| stream.call.method.kind == Kind::Bidi) {
+        if !others.iter().any(|stream| stream.call.method.kind == CallKind::Bidi) {
             return;
         }
         for stream in Vec::from_iter(stalled.iter().map(|stream| stream.id)) {
@@ -117,7 +117,7 @@ fn next_deadline(stream: &Stream<Call>, now: u32, request_ms: u32) -> StreamDead
     let call = &stream.call;
     let age = now.wrapping_sub(call.started_ms);
     let ended = stream.has_flag(REMOTE_CLOSED);
-    let unary = call.method.kind == Kind::Unary;
+    let unary = call.method.kind == CallKind::Unary;
     // An open stream may stay idle indefinitely, but not within a message.
     let unfinished_since = match &call.partial {
         _ if ended => None,

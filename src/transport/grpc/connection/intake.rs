@@ -86,7 +86,7 @@ impl Connection {
             let (status, text) = rejection.status(codec.limits.message_bytes_max);
             let method = open.call.method;
             self.fail(stream, status, &text, codec, out);
-            if method.kind == Kind::Bidi {
+            if method.kind == CallKind::Bidi {
                 service.reset(stream, method);
             }
         }
@@ -114,7 +114,7 @@ impl<S: Service> MessageReader<'_, S> {
                 continue;
             };
             let (message, tail) = rest.split_at(bytes);
-            if self.call.method.kind == Kind::Unary && !(end && tail.is_empty()) {
+            if self.call.method.kind == CallKind::Unary && !(end && tail.is_empty()) {
                 // Wait for the end of the request, which some clients send a moment later.
                 rest = self.buffer_partial_message(rest)?;
                 continue;
@@ -168,7 +168,7 @@ impl<S: Service> MessageReader<'_, S> {
             return Err(Rejection::SecondMessage);
         }
         left = self.append(left, total)?;
-        if self.call.method.kind == Kind::Bidi {
+        if self.call.method.kind == CallKind::Bidi {
             self.deliver_buffered()?;
         }
         Ok(left)
@@ -240,7 +240,7 @@ impl<S: Service> MessageReader<'_, S> {
 
     fn mark_delivered(&mut self) {
         self.codec.counters.messages += 1;
-        if self.call.method.kind == Kind::Unary {
+        if self.call.method.kind == CallKind::Unary {
             self.call.stage = CallStage::Serving;
         } else if !self.call.received_first {
             self.call.received_first = true;
@@ -249,7 +249,7 @@ impl<S: Service> MessageReader<'_, S> {
     }
 
     fn finish_request(&mut self) -> Result<(), Rejection> {
-        if self.call.method.kind == Kind::Unary {
+        if self.call.method.kind == CallKind::Unary {
             if self.call.stage == CallStage::Serving || self.deliver_buffered()? {
                 return Ok(());
             }

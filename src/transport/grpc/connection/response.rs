@@ -14,7 +14,13 @@ impl Connection {
         codec: &mut Codec,
         out: &mut Vec<u8>,
     ) -> Outcome {
-        self.send_message(stream, message, End::Trailers(Block::OkTrailers), codec, out)
+        self.send_message(
+            stream,
+            message,
+            ResponseEnd::Trailers(HeaderBlock::OkTrailers),
+            codec,
+            out,
+        )
     }
 
     /// Sends the response head of a stream before there is a message. Some clients wait for it, and
@@ -22,11 +28,11 @@ impl Connection {
     pub(super) fn open_response(
         &mut self,
         stream: u32,
-        head: Block<'_>,
+        head: HeaderBlock<'_>,
         codec: &mut Codec,
         out: &mut Vec<u8>,
     ) {
-        self.http2.send(stream, head, &Body::default(), End::Open, &mut codec.http2, out);
+        self.http2.send(stream, head, &Body::default(), ResponseEnd::Open, &mut codec.http2, out);
     }
 
     /// Sends part of a response as the service encoded it, for responses with custom metadata or
@@ -34,11 +40,11 @@ impl Connection {
     pub fn send(
         &mut self,
         stream: u32,
-        (head, body, end): (Block<'_>, &Body<'_>, End<'_>),
+        (head, body, end): (HeaderBlock<'_>, &Body<'_>, ResponseEnd<'_>),
         codec: &mut Codec,
         out: &mut Vec<u8>,
     ) -> Outcome {
-        if !matches!(end, End::Open) {
+        if !matches!(end, ResponseEnd::Open) {
             self.end_call(stream, codec);
         }
         self.http2.send(stream, head, body, end, &mut codec.http2, out)
@@ -51,27 +57,27 @@ impl Connection {
         codec: &mut Codec,
         out: &mut Vec<u8>,
     ) -> Outcome {
-        self.send_message(stream, message, End::Open, codec, out)
+        self.send_message(stream, message, ResponseEnd::Open, codec, out)
     }
 
     fn send_message(
         &mut self,
         stream: u32,
         message: Message<'_>,
-        end: End<'_>,
+        end: ResponseEnd<'_>,
         codec: &mut Codec,
         out: &mut Vec<u8>,
     ) -> Outcome {
         let prefix = Prefix::write(message.len());
         let Message { head, shared, tail } = message;
         let body = Body { prefix: &prefix, head, shared, tail };
-        self.http2.send(stream, Block::OkHeaders, &body, end, &mut codec.http2, out)
+        self.http2.send(stream, HeaderBlock::OkHeaders, &body, end, &mut codec.http2, out)
     }
 
     /// Ends a bidirectional stream with `grpc-status: 0`.
     pub fn finish(&mut self, stream: u32, codec: &mut Codec, out: &mut Vec<u8>) -> Outcome {
-        let end = End::Trailers(Block::OkTrailers);
-        self.send(stream, (Block::OkHeaders, &Body::default(), end), codec, out)
+        let end = ResponseEnd::Trailers(HeaderBlock::OkTrailers);
+        self.send(stream, (HeaderBlock::OkHeaders, &Body::default(), end), codec, out)
     }
 
     /// Ends a call with a status. Further input of the client is dropped, but flow-control credit
@@ -100,23 +106,23 @@ impl Connection {
         block.clear();
         let responded = self.http2.has_responded(stream);
         if !responded {
-            encode::status(&mut block, "200");
-            encode::literal(&mut block, b"content-type", b"application/grpc");
+            encode::write_status(&mut block, "200");
+            encode::write_literal(&mut block, b"content-type", b"application/grpc");
             if status == Status::Unimplemented {
-                encode::literal(&mut block, b"grpc-accept-encoding", b"identity,gzip");
+                encode::write_literal(&mut block, b"grpc-accept-encoding", b"identity,gzip");
             }
         }
         status::write(&mut block, status, text);
         if !details.is_empty() {
             let coded = STANDARD_NO_PAD.encode(details);
-            encode::literal(&mut block, b"grpc-status-details-bin", coded.as_bytes());
+            encode::write_literal(&mut block, b"grpc-status-details-bin", coded.as_bytes());
         }
         let outcome = if responded {
-            let end = End::Trailers(Block::Plain(&block));
+            let end = ResponseEnd::Trailers(HeaderBlock::Plain(&block));
             let body = Body::default();
-            self.http2.send(stream, Block::OkHeaders, &body, end, &mut codec.http2, out)
+            self.http2.send(stream, HeaderBlock::OkHeaders, &body, end, &mut codec.http2, out)
         } else {
-            self.http2.respond(stream, Block::Plain(&block), &mut codec.http2, out)
+            self.http2.respond(stream, HeaderBlock::Plain(&block), &mut codec.http2, out)
         };
         codec.block = block;
         outcome
@@ -151,13 +157,13 @@ impl Connection {
     ) {
         let text = codec.limits.plain_paths[path].body.clone();
         let mut block = Vec::new();
-        encode::status(&mut block, "200");
-        encode::literal(&mut block, b"content-type", b"text/plain");
-        encode::literal(&mut block, b"content-length", text.len().to_string().as_bytes());
-        let head = Block::Plain(&block);
+        encode::write_status(&mut block, "200");
+        encode::write_literal(&mut block, b"content-type", b"text/plain");
+        encode::write_literal(&mut block, b"content-length", text.len().to_string().as_bytes());
+        let head = HeaderBlock::Plain(&block);
         if with_body {
             let body = Body { shared: Some(&text), ..Body::default() };
-            self.http2.send(stream, head, &body, End::Stream, &mut codec.http2, out);
+            self.http2.send(stream, head, &body, ResponseEnd::Stream, &mut codec.http2, out);
         } else {
             self.http2.respond(stream, head, &mut codec.http2, out);
         }
@@ -172,11 +178,11 @@ impl Connection {
         out: &mut Vec<u8>,
     ) {
         let mut block = Vec::new();
-        encode::status(&mut block, code);
+        encode::write_status(&mut block, code);
         if code == "405" {
-            encode::literal(&mut block, b"allow", b"POST");
+            encode::write_literal(&mut block, b"allow", b"POST");
         }
-        encode::literal(&mut block, b"content-length", b"0");
-        self.http2.respond(stream, Block::Plain(&block), &mut codec.http2, out);
+        encode::write_literal(&mut block, b"content-length", b"0");
+        self.http2.respond(stream, HeaderBlock::Plain(&block), &mut codec.http2, out);
     }
 }

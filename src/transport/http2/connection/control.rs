@@ -40,7 +40,7 @@ impl<C: Default> Connection<C> {
             }
         }
         self.check_unread_output(out)?;
-        frame::write_head(out, 0, Kind::Settings, frame::ACK, 0);
+        frame::write_head(out, 0, FrameKind::Settings, frame::ACK, 0);
         if settings.initial_window.is_some() {
             self.flush_pending(core, out);
         }

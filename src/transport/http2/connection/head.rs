@@ -156,8 +156,8 @@ impl<C: Default> Connection<C> {
     ) -> Result<Option<Event<'i, C>>, Reason> {
         core.counters.header_lists_too_large += 1;
         let mut block = Vec::new();
-        hpack::encode::status(&mut block, "431");
-        self.respond(id, hpack::Block::Plain(&block), core, out);
+        hpack::encode::write_status(&mut block, "431");
+        self.respond(id, hpack::HeaderBlock::Plain(&block), core, out);
         if !end {
             return self.reset_on_error(id, ErrorCode::NoError, core, out);
         }

@@ -34,7 +34,7 @@ impl<C: Default> Connection<C> {
             if buffer.len() == HEAD_BYTES {
                 self.check_frame(&frame)?;
             }
-            if frame.kind == Kind::Data {
+            if frame.kind == FrameKind::Data {
                 self.drop_partial();
                 return self.begin_data_frame(&frame, core, out);
             }

@@ -4,10 +4,12 @@ use bytes::Bytes;
 use nacre_runtime::heap;
 
 use super::*;
-use crate::http2::hpack::Block;
+use crate::http2::hpack::HeaderBlock;
 use crate::http2::hpack::encode::Presets;
 use crate::http2::pending_memory::PendingMemory;
-use crate::http2::stream::{END_QUEUED, End, HEAD_SENT, LOCAL_CLOSED, PendingEnd, PendingOutput};
+use crate::http2::stream::{
+    END_QUEUED, HEAD_SENT, LOCAL_CLOSED, PendingEnd, PendingOutput, ResponseEnd,
+};
 
 /// Minimum size of a DATA frame of pending output that refills the control frame budget. Smaller
 /// frames result from windows that the peer opens by a few bytes at a time.
@@ -54,9 +56,9 @@ impl<C: Default> Connection<C> {
     pub fn send(
         &mut self,
         id: u32,
-        head: Block<'_>,
+        head: HeaderBlock<'_>,
         body: &Body<'_>,
-        end: End<'_>,
+        end: ResponseEnd<'_>,
         core: &mut Core,
         out: &mut Vec<u8>,
     ) -> SendResult {
@@ -75,14 +77,14 @@ impl<C: Default> Connection<C> {
         if stream.pending.is_some() || bytes > window.min(capacity).min(FRAME_BYTES_MAX) {
             return self.enqueue(position, body, end, core, out);
         }
-        if bytes > 0 || matches!(end, End::Stream) {
+        if bytes > 0 || matches!(end, ResponseEnd::Stream) {
             self.limiter.on_message_sent();
             stream.send.take(bytes);
             self.send.take(bytes);
-            let flags = if matches!(end, End::Stream) { frame::END_STREAM } else { 0 };
+            let flags = if matches!(end, ResponseEnd::Stream) { frame::END_STREAM } else { 0 };
             // Reserve once, because growing in steps would copy the buffer twice for one message.
             out.reserve(HEAD_BYTES + bytes + TRAILERS_BYTES);
-            frame::write_head(out, bytes, Kind::Data, flags, id);
+            frame::write_head(out, bytes, FrameKind::Data, flags, id);
             out.extend_from_slice(body.prefix);
             out.extend_from_slice(body.head);
             if let Some(shared) = body.shared {
@@ -91,9 +93,9 @@ impl<C: Default> Connection<C> {
             out.extend_from_slice(body.tail);
         }
         match end {
-            End::Open => return SendResult::Written,
-            End::Stream => {}
-            End::Trailers(block) => {
+            ResponseEnd::Open => return SendResult::Written,
+            ResponseEnd::Stream => {}
+            ResponseEnd::Trailers(block) => {
                 let presets = &core.presets;
                 write_block(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
             }
@@ -105,7 +107,7 @@ impl<C: Default> Connection<C> {
     pub fn respond(
         &mut self,
         id: u32,
-        head: Block<'_>,
+        head: HeaderBlock<'_>,
         core: &mut Core,
         out: &mut Vec<u8>,
     ) -> SendResult {
@@ -139,7 +141,7 @@ impl<C: Default> Connection<C> {
         &mut self,
         position: usize,
         body: &Body<'_>,
-        end: End<'_>,
+        end: ResponseEnd<'_>,
         core: &mut Core,
         out: &mut Vec<u8>,
     ) -> SendResult {
@@ -168,10 +170,12 @@ impl<C: Default> Connection<C> {
             }
         }
         pending.end = match end {
-            End::Open => PendingEnd::Open,
-            End::Stream => PendingEnd::Stream,
-            End::Trailers(Block::Plain(block)) => PendingEnd::Plain(block.into()),
-            End::Trailers(Block::OkHeaders | Block::OkTrailers) => PendingEnd::OkTrailers,
+            ResponseEnd::Open => PendingEnd::Open,
+            ResponseEnd::Stream => PendingEnd::Stream,
+            ResponseEnd::Trailers(HeaderBlock::Plain(block)) => PendingEnd::Plain(block.into()),
+            ResponseEnd::Trailers(HeaderBlock::OkHeaders | HeaderBlock::OkTrailers) => {
+                PendingEnd::OkTrailers
+            }
         };
         if !matches!(pending.end, PendingEnd::Open) {
             stream.flags |= END_QUEUED;
@@ -229,7 +233,7 @@ impl<C: Default> Connection<C> {
         if bytes > 0 || end_here {
             let flags = if end_here { frame::END_STREAM } else { 0 };
             out.reserve(HEAD_BYTES + bytes);
-            frame::write_head(out, bytes, Kind::Data, flags, id);
+            frame::write_head(out, bytes, FrameKind::Data, flags, id);
             move_bytes(pending, bytes, &mut core.pending, out);
         }
         if !last {
@@ -241,11 +245,11 @@ impl<C: Default> Connection<C> {
             PendingEnd::Open => return true,
             PendingEnd::Stream => {}
             PendingEnd::OkTrailers => {
-                let block = Block::OkTrailers;
+                let block = HeaderBlock::OkTrailers;
                 write_block(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
             }
             PendingEnd::Plain(block) => {
-                let block = Block::Plain(block);
+                let block = HeaderBlock::Plain(block);
                 write_block(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
             }
         }
@@ -292,13 +296,13 @@ impl<C: Default> Connection<C> {
 fn write_block(
     encoder: &mut hpack::Encoder,
     id: u32,
-    block: Block<'_>,
+    block: HeaderBlock<'_>,
     flags: u8,
     presets: &Presets,
     out: &mut Vec<u8>,
 ) {
     let start = out.len();
-    frame::write_head(out, 0, Kind::Headers, flags | frame::END_HEADERS, id);
+    frame::write_head(out, 0, FrameKind::Headers, flags | frame::END_HEADERS, id);
     encoder.write(block, presets, out);
     let bytes = out.len() - start - HEAD_BYTES;
     debug_assert!(bytes <= FRAME_BYTES_MAX);

@@ -67,7 +67,7 @@ mod tests {
     fn table_of(value: &[u8], atoms: &mut Atoms, head: &mut Head, cache: &mut BlockCache) -> Table {
         let mut table = Table::default();
         let mut block = Vec::new();
-        encode::indexed_literal(&mut block, b"x", value);
+        encode::write_indexed_literal(&mut block, b"x", value);
         cache.clear();
         head.clear(1_000);
         decode(&block, &mut table, atoms, &mut DecodeBuffers::default(), head).unwrap();

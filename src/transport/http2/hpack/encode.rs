@@ -12,7 +12,7 @@ const DYNAMIC_BASE: usize = static_table::LEN + 1;
 const TABLE_BYTES_INITIAL: u32 = 4_096;
 
 #[derive(Debug, Clone, Copy)]
-pub enum Block<'a> {
+pub enum HeaderBlock<'a> {
     OkHeaders,
     OkTrailers,
     /// An encoded block that neither uses nor changes the dynamic table.
@@ -74,8 +74,8 @@ impl Preset {
                 continue;
             }
             left -= 1;
-            literal(&mut preset.plain, name, value);
-            indexed_literal(&mut preset.first, name, value);
+            write_literal(&mut preset.plain, name, value);
+            write_indexed_literal(&mut preset.first, name, value);
             integer::write(&mut preset.newest, DYNAMIC_BASE + left, 7, 0x80);
             integer::write(&mut preset.older, DYNAMIC_BASE + left + added_later, 7, 0x80);
             preset.table_bytes += (name.len() + value.len()) as u32 + 32;
@@ -104,20 +104,20 @@ fn literal_with(out: &mut Vec<u8>, name: &[u8], value: &[u8], prefix_bits: u8, p
 }
 
 /// Appends a field without adding it to the table (RFC 7541, 6.2.2).
-pub fn literal(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
+pub fn write_literal(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     literal_with(out, name, value, 4, 0x00);
 }
 
 /// Appends a field and adds it to the table (RFC 7541, 6.2.1).
-pub fn indexed_literal(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
+pub fn write_indexed_literal(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     literal_with(out, name, value, 6, 0x40);
 }
 
 /// Appends `:status`, by index if the static table has it.
-pub fn status(out: &mut Vec<u8>, code: &str) {
+pub fn write_status(out: &mut Vec<u8>, code: &str) {
     match static_index(&(":status", code)) {
         Some(index) => integer::write(out, index, 7, 0x80),
-        None => literal(out, b":status", code.as_bytes()),
+        None => write_literal(out, b":status", code.as_bytes()),
     }
 }
 
@@ -160,25 +160,27 @@ impl Encoder {
         }
     }
 
-    pub fn write(&mut self, block: Block<'_>, presets: &Presets, out: &mut Vec<u8>) {
+    pub fn write(&mut self, block: HeaderBlock<'_>, presets: &Presets, out: &mut Vec<u8>) {
         if let Some(bytes) = self.pending_size_update.take() {
             integer::write(out, usize::from(bytes), 5, 0x20);
         }
         let bytes = match (block, self.peer_table) {
-            (Block::Plain(bytes), _) => bytes,
-            (Block::OkHeaders, PeerTable::Empty) => {
+            (HeaderBlock::Plain(bytes), _) => bytes,
+            (HeaderBlock::OkHeaders, PeerTable::Empty) => {
                 self.peer_table = PeerTable::Head;
                 &presets.head.first
             }
-            (Block::OkHeaders, PeerTable::Head) => &presets.head.newest,
-            (Block::OkHeaders, PeerTable::Both) => &presets.head.older,
-            (Block::OkHeaders, PeerTable::TooSmall) => &presets.head.plain,
-            (Block::OkTrailers, PeerTable::Head) => {
+            (HeaderBlock::OkHeaders, PeerTable::Head) => &presets.head.newest,
+            (HeaderBlock::OkHeaders, PeerTable::Both) => &presets.head.older,
+            (HeaderBlock::OkHeaders, PeerTable::TooSmall) => &presets.head.plain,
+            (HeaderBlock::OkTrailers, PeerTable::Head) => {
                 self.peer_table = PeerTable::Both;
                 &presets.done.first
             }
-            (Block::OkTrailers, PeerTable::Both) => &presets.done.newest,
-            (Block::OkTrailers, PeerTable::Empty | PeerTable::TooSmall) => &presets.done.plain,
+            (HeaderBlock::OkTrailers, PeerTable::Both) => &presets.done.newest,
+            (HeaderBlock::OkTrailers, PeerTable::Empty | PeerTable::TooSmall) => {
+                &presets.done.plain
+            }
         };
         out.extend_from_slice(bytes);
     }

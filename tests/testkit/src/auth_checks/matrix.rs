@@ -115,8 +115,11 @@ fn http_routes(node: &Node, reader: &str, revoked: &str) {
     };
     let mut allowed = 0;
     for row in rows() {
-        let methods =
-            if row.verb == Verb::Any { "GET, POST, PUT, DELETE" } else { row.verb.allowed() };
+        let methods = if row.verb == Verb::Any {
+            "GET, POST, PUT, DELETE"
+        } else {
+            row.verb.allowed_methods()
+        };
         let path = row.path_with("/nacos").replace("{namespaceId}", "dev");
         for method in methods.split(", ").filter(|method| *method != "HEAD") {
             let variants = if method == "GET" { &VARIANTS[..] } else { &VARIANTS[..1] };
@@ -144,7 +147,7 @@ fn http_routes(node: &Node, reader: &str, revoked: &str) {
 fn grpc_requests(node: &Node, reader: &str, revoked: &str) {
     let client = node.client("naming");
     let kinds =
-        Kind::ALL.into_iter().filter(|kind| kind.has_request() && *kind != Kind::HealthCheck);
+        Kind::ALL.into_iter().filter(|kind| kind.has_handler() && *kind != Kind::HealthCheck);
     for kind in kinds {
         for (group, name) in TARGETS {
             let context =

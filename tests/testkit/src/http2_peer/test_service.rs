@@ -5,11 +5,11 @@ use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use nacre_transport::grpc::connection::Block;
+use nacre_transport::grpc::connection::HeaderBlock;
 use nacre_transport::grpc::message::Prefix;
-use nacre_transport::grpc::{Codec, Connection, Kind, Method, Service, Status, status};
+use nacre_transport::grpc::{CallKind, Codec, Connection, Method, Service, Status, status};
 use nacre_transport::http2::hpack::encode;
-use nacre_transport::http2::{Body, End};
+use nacre_transport::http2::{Body, ResponseEnd};
 use prost::{DecodeError, Message};
 
 use super::messages::*;
@@ -21,11 +21,11 @@ const OUTPUT: u8 = 3;
 const DUPLEX: u8 = 4;
 
 const METHODS: [(&str, Method); 5] = [
-    ("EmptyCall", Method { id: EMPTY, kind: Kind::Unary }),
-    ("UnaryCall", Method { id: UNARY, kind: Kind::Unary }),
-    ("StreamingInputCall", Method { id: INPUT, kind: Kind::Bidi }),
-    ("StreamingOutputCall", Method { id: OUTPUT, kind: Kind::Bidi }),
-    ("FullDuplexCall", Method { id: DUPLEX, kind: Kind::Bidi }),
+    ("EmptyCall", Method { id: EMPTY, kind: CallKind::Unary }),
+    ("UnaryCall", Method { id: UNARY, kind: CallKind::Unary }),
+    ("StreamingInputCall", Method { id: INPUT, kind: CallKind::Bidi }),
+    ("StreamingOutputCall", Method { id: OUTPUT, kind: CallKind::Bidi }),
+    ("FullDuplexCall", Method { id: DUPLEX, kind: CallKind::Bidi }),
 ];
 
 /// Metadata that a response echoes, in its headers and in its trailers.
@@ -73,8 +73,8 @@ impl Service for TestService {
         let common = (head.len(), trailers.len());
         for (name, value) in fields {
             match name {
-                ECHOED_INITIAL => encode::literal(&mut head, name, value),
-                ECHOED_TRAILING => encode::literal(&mut trailers, name, value),
+                ECHOED_INITIAL => encode::write_literal(&mut head, name, value),
+                ECHOED_TRAILING => encode::write_literal(&mut trailers, name, value),
                 _ => {}
             }
         }
@@ -84,8 +84,8 @@ impl Service for TestService {
         self.calls.insert(stream, Call { custom_blocks, payload_bytes: 0 });
     }
 
-    fn head(&mut self, stream: u32) -> Block<'_> {
-        self.calls.get(&stream).map_or(Block::OkHeaders, |call| call.header_blocks().0)
+    fn head(&mut self, stream: u32) -> HeaderBlock<'_> {
+        self.calls.get(&stream).map_or(HeaderBlock::OkHeaders, |call| call.header_blocks().0)
     }
 
     fn on_inflated(&mut self, _: u32) {
@@ -125,18 +125,18 @@ impl Service for TestService {
 /// Head and trailers of a response whose messages may be compressed.
 fn gzip_header_blocks() -> (Vec<u8>, Vec<u8>) {
     let (mut head, mut trailers) = (Vec::new(), Vec::new());
-    encode::status(&mut head, "200");
-    encode::literal(&mut head, b"content-type", b"application/grpc");
-    encode::literal(&mut head, b"grpc-encoding", b"gzip");
+    encode::write_status(&mut head, "200");
+    encode::write_literal(&mut head, b"content-type", b"application/grpc");
+    encode::write_literal(&mut head, b"grpc-encoding", b"gzip");
     status::write(&mut trailers, Status::Ok, "");
     (head, trailers)
 }
 
 impl Call {
-    fn header_blocks(&self) -> (Block<'_>, Block<'_>) {
+    fn header_blocks(&self) -> (HeaderBlock<'_>, HeaderBlock<'_>) {
         match &self.custom_blocks {
-            Some((head, trailers)) => (Block::Plain(head), Block::Plain(trailers)),
-            None => (Block::OkHeaders, Block::OkTrailers),
+            Some((head, trailers)) => (HeaderBlock::Plain(head), HeaderBlock::Plain(trailers)),
+            None => (HeaderBlock::OkHeaders, HeaderBlock::OkTrailers),
         }
     }
 }
@@ -209,12 +209,12 @@ impl TestService {
         for (stream, reply) in std::mem::take(&mut self.replies) {
             let Some(call) = self.calls.get(&stream) else { continue };
             let (head, trailers) = call.header_blocks();
-            let end = End::Trailers(trailers);
+            let end = ResponseEnd::Trailers(trailers);
             let is_open = match reply {
                 Reply::Message { bytes, compressed, is_last } => {
                     let (prefix, bytes) = frame_message(bytes, compressed);
                     let body = Body { prefix: &prefix, tail: &bytes, ..Body::default() };
-                    let end = if is_last { end } else { End::Open };
+                    let end = if is_last { end } else { ResponseEnd::Open };
                     connection.send(stream, (head, &body, end), codec, out);
                     !is_last
                 }

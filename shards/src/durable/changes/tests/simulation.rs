@@ -2,7 +2,7 @@
 //! of `docs/changes.md`. `NACRE_CHANGE_SEEDS` sets the number of seeds.
 
 use super::fixture::{BAKE_SECONDS, Replicas, plan, policy};
-use crate::config::change::gate::{Gate, ListenerCounts, Observation, Step};
+use crate::config::change::gate::{ListenerCounts, Observation, RolloutGate, Step};
 use crate::config::change::{Change, ChangeAction, ChangeState, EventKind, Reason};
 use crate::config::md5::Md5;
 use crate::sim::random::Random;
@@ -28,7 +28,7 @@ struct Simulation {
     replicas: Replicas,
     expected: BTreeMap<u64, ExpectedChange>,
     formal: BTreeMap<String, Option<Md5>>,
-    gates: BTreeMap<u64, Gate>,
+    gates: BTreeMap<u64, RolloutGate>,
     /// Outdated copies of changes, which simulate slow users and deposed leaders.
     outdated: Vec<Change>,
     now_ms: u64,
@@ -139,7 +139,8 @@ impl Simulation {
         let expected = self.expected.get_mut(&change.id).unwrap();
         let is_evidence = observed.unreachable.is_empty() && !is_slow && !has_crashed;
         expected.observations += u32::from(is_evidence);
-        let gate = self.gates.entry(change.id).or_insert_with(|| Gate::new(change, self.now_ms));
+        let gate =
+            self.gates.entry(change.id).or_insert_with(|| RolloutGate::new(change, self.now_ms));
         let Some((step, _)) = gate.decide(change, &observed, self.now_ms) else { return };
         if matches!(step, Step::StartStage { .. } | Step::Complete) {
             let has_baked = is_evidence && expected.observations > BAKE_SECONDS;

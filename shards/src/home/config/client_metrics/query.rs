@@ -49,7 +49,7 @@ impl ClientQueries {
         let mut pending = Vec::with_capacity(conns.len());
         for conn in conns {
             let Some(connection) = cx.conns.get_mut(conn) else { continue };
-            let number = connection.next_request();
+            let number = connection.next_request_number();
             let body = response::config::client_metrics(
                 id::for_connection(number),
                 query.config.as_deref(),
@@ -102,7 +102,7 @@ impl ClientQueries {
         }
     }
 
-    pub(crate) fn client_queries_due(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
+    pub(crate) fn expire_client_queries(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         let is_expired = |in_flight: &mut PendingQuery| in_flight.until_ms <= turn.run_time_ms;
         let expired: Vec<_> = self.0.extract_if(.., is_expired).collect();
         for in_flight in expired {

@@ -65,7 +65,7 @@ impl ConfigListeners {
     /// Sends due responses, releases some verified records, and starts a round if one is due.
     /// `left` starts at [`TIMERS_PER_TURN_MAX`](crate::limits::TIMERS_PER_TURN_MAX). If it returns
     /// a slot, the caller must release that connection's fuzzy watches and call again.
-    pub(crate) fn verify_some(
+    pub(crate) fn advance_verification(
         &mut self,
         cx: &mut Context,
         left: &mut usize,

@@ -6,7 +6,7 @@ use crate::config::class::ConfigClass;
 use crate::home::config::ConfigListeners;
 use crate::home::config::verify::UnverifiedRecord;
 use crate::home::config::watch::{Scan, Scans, exists, parse_group_key};
-use crate::home::conns::connection::Links;
+use crate::home::conns::connection::ConnectionResources;
 use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
 use crate::home::env::Env;
@@ -44,7 +44,7 @@ impl FuzzyModule for Configs {
         }
     }
 
-    fn watches(links: &mut Links) -> &mut Option<Box<ConnWatches<ConfigKey>>> {
+    fn watches(links: &mut ConnectionResources) -> &mut Option<Box<ConnWatches<ConfigKey>>> {
         &mut links.config_fuzzy
     }
 
@@ -161,7 +161,7 @@ impl Scans {
         is_resync
     }
 
-    pub(crate) fn scan_some(
+    pub(crate) fn advance_scans(
         &mut self,
         cx: &mut Context,
         watches: &mut FuzzyWatches<Configs>,

@@ -169,7 +169,7 @@ fn detection_requests_are_bounded_per_turn() {
     }
     bench.now_ms += 20_500;
     let (mut sent, mut turns) = (0, 0);
-    while bench.home.is_late(bench.now_ms) {
+    while bench.home.has_overdue_timers(bench.now_ms) {
         let effects = bench.turn(|home, turn| home.tick(turn));
         assert!(effects.len() <= TIMER_EFFECTS_MAX, "{}", effects.len());
         sent += pushes(&effects).len();

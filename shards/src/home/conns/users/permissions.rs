@@ -84,7 +84,7 @@ impl Connections {
     }
 
     /// Whether permissions changed since the last call. If so, starts a scan for revoked users.
-    pub(crate) fn observe_permissions(&mut self, env: &mut Env) -> bool {
+    pub(crate) fn detect_permission_change(&mut self, env: &mut Env) -> bool {
         let epoch = env.config_tables.identities().load().epoch();
         if std::mem::replace(&mut self.connection_users.epoch, epoch) == epoch {
             return false;

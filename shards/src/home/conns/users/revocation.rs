@@ -60,7 +60,7 @@ impl Connections {
     }
 
     /// Checks a bounded number of connections. Returns those to close.
-    pub(crate) fn next_revoked(&mut self, env: &mut Env) -> Vec<ConnKey> {
+    pub(crate) fn next_revoked_connections(&mut self, env: &mut Env) -> Vec<ConnKey> {
         let mut revoked = Vec::new();
         if !self.connection_users.is_sweeping() {
             return revoked;

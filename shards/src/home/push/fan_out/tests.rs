@@ -1,6 +1,6 @@
 use crate::home::fixture::{Fixture, pushes, service};
 use crate::key::ConnKey;
-use crate::limits::{FAN_OUT_SLICE, STORM_SERVICE_MS};
+use crate::limits::{FAN_OUT_SLICE, STORM_SERVICE_PERIOD_MS};
 use crate::message::Message;
 use crate::settings::Settings;
 
@@ -152,7 +152,7 @@ fn reconnect_storm_coalesces_pushes() {
 #[test]
 fn storm_does_not_delay_recovered_services() {
     let (mut bench, conn) = storm_fixture();
-    let first = pushes(&bench.advance(u64::from(STORM_SERVICE_MS)));
+    let first = pushes(&bench.advance(u64::from(STORM_SERVICE_PERIOD_MS)));
     bench.ack(conn, first[0].0, true);
     bench.notify_change(&service(0), 2);
     assert_eq!(revisions(&bench.drain()), [2]);

@@ -32,7 +32,7 @@ impl Watchers {
         if let Some(view) = service.view.as_ref().filter(|view| view.revision > after) {
             let reply = CallResult::View(view.clone());
             turn.reply(ticket, reply);
-            self.arm_idle(index, &mut cx.env.wheel, turn);
+            self.arm_idle_timer(index, &mut cx.env.wheel, turn);
             return Ok(());
         }
         service.waiting.push((ticket, after));
@@ -90,7 +90,7 @@ impl Watchers {
 impl Watchers {
     pub(crate) fn cancel(&mut self, ticket: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
         if let Some(index) = self.remove(ticket) {
-            self.arm_idle(index, wheel, turn);
+            self.arm_idle_timer(index, wheel, turn);
         }
     }
 
@@ -114,11 +114,11 @@ impl Watchers {
             self.by_ticket.remove(&ticket);
             turn.reply(ticket, CallResult::View(view.clone()));
         }
-        self.arm_idle(index, wheel, turn);
+        self.arm_idle_timer(index, wheel, turn);
     }
 
     /// Starts the idle timeout of a service that no call waits for.
-    fn arm_idle(&mut self, index: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
+    fn arm_idle_timer(&mut self, index: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
         let service = &mut self.services[index];
         if service.waiting.is_empty() && service.timer == NO_TICK {
             service.timer = wheel.insert(turn.run_time_ms + IDLE_MS, Timer::Watched(index));

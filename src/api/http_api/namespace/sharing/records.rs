@@ -181,7 +181,7 @@ fn export_json(rules: &Rules, export: &Export) -> Value {
 
 fn link_json(rules: &Rules, link: &Link) -> Value {
     let sources = link.sources.iter().map(|source| {
-        let exported = rules.is_offered(link, source);
+        let exported = rules.is_exported_for_link(link, source);
         json!({ "namespaceId": source.namespace, "groupName": source.group, "exported": exported })
     });
     let mut json = header_json(&link.header);

@@ -100,9 +100,9 @@ pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> Json
 }
 
 pub async fn get_service_sources(api: &Api, input: &Input<'_>) -> JsonResult {
-    let key = validate::call::key_of(&input.name()?, api.info.config.param_check)?;
+    let key = validate::call::validated_key(&input.name()?, api.info.config.param_check)?;
     let (found, rules) = (service_sources(api, key.parts()).await?, api.tables.sharing().rules());
-    let hosts = found.selection.included().iter().flat_map(|source| source.hosts());
+    let hosts = found.selection.included_sources().iter().flat_map(|source| source.hosts());
     let bytes: usize =
         found.own.iter().chain(hosts).take(INSTANCES_MAX).map(Host::text_bytes).sum();
     let _room = memory::reserve(4 * bytes)?;
@@ -112,7 +112,8 @@ pub async fn get_service_sources(api: &Api, input: &Input<'_>) -> JsonResult {
 fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Value {
     let ServiceSources { own, selection } = found;
     let available = |hosts: &[Host]| hosts.iter().filter(|host| host.is_available()).count();
-    let (link, included) = (rules.link(Kind::Service, key.parts()), selection.included().len());
+    let (link, included) =
+        (rules.link(Kind::Service, key.parts()), selection.included_sources().len());
     let sources = selection.sources.iter().enumerate().map(|(at, source)| {
         json!({
             "namespaceId": source.key.namespace(), "groupName": source.key.group(),
@@ -120,7 +121,7 @@ fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Valu
             "instanceCount": source.hosts().len(), "availableCount": available(source.hosts()),
         })
     });
-    let without_own = &selection.sources[..selection.needed(std::iter::empty())];
+    let without_own = &selection.sources[..selection.sources_needed(std::iter::empty())];
     let activated = without_own.iter().skip(included).find(|source| source.copy.is_some());
     let (hosts, grouped) = (selection.combine(own), GroupedName::new(key));
     let instances = hosts.iter().take(INSTANCES_MAX).map(|(source, host)| {

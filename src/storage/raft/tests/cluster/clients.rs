@@ -38,11 +38,11 @@ async fn write_once(members: &Members, history: &RefCell<History>) -> Result<boo
     let at = random.random_range(0..members.count());
     let Some((group, incarnation)) = members.group(at) else { return Ok(false) };
     let key = random.random_range(0..KEYS);
-    let seen = group.with(|state| state.version(key));
+    let seen = group.with_machine(|state| state.version(key));
     let expected = random.random_bool(0.5).then_some(seen);
     let write = Write { number: history.borrow_mut().next_number(), key, expected };
     let started_at = now();
-    let result = with_timeout(WRITE_TIMEOUT, group.put(write.encode())).await;
+    let result = with_timeout(WRITE_TIMEOUT, group.propose_and_wait(write.encode())).await;
     let is_same = members.incarnation(at) == Some(incarnation) && members.group(at).is_some();
     let response = match result {
         // A process that has exited sends no response.
@@ -54,7 +54,7 @@ async fn write_once(members: &Members, history: &RefCell<History>) -> Result<boo
     };
     history.borrow_mut().add(write, started_at, now(), response);
     let ClientOutcome::Applied(outcome) = response else { return Ok(false) };
-    let version = group.with(|state| state.version(key));
+    let version = group.with_machine(|state| state.version(key));
     if version < outcome.version.max(seen) {
         return Err(format!("member {at} shows version {version} after {write:?}: {outcome:?}"));
     }

@@ -8,7 +8,7 @@ use crate::raft::group::{InitMode, JoinStatus};
 use crate::raft::runtime::spawn;
 use crate::raft::store::log_file;
 use crate::raft::store::redb_file::Identity;
-use crate::raft::{Disk, Files, Group, Settings};
+use crate::raft::{Files, Group, Settings, StorageThreads};
 use nacre_runtime::executor::{now, simulated, sleep};
 use rand::RngExt;
 use std::cell::RefCell;
@@ -163,7 +163,8 @@ impl Members {
             initial_voters: self.count(),
             ..Settings::default()
         };
-        let disk = Disk::start(Arc::new(disk) as Arc<dyn Files>).map_err(|e| e.to_string())?;
+        let disk =
+            StorageThreads::start(Arc::new(disk) as Arc<dyn Files>).map_err(|e| e.to_string())?;
         let opened = Group::open(disk, settings, Registers::default()).await;
         let group = match opened {
             Ok(group) => group,
@@ -318,7 +319,8 @@ impl Members {
         loop {
             let states: Vec<Option<State>> = (0..self.count())
                 .map(|at| {
-                    self.group(at).map(|(group, _)| group.with(|registers| registers.state.clone()))
+                    self.group(at)
+                        .map(|(group, _)| group.with_machine(|registers| registers.state.clone()))
                 })
                 .collect();
             // There are no more writes, so equal states are final.
