@@ -1,9 +1,9 @@
 //! The Raft group with its log and checkpoints, and encryption at rest.
 //!
 //! A [`raft::Group`] runs openraft on the Raft core, the last core of a node. It replicates
-//! commands as opaque bytes and applies them to a [`raft::Machine`]. [`raft::Disk`] runs the
-//! threads `raft-log`, which appends to `log.wal`, and `raft-state`, which writes checkpoints to
-//! `state.redb`. Both use [`raft::Files`], below which an [`at_rest::DataKey`] can encrypt the
+//! commands as opaque bytes and applies them to a [`raft::Machine`]. [`raft::StorageThreads`] runs
+//! the threads `raft-log`, which appends to `log.wal`, and `raft-state`, which writes checkpoints
+//! to `state.redb`. Both use [`raft::Files`], below which an [`at_rest::DataKey`] can encrypt the
 //! data.
 //!
 //! * [`raft::Group::propose`] reports success only after a quorum has the command on disk and this

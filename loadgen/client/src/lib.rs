@@ -30,8 +30,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 /// Capacity of the push queue; overflow is dropped and counted by [`Client::dropped_push_count`].
-/// Kept small because each client allocates the whole queue, and some tests have thousands of
-/// clients.
+/// Kept small: each client allocates the whole queue, and some tests have thousands of clients.
 pub const PUSHES_MAX: usize = 2_048;
 
 /// Timeout of a call. SDKs wait 3 s; the margin is for busy test machines.

@@ -28,7 +28,7 @@ pub struct Quota {
 }
 
 impl Quota {
-    /// The limit of a namespace or an [`account`], if it has one.
+    /// The limit of a namespace or a [`quota_account`], if it has one.
     pub fn limit(&self, account: &str) -> Option<u64> {
         let namespace = account.strip_prefix(LEASE_GROUP_PREFIX).unwrap_or(account);
         // The default quota does not apply to the AI client namespace: all namespaces share it, and

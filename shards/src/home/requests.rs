@@ -71,8 +71,8 @@ pub(crate) fn handler<'r>(request: &'r Request<'_>) -> &'r dyn UnaryRequest {
 
 /// The permission that a request needs; `None` if it needs none.
 ///
-/// For a batch listen, this covers only the first context. [`config_batch_listen::retain`] checks
-/// them all.
+/// For a batch listen, this covers only the first context. All contexts are checked by
+/// [`config_batch_listen::retain_allowed`].
 pub fn permission<'r>(request: &'r Request<'_>) -> Option<(Action, Resource<'r>)> {
     handler(request).permission()
 }

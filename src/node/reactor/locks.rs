@@ -139,7 +139,7 @@ impl LockService {
         executor::spawn(task).detach();
     }
 
-    /// Checks a request before it is proposed. Returns [`Acquire::cluster_id`].
+    /// Checks a request before it is proposed. Returns [`Acquire::cluster`].
     fn admit(&self, request: &LockRequest) -> Result<u64, LockError> {
         if request.key.name.trim().is_empty() || request.key.name.len() > LOCK_NAME_BYTES_MAX {
             return Err(LockError::Name);

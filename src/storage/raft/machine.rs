@@ -187,7 +187,7 @@ impl<M: Machine> AppliedState<M> {
         inspect(&mut self.machine.borrow_mut())
     }
 
-    /// Like [`with`](Self::with), but `None` while a snapshot is being loaded.
+    /// Like [`Self::with_machine`], but `None` while a snapshot is being loaded.
     pub fn try_with_machine<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
         Some(read(&mut *self.machine.try_borrow_mut().ok()?))
     }

@@ -52,7 +52,7 @@ pub fn single_use_agent(
     restricted_single_use_agent(trust, io_timeout, exchange_timeout, |_| true)
 }
 
-/// Like [`single_use`], for user-supplied URLs: connects only to addresses accepted by
+/// Like [`single_use_agent`], for user-supplied URLs: connects only to addresses accepted by
 /// `is_allowed`. The check applies to the resolved addresses that the connection then uses. If none
 /// is allowed, the request fails with [`ErrorKind::PermissionDenied`].
 pub fn restricted_single_use_agent(

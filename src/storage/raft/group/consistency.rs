@@ -35,7 +35,7 @@ impl<M: Machine> Group<M> {
         self.0.store.first_error().filter(|error| matches!(error, StoreError::Unsupported(_)))
     }
 
-    /// Like [`Group::with`], but `None` while a snapshot is being loaded into the machine.
+    /// Like [`Group::with_machine`], but `None` while a snapshot is being loaded into the machine.
     pub fn try_with_machine<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
         self.0.applied.try_with_machine(read)
     }

@@ -156,7 +156,7 @@ impl<M: Machine> AppliedState<M> {
     }
 
     /// Reloads the machine from the checkpoint. Holding the borrow across awaits is safe: openraft
-    /// installs and applies in one task, and other tasks use [`AppliedState::try_with`].
+    /// installs and applies in one task, and others use [`AppliedState::try_with_machine`].
     #[allow(clippy::await_holding_refcell_ref)]
     async fn reload(&self) -> Result<(), StoreError> {
         let mut machine = self.machine.borrow_mut();
