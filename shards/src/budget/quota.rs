@@ -12,7 +12,7 @@ pub const LEASE_GROUP_PREFIX: &str = "mcp-leases:";
 /// Returns the name under which a service's ephemeral instances count against a quota. This is its
 /// namespace, except for endpoint leases: those count separately for each endpoint namespace, under
 /// that namespace's quota.
-pub fn account(key: &ServiceKey) -> &str {
+pub fn quota_account(key: &ServiceKey) -> &str {
     let is_lease =
         key.namespace() == AI_CLIENTS_NAMESPACE && key.group().starts_with(LEASE_GROUP_PREFIX);
     if is_lease { key.group() } else { key.namespace() }
@@ -28,7 +28,7 @@ pub struct Quota {
 }
 
 impl Quota {
-    /// The limit of a namespace or an [`account`], if it has one.
+    /// The limit of a namespace or a [`quota_account`], if it has one.
     pub fn limit(&self, account: &str) -> Option<u64> {
         let namespace = account.strip_prefix(LEASE_GROUP_PREFIX).unwrap_or(account);
         // The default quota does not apply to the AI client namespace: all namespaces share it, and

@@ -35,7 +35,7 @@ fn is_isolated(env: &Environment) -> bool {
 
 /// The tick time of the last change of a service or of its included sources.
 fn last_change_ms(service: &Service) -> u64 {
-    let sources = service.linked.iter().flat_map(|part| part.selection.included());
+    let sources = service.linked.iter().flat_map(|part| part.selection.included_sources());
     let copied_ms = sources.filter_map(|it| Some(it.copy.as_ref()?.paced_until_ms));
     copied_ms.fold(service.changed_ms, u64::max)
 }
@@ -45,7 +45,7 @@ impl ServiceTable {
     /// restart or on another node.
     pub fn set_revision_floor(&mut self, revision: u64) {
         self.changes.floor = self.changes.floor.max(revision);
-        self.services.raise_floor(revision);
+        self.services.raise_revision_floor(revision);
     }
 
     /// The highest revision that was served.
