@@ -8,6 +8,7 @@ use super::discovery::PersistentInstances;
 use super::liveness::LivenessMonitor;
 use super::options::SIDE_NAMES;
 use super::overrides::{OverrideTracker, Time};
+use super::service_names::ServiceNames;
 use super::writer::{CopyWriter, Written};
 use crate::ai_layout::MCP_SERVICE_GROUP;
 use crate::http::HttpError;
@@ -45,9 +46,6 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval of reading the number of connections.
 const CONNECTIONS_POLL_MS: u64 = 5_000;
-
-/// Maximum number of services per server.
-const SERVICES_MAX: usize = 50_000;
 
 /// An instance, and when its server last listed it.
 #[derive(Debug, Clone)]
@@ -105,47 +103,6 @@ pub struct RoundReport {
     /// Copies that an operator has edited, and services that are withheld because of their scope.
     pub unsynced: Vec<String>,
     pub persistent: Arc<PersistentInstances>,
-}
-
-/// The services of all namespaces of a server.
-#[derive(Debug, Clone, Default)]
-pub struct ServiceNames {
-    names: BTreeSet<ServiceName>,
-    failures: Vec<String>,
-    /// The server has listed its namespaces at least once.
-    is_listed: bool,
-}
-
-impl ServiceNames {
-    /// Lists the services again. A namespace that fails keeps its previous names.
-    pub fn refresh(&self, side: &Server, more: &[String]) -> Self {
-        let failure =
-            |what: &str, error: &HttpError| format!("{what} on {}: {error}", side.http.base());
-        let listed = side.namespaces().and_then(|all| Ok((all, side.service_namespaces()?)));
-        let (created, mut ids) = match listed {
-            Ok(listed) => listed,
-            Err(error) => {
-                return Self { failures: vec![failure("namespaces", &error)], ..self.clone() };
-            }
-        };
-        ids.extend(created.into_iter().map(|it| it.id).chain(more.iter().cloned()));
-        let mut fresh = Self { is_listed: true, ..Self::default() };
-        for id in ids {
-            let listed = side.services(&id).and_then(|names| {
-                let fits = fresh.names.len() + names.len() <= SERVICES_MAX;
-                let too_many = || HttpError::rejected(format!("more than {SERVICES_MAX} services"));
-                fits.then_some(names).ok_or_else(too_many)
-            });
-            match listed {
-                Ok(names) => fresh.names.extend(names),
-                Err(error) => {
-                    fresh.names.extend(self.names.iter().filter(|it| it.namespace == id).cloned());
-                    fresh.failures.push(failure(&format!("services of namespace {id}"), &error));
-                }
-            }
-        }
-        fresh
-    }
 }
 
 pub struct InstanceMirror<'a> {

@@ -1,0 +1,50 @@
+//! Lists the services whose instances the bridge compares.
+
+use crate::http::HttpError;
+use crate::services::ServiceName;
+use crate::side::Server;
+use std::collections::BTreeSet;
+
+/// Maximum number of services per server.
+const SERVICES_MAX: usize = 50_000;
+
+/// The services of all namespaces of a server.
+#[derive(Debug, Clone, Default)]
+pub struct ServiceNames {
+    pub names: BTreeSet<ServiceName>,
+    pub failures: Vec<String>,
+    /// The server has listed its namespaces at least once.
+    pub is_listed: bool,
+}
+
+impl ServiceNames {
+    /// Lists the services again. A namespace that fails keeps its previous names.
+    pub fn refresh(&self, side: &Server, more: &[String]) -> Self {
+        let failure =
+            |what: &str, error: &HttpError| format!("{what} on {}: {error}", side.http.base());
+        let listed = side.namespaces().and_then(|all| Ok((all, side.service_namespaces()?)));
+        let (created, mut ids) = match listed {
+            Ok(listed) => listed,
+            Err(error) => {
+                return Self { failures: vec![failure("namespaces", &error)], ..self.clone() };
+            }
+        };
+        ids.extend(created.into_iter().map(|it| it.id).chain(more.iter().cloned()));
+        let mut fresh = Self { is_listed: true, ..Self::default() };
+        for id in ids {
+            let listed = side.services(&id).and_then(|names| {
+                let fits = fresh.names.len() + names.len() <= SERVICES_MAX;
+                let too_many = || HttpError::rejected(format!("more than {SERVICES_MAX} services"));
+                fits.then_some(names).ok_or_else(too_many)
+            });
+            match listed {
+                Ok(names) => fresh.names.extend(names),
+                Err(error) => {
+                    fresh.names.extend(self.names.iter().filter(|it| it.namespace == id).cloned());
+                    fresh.failures.push(failure(&format!("services of namespace {id}"), &error));
+                }
+            }
+        }
+        fresh
+    }
+}
