@@ -311,6 +311,9 @@ pub const HEALTH_CHANGES_MAX: usize = 1_024;
 /// Instance overrides that one command removes. The next scan removes the rest.
 pub const OVERRIDE_REMOVALS_MAX: usize = 1_024;
 
+/// How long the hold of a client that is still on Nacos is kept after its mirror has expired.
+pub const HOLD_RETENTION_MS: u64 = 24 * 3_600_000;
+
 /// Maximum size of a service's metadata and selector, ample for a map of 1,024 characters. Larger
 /// values are rejected with 400.
 pub const SERVICE_TEXT_BYTES_MAX: usize = 16_384;

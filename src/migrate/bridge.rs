@@ -7,6 +7,7 @@ mod access;
 pub mod conflicts;
 mod copies;
 mod discovery;
+mod holds;
 mod instances;
 mod journal;
 mod lineage;
@@ -24,6 +25,7 @@ mod writer;
 use super::side::Server;
 use super::state::{StateDirectory, StateError};
 use arc_swap::ArcSwapOption;
+use holds::HoldTracker;
 use instances::{InstanceMirror, RoundReport};
 use nacre_runtime::clock::Epoch;
 use options::BridgeOptions;
@@ -76,11 +78,11 @@ impl Bridge<'_> {
     /// exit, copies survive for up to a minute, so that a restarted bridge can adopt them.
     pub fn run(&self) -> Result<(), StateError> {
         let stored = StoredReconciler::open(self.sides, self.options, self.state)?;
-        let overrides = OverrideTracker::load(self.state)?;
+        let instances = self.instance_mirror(false)?;
         let latest = &LatestResults::default();
         thread::scope(|scope| {
             scope.spawn(|| self.list_names(latest));
-            scope.spawn(|| self.copy_instances(overrides, latest));
+            scope.spawn(|| self.copy_instances(instances, latest));
             scope.spawn(|| self.reconcile(stored, latest));
             // Exit the process, because the other threads never return.
             std::process::exit(self.report_until_done(latest).into())
@@ -92,7 +94,7 @@ impl Bridge<'_> {
     pub fn run_once(&self) -> Result<(String, bool), RoundError> {
         let mut stored = StoredReconciler::open(self.sides, self.options, self.state)?;
         let names = self.refresh_names(&Default::default());
-        let mut instances = InstanceMirror::new(self.sides, self.options.jobs, true, self.clock);
+        let mut instances = self.instance_mirror(true)?;
         let round = instances.round(&names, false, self.clock.elapsed_ms());
         loop {
             let start_ms = self.clock.elapsed_ms();
@@ -114,6 +116,14 @@ impl Bridge<'_> {
         Ok((text, is_complete && status.failures().next().is_none()))
     }
 
+    fn instance_mirror(&self, is_read_only: bool) -> Result<InstanceMirror<'_>, StateError> {
+        let mut mirror =
+            InstanceMirror::new(self.sides, self.options.jobs, is_read_only, self.clock);
+        mirror.overrides = OverrideTracker::load(self.state)?;
+        mirror.holds = HoldTracker::load(self.state)?;
+        Ok(mirror)
+    }
+
     fn refresh_names(&self, previous: &[ServiceNames; 2]) -> [ServiceNames; 2] {
         [0, 1].map(|at: usize| previous[at].refresh(self.sides[at], &self.options.namespaces))
     }
@@ -127,16 +137,15 @@ impl Bridge<'_> {
         }
     }
 
-    fn copy_instances(&self, overrides: OverrideTracker, latest: &LatestResults) {
+    fn copy_instances(&self, mut instances: InstanceMirror<'_>, latest: &LatestResults) {
         let now = || self.clock.elapsed_ms();
-        let mut instances = InstanceMirror::new(self.sides, self.options.jobs, false, self.clock);
-        instances.overrides = overrides;
         loop {
             let start_ms = now();
             if let Some(names) = latest.names.load_full() {
                 let has_one_id = latest.stored.load().as_ref().is_some_and(|it| it.is_one_server);
                 let mut round = instances.round(&names, has_one_id, start_ms);
-                let saved = instances.overrides.save(self.state);
+                let saved =
+                    instances.overrides.save(self.state).and(instances.holds.save(self.state));
                 round.failures.extend(saved.err().map(|error| error.to_string()));
                 latest
                     .round
@@ -188,7 +197,7 @@ impl Bridge<'_> {
                     println!(
                         "both addresses point to the new server, and all clients have migrated"
                     );
-                    return u8::from(!stored.conflicts.is_empty());
+                    return u8::from(!stored.conflicts.is_empty() || !round.held.is_empty());
                 }
                 if start_ms >= line_due_ms {
                     line_due_ms = start_ms + STATUS_LINE_INTERVAL_MS;
@@ -223,10 +232,11 @@ impl Bridge<'_> {
     }
 }
 
-/// One line for each skipped change, failure and conflict.
+/// One line for each skipped change, hold, failure and conflict.
 fn problems(status: &Status<'_>) -> Vec<String> {
     let StoredReport { skipped, conflicts, .. } = status.stored;
     let mut lines: Vec<_> = skipped.iter().map(|it| format!("not copied: {it}")).collect();
+    lines.extend(status.round.held.iter().map(|it| format!("held offline: {it}")));
     lines.extend(status.unsynced().map(|it| format!("differs and is not synchronized: {it}")));
     lines.extend(status.failures().map(|it| format!("failed: {it}")));
     lines.extend(conflicts.iter().map(ToString::to_string));

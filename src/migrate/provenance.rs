@@ -7,6 +7,7 @@ use super::http::{HttpError, Method};
 use super::services::{Instance, InstanceKey, ServiceName};
 use super::side::{Paths, Server, rows, text};
 use nacre_reconcile::instance::Stamp;
+use nacre_shards::naming::host::mirror::{HOLD_KEY, HOLD_ON_NACOS};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
@@ -54,6 +55,28 @@ impl fmt::Display for Override {
         let weight = self.weight.map(|it| format!("weight={it}"));
         let enabled = self.enabled.map(|it| format!("enabled={it}"));
         f.write_str(&weight.into_iter().chain(enabled).collect::<Vec<_>>().join(" "))
+    }
+}
+
+/// Disables an address on nacre until the bridge knows who has disabled it on Nacos.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Hold {
+    /// The client is registered on Nacos. nacre keeps the hold even if the mirror expires.
+    OnNacos,
+    /// The client has left Nacos. The hold expires like any override.
+    LeftNacos,
+}
+
+impl Hold {
+    pub fn from_value(value: &str) -> Self {
+        if value == HOLD_ON_NACOS { Self::OnNacos } else { Self::LeftNacos }
+    }
+
+    fn value(self) -> &'static str {
+        match self {
+            Self::OnNacos => HOLD_ON_NACOS,
+            Self::LeftNacos => "was-disabled-on-nacos",
+        }
     }
 }
 
@@ -160,22 +183,41 @@ impl Server {
     pub fn remove_override_keys(
         &self,
         name: &ServiceName,
-        (ip, port, cluster): &InstanceKey,
+        key: &InstanceKey,
         keys: &[&str],
     ) -> Result<(), HttpError> {
         if !self.has_overrides() {
             return Ok(());
         }
+        let metadata = keys.iter().map(|key| (*key, "")).collect();
+        self.edit_override_metadata(Method::Delete, name, key, &metadata)
+    }
+
+    /// Sets or releases the hold of a registered ephemeral instance on nacre.
+    pub fn set_hold(
+        &self,
+        name: &ServiceName,
+        key: &InstanceKey,
+        hold: Option<Hold>,
+    ) -> Result<(), HttpError> {
+        let Some(hold) = hold else { return self.remove_override_keys(name, key, &[HOLD_KEY]) };
+        self.edit_override_metadata(Method::Put, name, key, &[(HOLD_KEY, hold.value())].into())
+    }
+
+    fn edit_override_metadata(
+        &self,
+        method: Method,
+        name: &ServiceName,
+        (ip, port, cluster): &InstanceKey,
+        metadata: &BTreeMap<&str, &str>,
+    ) -> Result<(), HttpError> {
         let grouped = name.grouped();
         let instances = json!([{ "ip": ip, "port": port, "clusterName": cluster }]).to_string();
-        let keys: BTreeMap<_, _> = keys.iter().map(|key| (key, "")).collect();
-        let metadata = json!(keys).to_string();
+        let metadata = json!(metadata).to_string();
         let mut pairs = self.service_params(name, &grouped);
         pairs.extend([("instances", &*instances), ("metadata", &*metadata)]);
         pairs.push(("consistencyType", "ephemeral"));
-        self.http
-            .text(Method::Delete, OVERRIDE_METADATA.select(self.generation), &pairs, &[])
-            .map(drop)
+        self.http.text(method, OVERRIDE_METADATA.select(self.generation), &pairs, &[]).map(drop)
     }
 
     /// Registers a persistent instance with its operator's override, and waits until it is listed.

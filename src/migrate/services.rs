@@ -1,8 +1,9 @@
 //! Service and instance operations on one server: listing, settings, registration, heartbeats.
 
 use super::http::{HttpError, Method, Pair};
-use super::provenance::Override;
+use super::provenance::{Hold, Override};
 use super::side::{ApiVersion, Paths, Server, rows, text};
+use nacre_shards::naming::host::mirror::HOLD_KEY;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -73,6 +74,9 @@ pub struct Instance {
     /// The operator's override. Empty unless it was read from a server that reports overrides.
     #[serde(skip)]
     pub overridden: Override,
+    /// The hold at this address. Its key is not part of `metadata`.
+    #[serde(skip)]
+    pub hold: Option<Hold>,
     /// On Nacos 1.x, the time of the registration of a persistent instance.
     #[serde(skip)]
     pub last_beat: Option<u64>,
@@ -84,6 +88,7 @@ pub type InstanceKey = (String, u64, String);
 impl Instance {
     fn from_json(value: &Value) -> Self {
         let cluster = text(value, &["clusterName"]);
+        let mut metadata = metadata(&value["metadata"]);
         Self {
             ip: text(value, &["ip"]),
             port: value["port"].as_u64().unwrap_or(0),
@@ -92,7 +97,8 @@ impl Instance {
             healthy: value["healthy"].as_bool().unwrap_or(true),
             enabled: value["enabled"].as_bool().unwrap_or(true),
             ephemeral: value["ephemeral"].as_bool().unwrap_or(true),
-            metadata: metadata(&value["metadata"]),
+            hold: metadata.remove(HOLD_KEY).map(|it| Hold::from_value(&it)),
+            metadata,
             last_beat: value["lastBeat"].as_u64(),
             ..Self::default()
         }
@@ -106,6 +112,11 @@ impl Instance {
     pub fn has_same_values(&self, other: &Self) -> bool {
         (self.weight, self.enabled, &self.metadata, self.is_marked_down)
             == (other.weight, other.enabled, &other.metadata, other.is_marked_down)
+    }
+
+    /// Whether a hold disables the instance. An operator's `enabled` takes precedence over it.
+    pub fn is_held(&self) -> bool {
+        self.hold.is_some() && !self.enabled && self.overridden.enabled.is_none()
     }
 
     /// True if disabled or of non-default weight. Listings do not show who set these values.

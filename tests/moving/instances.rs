@@ -81,21 +81,114 @@ fn only_operator_overrides_survive_a_client_move() {
     assert_eq!(json!([1, 2, 3].map(|port| state(&new, port))), expected);
 }
 
-#[test]
-fn nacos_override_migrates_with_the_client_but_drain_state_does_not() {
-    let (old, new) = (Server::start(), Server::start());
-    post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
-    put(&old, INSTANCE_PATH, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
-    post(&old, INSTANCE_PATH, &instance_params("2", &[LONG_TTL, ("enabled", "false")]));
-    let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
-    until("the copies are offline", || (1..=2).all(|it| instance(&new, it)["enabled"] == false));
-    for port in ["2", "1"] {
-        post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
-        delete(&old, INSTANCE_PATH, &instance_params(port, &[]));
+fn is_held(server: &Server, port: u64) -> bool {
+    instance(server, port)["metadata"]["nacre.bridge.hold"].is_string()
+}
+
+/// Starts a bridge from a Nacos 2.x on which an operator has disabled port 1, and port 2 drains.
+fn bridge_disabled_clients(old: &Server, new: &Server) -> Bridge {
+    post(old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
+    put(old, INSTANCE_PATH, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
+    post(old, INSTANCE_PATH, &instance_params("2", &[LONG_TTL, ("enabled", "false")]));
+    let bridge = Bridge::start(&Proxy::as_2_x(old).address(), new);
+    until("both are held", || bridge.status()["held_count"] == 2);
+    bridge
+}
+
+/// Restarts the clients of [`bridge_disabled_clients`] on the new server.
+fn switch_disabled_clients(old: &Server, new: &Server) {
+    for port in [1, 2] {
+        delete(old, INSTANCE_PATH, &instance_params(&port.to_string(), &[]));
+        post(new, INSTANCE_PATH, &instance_params(&port.to_string(), &[LONG_TTL]));
+        assert_eq!(state(new, port), json!([false, false, 1.0]));
     }
-    until("the override follows", || state(&new, 1) == json!([false, false, 5.0]));
-    until("the other is served on both", || state(&old, 2) == json!([true, true, 1.0]));
+}
+
+/// Waits until the operator's override applies on both servers, and the drained client is served.
+fn wait_for_resolved_holds(old: &Server, new: &Server) {
+    until("the holds are resolved", || {
+        assert!([old, new].iter().all(|it| instance(it, 1)["enabled"] != true), "1 is served");
+        let states = json!([state(new, 1), state(new, 2), state(old, 2)]);
+        states == json!([[false, false, 5.0], [false, true, 1.0], [true, true, 1.0]])
+    });
+    assert!(!is_held(new, 1) && !is_held(new, 2));
+    post(new, INSTANCE_PATH, &instance_params("2", &[LONG_TTL, ("enabled", "false")]));
+    until("it drains again", || state(old, 2) == json!([true, false, 1.0]));
+}
+
+#[test]
+fn client_disabled_on_nacos_is_never_served_but_a_drained_one_is() {
+    let (old, new) = (Server::start(), Server::start());
+    let _bridge = bridge_disabled_clients(&old, &new);
+    switch_disabled_clients(&old, &new);
+    wait_for_resolved_holds(&old, &new);
+}
+
+#[test]
+fn holds_survive_restarts_of_the_bridge_and_the_server() {
+    let (old, mut new) = (Server::start(), Server::start());
+    let mut bridge = bridge_disabled_clients(&old, &new);
+    bridge.kill();
+    new.kill();
+    new.start_again();
+    switch_disabled_clients(&old, &new);
+    bridge.start_again();
+    wait_for_resolved_holds(&old, &new);
+}
+
+#[test]
+fn hold_is_reported_and_kept_if_the_override_may_have_expired() {
+    let (old, new) = (Server::start(), Server::start());
+    let mut bridge = bridge_disabled_clients(&old, &new);
+    bridge.kill();
+    switch_disabled_clients(&old, &new);
+    // In this state, the bridge was stopped long ago.
+    std::fs::write(bridge.state().join("holds.json"), include_str!("recorded/holds.json")).unwrap();
+    bridge.start_again();
+    until("the override is found", || state(&new, 1) == json!([false, false, 5.0]));
+    until("the other is reported", || bridge.status()["unsynced_count"] == 1);
+    assert!(bridge.log().contains("an operator may have disabled it on the old server"));
+    assert_eq!([&old, &new].map(|it| instance(it, 2)["enabled"].take()), [false, false]);
+    // A console sends back all metadata, including the hold.
+    let metadata = instance(&new, 2)["metadata"].to_string();
+    put(
+        &new,
+        INSTANCE_PATH,
+        &instance_params("2", &[("enabled", "true"), ("metadata", &metadata)]),
+    );
     assert_eq!(state(&new, 2), json!([false, true, 1.0]));
+    until("the hold is gone", || !is_held(&new, 2) && state(&old, 2) == json!([true, true, 1.0]));
+}
+
+#[test]
+fn hold_outlasts_its_mirror_only_while_the_client_is_on_nacos() {
+    let expiry = "nacos.naming.clean.expired-metadata.expired-time=0";
+    let interval = "nacos.naming.clean.expired-metadata.interval=100";
+    let (old, new) = (Server::start(), Server::start_with(&["-D", expiry, "-D", interval]));
+    let mut bridge = bridge_disabled_clients(&old, &new);
+    delete(&old, INSTANCE_PATH, &instance_params("2", &[]));
+    until("the second mirror is removed", || instance(&new, 2).is_null());
+    bridge.kill();
+    post(&new, INSTANCE_PATH, &instance_params("3", &[LONG_TTL]));
+    delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
+    // The removal of this override shows that a cleanup has run since.
+    put(&new, INSTANCE_PATH, &instance_params("4", &[]));
+    until("only one override is left", || {
+        let provenance = data(&new, "/v3/admin/ns/instance/provenance", &[("serviceName", "s")]);
+        provenance["overrides"].as_array().is_some_and(|it| it.len() == 1)
+    });
+    post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
+    assert_eq!(state(&new, 1), json!([false, false, 1.0]));
+}
+
+#[test]
+fn hold_is_released_when_the_client_is_enabled_on_nacos() {
+    let (old, new) = (Server::start(), Server::start());
+    let bridge = bridge_disabled_clients(&old, &new);
+    put(&old, INSTANCE_PATH, &instance_params("1", &[("enabled", "true")]));
+    post(&old, INSTANCE_PATH, &instance_params("2", &[LONG_TTL]));
+    until("both are served", || (1..=2).all(|it| state(&new, it) == json!([true, true, 1.0])));
+    until("no hold is listed", || bridge.status()["held_count"] == 0);
 }
 
 #[test]

@@ -6,7 +6,7 @@
 //! metadata id, and also applies to ephemeral instances.
 
 use crate::key::ServiceKey;
-use crate::naming::host::{Edit, Host};
+use crate::naming::host::{Edit, Host, mirror};
 use crate::naming::services::ServiceSettings;
 use nacre_proto::json;
 use nacre_proto::open_api::HealthChecker;
@@ -294,6 +294,7 @@ impl Override {
         });
         // Nacos' API sets `enabled` with every edit, which must not enable an unready pod.
         let enabled = self.enabled.filter(|_| host.enabled() || !host.is_from_kubernetes());
+        let enabled = enabled.or_else(|| self.metadata.get(mirror::HOLD_KEY).map(|_| false));
         host.with_edit(&Edit { weight: self.weight, enabled, metadata })
     }
 }

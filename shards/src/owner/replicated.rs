@@ -8,7 +8,8 @@
 use crate::config::function_mode::Module;
 use crate::durable::naming::{InstanceRef, InstanceRefs, NamingChange, ServiceRef};
 use crate::key::{Core, CoreMap, SLOTS, ServiceKey};
-use crate::limits::{CLEANED_PER_TICK_MAX, OVERRIDE_REMOVALS_MAX};
+use crate::limits::{CLEANED_PER_TICK_MAX, HOLD_RETENTION_MS, OVERRIDE_REMOVALS_MAX};
+use crate::naming::host::mirror::{HOLD_KEY, HOLD_ON_NACOS};
 use crate::naming::replicated::{Entry, Override};
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::shared::Slot;
@@ -301,6 +302,10 @@ fn expired_overrides(service: &mut Service, now_ms: u64, expired_ms: u64) -> Vec
     let previous: HashMap<_, _> = old.iter().map(|(over, ms)| (Arc::as_ptr(over), *ms)).collect();
     let since = |over: &Arc<Override>| previous.get(&Arc::as_ptr(over)).copied().unwrap_or(now_ms);
     part.expired_overrides = unused.iter().map(|over| (over.clone(), since(over))).collect();
-    let due = part.expired_overrides.iter().filter(|(_, since_ms)| now_ms >= since_ms + expired_ms);
+    let retention_ms = |over: &Override| match over.metadata.get(HOLD_KEY) {
+        Some(HOLD_ON_NACOS) if over.enabled.is_none() => HOLD_RETENTION_MS,
+        _ => expired_ms,
+    };
+    let due = part.expired_overrides.iter().filter(|(over, ms)| now_ms >= ms + retention_ms(over));
     due.map(|(over, _)| over.clone()).take(OVERRIDE_REMOVALS_MAX).collect()
 }

@@ -24,6 +24,9 @@ pub const MARK: &str = mirror::MARK;
 /// The additional metadata key of a probe.
 pub const PROBE_MARK: &str = "nacre.bridge.probe";
 
+/// An unusual weight. Nacos lists a registration with it unless the address has an override.
+pub const PROBE_WEIGHT: f64 = 1.0007;
+
 /// Metadata that keeps a copy alive without heartbeats for long enough to restart the bridge.
 /// Nacos checks every 5 s, so the copy is gone within 30 s. The unusual interval identifies a copy
 /// in the response to a heartbeat.
@@ -168,12 +171,16 @@ pub fn original(copy: &Instance) -> Instance {
 
 /// The values for the copy of `original`. A client that has adopted its mirror may have the values
 /// of an override on the server that it left. If that server hides overrides, the first copy
-/// differs slightly until it is listed, so that the override shows for [`CopyStep::Inherit`].
+/// differs slightly until it is listed, so that the override shows for [`CopyStep::Inherit`]. The
+/// copy of a held client differs until the hold ends.
 pub fn to_register<'a>(
     original: &'a Instance,
     records: &Records,
     hides_overrides: bool,
 ) -> Cow<'a, Instance> {
+    if original.is_held() {
+        return Cow::Owned(Instance { weight: PROBE_WEIGHT, ..original.clone() });
+    }
     let is_ambiguous =
         hides_overrides && original.may_be_overridden() && original.overridden.is_empty();
     let is_listed = |it: &CopyRecord| it.phase == Phase::Live && !it.is_new;
@@ -398,8 +405,9 @@ fn plan_refresh(
     if !is_current(record) {
         return register(false);
     }
-    let is_overridden = found.may_be_overridden() && !has_same_state(found, original);
-    if record.is_new && record.is_past_list_lag(now_ms) && is_overridden && !has_override {
+    let is_probe =
+        original.is_held() || (record.is_new && !has_override && found.may_be_overridden());
+    if is_probe && record.is_past_list_lag(now_ms) && !has_same_state(found, original) {
         return Some(CopyStep::Inherit(found.clone()));
     }
     let is_known = |it: &Instance| it.has_same_values(found);

@@ -5,6 +5,7 @@
 use super::access::instance_digest;
 use super::copies::{self, BRIDGE_KEYS, CopyRecord, CopyStep, MARK, Records, is_copy};
 use super::discovery::PersistentInstances;
+use super::holds::HoldTracker;
 use super::liveness::LivenessMonitor;
 use super::options::SIDE_NAMES;
 use super::overrides::{OverrideTracker, Time};
@@ -102,6 +103,8 @@ pub struct RoundReport {
     pub failures: Vec<String>,
     /// Copies that an operator has edited, and services that are withheld because of their scope.
     pub unsynced: Vec<String>,
+    /// The instances that a hold disables on the new server.
+    pub held: Vec<String>,
     pub persistent: Arc<PersistentInstances>,
 }
 
@@ -109,6 +112,7 @@ pub struct InstanceMirror<'a> {
     servers: [ServerState<'a>; 2],
     /// The overrides on the old server, if it does not report them.
     pub overrides: OverrideTracker,
+    pub holds: HoldTracker,
     clock: Epoch,
     jobs: usize,
     is_read_only: bool,
@@ -141,6 +145,7 @@ impl<'a> InstanceMirror<'a> {
         Self {
             servers: sides.map(server),
             overrides: OverrideTracker::default(),
+            holds: HoldTracker::default(),
             clock,
             jobs,
             is_read_only,
@@ -171,7 +176,8 @@ impl<'a> InstanceMirror<'a> {
             .servers
             .iter()
             .flat_map(|server| server.originals.keys().chain(server.records.keys()))
-            .chain(self.overrides.services());
+            .chain(self.overrides.services())
+            .chain(self.holds.services());
         self.services = names.iter().flat_map(|it| &it.names).chain(tracked).cloned().collect();
         let mut lists = self.read_lists(now_ms);
         // After the lists, which have detected a server that hangs.
@@ -192,8 +198,13 @@ impl<'a> InstanceMirror<'a> {
             self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
         }
         if self.same_since_ms.is_some() || has_one_id || is_one_server(&lists) {
-            return self.drain_copies(&lists, now_ms);
+            // No probe can resolve a hold any more.
+            let [held, unsynced] = HoldTracker::default().describe(&lists[1]);
+            return RoundReport { held, unsynced, ..self.drain_copies(&lists, now_ms) };
         }
+        // Before the copies: a hold can be changed only while its address has an instance.
+        let hold_changes = self.sync_holds(&lists, now_ms);
+        let [held, unresolved] = self.holds.describe(&lists[1]);
         for at in [0, 1] {
             self.servers[at].update_originals(&lists[at], now_ms);
             if self.servers[at].is_write_only {
@@ -207,7 +218,35 @@ impl<'a> InstanceMirror<'a> {
         );
         unsynced.extend(std::mem::take(&mut self.mismatches));
         unsynced.extend(self.overrides.describe_lost());
-        RoundReport { changes, rejected, persistent, unsynced, ..self.base_report() }
+        unsynced.extend(unresolved);
+        let changes = changes + hold_changes;
+        RoundReport { changes, rejected, persistent, unsynced, held, ..self.base_report() }
+    }
+
+    /// Sets and releases the holds on the new server. Returns the number of changes.
+    fn sync_holds(&mut self, lists: &Lists, now_ms: u64) -> usize {
+        let ([old, new], unix_ms) = (&self.servers, wall_ms());
+        self.holds.expire(unix_ms);
+        let are_up = old.down_since_ms.is_none() && new.down_since_ms.is_none();
+        if !(are_up && old.side.hides_overrides() && new.side.checks_mirrors()) {
+            return 0;
+        }
+        let mut changes = Vec::new();
+        for (name, on_new) in &lists[1] {
+            let Some(on_old) = lists[0].get(name) else { continue };
+            let planned =
+                self.holds.plan(name, [on_old, on_new], old.is_replaying(now_ms), unix_ms);
+            changes.extend(planned.into_iter().map(|(key, hold)| (name, key, hold)));
+        }
+        if !self.is_read_only {
+            let failures = parallel::each(&changes, self.jobs, |(name, key, hold)| {
+                let error = new.call(|it| it.set_hold(name, key, *hold)).err()?;
+                let item = Item::Instance((*name).clone(), key.clone());
+                Some(format!("hold of {item} on the new server: {error}"))
+            });
+            self.failures.extend(failures.into_iter().flatten());
+        }
+        changes.len()
     }
 
     /// Reads the overrides of the services in which an operator may have set or removed one.
@@ -319,9 +358,8 @@ impl<'a> InstanceMirror<'a> {
 
     fn persistent_instances(&self, lists: &Lists, now_ms: u64) -> PersistentInstances {
         let incarnation = |server: &ServerState<'_>| {
-            let may_replay = server.has_been_down && !server.side.is_nacre();
-            let is_replaying = may_replay && now_ms < server.since_ms + REPLAY_MS;
-            (server.down_since_ms.is_none() && !is_replaying).then_some(server.since_ms)
+            let is_current = server.down_since_ms.is_none() && !server.is_replaying(now_ms);
+            is_current.then_some(server.since_ms)
         };
         let incarnations = self.servers.each_ref().map(incarnation);
         let mut found = PersistentInstances { incarnations, ..PersistentInstances::default() };
@@ -555,10 +593,12 @@ fn execute(
         CopyStep::Inherit(_) if target.side.is_nacre() => Ok(None),
         CopyStep::Inherit(copy) => {
             // Lists do not reveal an override with default values, which must not be undone.
-            let (server, values) = match origin.call(|it| it.overrides(name))?.get(&copy.key()) {
-                Some(own) if !own.is_empty() => (target, *own),
-                _ => (origin, Override::from_instance(copy)),
+            let own = origin.call(|it| it.overrides(name))?.remove(&copy.key()).unwrap_or_default();
+            let values = Override {
+                weight: own.weight.or(Some(copy.weight)),
+                enabled: own.enabled.or(Some(copy.enabled)),
             };
+            let server = if own.is_complete() { target } else { origin };
             server.call(|it| it.set_override(name, copy, values)).map(|()| None)
         }
         CopyStep::Unmark(copy) => target
@@ -621,6 +661,11 @@ impl ServerState<'_> {
     fn awaits_original(&self, name: &ServiceName, key: &InstanceKey) -> bool {
         let listed = self.originals.get(name).and_then(|originals| originals.get(key));
         !self.has_been_down && listed.is_some_and(|it| it.at_ms.is_none())
+    }
+
+    /// Whether the server is a Nacos that may still be applying its Raft log.
+    fn is_replaying(&self, now_ms: u64) -> bool {
+        self.has_been_down && !self.side.is_nacre() && now_ms < self.since_ms + REPLAY_MS
     }
 
     fn mark_down(&mut self, now_ms: u64) {

@@ -9,7 +9,9 @@
 //! restored. That cannot undo an operator's edit: an operator can change an override, but not
 //! delete it.
 
-use super::copies::{self, CopyForm, CopyRecord, EXPIRED_MS, PROBE_MARK, Records, is_copy};
+use super::copies::{
+    self, CopyForm, CopyRecord, EXPIRED_MS, PROBE_MARK, PROBE_WEIGHT, Records, is_copy,
+};
 use super::instances::RETENTION_MS;
 use super::options::SIDE_NAMES;
 use super::writer::CopyWriter;
@@ -26,8 +28,7 @@ use std::io::{self, Write};
 
 const FILE: &str = "overrides.json";
 
-/// Unusual values, which distinguish a probe from an override and from a copy.
-const PROBE_WEIGHT: f64 = 0.5007;
+/// An unusual interval, which distinguishes a probe from a copy.
 const PROBE_INTERVAL_MS: u64 = 5_007;
 
 /// How long to wait for a probe to be listed before registering it again.

@@ -56,6 +56,7 @@ impl Status<'_> {
             (self.failures().count(), "FAILURES"),
             (stored.skipped.len(), "not copied in this mode"),
             (self.unsynced().count(), "differ and are not synchronized"),
+            (round.held.len(), "held offline"),
             (stored.unrecorded, "not compared yet"),
         ] {
             if count > 0 {
@@ -101,6 +102,8 @@ impl Status<'_> {
             "failures": self.failures().take(LISTED_MAX).collect::<Vec<_>>(),
             "unsynced_count": self.unsynced().count(),
             "unsynced": self.unsynced().take(LISTED_MAX).collect::<Vec<_>>(),
+            "held_count": round.held.len(),
+            "held": round.held.iter().take(LISTED_MAX).collect::<Vec<_>>(),
             "not_compared": super::NOT_COMPARED,
             "skipped_count": stored.skipped.len(),
             "skipped": stored.skipped.iter().take(LISTED_MAX).collect::<Vec<_>>(),
@@ -122,6 +125,7 @@ impl Status<'_> {
             ("failures", "Items and namespaces that fail to sync", self.failures().count()),
             ("differing", "Configs and persistent instances that differ", stored.differing),
             ("unsynced", "Differences that are not synchronized", self.unsynced().count()),
+            ("held", "Instances that are held offline on the new server", round.held.len()),
             ("stalled", "1 while configs are not compared", stored.stalled_by.is_some().into()),
         ] {
             head(&mut text, name, help);

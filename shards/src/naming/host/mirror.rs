@@ -6,6 +6,13 @@ use nacre_proto::text::Pairs;
 /// The metadata key that identifies a mirror.
 pub const MARK: &str = "nacre.bridge";
 
+/// The metadata key of a *hold*: an override that disables its address unless it sets `enabled`.
+/// The bridge sets one where it does not know yet who has disabled an instance on Nacos.
+pub const HOLD_KEY: &str = "nacre.bridge.hold";
+
+/// The value of a hold whose client is still on Nacos. It has to outlast a stopped bridge.
+pub const HOLD_ON_NACOS: &str = "disabled-on-nacos";
+
 pub const INTERVAL_KEY: &str = "preserved.heart.beat.interval";
 pub const TIMEOUT_KEY: &str = "preserved.heart.beat.timeout";
 pub const DELETE_TIMEOUT_KEY: &str = "preserved.ip.delete.timeout";

@@ -1,0 +1,187 @@
+//! Keeps an address that is disabled on Nacos disabled on nacre until the cause is known.
+//!
+//! Nacos does not report whether a client or an operator has disabled an instance. So the bridge
+//! sets a [`Hold`] at the mirror's address. nacre stores it and applies it to a client that
+//! registers there, whether or not the bridge is running.
+//!
+//! When the client has switched, its mirror on Nacos has [`PROBE_WEIGHT`]. If Nacos lists other
+//! values, they are an operator's override, which replaces the hold
+//! ([`super::copies::CopyStep::Inherit`]). Otherwise the hold is released, unless an override may
+//! have expired before the bridge could detect it. Such a hold is *unresolved*, and stays until an
+//! operator edits the instance.
+
+use super::copies::{PROBE_WEIGHT, is_copy};
+use super::instances::RETENTION_MS;
+use crate::item::Item;
+use crate::provenance::Hold;
+use crate::services::{Instance, InstanceKey, ServiceName};
+use crate::state::{StateDirectory, StateError};
+use std::collections::{BTreeMap, HashMap};
+
+const FILE: &str = "holds.json";
+
+/// Nacos keeps an override for a minute after its client has left; less a margin for list lag.
+const OVERRIDE_LIFETIME_MS: u64 = 50_000;
+
+/// How long a mirror may take to be listed on Nacos after its client has registered on nacre.
+const PROBE_TIMEOUT_MS: u64 = 15_000;
+
+/// The precision of [`Observation::listed_ms`], which limits how often the file is written.
+const TIME_STEP_MS: u64 = 5_000;
+
+/// What the bridge has observed at an address that was disabled on Nacos. Times are Unix ms.
+#[derive(Debug, Clone, Copy)]
+struct Observation {
+    /// When Nacos last listed the disabled client.
+    listed_ms: u64,
+    /// Until then, a probe that finds no override justifies a release: an override either still
+    /// exists, or has expired because the client was absent from both servers.
+    deadline_ms: u64,
+}
+
+impl Observation {
+    fn new(listed_ms: u64) -> Self {
+        Self { listed_ms, deadline_ms: listed_ms.saturating_add(OVERRIDE_LIFETIME_MS) }
+    }
+}
+
+type Saved = Vec<(ServiceName, InstanceKey, u64)>;
+
+/// Sets the hold at an address on nacre, or releases it.
+pub type HoldChange = (InstanceKey, Option<Hold>);
+
+/// Has an observation for each address whose hold can still be released by a probe.
+#[derive(Default)]
+pub struct HoldTracker {
+    observations: BTreeMap<ServiceName, BTreeMap<InstanceKey, Observation>>,
+    saved: Saved,
+}
+
+/// The ephemeral instance at each address. A client takes precedence over a mirror beside it.
+fn by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
+    let mirrors = list.iter().filter(|it| is_copy(it));
+    let clients = list.iter().filter(|it| it.ephemeral && !is_copy(it));
+    mirrors.chain(clients).map(|it| (it.key(), it)).collect()
+}
+
+impl HoldTracker {
+    pub fn load(state: &StateDirectory) -> Result<Self, StateError> {
+        Ok(Self::from_saved(state.load(FILE)?.unwrap_or_default()))
+    }
+
+    fn from_saved(saved: Saved) -> Self {
+        let mut tracker = Self { saved, ..Self::default() };
+        for (name, key, listed_ms) in &tracker.saved {
+            let observations = tracker.observations.entry(name.clone()).or_default();
+            observations.insert(key.clone(), Observation::new(*listed_ms));
+        }
+        tracker
+    }
+
+    fn to_saved(&self) -> Saved {
+        let all = self.observations.iter().flat_map(|(name, observations)| {
+            observations.iter().map(|(key, it)| (name.clone(), key.clone(), it.listed_ms))
+        });
+        all.collect()
+    }
+
+    /// Writes the observations if they have changed.
+    pub fn save(&mut self, state: &StateDirectory) -> Result<(), StateError> {
+        let current = self.to_saved();
+        if current != self.saved {
+            state.save(FILE, &current)?;
+            self.saved = current;
+        }
+        Ok(())
+    }
+
+    pub fn services(&self) -> impl Iterator<Item = &ServiceName> {
+        self.observations.keys()
+    }
+
+    /// Drops the observations that no longer justify a release. Precedes [`Self::plan`].
+    pub fn expire(&mut self, unix_ms: u64) {
+        self.observations.retain(|_, observations| {
+            observations.retain(|_, it| {
+                unix_ms < it.deadline_ms.min(it.listed_ms.saturating_add(RETENTION_MS))
+            });
+            !observations.is_empty()
+        });
+    }
+
+    fn is_observed(&self, name: &ServiceName, key: &InstanceKey) -> bool {
+        self.observations.get(name).is_some_and(|it| it.contains_key(key))
+    }
+
+    /// Plans the changes for one service from its lists on Nacos and on nacre. `is_replaying`:
+    /// Nacos has just restarted, and may not have loaded its overrides yet.
+    pub fn plan(
+        &mut self,
+        name: &ServiceName,
+        [old, new]: [&[Instance]; 2],
+        is_replaying: bool,
+        unix_ms: u64,
+    ) -> Vec<HoldChange> {
+        let is_relevant = |it: &Instance| it.ephemeral && (!it.enabled || it.hold.is_some());
+        if !self.observations.contains_key(name) && !old.iter().chain(new).any(is_relevant) {
+            return Vec::new();
+        }
+        let (old, new) = (by_address(old), by_address(new));
+        let observations = self.observations.entry(name.clone()).or_default();
+        for (key, _) in old.iter().filter(|(_, it)| !it.enabled && !is_copy(it)) {
+            observations.insert(key.clone(), Observation::new(unix_ms - unix_ms % TIME_STEP_MS));
+        }
+        for (key, observation) in observations.iter_mut() {
+            if new.get(key).is_none_or(|it| is_copy(it)) {
+                observation.deadline_ms = observation.deadline_ms.max(unix_ms + PROBE_TIMEOUT_MS);
+            }
+        }
+        let changes = new.into_iter().filter_map(|(key, on_new)| {
+            let on_old = old.get(&key).copied().filter(|it| !(is_replaying && it.enabled));
+            let trusts_probe = !is_replaying && observations.contains_key(&key);
+            let desired = desired_hold(on_old, on_new, trusts_probe);
+            (desired != on_new.hold).then_some((key, desired))
+        });
+        changes.collect()
+    }
+
+    /// Returns report lines for the held instances on nacre: all, and the unresolved ones.
+    pub fn describe(&self, lists: &HashMap<ServiceName, Vec<Instance>>) -> [Vec<String>; 2] {
+        let (mut held, mut unresolved) = (Vec::new(), Vec::new());
+        for (name, list) in lists {
+            for instance in list.iter().filter(|it| it.is_held()) {
+                let item = Item::Instance(name.clone(), instance.key());
+                if !is_copy(instance) && !self.is_observed(name, &instance.key()) {
+                    unresolved.push(format!(
+                        "{item}: stays offline, because an operator may have disabled it on the \
+                         old server; enable or disable it on the new server"
+                    ));
+                }
+                held.push(item.to_string());
+            }
+        }
+        held.sort();
+        // A mirror and a gRPC client may both be listed.
+        held.dedup();
+        unresolved.sort();
+        [held, unresolved]
+    }
+}
+
+/// The hold that the address of `on_new` should have, given what Nacos lists there.
+fn desired_hold(on_old: Option<&Instance>, on_new: &Instance, trusts_probe: bool) -> Option<Hold> {
+    // A client gets no new hold, and needs none once an operator has set its state on nacre.
+    if !is_copy(on_new) && !on_new.is_held() {
+        return None;
+    }
+    match on_old {
+        Some(client) if !is_copy(client) => (!client.enabled).then_some(Hold::OnNacos),
+        Some(probe) if trusts_probe && (probe.weight, probe.enabled) == (PROBE_WEIGHT, false) => {
+            None
+        }
+        _ => on_new.hold.and(Some(Hold::LeftNacos)),
+    }
+}
+
+#[cfg(test)]
+mod tests;
