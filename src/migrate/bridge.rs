@@ -5,13 +5,13 @@
 
 mod access;
 pub mod conflicts;
-mod copies;
 mod discovery;
 mod holds;
 mod instances;
 mod journal;
 mod lineage;
 mod liveness;
+mod mirrors;
 pub mod options;
 mod overrides;
 mod resources;
@@ -26,7 +26,7 @@ use super::side::Server;
 use super::state::{StateDirectory, StateError};
 use arc_swap::ArcSwapOption;
 use holds::HoldTracker;
-use instances::{InstanceMirror, RoundReport};
+use instances::{EphemeralReconciler, RoundReport};
 use nacre_runtime::clock::Epoch;
 use options::BridgeOptions;
 use overrides::OverrideTracker;
@@ -50,7 +50,7 @@ const STATUS_INTERVAL_MS: u64 = 200;
 
 const STATUS_LINE_INTERVAL_MS: u64 = 5_000;
 
-/// What the bridge neither copies nor compares.
+/// What the bridge neither mirrors nor compares.
 pub const NOT_COMPARED: &str = "users, roles, permissions, beta and tag releases, changes of \
                                 namespaces, and settings of services without persistent instances";
 
@@ -75,14 +75,14 @@ struct LatestResults {
 
 impl Bridge<'_> {
     /// Runs until the process ends or the new server takes over the old server's address. After an
-    /// exit, copies survive for up to a minute, so that a restarted bridge can adopt them.
+    /// exit, mirrors survive for up to a minute, so that a restarted bridge can adopt them.
     pub fn run(&self) -> Result<(), StateError> {
         let stored = StoredReconciler::open(self.sides, self.options, self.state)?;
-        let instances = self.instance_mirror(false)?;
+        let instances = self.ephemeral_reconciler(false)?;
         let latest = &LatestResults::default();
         thread::scope(|scope| {
             scope.spawn(|| self.list_names(latest));
-            scope.spawn(|| self.copy_instances(instances, latest));
+            scope.spawn(|| self.mirror_instances(instances, latest));
             scope.spawn(|| self.reconcile(stored, latest));
             // Exit the process, because the other threads never return.
             std::process::exit(self.report_until_done(latest).into())
@@ -94,7 +94,7 @@ impl Bridge<'_> {
     pub fn run_once(&self) -> Result<(String, bool), RoundError> {
         let mut stored = StoredReconciler::open(self.sides, self.options, self.state)?;
         let names = self.refresh_names(&Default::default());
-        let mut instances = self.instance_mirror(true)?;
+        let mut instances = self.ephemeral_reconciler(true)?;
         let round = instances.round(&names, false, self.clock.elapsed_ms());
         loop {
             let start_ms = self.clock.elapsed_ms();
@@ -116,12 +116,15 @@ impl Bridge<'_> {
         Ok((text, is_complete && status.failures().next().is_none()))
     }
 
-    fn instance_mirror(&self, is_read_only: bool) -> Result<InstanceMirror<'_>, StateError> {
-        let mut mirror =
-            InstanceMirror::new(self.sides, self.options.jobs, is_read_only, self.clock);
-        mirror.overrides = OverrideTracker::load(self.state)?;
-        mirror.holds = HoldTracker::load(self.state)?;
-        Ok(mirror)
+    fn ephemeral_reconciler(
+        &self,
+        is_read_only: bool,
+    ) -> Result<EphemeralReconciler<'_>, StateError> {
+        let mut reconciler =
+            EphemeralReconciler::new(self.sides, self.options.jobs, is_read_only, self.clock);
+        reconciler.overrides = OverrideTracker::load(self.state)?;
+        reconciler.holds = HoldTracker::load(self.state)?;
+        Ok(reconciler)
     }
 
     fn refresh_names(&self, previous: &[ServiceNames; 2]) -> [ServiceNames; 2] {
@@ -137,13 +140,13 @@ impl Bridge<'_> {
         }
     }
 
-    fn copy_instances(&self, mut instances: InstanceMirror<'_>, latest: &LatestResults) {
+    fn mirror_instances(&self, mut instances: EphemeralReconciler<'_>, latest: &LatestResults) {
         let now = || self.clock.elapsed_ms();
         loop {
             let start_ms = now();
             if let Some(names) = latest.names.load_full() {
-                let has_one_id = latest.stored.load().as_ref().is_some_and(|it| it.is_one_server);
-                let mut round = instances.round(&names, has_one_id, start_ms);
+                let has_same_id = latest.stored.load().as_ref().is_some_and(|it| it.is_one_server);
+                let mut round = instances.round(&names, has_same_id, start_ms);
                 let saved =
                     instances.overrides.save(self.state).and(instances.holds.save(self.state));
                 round.failures.extend(saved.err().map(|error| error.to_string()));

@@ -464,7 +464,7 @@ impl Server {
         self.change_instance(Method::Delete, &pairs)
     }
 
-    /// Deregisters a mirror. A server without [`Server::checks_mirrors`] ignores the condition,
+    /// Deregisters a mirror. A server without [`Server::has_conditional_mirrors`] ignores the condition,
     /// and would remove an HTTP client that has registered the address since.
     pub fn remove_mirror(&self, name: &ServiceName, key: &InstanceKey) -> Result<(), HttpError> {
         let (grouped, port) = (name.grouped(), key.1.to_string());

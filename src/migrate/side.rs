@@ -39,7 +39,7 @@ pub struct Server {
     pub requires_login: bool,
     /// Whether the server is a nacre that stores configs in an external database.
     pub has_database: bool,
-    checks_mirrors: AtomicBool,
+    has_conditional_mirrors: AtomicBool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,7 +79,7 @@ impl Server {
         let requires_login = state["auth_enabled"] == "true";
         let has_database = state["external_database"] == "true";
         let product = if state.get("cluster_id").is_some() { "nacre" } else { "Nacos" };
-        let checks_mirrors = AtomicBool::new(state["conditional_mirrors"] == "true");
+        let has_conditional_mirrors = AtomicBool::new(state["conditional_mirrors"] == "true");
         Ok(Self {
             http,
             generation,
@@ -87,7 +87,7 @@ impl Server {
             version,
             requires_login,
             has_database,
-            checks_mirrors,
+            has_conditional_mirrors,
         })
     }
 
@@ -96,15 +96,16 @@ impl Server {
     }
 
     /// Whether the server keeps the writes of a mirror from changing a client's registration.
-    pub fn checks_mirrors(&self) -> bool {
-        self.checks_mirrors.load(Ordering::Relaxed)
+    pub fn has_conditional_mirrors(&self) -> bool {
+        self.has_conditional_mirrors.load(Ordering::Relaxed)
     }
 
-    /// Reads [`Server::checks_mirrors`] again, which an upgrade or a rollback of nacre changes.
+    /// Reads [`Server::has_conditional_mirrors`] again, which an upgrade or a rollback of nacre changes.
     pub fn refresh_features(&self) -> Result<(), HttpError> {
         if self.is_nacre() {
             let state = self.get(STATE, &[])?;
-            self.checks_mirrors.store(state["conditional_mirrors"] == "true", Ordering::Relaxed);
+            self.has_conditional_mirrors
+                .store(state["conditional_mirrors"] == "true", Ordering::Relaxed);
         }
         Ok(())
     }

@@ -26,21 +26,21 @@ fn instance(server: &Server, port: u64) -> Value {
     all.as_array().into_iter().flatten().find(|it| it["port"] == port).cloned().unwrap_or_default()
 }
 
-fn is_copy(instance: &Value) -> bool {
+fn is_mirror(instance: &Value) -> bool {
     ["nacre.bridge", "nacos.bridge"].iter().any(|mark| instance["metadata"][mark].is_string())
 }
 
+/// `[is a mirror, enabled, weight]` of the instance with this port.
 fn state(server: &Server, port: u64) -> Value {
     let current = instance(server, port);
-    json!([is_copy(&current), current["enabled"], current["weight"]])
+    json!([is_mirror(&current), current["enabled"], current["weight"]])
 }
 
 fn persistent_params<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
     instance_params(port, &[&[("ephemeral", "false")], more].concat())
 }
 
-/// Creates the service without a health check.
-fn create_unchecked(server: &Server) {
+fn create_service_without_health_check(server: &Server) {
     post(server, "/v1/ns/service", &[("serviceName", "s"), ("ephemeral", "false")]);
     let cluster = [("serviceName", "s"), ("clusterName", "DEFAULT"), ("checkPort", "80")];
     let check = [("useInstancePort4Check", "true"), ("healthChecker", r#"{"type":"NONE"}"#)];
@@ -72,7 +72,7 @@ fn only_operator_overrides_survive_a_client_move() {
         .query(&instance_params("3", &[("weight", "5")]))
         .send_ok();
     let bridge = Bridge::start(&old.address(), &new);
-    until("the copies are offline", || (1..=3).all(|it| instance(&new, it)["enabled"] == false));
+    until("the mirrors are offline", || (1..=3).all(|it| instance(&new, it)["enabled"] == false));
     until("the bridge is done", || bridge.status()["instances_differ"] == 0);
     for port in ["1", "2", "3"] {
         post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
@@ -200,7 +200,7 @@ fn a_leftover_override_on_nacos_does_not_undo_an_operators_edit() {
     }
     delete(&old, INSTANCE_PATH, &instance_params("1", &[]));
     let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
-    until("the copy is served", || state(&old, 1) == json!([true, true, 1.0]));
+    until("the mirror is served", || state(&old, 1) == json!([true, true, 1.0]));
     assert_eq!(state(&new, 1), json!([false, true, 1.0]));
 }
 
@@ -211,35 +211,35 @@ fn check_switch_during(proxy: fn(&Server) -> Proxy, request: &'static str, trigg
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let proxy = proxy(&old);
     let _bridge = Bridge::start(&proxy.address(), &new);
-    until("there is a copy", || is_copy(&instance(&old, 1)));
+    until("there is a mirror", || is_mirror(&instance(&old, 1)));
     let held = proxy.hold(request);
     trigger(&new);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
-    assert_eq!(state(&old, 1), json!([true, true, 1.0]), "an earlier request changed the copy");
+    assert_eq!(state(&old, 1), json!([true, true, 1.0]), "an earlier request changed the mirror");
     delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
     post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("weight", "7")]));
     drop(handle);
-    until("it is copied the other way", || state(&new, 1) == json!([true, true, 7.0]));
+    until("it is mirrored the other way", || state(&new, 1) == json!([true, true, 7.0]));
     assert_eq!(state(&old, 1), json!([false, true, 7.0]));
 }
 
 #[test]
-fn removing_a_copy_keeps_a_client_that_has_just_registered() {
+fn removing_a_mirror_keeps_a_client_that_has_just_registered() {
     check_switch_during(Proxy::new, "DELETE /nacos/v3/client/ns/instance", |new| {
         delete(new, INSTANCE_PATH, &instance_params("1", &[]));
     });
 }
 
 #[test]
-fn updating_a_copy_keeps_a_client_that_has_just_registered() {
-    // The copy has just been registered, so this request precedes its first heartbeat.
+fn updating_a_mirror_keeps_a_client_that_has_just_registered() {
+    // The mirror has just been registered, so this request precedes its first heartbeat.
     check_switch_during(Proxy::new, "POST /nacos/v3/client/ns/instance", |new| {
         post(new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("enabled", "false")]));
     });
 }
 
 #[test]
-fn creating_a_copy_on_nacos_keeps_a_client_that_has_just_registered() {
+fn creating_a_mirror_on_nacos_keeps_a_client_that_has_just_registered() {
     let (old, new) = (Server::start(), Server::start());
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let proxy = Proxy::as_2_x(&old);
@@ -247,34 +247,34 @@ fn creating_a_copy_on_nacos_keeps_a_client_that_has_just_registered() {
     let held = proxy.hold("PUT /nacos/v1/ns/instance/beat");
     let _bridge = Bridge::spawn(&proxy.address(), &new, &[]);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
-    assert!(instance(&old, 1).is_null(), "the copy was created by another request");
+    assert!(instance(&old, 1).is_null(), "the mirror was created by another request");
     delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
     post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("weight", "7")]));
     drop(handle);
-    until("it is copied the other way", || state(&new, 1) == json!([true, true, 7.0]));
+    until("it is mirrored the other way", || state(&new, 1) == json!([true, true, 7.0]));
     assert_eq!(state(&old, 1), json!([false, true, 7.0]));
 }
 
 #[test]
-fn updating_a_copy_on_nacos_keeps_a_client_that_is_not_listed_yet() {
+fn updating_a_mirror_on_nacos_keeps_a_client_that_is_not_listed_yet() {
     check_switch_during(Proxy::as_2_x, "PUT /nacos/v1/ns/instance/beat", |new| {
         post(new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("enabled", "false")]));
     });
 }
 
 #[test]
-fn a_copy_that_an_http_client_may_share_is_never_deregistered() {
+fn a_mirror_that_an_http_client_may_share_is_never_deregistered() {
     let (old, new) = (Server::start(), Server::start());
     for port in ["1", "2"] {
         post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
     }
     let proxy = Proxy::as_2_x(&old);
     let mut bridge = Bridge::start(&proxy.address(), &new);
-    until("there are copies", || is_copy(&instance(&old, 1)) && is_copy(&instance(&old, 2)));
+    until("there are mirrors", || is_mirror(&instance(&old, 1)) && is_mirror(&instance(&old, 2)));
     for port in ["1", "2"] {
         delete(&new, INSTANCE_PATH, &instance_params(port, &[]));
     }
-    // The first client has stopped. The second has switched, and the copy took its registration.
+    // The first client has stopped. The second has switched, and the mirror took its registration.
     let wait = |what, is_done: &dyn Fn() -> bool| {
         until(what, || {
             put(&old, HEARTBEAT_PATH, &instance_params("2", &[]));
@@ -282,9 +282,9 @@ fn a_copy_that_an_http_client_may_share_is_never_deregistered() {
             is_done()
         })
     };
-    let waited = wait("the first copy expires", &|| instance(&old, 1).is_null());
+    let waited = wait("the first mirror expires", &|| instance(&old, 1).is_null());
     assert!(waited.as_secs() < 30, "{waited:?}");
-    wait("the client is copied the other way", &|| is_copy(&instance(&new, 2)));
+    wait("the client is mirrored the other way", &|| is_mirror(&instance(&new, 2)));
     wait("it is reported", &|| bridge.log().contains("its client has a mirror's values"));
     bridge.kill();
     bridge.start_again();
@@ -303,7 +303,7 @@ fn an_offline_client_that_switches_with_a_heartbeat_stays_offline() {
     }
     let metadata = instance(&old, 2)["metadata"].take();
     let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
-    until("there are copies", || (1..=3).all(|it| is_copy(&instance(&new, it))));
+    until("there are mirrors", || (1..=3).all(|it| is_mirror(&instance(&new, it))));
     let beat = json!({"serviceName": "s", "ip": "127.0.0.1", "port": 3, "weight": 7}).to_string();
     for (port, more) in [(1, &[][..]), (2, &[]), (3, &[("beat", beat.as_str())])] {
         let text = port.to_string();
@@ -312,7 +312,7 @@ fn an_offline_client_that_switches_with_a_heartbeat_stays_offline() {
         assert_eq!(instance(&new, port)["metadata"], metadata);
         delete(&old, INSTANCE_PATH, &instance_params(&text, &[]));
     }
-    until("they are copied the other way, and the override follows", || {
+    until("they are mirrored the other way, and the override follows", || {
         let provenance = data(&new, "/v3/admin/ns/instance/provenance", &[("serviceName", "s")]);
         provenance["overrides"][0]["port"] == 1
             && (1..=3).all(|it| state(&old, it) == json!([true, false, 5.0]))
@@ -335,7 +335,7 @@ fn the_heartbeat_of_a_0_1_bridge_does_not_adopt_its_mirror() {
     post(&server, INSTANCE_PATH, &instance_params("1", &[("metadata", metadata)]));
     let heartbeat = request(&server, "PUT", HEARTBEAT_PATH).query(&instance_params("1", &[]));
     assert_eq!(heartbeat.try_send().expect("a response").json()["code"], 20_404);
-    assert!(is_copy(&instance(&server, 1)));
+    assert!(is_mirror(&instance(&server, 1)));
 }
 
 #[test]
@@ -346,8 +346,8 @@ fn a_client_that_times_out_on_the_server_that_it_left_is_mirrored_there() {
         post(current, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
     }
     let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
-    until("there are copies", || is_copy(&instance(&old, 1)) && is_copy(&instance(&new, 2)));
-    assert!(!is_copy(&instance(&new, 1)) && !is_copy(&instance(&old, 2)));
+    until("there are mirrors", || is_mirror(&instance(&old, 1)) && is_mirror(&instance(&new, 2)));
+    assert!(!is_mirror(&instance(&new, 1)) && !is_mirror(&instance(&old, 2)));
 }
 
 #[test]
@@ -356,15 +356,15 @@ fn an_unready_node_receives_mirrors_but_its_lists_are_not_used() {
     post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let proxy = Proxy::new(&old);
     let mut bridge = Bridge::start(&proxy.address(), &new);
-    until("there is a copy", || is_copy(&instance(&new, 1)));
+    until("there is a mirror", || is_mirror(&instance(&new, 1)));
     // The node fails its readiness check, and its list lacks an instance.
     proxy.replace_in_requests(&[(b"/state/readiness", b"/state/not-ready")]);
     delete(&old, INSTANCE_PATH, &instance_params("1", &[]));
     for port in [2, 3] {
         post(&new, INSTANCE_PATH, &instance_params(&port.to_string(), &[LONG_TTL]));
-        until("another round has run", || is_copy(&instance(&old, port)));
+        until("another round has run", || is_mirror(&instance(&old, port)));
     }
-    assert!(is_copy(&instance(&new, 1)));
+    assert!(is_mirror(&instance(&new, 1)));
     until("it is reported", || bridge.log().contains("is not ready"));
     bridge.kill();
     let (text, exit) = import(&proxy.address(), &new, &[]);
@@ -378,8 +378,8 @@ fn a_bridge_that_restarts_while_its_node_is_unready_maintains_the_mirrors() {
     post(&new, INSTANCE_PATH, &instance_params("2", &[LONG_TTL]));
     let proxy = Proxy::new(&old);
     let bridge = Bridge::start(&proxy.address(), &new);
-    let has_copies = || is_copy(&instance(&new, 1)) && is_copy(&instance(&old, 2));
-    until("there are copies", has_copies);
+    let has_mirrors = || is_mirror(&instance(&new, 1)) && is_mirror(&instance(&old, 2));
+    until("there are mirrors", has_mirrors);
     drop(bridge);
     // The node fails its readiness check, and its services cannot be listed.
     proxy.replace_in_requests(&[
@@ -387,35 +387,35 @@ fn a_bridge_that_restarts_while_its_node_is_unready_maintains_the_mirrors() {
         (b"/namespace/list", b"/namespace/fail"),
     ]);
     let bridge = Bridge::spawn(&proxy.address(), &new, &["--mode", "two-way"]);
-    until("the copy is adopted", || bridge.status()["old"]["instances"] == 1);
+    until("the mirror is adopted", || bridge.status()["old"]["instances"] == 1);
     assert_eq!(bridge.status()["old"]["answers"], false);
     delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
     delete(&old, INSTANCE_PATH, &instance_params("2", &[]));
-    until("both copies are registered again", has_copies);
+    until("both mirrors are registered again", has_mirrors);
     proxy.replace_in_requests(&[]);
     until("the node is read again", || bridge.status()["old"]["answers"] == true);
-    assert!(has_copies());
+    assert!(has_mirrors());
 }
 
 #[test]
-fn a_restarted_bridge_removes_the_copy_of_a_stopped_instance() {
+fn a_restarted_bridge_removes_the_mirror_of_a_stopped_instance() {
     let (old, new) = (Server::start(), Server::start());
     for port in ["1", "2"] {
         post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
     }
     let mut bridge = Bridge::start(&old.address(), &new);
-    until("both are copied", || is_copy(&instance(&old, 1)) && is_copy(&instance(&old, 2)));
+    until("both are copied", || is_mirror(&instance(&old, 1)) && is_mirror(&instance(&old, 2)));
     bridge.kill();
     delete(&new, INSTANCE_PATH, &instance_params("2", &[]));
     bridge.start_again();
-    let waited = until("the copy is gone", || instance(&old, 2).is_null());
+    let waited = until("the mirror is gone", || instance(&old, 2).is_null());
     assert!(waited.as_secs() < 45 && instance(&old, 1)["healthy"] == true, "{waited:?}");
 }
 
 #[test]
 fn persistent_instance_is_kept_after_its_client_migrates() {
     let (old, new) = (Server::start(), Server::start());
-    create_unchecked(&old);
+    create_service_without_health_check(&old);
     for port in ["1", "2"] {
         post(&old, INSTANCE_PATH, &persistent_params(port, &[]));
     }
@@ -436,7 +436,7 @@ fn persistent_instance_is_kept_after_its_client_migrates() {
 #[test]
 fn a_restored_server_does_not_revive_a_retired_instance() {
     let (old, mut new) = (Server::start(), Server::start());
-    create_unchecked(&old);
+    create_service_without_health_check(&old);
     post(&old, INSTANCE_PATH, &persistent_params("1", &[]));
     assert_eq!(import(&old.address(), &new, &[]).1, 0);
     new.terminate();
@@ -458,7 +458,7 @@ fn a_restored_server_does_not_revive_a_retired_instance() {
 #[test]
 fn health_and_overrides_are_copied_and_other_settings_reported() {
     let (old, new) = (Server::start(), Server::start());
-    create_unchecked(&old);
+    create_service_without_health_check(&old);
     for port in ["1", "2"] {
         post(&old, INSTANCE_PATH, &persistent_params(port, &[]));
     }
@@ -475,19 +475,19 @@ fn health_and_overrides_are_copied_and_other_settings_reported() {
 }
 
 #[test]
-fn edited_copy_does_not_hide_a_migrated_client() {
+fn edited_mirror_does_not_hide_a_migrated_client() {
     let (old, new) = (Server::start(), Server::start());
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let _bridge = Bridge::start(&old.address(), &new);
-    until("there is a copy", || is_copy(&instance(&old, 1)));
-    // Edit the copy as a console does, sending back all metadata, including the bridge's marker.
+    until("there is a mirror", || is_mirror(&instance(&old, 1)));
+    // Edit the mirror as a console does, sending back all metadata, including the bridge's marker.
     let metadata = instance(&old, 1)["metadata"].to_string();
     put(&old, INSTANCE_PATH, &instance_params("1", &[("weight", "5"), ("metadata", &metadata)]));
     delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
-    until("the copy is gone", || instance(&old, 1).is_null());
+    until("the mirror is gone", || instance(&old, 1).is_null());
     post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
-    until("it is copied the other way", || is_copy(&instance(&new, 1)));
-    assert!(instance(&old, 1).is_object() && !is_copy(&instance(&old, 1)));
+    until("it is mirrored the other way", || is_mirror(&instance(&new, 1)));
+    assert!(instance(&old, 1).is_object() && !is_mirror(&instance(&old, 1)));
 }
 
 #[test]
@@ -508,7 +508,7 @@ fn metadata_up_to_the_limit_is_copied() {
             .iter()
             .all(|port| instance(&new, *port)["metadata"]["k"] == metadata[*port as usize - 1]["k"])
     });
-    assert_eq!(bridge.status()["new"]["instances"], 0, "an unmarked copy is no client");
+    assert_eq!(bridge.status()["new"]["instances"], 0, "an unmarked mirror is no client");
     delete(&old, INSTANCE_PATH, &instance_params("2", &[]));
     until("it is gone on both", || instance(&new, 2).is_null() && instance(&old, 2).is_null());
 }

@@ -6,12 +6,12 @@
 //!
 //! When the client has switched, its mirror on Nacos has [`PROBE_WEIGHT`]. If Nacos lists other
 //! values, they are an operator's override, which replaces the hold
-//! ([`super::copies::CopyStep::Inherit`]). Otherwise the hold is released, unless an override may
-//! have expired before the bridge could detect it. Such a hold is *unresolved*, and stays until an
-//! operator edits the instance.
+//! ([`super::mirrors::MirrorStep::InheritOverride`]). Otherwise the hold is released, unless an
+//! override may have expired before the bridge could detect it. Such a hold is *unresolved*, and
+//! stays until an operator edits the instance.
 
-use super::copies::{PROBE_WEIGHT, is_copy};
 use super::instances::RETENTION_MS;
+use super::mirrors::{PROBE_WEIGHT, is_mirror};
 use crate::item::Item;
 use crate::provenance::Hold;
 use crate::services::{Instance, InstanceKey, ServiceName};
@@ -59,8 +59,8 @@ pub struct HoldTracker {
 
 /// The ephemeral instance at each address. A client takes precedence over a mirror beside it.
 fn by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
-    let mirrors = list.iter().filter(|it| is_copy(it));
-    let clients = list.iter().filter(|it| it.ephemeral && !is_copy(it));
+    let mirrors = list.iter().filter(|it| is_mirror(it));
+    let clients = list.iter().filter(|it| it.ephemeral && !is_mirror(it));
     mirrors.chain(clients).map(|it| (it.key(), it)).collect()
 }
 
@@ -128,11 +128,11 @@ impl HoldTracker {
         }
         let (old, new) = (by_address(old), by_address(new));
         let observations = self.observations.entry(name.clone()).or_default();
-        for (key, _) in old.iter().filter(|(_, it)| !it.enabled && !is_copy(it)) {
+        for (key, _) in old.iter().filter(|(_, it)| !it.enabled && !is_mirror(it)) {
             observations.insert(key.clone(), Observation::new(unix_ms - unix_ms % TIME_STEP_MS));
         }
         for (key, observation) in observations.iter_mut() {
-            if new.get(key).is_none_or(|it| is_copy(it)) {
+            if new.get(key).is_none_or(|it| is_mirror(it)) {
                 observation.deadline_ms = observation.deadline_ms.max(unix_ms + PROBE_TIMEOUT_MS);
             }
         }
@@ -151,7 +151,7 @@ impl HoldTracker {
         for (name, list) in lists {
             for instance in list.iter().filter(|it| it.is_held()) {
                 let item = Item::Instance(name.clone(), instance.key());
-                if !is_copy(instance) && !self.is_observed(name, &instance.key()) {
+                if !is_mirror(instance) && !self.is_observed(name, &instance.key()) {
                     unresolved.push(format!(
                         "{item}: stays offline, because an operator may have disabled it on the \
                          old server; enable or disable it on the new server"
@@ -171,11 +171,11 @@ impl HoldTracker {
 /// The hold that the address of `on_new` should have, given what Nacos lists there.
 fn desired_hold(on_old: Option<&Instance>, on_new: &Instance, trusts_probe: bool) -> Option<Hold> {
     // A client gets no new hold, and needs none once an operator has set its state on nacre.
-    if !is_copy(on_new) && !on_new.is_held() {
+    if !is_mirror(on_new) && !on_new.is_held() {
         return None;
     }
     match on_old {
-        Some(client) if !is_copy(client) => (!client.enabled).then_some(Hold::OnNacos),
+        Some(client) if !is_mirror(client) => (!client.enabled).then_some(Hold::OnNacos),
         Some(probe) if trusts_probe && (probe.weight, probe.enabled) == (PROBE_WEIGHT, false) => {
             None
         }

@@ -3,14 +3,14 @@
 //! Each round compares the full lists of both servers, so it repairs any missed changes.
 
 use super::access::instance_digest;
-use super::copies::{self, BRIDGE_KEYS, CopyRecord, CopyStep, MARK, Records, is_copy};
 use super::discovery::PersistentInstances;
 use super::holds::HoldTracker;
 use super::liveness::LivenessMonitor;
+use super::mirrors::{self, BRIDGE_KEYS, MARK, MirrorRecord, MirrorRecords, MirrorStep, is_mirror};
 use super::options::SIDE_NAMES;
 use super::overrides::{OverrideTracker, Time};
 use super::service_names::ServiceNames;
-use super::writer::{CopyWriter, Written};
+use super::writer::{MirrorWriter, WriteResult};
 use crate::ai_layout::MCP_SERVICE_GROUP;
 use crate::http::HttpError;
 use crate::item::Item;
@@ -28,8 +28,8 @@ use std::time::Duration;
 /// over. Most take seconds; a Java client took 100 s after a one-minute Nacos outage.
 const REREGISTER_MS: u64 = 120_000;
 
-/// How long a copy adopted from an earlier bridge run is kept without its original, whose server
-/// may just have restarted. The copy gets no heartbeats meanwhile, so it may expire sooner.
+/// How long a mirror adopted from an earlier bridge run is kept without its original, whose server
+/// may just have restarted. The mirror gets no heartbeats meanwhile, so it may expire sooner.
 const ADOPTED_GRACE_MS: u64 = 15_000;
 
 /// Nacos reports that it is up before it has applied its Raft log. For this long, a persistent
@@ -42,7 +42,7 @@ pub const RETENTION_MS: u64 = 600_000;
 /// How long a server is unreachable before its name is resolved again.
 const RESOLVE_AFTER_MS: u64 = 10_000;
 
-/// How long a round waits for an unreachable server. The other server's copies need heartbeats.
+/// How long a round waits for an unreachable server. The other server's mirrors need heartbeats.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Interval of reading the number of connections.
@@ -52,22 +52,23 @@ const CONNECTIONS_POLL_MS: u64 = 5_000;
 #[derive(Debug, Clone)]
 struct ListedInstance {
     instance: Instance,
-    /// When the instance was last listed; `None` if it is known only from a copy of an earlier run.
+    /// When the instance was last listed; `None` if it is known only from a mirror of an earlier
+    /// run.
     at_ms: Option<u64>,
 }
 
 type Originals = HashMap<ServiceName, HashMap<InstanceKey, ListedInstance>>;
 
-/// The mirror's state for one server, including the instances that its clients have registered.
+/// The state for one server, including the instances that its clients have registered.
 struct ServerState<'a> {
     side: &'a Server,
     liveness: LivenessMonitor,
-    /// A request has timed out since the last [`ServerState::probe`].
+    /// A request has timed out since the last [`ServerState::check_liveness`].
     has_timed_out: AtomicBool,
-    /// The copies that the bridge has registered on this server.
-    records: HashMap<ServiceName, Records>,
+    /// The mirrors that the bridge has registered on this server.
+    records: HashMap<ServiceName, MirrorRecords>,
     connections: Option<u64>,
-    /// The instances that are not copies, as of the server's last reliable list.
+    /// The instances that are not mirrors, as of the server's last reliable list.
     originals: Originals,
     /// When the server last became reachable. Instances not listed since then get a grace period:
     /// [`REREGISTER_MS`], or [`ADOPTED_GRACE_MS`] if the server has never been seen down.
@@ -77,7 +78,7 @@ struct ServerState<'a> {
     down_since_ms: Option<u64>,
     /// The server counts as down because it is not ready, but still accepts mirrors.
     is_write_only: bool,
-    /// The server has been read completely, so the copies of earlier runs are known.
+    /// The server has been read completely, so the mirrors of earlier runs are known.
     has_adopted: bool,
 }
 
@@ -87,7 +88,7 @@ pub struct RoundReport {
     /// Instances that clients have registered on the old and the new server.
     pub instances: [usize; 2],
     pub services: usize,
-    /// Copies that had to be made, changed or removed.
+    /// Mirrors that had to be made, changed or removed.
     pub changes: usize,
     /// Changes that a server rejected.
     pub rejected: usize,
@@ -96,19 +97,19 @@ pub struct RoundReport {
     pub took_ms: u64,
     /// Both addresses lead to the new server.
     pub is_one_server: bool,
-    /// Both addresses lead to the new server and no copies remain, so the bridge is done.
+    /// Both addresses lead to the new server and no mirrors remain, so the bridge is done.
     pub is_finished: bool,
     /// Clients that are connected over gRPC.
     pub connections: [Option<u64>; 2],
     pub failures: Vec<String>,
-    /// Copies that an operator has edited, and services that are withheld because of their scope.
+    /// Mirrors that an operator has edited, and services that are withheld because of their scope.
     pub unsynced: Vec<String>,
     /// The instances that a hold disables on the new server.
     pub held: Vec<String>,
     pub persistent: Arc<PersistentInstances>,
 }
 
-pub struct InstanceMirror<'a> {
+pub struct EphemeralReconciler<'a> {
     servers: [ServerState<'a>; 2],
     /// The overrides on the old server, if it does not report them.
     pub overrides: OverrideTracker,
@@ -127,7 +128,7 @@ pub struct InstanceMirror<'a> {
 
 type Lists = [HashMap<ServiceName, Vec<Instance>>; 2];
 
-impl<'a> InstanceMirror<'a> {
+impl<'a> EphemeralReconciler<'a> {
     pub fn new(sides: [&'a Server; 2], jobs: usize, is_read_only: bool, clock: Epoch) -> Self {
         let server = |side: &'a Server| ServerState {
             side,
@@ -157,15 +158,15 @@ impl<'a> InstanceMirror<'a> {
         }
     }
 
-    /// Reads both servers and syncs their copies. `has_one_id`: both report the same cluster ID.
+    /// Reads both servers and syncs their mirrors. `has_same_id`: both report the same cluster ID.
     pub fn round(
         &mut self,
         names: &[ServiceNames; 2],
-        has_one_id: bool,
+        has_same_id: bool,
         now_ms: u64,
     ) -> RoundReport {
         for (server, names) in self.servers.iter_mut().zip(names) {
-            let has_stayed_up = server.probe(now_ms);
+            let has_stayed_up = server.check_liveness(now_ms);
             if !names.is_listed {
                 server.mark_down(now_ms);
             }
@@ -188,21 +189,21 @@ impl<'a> InstanceMirror<'a> {
             }
         }
         for at in [0, 1] {
-            self.add_overrides(at, &mut lists[at]);
+            self.read_overrides(at, &mut lists[at]);
         }
-        if self.servers[0].side.hides_overrides() && self.same_since_ms.is_none() && !has_one_id {
+        if self.servers[0].side.hides_overrides() && self.same_since_ms.is_none() && !has_same_id {
             self.track_overrides(&mut lists[0], now_ms);
         }
         self.adopt(&lists);
         for at in [0, 1] {
             self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
         }
-        if self.same_since_ms.is_some() || has_one_id || is_one_server(&lists) {
+        if self.same_since_ms.is_some() || has_same_id || is_one_server(&lists) {
             // No probe can resolve a hold any more.
             let [held, unsynced] = HoldTracker::default().describe(&lists[1]);
-            return RoundReport { held, unsynced, ..self.drain_copies(&lists, now_ms) };
+            return RoundReport { held, unsynced, ..self.round_after_takeover(&lists, now_ms) };
         }
-        // Before the copies: a hold can be changed only while its address has an instance.
+        // Before the mirrors: a hold can be changed only while its address has an instance.
         let hold_changes = self.sync_holds(&lists, now_ms);
         let [held, unresolved] = self.holds.describe(&lists[1]);
         for at in [0, 1] {
@@ -211,10 +212,10 @@ impl<'a> InstanceMirror<'a> {
                 lists[at] = self.servers[at].recorded_lists(&self.services);
             }
         }
-        let (changes, rejected) = self.sync_copies(&lists, &[0, 1], now_ms);
+        let (changes, rejected) = self.sync_mirrors(&lists, &[0, 1], now_ms);
         let (persistent, mut unsynced) = (
             Arc::new(self.persistent_instances(&lists, now_ms)),
-            self.describe_edited(&lists, now_ms),
+            self.describe_edited_mirrors(&lists, now_ms),
         );
         unsynced.extend(std::mem::take(&mut self.mismatches));
         unsynced.extend(self.overrides.describe_lost());
@@ -228,7 +229,7 @@ impl<'a> InstanceMirror<'a> {
         let ([old, new], unix_ms) = (&self.servers, wall_ms());
         self.holds.expire(unix_ms);
         let are_up = old.down_since_ms.is_none() && new.down_since_ms.is_none();
-        if !(are_up && old.side.hides_overrides() && new.side.checks_mirrors()) {
+        if !(are_up && old.side.hides_overrides() && new.side.has_conditional_mirrors()) {
             return 0;
         }
         let mut changes = Vec::new();
@@ -250,9 +251,9 @@ impl<'a> InstanceMirror<'a> {
     }
 
     /// Reads the overrides of the services in which an operator may have set or removed one.
-    fn add_overrides(&mut self, at: usize, lists: &mut HashMap<ServiceName, Vec<Instance>>) {
+    fn read_overrides(&mut self, at: usize, lists: &mut HashMap<ServiceName, Vec<Instance>>) {
         let server = &self.servers[at];
-        let is_original = |it: &&Instance| it.ephemeral && !is_copy(it);
+        let is_original = |it: &&Instance| it.ephemeral && !is_mirror(it);
         let may_have_one = |it: &Instance| it.may_be_overridden() || !it.overridden.is_empty();
         let is_read = |(name, list): &(&ServiceName, &Vec<Instance>)| {
             let originals =
@@ -278,7 +279,7 @@ impl<'a> InstanceMirror<'a> {
     }
 
     fn track_overrides(&mut self, lists: &mut HashMap<ServiceName, Vec<Instance>>, now_ms: u64) {
-        let (server, none) = (&self.servers[0], Records::new());
+        let (server, none) = (&self.servers[0], MirrorRecords::new());
         let (mut steps, now) = (Vec::new(), Time { elapsed_ms: now_ms, unix_ms: wall_ms() });
         for (name, list) in lists {
             let records = server.records.get(name).unwrap_or(&none);
@@ -300,13 +301,13 @@ impl<'a> InstanceMirror<'a> {
         }
     }
 
-    /// Returns a report line for each copy that an operator has edited or a client has claimed.
-    fn describe_edited(&self, lists: &Lists, now_ms: u64) -> Vec<String> {
+    /// Returns a report line for each mirror that an operator has edited or a client has claimed.
+    fn describe_edited_mirrors(&self, lists: &Lists, now_ms: u64) -> Vec<String> {
         let mut lines = Vec::new();
         for (at, server) in self.servers.iter().enumerate() {
             for (name, records) in &server.records {
                 let list = lists[at].get(name).map(Vec::as_slice).unwrap_or_default();
-                let edited = copies::edited_copies(list, records, now_ms).into_iter();
+                let edited = mirrors::edited_mirrors(list, records, now_ms).into_iter();
                 let edited = edited.map(|it| (it.key(), "its mirror has an override"));
                 let claimed = records.iter().filter(|(_, it)| it.is_claimed());
                 let claimed =
@@ -321,7 +322,7 @@ impl<'a> InstanceMirror<'a> {
         lines
     }
 
-    /// Takes over the copies that an earlier run has made, when a server is first read.
+    /// Takes over the mirrors that an earlier run has made, when a server is first read.
     fn adopt(&mut self, lists: &Lists) {
         for (to, from) in [(0, 1), (1, 0)] {
             if self.servers[to].has_adopted {
@@ -329,27 +330,28 @@ impl<'a> InstanceMirror<'a> {
             }
             self.servers[to].has_adopted = self.servers[to].down_since_ms.is_none();
             for (name, list) in &lists[to] {
-                for copy in list.iter().filter(|it| is_copy(it)) {
-                    let key = copy.key();
+                for mirror in list.iter().filter(|it| is_mirror(it)) {
+                    let key = mirror.key();
                     let other =
                         lists[from].get(name).into_iter().flatten().find(|it| it.key() == key);
-                    let has_client = || list.iter().any(|it| it.key() == key && !is_copy(it));
-                    // A copy that has a copy itself was a client's in the earlier run.
-                    let is_claimed = !self.servers[to].side.checks_mirrors()
-                        && self.servers[from].side.checks_mirrors()
-                        && other.is_some_and(is_copy)
+                    let has_client = || list.iter().any(|it| it.key() == key && !is_mirror(it));
+                    // A mirror that has a mirror itself was a client's in the earlier run.
+                    let is_claimed = !self.servers[to].side.has_conditional_mirrors()
+                        && self.servers[from].side.has_conditional_mirrors()
+                        && other.is_some_and(is_mirror)
                         && !has_client();
                     let records = self.servers[to].records.entry(name.clone()).or_default();
                     if records.contains_key(&key) {
                         continue;
                     }
                     if is_claimed {
-                        records.insert(key, CopyRecord::claimed(copy));
+                        records.insert(key, MirrorRecord::claimed(mirror));
                         continue;
                     }
-                    records.insert(key.clone(), CopyRecord::adopted(copy, other));
+                    records.insert(key.clone(), MirrorRecord::adopted(mirror, other));
                     let originals = self.servers[from].originals.entry(name.clone()).or_default();
-                    let adopted = ListedInstance { instance: copies::original(copy), at_ms: None };
+                    let adopted =
+                        ListedInstance { instance: mirrors::to_original(mirror), at_ms: None };
                     originals.entry(key).or_insert(adopted);
                 }
             }
@@ -375,9 +377,9 @@ impl<'a> InstanceMirror<'a> {
         found
     }
 
-    /// Runs a round after the new server has taken over the old server's address. Copies are kept
+    /// Runs a round after the new server has taken over the old server's address. Mirrors are kept
     /// until the old server's clients have re-registered.
-    fn drain_copies(&mut self, lists: &Lists, now_ms: u64) -> RoundReport {
+    fn round_after_takeover(&mut self, lists: &Lists, now_ms: u64) -> RoundReport {
         let since_ms = *self.same_since_ms.get_or_insert(now_ms);
         let originals = &mut self.servers[0].originals;
         if now_ms >= since_ms + REREGISTER_MS {
@@ -385,14 +387,14 @@ impl<'a> InstanceMirror<'a> {
         }
         for (name, list) in &lists[1] {
             let Some(pending) = originals.get_mut(name) else { continue };
-            for listed in list.iter().filter(|one| !is_copy(one)) {
+            for listed in list.iter().filter(|one| !is_mirror(one)) {
                 pending.remove(&listed.key());
             }
             if pending.is_empty() {
                 originals.remove(name);
             }
         }
-        let (changes, rejected) = self.sync_copies(lists, &[1], now_ms);
+        let (changes, rejected) = self.sync_mirrors(lists, &[1], now_ms);
         let is_finished = self.servers[0].originals.is_empty() && changes + rejected == 0;
         RoundReport { changes, rejected, is_one_server: true, is_finished, ..self.base_report() }
     }
@@ -417,9 +419,9 @@ impl<'a> InstanceMirror<'a> {
             .flat_map(|name| [(0, name.clone()), (1, name.clone())])
             .filter(|(at, _)| self.servers[*at].down_since_ms.is_none())
             .collect();
-        let (mut lists, mut lost) = self.namespace_lists(&queries);
+        let (mut lists, mut is_unreachable) = self.namespace_lists(&queries);
         let mut queries = queries;
-        queries.retain(|(at, name)| !lost[*at] && !lists[*at].contains_key(name));
+        queries.retain(|(at, name)| !is_unreachable[*at] && !lists[*at].contains_key(name));
         let servers = &self.servers;
         let result = parallel::each(&queries, self.jobs, |(at, name)| {
             servers[*at].call(|it| it.instances(name))
@@ -433,7 +435,7 @@ impl<'a> InstanceMirror<'a> {
                     lists[at].insert(name, Vec::new());
                 }
                 Err(error) => {
-                    lost[at] |= error.is_retryable();
+                    is_unreachable[at] |= error.is_retryable();
                     self.failures
                         .push(format!("service {name} on the {} server: {error}", SIDE_NAMES[at]));
                 }
@@ -442,10 +444,10 @@ impl<'a> InstanceMirror<'a> {
         for at in [0, 1] {
             // The server may have restarted during the requests; then its empty lists are wrong.
             let server = &mut self.servers[at];
-            if lost[at] {
+            if is_unreachable[at] {
                 server.mark_down(now_ms);
             }
-            server.probe(now_ms);
+            server.check_liveness(now_ms);
         }
         lists
     }
@@ -454,19 +456,19 @@ impl<'a> InstanceMirror<'a> {
     /// unreachable. A service that these lists omit may still exist, so it is queried separately.
     fn namespace_lists(&mut self, queries: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
         let servers = &self.servers;
-        let is_third = |at: usize| servers[at].side.generation == ApiVersion::V3;
+        let is_v3 = |at: usize| servers[at].side.generation == ApiVersion::V3;
         let namespaces: BTreeSet<(usize, &str)> =
             queries.iter().map(|(at, name)| (*at, &*name.namespace)).collect();
-        let namespaces: Vec<_> = namespaces.into_iter().filter(|(at, _)| is_third(*at)).collect();
+        let namespaces: Vec<_> = namespaces.into_iter().filter(|(at, _)| is_v3(*at)).collect();
         let result = parallel::each(&namespaces, self.jobs, |(at, namespace)| {
             servers[*at].call(|side| side.all_instances(namespace))
         });
-        let (mut lists, mut lost) = (Lists::default(), [false; 2]);
+        let (mut lists, mut is_unreachable) = (Lists::default(), [false; 2]);
         for ((at, namespace), result) in namespaces.into_iter().zip(result) {
             match result {
                 Ok(services) => lists[at].extend(services),
                 Err(error) if error.is_retryable() => {
-                    lost[at] = true;
+                    is_unreachable[at] = true;
                     let side = SIDE_NAMES[at];
                     self.failures
                         .push(format!("namespace {namespace} on the {side} server: {error}"));
@@ -474,7 +476,7 @@ impl<'a> InstanceMirror<'a> {
                 Err(_) => {}
             }
         }
-        (lists, lost)
+        (lists, is_unreachable)
     }
 
     /// The services whose instances must not be mirrored to a side: those of MCP servers whose
@@ -502,9 +504,9 @@ impl<'a> InstanceMirror<'a> {
         withheld
     }
 
-    /// Makes the copies on each side match what the other side's clients have registered.
-    fn sync_copies(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
-        let (mut steps, none) = (Vec::new(), Records::new());
+    /// Makes the mirrors on each side match what the other side's clients have registered.
+    fn sync_mirrors(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
+        let (mut steps, none) = (Vec::new(), MirrorRecords::new());
         for &to in sides {
             let withheld = self.withheld_services(to, lists);
             for (name, listed) in &lists[to] {
@@ -513,15 +515,16 @@ impl<'a> InstanceMirror<'a> {
                 let originals = registered.into_iter().flatten().map(|(_, seen)| &seen.instance);
                 let records = self.servers[to].records.get(name).unwrap_or(&none);
                 let is_hidden = self.servers[to].side.hides_overrides();
-                let originals: Vec<_> =
-                    originals.map(|it| copies::to_register(it, records, is_hidden)).collect();
+                let originals: Vec<_> = originals
+                    .map(|it| mirrors::with_probe_values(it, records, is_hidden))
+                    .collect();
                 let originals = originals.iter().map(AsRef::as_ref);
                 let planned =
-                    copies::plan_steps(originals, listed, records, SIDE_NAMES[to], now_ms);
+                    mirrors::plan_steps(originals, listed, records, SIDE_NAMES[to], now_ms);
                 let origin = &self.servers[1 - to];
-                let is_due = |step: &CopyStep| {
+                let is_due = |step: &MirrorStep| {
                     let keeps_alive =
-                        matches!(step, CopyStep::Heartbeat(_) | CopyStep::Register { .. });
+                        matches!(step, MirrorStep::Heartbeat(_) | MirrorStep::Register { .. });
                     let is_awaited = || origin.awaits_original(name, &step.instance().key());
                     !(keeps_alive && self.same_since_ms.is_none() && is_awaited())
                 };
@@ -529,32 +532,32 @@ impl<'a> InstanceMirror<'a> {
             }
         }
         let changes =
-            steps.iter().filter(|(.., step)| !matches!(step, CopyStep::Heartbeat(_))).count();
+            steps.iter().filter(|(.., step)| !matches!(step, MirrorStep::Heartbeat(_))).count();
         if self.is_read_only {
             return (changes, 0);
         }
         let servers = &self.servers;
-        let writer = |to: usize, service, step: &CopyStep| CopyWriter {
+        let writer = |to: usize, service, step: &MirrorStep| MirrorWriter {
             target: servers[to].side,
             side_name: SIDE_NAMES[to],
             service,
             record: servers[to].records.get(service).and_then(|it| it.get(&step.instance().key())),
         };
         steps.retain(|(to, name, step)| {
-            !matches!(step, CopyStep::Remove(_))
-                || writer(*to, *name, step).checked_form().is_some()
+            !matches!(step, MirrorStep::Remove(_))
+                || writer(*to, *name, step).conditional_form().is_some()
         });
         let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
             execute([&servers[1 - *to], &servers[*to]], &writer(*to, *name, step), step)
         });
-        // A slow round must not make a copy look older than it is.
+        // A slow round must not make a mirror look older than it is.
         let now_ms = self.clock.elapsed_ms();
         let mut rejected = 0;
         for ((to, name, step), result) in steps.into_iter().zip(results) {
             match result {
                 Ok(form) => {
                     let records = self.servers[to].records.entry(name.clone()).or_default();
-                    copies::record_step(records, step, form, SIDE_NAMES[to], now_ms);
+                    mirrors::record_step(records, step, form, SIDE_NAMES[to], now_ms);
                 }
                 Err(error) => {
                     rejected += usize::from(!error.is_retryable());
@@ -567,42 +570,42 @@ impl<'a> InstanceMirror<'a> {
     }
 }
 
-/// Sends a step.
 fn execute(
     [origin, target]: [&ServerState<'_>; 2],
-    writer: &CopyWriter<'_>,
-    step: &CopyStep,
-) -> Written {
+    writer: &MirrorWriter<'_>,
+    step: &MirrorStep,
+) -> WriteResult {
     let name = writer.service;
     match step {
-        CopyStep::Register { original, with_override, occupant } => {
+        MirrorStep::Register { original, with_override, occupant } => {
             let form = target.call(|_| writer.register(original, *occupant))?;
             if *with_override {
                 target.call(|side| side.set_override(name, original, original.overridden))?;
             }
             Ok(form)
         }
-        CopyStep::Heartbeat(original) => target.call(|_| writer.renew(original)),
-        CopyStep::Remove(copy) => {
-            target.call(|it| it.remove_mirror(name, &copy.key())).map(|()| None)
+        MirrorStep::Heartbeat(original) => target.call(|_| writer.renew(original)),
+        MirrorStep::Remove(mirror) => {
+            target.call(|it| it.remove_mirror(name, &mirror.key())).map(|()| None)
         }
-        CopyStep::RemoveDuplicate(copy) => {
-            target.call(|_| writer.remove_duplicate(copy)).map(|()| None)
+        MirrorStep::RemoveDuplicate(mirror) => {
+            target.call(|_| writer.remove_duplicate(mirror)).map(|()| None)
         }
         // On nacre, overrides were already copied while the client was registered there.
-        CopyStep::Inherit(_) if target.side.is_nacre() => Ok(None),
-        CopyStep::Inherit(copy) => {
+        MirrorStep::InheritOverride(_) if target.side.is_nacre() => Ok(None),
+        MirrorStep::InheritOverride(mirror) => {
             // Lists do not reveal an override with default values, which must not be undone.
-            let own = origin.call(|it| it.overrides(name))?.remove(&copy.key()).unwrap_or_default();
+            let own =
+                origin.call(|it| it.overrides(name))?.remove(&mirror.key()).unwrap_or_default();
             let values = Override {
-                weight: own.weight.or(Some(copy.weight)),
-                enabled: own.enabled.or(Some(copy.enabled)),
+                weight: own.weight.or(Some(mirror.weight)),
+                enabled: own.enabled.or(Some(mirror.enabled)),
             };
             let server = if own.is_complete() { target } else { origin };
-            server.call(|it| it.set_override(name, copy, values)).map(|()| None)
+            server.call(|it| it.set_override(name, mirror, values)).map(|()| None)
         }
-        CopyStep::Unmark(copy) => target
-            .call(|it| it.remove_override_keys(name, &copy.key(), &BRIDGE_KEYS))
+        MirrorStep::RemoveBridgeKeys(mirror) => target
+            .call(|it| it.remove_override_keys(name, &mirror.key(), &BRIDGE_KEYS))
             .map(|()| None),
     }
 }
@@ -618,7 +621,7 @@ impl ServerState<'_> {
     }
 
     /// Sends a request. After a timeout, further requests fail immediately, so that a server that
-    /// hangs delays the heartbeats of the other server's copies only once.
+    /// hangs delays the heartbeats of the other server's mirrors only once.
     fn call<T>(
         &self,
         request: impl FnOnce(&Server) -> Result<T, HttpError>,
@@ -629,7 +632,7 @@ impl ServerState<'_> {
     }
 
     /// Marks the server as down and returns false if it has restarted or become unreachable.
-    fn probe(&mut self, now_ms: u64) -> bool {
+    fn check_liveness(&mut self, now_ms: u64) -> bool {
         let has_timed_out = std::mem::take(self.has_timed_out.get_mut());
         let has_stayed_up = self.liveness.stayed_up() && !has_timed_out;
         if !has_stayed_up {
@@ -645,7 +648,7 @@ impl ServerState<'_> {
             && self.side.http.responds_within(RECOVERY_TIMEOUT)
             && self.side.refresh_features().is_ok();
         let is_ready = responds && is_listed && self.side.is_ready();
-        self.is_write_only = responds && !is_ready && self.side.checks_mirrors();
+        self.is_write_only = responds && !is_ready && self.side.has_conditional_mirrors();
         if is_ready {
             (self.down_since_ms, self.since_ms) = (None, now_ms);
             return;
@@ -657,7 +660,7 @@ impl ServerState<'_> {
         }
     }
 
-    /// Whether the server has never been down but has not yet listed an adopted copy's original.
+    /// Whether the server has never been down but has not yet listed an adopted mirror's original.
     fn awaits_original(&self, name: &ServiceName, key: &InstanceKey) -> bool {
         let listed = self.originals.get(name).and_then(|originals| originals.get(key));
         !self.has_been_down && listed.is_some_and(|it| it.at_ms.is_none())
@@ -676,7 +679,7 @@ impl ServerState<'_> {
         }
     }
 
-    /// Marks the unmarked copies in this server's lists, and drops the records of removed copies.
+    /// Marks the unmarked mirrors in this server's lists, and drops the records of removed mirrors.
     fn update_records(
         &mut self,
         lists: &mut HashMap<ServiceName, Vec<Instance>>,
@@ -685,21 +688,21 @@ impl ServerState<'_> {
     ) {
         self.records.retain(|name, records| {
             if let Some(list) = lists.get_mut(name) {
-                copies::mark_unmarked(list, records, side_name, now_ms);
-                copies::observe(list, records, self.since_ms, now_ms);
+                mirrors::mark_recorded_mirrors(list, records, side_name, now_ms);
+                mirrors::update_records(list, records, self.since_ms, now_ms);
             }
             !records.is_empty()
         });
     }
 
-    /// The copies as they were registered. They stand in for the lists of an unready node, whose
+    /// The mirrors as they were registered. They stand in for the lists of an unready node, whose
     /// cluster would otherwise lose its mirrors.
     fn recorded_lists(&self, names: &BTreeSet<ServiceName>) -> HashMap<ServiceName, Vec<Instance>> {
-        let copies = |name| {
-            let records = self.records.get(name).into_iter().flat_map(Records::values);
-            records.filter_map(CopyRecord::live_copy).cloned().collect()
+        let mirrors = |name| {
+            let records = self.records.get(name).into_iter().flat_map(MirrorRecords::values);
+            records.filter_map(MirrorRecord::live_mirror).cloned().collect()
         };
-        names.iter().map(|name| (name.clone(), copies(name))).collect()
+        names.iter().map(|name| (name.clone(), mirrors(name))).collect()
     }
 
     /// Updates the instances that clients have registered here.
@@ -707,7 +710,7 @@ impl ServerState<'_> {
         for (name, list) in lists {
             let originals = self.originals.entry(name.clone()).or_default();
             let registered: Vec<_> =
-                list.iter().filter(|one| one.ephemeral && !is_copy(one)).collect();
+                list.iter().filter(|one| one.ephemeral && !is_mirror(one)).collect();
             let addresses: HashSet<InstanceKey> = registered.iter().map(|one| one.key()).collect();
             // Remove nothing if the server restarted in this round: its lists may be empty.
             if self.down_since_ms.is_none() {
@@ -729,7 +732,7 @@ impl ServerState<'_> {
     }
 }
 
-/// Whether both addresses are one server: one lists a copy registered through the other.
+/// Whether both addresses are one server: one lists a mirror registered through the other.
 fn is_one_server(lists: &Lists) -> bool {
     [0, 1].iter().any(|&at| {
         let all = lists[at].values().flatten();

@@ -1,20 +1,20 @@
-//! Keeps an operator's override on Nacos from expiring with a copy. Nacos reports no overrides.
+//! Keeps an operator's override on Nacos from expiring with a mirror. Nacos reports no overrides.
 //!
 //! All registrations at an address share one override. So the bridge registers a *probe* beside a
 //! gRPC client: a disabled instance that keeps its own values only if no override exists. A probe
-//! can expire like a copy, so it is used only while the override is saved.
+//! can expire like a mirror, so it is used only while the override is saved.
 //!
-//! Nacos deletes an override a minute after a copy at its address has expired, even if a client is
-//! there. Registering the probe cancels that deletion. If it comes too late, the override is
+//! Nacos deletes an override a minute after a mirror at its address has expired, even if a client
+//! is there. Registering the probe cancels that deletion. If it comes too late, the override is
 //! restored. That cannot undo an operator's edit: an operator can change an override, but not
 //! delete it.
 
-use super::copies::{
-    self, CopyForm, CopyRecord, EXPIRED_MS, PROBE_MARK, PROBE_WEIGHT, Records, is_copy,
-};
 use super::instances::RETENTION_MS;
+use super::mirrors::{
+    self, EXPIRED_MS, MirrorForm, MirrorRecord, MirrorRecords, PROBE_MARK, PROBE_WEIGHT, is_mirror,
+};
 use super::options::SIDE_NAMES;
-use super::writer::CopyWriter;
+use super::writer::MirrorWriter;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::provenance::Override;
@@ -28,24 +28,24 @@ use std::io::{self, Write};
 
 const FILE: &str = "overrides.json";
 
-/// An unusual interval, which distinguishes a probe from a copy.
+/// An unusual interval, which distinguishes a probe from a mirror.
 const PROBE_INTERVAL_MS: u64 = 5_007;
 
 /// How long to wait for a probe to be listed before registering it again.
 const PROBE_TIMEOUT_MS: u64 = 10_000;
 
-/// The precision of [`Known::copied_ms`], which limits how often the file is written.
+/// The precision of [`SavedOverride::copied_ms`], which limits how often the file is written.
 const TIME_STEP_MS: u64 = 60_000;
 
 /// An override that is known to have existed.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-struct Known {
+struct SavedOverride {
     values: Override,
-    /// When a copy or probe was last at the address (Unix ms).
+    /// When a mirror or probe was last at the address (Unix ms).
     copied_ms: u64,
 }
 
-type Saved = Vec<(ServiceName, InstanceKey, Known)>;
+type Saved = Vec<(ServiceName, InstanceKey, SavedOverride)>;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Time {
@@ -66,15 +66,15 @@ pub enum OverrideStep {
 
 /// The instances at one address.
 #[derive(Default)]
-struct Listed<'a> {
+struct AddressListing<'a> {
     client: Option<&'a Instance>,
-    copy: Option<&'a Instance>,
+    mirror: Option<&'a Instance>,
     probe: Option<&'a Instance>,
 }
 
 #[derive(Default)]
-struct Entry {
-    known: Option<Known>,
+struct AddressState {
+    known: Option<SavedOverride>,
     /// The client's listed values when it was last probed.
     checked: Option<Override>,
     probed_ms: Option<u64>,
@@ -84,22 +84,22 @@ struct Entry {
     is_lost: bool,
 }
 
-impl Entry {
+impl AddressState {
     fn is_probed_within(&self, duration_ms: u64, now: Time) -> bool {
         self.probed_ms.is_some_and(|ms| now.elapsed_ms < ms + duration_ms)
     }
 
-    /// Records an override that applies to a copy or probe.
-    fn set_copied(&mut self, copy: &Instance, now: Time) {
+    /// Records an override that applies to a mirror or probe.
+    fn record_override(&mut self, mirror: &Instance, now: Time) {
         let copied_ms = now.unix_ms.next_multiple_of(TIME_STEP_MS);
-        self.known = Some(Known { values: Override::from_instance(copy), copied_ms });
+        self.known = Some(SavedOverride { values: Override::from_instance(mirror), copied_ms });
         self.is_lost = false;
     }
 
-    /// `registered` is the copy that the bridge maintains at the address.
+    /// `registered` is the mirror that the bridge maintains at the address.
     fn plan(
         &mut self,
-        listed: &Listed<'_>,
+        listed: &AddressListing<'_>,
         registered: Option<&Instance>,
         now: Time,
     ) -> Vec<OverrideStep> {
@@ -109,9 +109,9 @@ impl Entry {
             let removal = OverrideStep::RemoveProbe { probe, has_client };
             return restoration.into_iter().chain([removal]).collect();
         }
-        if let Some(copy) = listed.copy.or(registered) {
+        if let Some(mirror) = listed.mirror.or(registered) {
             if registered.is_some_and(|it| it.overridden.is_complete()) {
-                self.set_copied(copy, now);
+                self.record_override(mirror, now);
             }
             self.checked = None;
             return Vec::new();
@@ -143,7 +143,7 @@ impl Entry {
         self.is_pending = false;
         let is_repeated = self.checked.replace(Override::from_instance(client)).is_some();
         if (probe.weight, probe.enabled) != (PROBE_WEIGHT, false) {
-            self.set_copied(probe, now);
+            self.record_override(probe, now);
             return None;
         }
         let known = self.known?;
@@ -155,7 +155,7 @@ impl Entry {
 /// Has one entry for each listed address that has a known override.
 #[derive(Default)]
 pub struct OverrideTracker {
-    entries: BTreeMap<ServiceName, BTreeMap<InstanceKey, Entry>>,
+    entries: BTreeMap<ServiceName, BTreeMap<InstanceKey, AddressState>>,
     saved: Saved,
 }
 
@@ -167,7 +167,7 @@ impl OverrideTracker {
     fn from_saved(saved: Saved) -> Self {
         let mut tracker = Self { saved, ..Self::default() };
         for (name, key, known) in &tracker.saved {
-            let entry = Entry { known: Some(*known), ..Entry::default() };
+            let entry = AddressState { known: Some(*known), ..AddressState::default() };
             tracker.entries.entry(name.clone()).or_default().insert(key.clone(), entry);
         }
         tracker
@@ -183,7 +183,7 @@ impl OverrideTracker {
         Ok(())
     }
 
-    fn known(&self, is_selected: fn(&Entry) -> bool) -> Saved {
+    fn known(&self, is_selected: fn(&AddressState) -> bool) -> Saved {
         let all = self.entries.iter().flat_map(|(name, entries)| {
             let selected = entries.iter().filter(move |(_, it)| is_selected(it));
             selected.filter_map(|(key, it)| Some((name.clone(), key.clone(), it.known?)))
@@ -209,26 +209,26 @@ impl OverrideTracker {
         &mut self,
         name: &ServiceName,
         list: &mut Vec<Instance>,
-        records: &Records,
+        records: &MirrorRecords,
         now: Time,
     ) -> Vec<OverrideStep> {
         let mut entries = self.entries.remove(name).unwrap_or_default();
         // A client has the mark, too, if an operator has edited the probe in a console.
-        let is_recent = |it: &Entry| it.is_probed_within(EXPIRED_MS, now);
+        let is_recent = |it: &AddressState| it.is_probed_within(EXPIRED_MS, now);
         let is_probe = |it: &mut Instance| {
             it.metadata.contains_key(PROBE_MARK)
                 && (!it.healthy
                     || entries.get(&it.key()).is_some_and(|it| it.known.is_some() || is_recent(it)))
         };
         let probes: Vec<_> = list.extract_if(.., is_probe).collect();
-        let mut addresses: HashMap<_, Listed<'_>> = entries
+        let mut addresses: HashMap<_, AddressListing<'_>> = entries
             .keys()
             .chain(records.keys())
-            .map(|it| (it.clone(), Listed::default()))
+            .map(|it| (it.clone(), AddressListing::default()))
             .collect();
         for instance in list.iter().filter(|it| it.ephemeral) {
             let listed = addresses.entry(instance.key()).or_default();
-            let slot = if is_copy(instance) { &mut listed.copy } else { &mut listed.client };
+            let slot = if is_mirror(instance) { &mut listed.mirror } else { &mut listed.client };
             *slot = Some(instance);
         }
         for probe in &probes {
@@ -239,7 +239,7 @@ impl OverrideTracker {
             let mut entry = entries.remove(&key).unwrap_or_default();
             steps.extend(entry.plan(
                 &listed,
-                records.get(&key).and_then(CopyRecord::live_copy),
+                records.get(&key).and_then(MirrorRecord::live_mirror),
                 now,
             ));
             if entry.known.is_some() || is_recent(&entry) {
@@ -256,8 +256,8 @@ impl OverrideTracker {
     pub fn record(&mut self, name: &ServiceName, step: &OverrideStep, was_sent: Option<bool>) {
         let entry = self.entries.get_mut(name).and_then(|it| it.get_mut(&step.key()));
         match (entry, step, was_sent) {
-            // An HTTP client replaces the copy, which therefore has not expired beside it.
-            (Some(entry), OverrideStep::Probe(_), Some(false)) => *entry = Entry::default(),
+            // An HTTP client replaces the mirror, which therefore has not expired beside it.
+            (Some(entry), OverrideStep::Probe(_), Some(false)) => *entry = AddressState::default(),
             (Some(entry), _, None) => entry.checked = None,
             _ => {}
         }
@@ -276,7 +276,7 @@ fn probe(client: &Instance) -> Instance {
         ephemeral: true,
         ..Instance::default()
     };
-    let mut probe = copies::copy(&bare, SIDE_NAMES[0], CopyForm::Full);
+    let mut probe = mirrors::to_mirror(&bare, SIDE_NAMES[0], MirrorForm::Full);
     probe.metadata.insert(PROBE_MARK.to_owned(), true.to_string());
     probe.metadata.insert(INTERVAL_KEY.to_owned(), PROBE_INTERVAL_MS.to_string());
     probe
@@ -307,7 +307,8 @@ impl OverrideStep {
                 target.remove_mirror(service, &key)?;
             }
             Self::RemoveProbe { probe, .. } => {
-                let writer = CopyWriter { target, side_name: SIDE_NAMES[0], service, record: None };
+                let writer =
+                    MirrorWriter { target, side_name: SIDE_NAMES[0], service, record: None };
                 writer.remove_duplicate(probe)?;
             }
             Self::Restore(client, values) => {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::bridge::copies::{self, CopyForm};
+use crate::bridge::mirrors::{self, MirrorForm};
 use crate::provenance::Override;
 
 /// The state of a bridge that saw a disabled client on Nacos at [`LISTED_MS`].
@@ -16,7 +16,7 @@ fn client(enabled: bool, hold: Option<Hold>) -> Instance {
 }
 
 fn mirror(hold: Option<Hold>) -> Instance {
-    copies::copy(&client(false, hold), "new", CopyForm::Full)
+    mirrors::to_mirror(&client(false, hold), "new", MirrorForm::Full)
 }
 
 /// The lists after a switch, if Nacos has no override.

@@ -3,7 +3,7 @@ use super::*;
 const OFFLINE: Override = Override { weight: Some(3.0), enabled: Some(false) };
 const ONLINE: Override = Override { weight: Some(1.0), enabled: Some(true) };
 
-/// The state of a bridge that stopped while a copy had the override [`OFFLINE`].
+/// The state of a bridge that stopped while a mirror had the override [`OFFLINE`].
 fn fixture() -> Saved {
     serde_json::from_str(include_str!("../../../../tests/moving/recorded/overrides.json")).unwrap()
 }
@@ -38,7 +38,7 @@ impl Nacos {
         for elapsed_ms in 0..10 {
             let mut list = self.list();
             let steps =
-                tracker.plan(&name, &mut list, &Records::new(), Time { elapsed_ms, unix_ms });
+                tracker.plan(&name, &mut list, &MirrorRecords::new(), Time { elapsed_ms, unix_ms });
             assert_eq!(list.len(), 1, "the probe is hidden");
             if steps.is_empty() {
                 assert_eq!(self.probe, None);
@@ -61,16 +61,16 @@ impl Nacos {
 }
 
 #[test]
-fn the_override_of_a_copy_is_saved_until_the_address_is_empty() {
+fn the_override_of_a_mirror_is_saved_until_the_address_is_empty() {
     let (name, key, _) = fixture().remove(0);
     let listed = Nacos { overridden: OFFLINE, ..Nacos::default() }.list().remove(0);
     let original = Instance { overridden: OFFLINE, ..listed };
-    let copy = copies::copy(&original, "old", CopyForm::Full);
-    let records = [(key, CopyRecord::adopted(&copy, Some(&original)))].into();
+    let mirror = mirrors::to_mirror(&original, "old", MirrorForm::Full);
+    let records = [(key, MirrorRecord::adopted(&mirror, Some(&original)))].into();
     let (mut tracker, now) = (OverrideTracker::default(), Time { elapsed_ms: 0, unix_ms: 1 });
-    assert_eq!(tracker.plan(&name, &mut vec![copy], &records, now), []);
+    assert_eq!(tracker.plan(&name, &mut vec![mirror], &records, now), []);
     assert_eq!(tracker.known(|_| true), fixture());
-    assert_eq!(tracker.plan(&name, &mut Vec::new(), &Records::new(), now), []);
+    assert_eq!(tracker.plan(&name, &mut Vec::new(), &MirrorRecords::new(), now), []);
     assert_eq!(tracker.services().count(), 0);
 }
 
@@ -98,7 +98,7 @@ fn an_old_override_is_reported_until_an_operator_sets_one() {
 }
 
 #[test]
-fn an_override_that_expired_without_a_copy_is_not_restored() {
+fn an_override_that_expired_without_a_mirror_is_not_restored() {
     let mut tracker = OverrideTracker::from_saved(fixture());
     assert_eq!(Nacos { overridden: OFFLINE, ..Nacos::default() }.settle(&mut tracker, 0), OFFLINE);
     let mut restarted = OverrideTracker::from_saved(tracker.known(|_| true));

@@ -1,0 +1,231 @@
+use super::*;
+use crate::provenance::Override;
+
+fn instance(port: u64) -> Instance {
+    Instance {
+        ip: "10.0.0.1".to_owned(),
+        port,
+        cluster: "DEFAULT".to_owned(),
+        weight: 1.0,
+        healthy: true,
+        enabled: true,
+        ephemeral: true,
+        metadata: [("a".to_owned(), "b".to_owned())].into(),
+        ..Instance::default()
+    }
+}
+
+fn full_mirror(instance: &Instance) -> Instance {
+    to_mirror(instance, "new", MirrorForm::Full)
+}
+
+fn register_step(original: &Instance, with_override: bool) -> [MirrorStep; 1] {
+    [MirrorStep::Register { original: original.clone(), with_override, occupant: Occupant::Mirror }]
+}
+
+fn create_step(original: &Instance) -> [MirrorStep; 1] {
+    [MirrorStep::Register {
+        original: original.clone(),
+        with_override: false,
+        occupant: Occupant::Vacant,
+    }]
+}
+
+/// Plans a round and records its steps as done.
+fn round(
+    records: &mut MirrorRecords,
+    originals: &[&Instance],
+    listed: &[Instance],
+    now_ms: u64,
+) -> Vec<MirrorStep> {
+    let listed = &mut listed.to_vec();
+    update_records(listed, records, 0, now_ms);
+    let planned = plan_steps(originals.iter().copied(), listed, records, "new", now_ms);
+    for step in &planned {
+        let form = matches!(step, MirrorStep::Register { .. }).then_some(MirrorForm::Full);
+        record_step(records, step.clone(), form, "new", now_ms);
+    }
+    planned
+}
+
+#[test]
+fn mirror_is_registered_renewed_and_removed() {
+    let (one, records) = (instance(1), &mut MirrorRecords::new());
+    assert_eq!(round(records, &[&one], &[], 0), create_step(&one));
+    assert_eq!(round(records, &[&one], &[], 0), [], "the list lags");
+    assert_eq!(round(records, &[&one], &[full_mirror(&one)], 1), []);
+    assert_eq!(
+        round(records, &[&one], &[full_mirror(&one)], HEARTBEAT_INTERVAL_MS),
+        [MirrorStep::Heartbeat(one.clone())]
+    );
+    assert_eq!(
+        round(records, &[], &[full_mirror(&one)], HEARTBEAT_INTERVAL_MS),
+        [MirrorStep::Remove(full_mirror(&one))]
+    );
+    assert_eq!(round(records, &[], &[one], 60_000), [], "what clients register is left alone");
+}
+
+#[test]
+fn mirror_that_fails_to_expire_counts_as_a_client_while_healthy() {
+    let (one, records) = (instance(1), &mut MirrorRecords::new());
+    round(records, &[&one], &[], 0);
+    let mut is_claimed = |healthy, up_since_ms, now_ms| {
+        let mut listed = [Instance { healthy, ..full_mirror(&one) }];
+        update_records(&mut listed, records, up_since_ms, now_ms);
+        listed[0] == one
+    };
+    assert!(!is_claimed(true, 0, EXPIRED_MS - 1));
+    assert!(!is_claimed(true, 1, EXPIRED_MS), "the server hung");
+    assert!(!is_claimed(false, 0, EXPIRED_MS), "the server has expiry turned off");
+    assert!(is_claimed(true, 0, EXPIRED_MS));
+    assert!(is_claimed(true, 10 * REMOVED_TTL_MS, 10 * REMOVED_TTL_MS));
+    assert!(!is_claimed(false, 0, 10 * REMOVED_TTL_MS));
+}
+
+#[test]
+fn unhealthy_mirror_that_recovers_by_itself_counts_as_a_client() {
+    let (dead, records) = (Instance { healthy: false, ..instance(1) }, &mut MirrorRecords::new());
+    round(records, &[&dead], &[], 0);
+    round(records, &[&dead], &[full_mirror(&dead)], LIST_LAG_MS);
+    assert_eq!(round(records, &[&dead], &[full_mirror(&instance(1))], 2 * LIST_LAG_MS), []);
+    assert!(records[&dead.key()].is_claimed());
+}
+
+#[test]
+fn a_mirror_in_another_cluster_is_replaced() {
+    let (one, records) = (instance(1), &mut MirrorRecords::new());
+    let moved = Instance { cluster: "other".to_owned(), ..instance(1) };
+    round(records, &[&one], &[], 0);
+    assert_eq!(
+        round(records, &[&moved], &[full_mirror(&one)], 1)[..1],
+        register_step(&moved, false)
+    );
+}
+
+#[test]
+fn unmarked_mirror_counts_as_a_client_if_it_stays_healthy() {
+    let (one, records) = (instance(1), &mut MirrorRecords::new());
+    let [step] = register_step(&one, false);
+    record_step(records, step, Some(MirrorForm::Unmarked), "new", 0);
+    let mut counts_as_mirror = |healthy, now_ms| {
+        let mut listed = [Instance { healthy, ..instance(1) }];
+        mark_recorded_mirrors(&mut listed, records, "new", now_ms);
+        update_records(&mut listed, records, 0, now_ms);
+        is_mirror(&listed[0])
+    };
+    assert!(counts_as_mirror(true, EXPIRED_MS - 1) && counts_as_mirror(false, EXPIRED_MS));
+    assert!(!counts_as_mirror(true, 2 * EXPIRED_MS));
+    assert!(!counts_as_mirror(true, 2 * EXPIRED_MS + LIST_LAG_MS));
+}
+
+#[test]
+fn a_client_on_both_sides_has_no_mirror() {
+    let (one, records) = (instance(1), &mut MirrorRecords::new());
+    round(records, &[&one], &[], 0);
+    let listed = [one.clone(), full_mirror(&one)];
+    let removal = [MirrorStep::RemoveDuplicate(full_mirror(&one))];
+    assert_eq!(round(records, &[&one], &listed, 1), removal);
+    assert_eq!(round(records, &[&one], &listed, 2 * LIST_LAG_MS), removal, "the list lags");
+    let listed = [one.clone(), tombstone(&one, "new")];
+    assert_eq!(round(records, &[&one], &listed, 3 * LIST_LAG_MS), []);
+}
+
+#[test]
+fn a_mirror_replaces_the_unhealthy_registration_that_its_client_left_behind() {
+    let (one, records) = (instance(1), &mut MirrorRecords::new());
+    let left = [Instance { healthy: false, ..instance(1) }];
+    assert_eq!(round(records, &[&left[0]], &left, 0), [], "the client is dead");
+    let (original, occupant) = (one.clone(), Occupant::UnhealthyClient);
+    assert_eq!(
+        round(records, &[&one], &left, 0),
+        [MirrorStep::Register { original, with_override: false, occupant }]
+    );
+    assert_eq!(round(records, &[&one], &left, 1), [], "the list lags");
+}
+
+#[test]
+fn mirror_has_the_health_of_its_original() {
+    let (one, records) = (instance(1), &mut MirrorRecords::new());
+    let unhealthy = Instance { healthy: false, ..instance(1) };
+    round(records, &[&one], &[], 0);
+    assert_eq!(
+        round(records, &[&unhealthy], &[full_mirror(&one)], 1),
+        register_step(&unhealthy, false)
+    );
+    assert_eq!(
+        round(records, &[&unhealthy], &[full_mirror(&unhealthy)], 2 * HEARTBEAT_INTERVAL_MS),
+        []
+    );
+    assert_eq!(
+        round(records, &[&one], &[full_mirror(&unhealthy)], 2 * HEARTBEAT_INTERVAL_MS),
+        [MirrorStep::Heartbeat(one.clone())]
+    );
+}
+
+#[test]
+fn only_an_operators_values_are_copied_as_an_override() {
+    let (one, records) = (instance(1), &mut MirrorRecords::new());
+    let drained = Instance { enabled: false, weight: 5.0, ..instance(1) };
+    assert_eq!(round(records, &[&drained], &[], 0), create_step(&drained));
+    assert_eq!(round(records, &[&one], &[full_mirror(&drained)], 1), register_step(&one, false));
+    assert_eq!(
+        round(records, &[&one], &[full_mirror(&drained)], 1 + LIST_LAG_MS),
+        [],
+        "the list lags"
+    );
+
+    let edited = |it: &Instance| Instance { overridden: Override::from_instance(it), ..it.clone() };
+    let (offline, online, now_ms) = (edited(&drained), edited(&one), 2 * LIST_LAG_MS);
+    assert_eq!(
+        round(records, &[&offline], &[full_mirror(&one)], now_ms),
+        register_step(&offline, true)
+    );
+    assert_eq!(
+        round(records, &[&online], &[full_mirror(&offline)], now_ms),
+        register_step(&online, true)
+    );
+}
+
+#[test]
+fn leftover_override_is_inherited_by_the_original() {
+    let (one, records) = (instance(1), &mut MirrorRecords::new());
+    let offline = [Instance { enabled: false, ..full_mirror(&one) }];
+    round(records, &[&one], &[], 0);
+    assert_eq!(
+        round(records, &[&one], &offline, LIST_LAG_MS),
+        [MirrorStep::InheritOverride(offline[0].clone())]
+    );
+}
+
+#[test]
+fn edited_mirror_is_kept_reported_and_unmarked() {
+    let (one, records) = (instance(1), &mut MirrorRecords::new());
+    let listed = [Instance { weight: 5.0, ..full_mirror(&one) }];
+    round(records, &[&one], &[], 0);
+    round(records, &[&one], &[full_mirror(&one)], 1);
+    assert_eq!(
+        round(records, &[&one], &listed, LIST_LAG_MS),
+        [MirrorStep::RemoveBridgeKeys(listed[0].clone())]
+    );
+    assert_eq!(round(records, &[&one], &listed, 2 * LIST_LAG_MS), []);
+    assert_eq!(edited_mirrors(&listed, records, 2 * LIST_LAG_MS), [&listed[0]]);
+}
+
+#[test]
+fn unknown_marked_instance_is_removed_only_if_unmarking_has_no_effect() {
+    let (marked, records) = ([full_mirror(&instance(1))], &mut MirrorRecords::new());
+    assert_eq!(round(records, &[], &marked, 0), [MirrorStep::RemoveBridgeKeys(marked[0].clone())]);
+    assert_eq!(round(records, &[], &marked, 1), []);
+    assert_eq!(round(records, &[], &marked, LIST_LAG_MS), [MirrorStep::Remove(marked[0].clone())]);
+}
+
+#[test]
+fn the_heartbeat_settings_of_a_client_do_not_apply_to_its_mirror() {
+    let mut quick = instance(1);
+    quick.metadata.insert("preserved.heart.beat.interval".to_owned(), "100".to_owned());
+    quick.metadata.insert("preserved.heart.beat.timeout".to_owned(), "300".to_owned());
+    let mirror = full_mirror(&quick);
+    assert_eq!(mirror.metadata["preserved.heart.beat.timeout"], "24000");
+    assert!(matches_interval(&mirror, 5_003) && !matches_interval(&mirror, 100));
+    assert_eq!(to_original(&mirror).metadata, quick.metadata);
+}
