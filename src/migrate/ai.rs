@@ -17,7 +17,7 @@ type Release = (u32, u32);
 const AI_TABLES_SINCE: Release = (3, 2);
 
 /// A type of resource. Paths are relative to `/v3/admin/ai`.
-struct Kind {
+struct ResourceType {
     title: &'static str,
     /// The first release that keeps this type in its tables.
     since: Release,
@@ -29,8 +29,8 @@ struct Kind {
     has_online_configs: bool,
 }
 
-const KINDS: [Kind; 5] = [
-    Kind {
+const RESOURCE_TYPES: [ResourceType; 5] = [
+    ResourceType {
         title: "MCP server",
         since: (3, 3),
         path: "mcp",
@@ -38,7 +38,7 @@ const KINDS: [Kind; 5] = [
         version_paths: ["mcp/versions"; 2],
         has_online_configs: true,
     },
-    Kind {
+    ResourceType {
         title: "agent",
         since: (3, 3),
         path: "agents",
@@ -46,7 +46,7 @@ const KINDS: [Kind; 5] = [
         version_paths: ["agents/versions", "a2a/version/list"],
         has_online_configs: false,
     },
-    Kind {
+    ResourceType {
         title: "prompt",
         since: AI_TABLES_SINCE,
         path: "prompt",
@@ -54,7 +54,7 @@ const KINDS: [Kind; 5] = [
         version_paths: ["prompt/versions"; 2],
         has_online_configs: false,
     },
-    Kind {
+    ResourceType {
         title: "skill",
         since: AI_TABLES_SINCE,
         path: "skills",
@@ -62,7 +62,7 @@ const KINDS: [Kind; 5] = [
         version_paths: ["skills"; 2],
         has_online_configs: false,
     },
-    Kind {
+    ResourceType {
         title: "agent spec",
         since: AI_TABLES_SINCE,
         path: "agentspecs",
@@ -97,7 +97,7 @@ pub fn find_uncopied<'a>(
                   agentspec__ or prompt__";
     remainder.notes.push(hidden.to_owned());
     for namespace in namespaces {
-        for kind in KINDS.iter().filter(|kind| kind.since <= release) {
+        for kind in RESOURCE_TYPES.iter().filter(|kind| kind.since <= release) {
             match kind.compare([source, target], namespace, &mut remainder) {
                 Ok(()) => {}
                 Err(error) if error.is_retryable() => return Err(error),
@@ -113,7 +113,7 @@ pub fn find_uncopied<'a>(
 
 /// Lists the private MCP servers. Empty if this Nacos release has no scopes.
 pub fn private_servers(side: &Server, namespace: &str) -> Result<Vec<Value>, HttpError> {
-    if parse_release(&side.version).is_none_or(|release| release < KINDS[0].since) {
+    if parse_release(&side.version).is_none_or(|release| release < RESOURCE_TYPES[0].since) {
         return Ok(Vec::new());
     }
     let pairs = [("namespaceId", namespace), ("search", "blur"), ("scope", "PRIVATE")];
@@ -122,7 +122,7 @@ pub fn private_servers(side: &Server, namespace: &str) -> Result<Vec<Value>, Htt
     Ok(servers)
 }
 
-impl Kind {
+impl ResourceType {
     fn compare(
         &self,
         [source, target]: [&Server; 2],

@@ -1,6 +1,6 @@
 //! Which configs and services form an AI resource. `docs/ai.md` describes the layout.
 
-use super::configs::{Name, Row};
+use super::configs::{ConfigRow, Name};
 use super::http::HttpError;
 use super::parallel;
 use super::side::{rows, text};
@@ -27,14 +27,14 @@ pub type ResourceId = String;
 /// The order in which a resource's configs are written. An index without its record would be served
 /// as a public resource, and a record without its contents is unreadable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Stage {
+pub enum WriteStage {
     Content,
     Record,
     Version,
     Index,
 }
 
-impl Stage {
+impl WriteStage {
     pub fn new(name: &Name) -> Self {
         match (&*name.group, &*name.data_id) {
             (AI_CONTENT_GROUP, _) => Self::Content,
@@ -79,7 +79,7 @@ pub fn is_tombstone(record: &Value) -> bool {
 #[derive(Debug, Default)]
 pub struct Layout {
     /// The configs in the registry's groups. Applications may use some of these groups too.
-    pub configs: BTreeMap<Name, Row>,
+    pub configs: BTreeMap<Name, ConfigRow>,
     /// The records and indexes that make a resource exist.
     pub roots: Vec<(ResourceId, Name)>,
     /// The records, including those of deleted resources.
@@ -98,7 +98,7 @@ pub struct Layout {
 impl Layout {
     /// Reads the records and indexes among `configs`.
     pub fn read(
-        configs: Vec<Row>,
+        configs: Vec<ConfigRow>,
         jobs: usize,
         read: impl Fn(&Name) -> Result<Option<String>, HttpError> + Sync,
     ) -> Result<Self, HttpError> {
@@ -133,7 +133,12 @@ impl Layout {
     /// Returns the tombstone of a private MCP server if `target` still needs it. It keeps the
     /// endpoints private and the name reserved. It replaces only an older public tombstone: a newer
     /// one means that the name was released.
-    pub fn missing_reservation(&self, target: &Self, namespace: &str, id: &str) -> Option<&Row> {
+    pub fn missing_reservation(
+        &self,
+        target: &Self,
+        namespace: &str,
+        id: &str,
+    ) -> Option<&ConfigRow> {
         let record = self.records.get(id)?;
         let is_private = |record: &Value| record["scope"] == "PRIVATE";
         let is_older = |other: &Value| other["revision"].as_u64() < record["revision"].as_u64();

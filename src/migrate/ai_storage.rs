@@ -6,7 +6,7 @@
 
 use super::ai;
 use super::ai_layout::{self, MCP_INDEX_GROUP, MCP_SERVICE_GROUP};
-use super::configs::{Config, LIST, Listing, Name, PAGE_ROWS, Row};
+use super::configs::{Config, ConfigRow, LIST, Listing, Name, PAGE_ROWS};
 use super::http::{HttpError, Method};
 use super::services::ServiceName;
 use super::side::{Server, rows, text};
@@ -55,10 +55,14 @@ impl Server {
     }
 
     /// Lists the AI records or contents of a namespace, depending on `group`.
-    pub fn internal_configs(&self, namespace: &str, group: &str) -> Result<Vec<Row>, HttpError> {
+    pub fn internal_configs(
+        &self,
+        namespace: &str,
+        group: &str,
+    ) -> Result<Vec<ConfigRow>, HttpError> {
         let row = |data_id, id, md5, kind| {
             let name = Name { namespace: namespace.to_owned(), group: group.to_owned(), data_id };
-            Row { name, id, md5, kind: Some(kind) }
+            ConfigRow { name, id, md5, kind: Some(kind) }
         };
         let mut found = Vec::new();
         if !self.is_nacre() {
@@ -200,7 +204,7 @@ impl Server {
         const SUFFIX: &str = "-mcp-versions.json";
         let mut ids: Vec<String> = id.map(str::to_owned).into_iter().collect();
         if ids.is_empty() {
-            self.each_config(namespace, Listing::Visible, &mut |rows, _| {
+            self.for_each_config_page(namespace, Listing::Visible, &mut |rows, _| {
                 let indexes = rows.iter().filter(|row| row.name.group == MCP_INDEX_GROUP);
                 let found = indexes.filter_map(|row| row.name.data_id.strip_suffix(SUFFIX));
                 ids.extend(found.map(str::to_owned));

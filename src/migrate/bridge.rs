@@ -50,7 +50,7 @@ const STATUS_INTERVAL_MS: u64 = 200;
 
 const STATUS_LINE_INTERVAL_MS: u64 = 5_000;
 
-/// What the bridge neither mirrors nor compares.
+/// What the bridge neither copies nor compares.
 pub const NOT_COMPARED: &str = "users, roles, permissions, beta and tag releases, changes of \
                                 namespaces, and settings of services without persistent instances";
 
@@ -112,7 +112,8 @@ impl Bridge<'_> {
         for line in problems(&status).into_iter().chain([status.line()]) {
             let _ = writeln!(text, "{line}");
         }
-        let is_complete = report.differing == report.skipped.len() && report.unmet == 0;
+        let is_complete =
+            report.differing == report.skipped.len() && report.required_but_skipped == 0;
         Ok((text, is_complete && status.failures().next().is_none()))
     }
 
@@ -145,7 +146,7 @@ impl Bridge<'_> {
         loop {
             let start_ms = now();
             if let Some(names) = latest.names.load_full() {
-                let has_same_id = latest.stored.load().as_ref().is_some_and(|it| it.is_one_server);
+                let has_same_id = latest.stored.load().as_ref().is_some_and(|it| it.is_same_server);
                 let mut round = instances.round(&names, has_same_id, start_ms);
                 let saved =
                     instances.overrides.save(self.state).and(instances.holds.save(self.state));

@@ -58,7 +58,7 @@ pub enum Listing {
 
 /// One row of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
+pub struct ConfigRow {
     pub name: Name,
     /// The row's id in the server's store; empty for a file.
     pub id: String,
@@ -196,11 +196,11 @@ impl Server {
     }
 
     /// Calls `page` with each page of a namespace's configs and the total count.
-    pub fn each_config<E: From<HttpError>>(
+    pub fn for_each_config_page<E: From<HttpError>>(
         &self,
         namespace: &str,
         listing: Listing,
-        page: &mut dyn FnMut(Vec<Row>, u64) -> Result<(), E>,
+        page: &mut dyn FnMut(Vec<ConfigRow>, u64) -> Result<(), E>,
     ) -> Result<(), E> {
         let (mut from, mut size) = (0, PAGE_ROWS);
         loop {
@@ -245,7 +245,7 @@ impl Server {
         namespace: &str,
         number: usize,
         size: usize,
-    ) -> Result<(Vec<Row>, u64), HttpError> {
+    ) -> Result<(Vec<ConfigRow>, u64), HttpError> {
         self.listed_page(namespace, Listing::Visible, number, size)
     }
 
@@ -255,7 +255,7 @@ impl Server {
         listing: Listing,
         number: usize,
         size: usize,
-    ) -> Result<(Vec<Row>, u64), HttpError> {
+    ) -> Result<(Vec<ConfigRow>, u64), HttpError> {
         let (number, size) = (number.to_string(), size.to_string());
         let mut pairs = vec![
             ("search", "blur"),
@@ -288,7 +288,7 @@ impl Server {
                 None => self.stored_md5(&name)?,
             };
             let kind = value["type"].as_str().map(|raw| normalize_type(raw).to_owned());
-            found.push(Row { name, id: row_id(value), md5, kind });
+            found.push(ConfigRow { name, id: row_id(value), md5, kind });
         }
         Ok((found, total))
     }
@@ -309,7 +309,7 @@ impl Server {
         if self.generation == ApiVersion::V3 {
             return Ok(found);
         }
-        let listed = self.each_config(ALL_NAMESPACES, Listing::Visible, &mut |rows, _| {
+        let listed = self.for_each_config_page(ALL_NAMESPACES, Listing::Visible, &mut |rows, _| {
             found.extend(rows.into_iter().map(|row| row.name.namespace));
             Ok::<(), HttpError>(())
         });
@@ -337,7 +337,7 @@ impl Server {
         ]
     }
 
-    /// A config with its attributes; `None` if it does not exist.
+    /// Reads a config with its attributes.
     pub fn config(&self, name: &Name) -> Result<Option<Config>, HttpError> {
         self.detail(name)?.map(|value| Config::from_response(name, &value)).transpose()
     }

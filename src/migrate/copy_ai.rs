@@ -3,9 +3,9 @@
 //! A resource is copied only if every part that the target already has equals the source's. An
 //! import therefore completes what an interrupted import left behind.
 
-use super::ai_layout::{self, Layout, ResourceId, Stage};
+use super::ai_layout::{self, Layout, ResourceId, WriteStage};
 use super::ai_storage::is_unavailable;
-use super::configs::{Config, Listing, Name, Row};
+use super::configs::{Config, ConfigRow, Listing, Name};
 use super::copy_configs::{ConflictPolicy, Copier, CopyStats, STOPPED};
 use super::copy_services::{self, WriteOptions};
 use super::http::HttpError;
@@ -23,7 +23,7 @@ const PRIVATE_REASON: &str = "it is private, and Nacos would publish it";
 /// The parts of a resource on the source.
 #[derive(Debug, Default)]
 struct Resource {
-    configs: Vec<Row>,
+    configs: Vec<ConfigRow>,
     services: Vec<ServiceName>,
     /// The reason why the resource is not copied.
     conflict: Option<String>,
@@ -33,7 +33,7 @@ struct Resource {
 
 impl Resource {
     fn has_record(&self) -> bool {
-        self.configs.iter().any(|row| Stage::new(&row.name) == Stage::Record)
+        self.configs.iter().any(|row| WriteStage::new(&row.name) == WriteStage::Record)
     }
 }
 
@@ -56,13 +56,15 @@ impl AiResources {
         namespace: &str,
         jobs: usize,
     ) -> Result<Self, HttpError> {
-        let keep = |out: &mut Vec<Row>, rows: Vec<Row>| {
+        let keep = |out: &mut Vec<ConfigRow>, rows: Vec<ConfigRow>| {
             out.extend(rows.into_iter().filter(|it| ai_layout::is_registry_group(&it.name.group)));
             Ok::<(), HttpError>(())
         };
         let (mut from, mut to) = (Vec::new(), Vec::new());
-        source.each_config(namespace, &mut |rows, _| keep(&mut from, rows))?;
-        target.each_config(namespace, Listing::WithInternal, &mut |rows, _| keep(&mut to, rows))?;
+        source.for_each_config_page(namespace, &mut |rows, _| keep(&mut from, rows))?;
+        target.for_each_config_page(namespace, Listing::WithInternal, &mut |rows, _| {
+            keep(&mut to, rows)
+        })?;
         let content = |config: Option<Config>| config.map(|config| config.content);
         let mut this = Self {
             namespace: namespace.to_owned(),
@@ -117,7 +119,7 @@ impl AiResources {
             let Some(id) = id.filter(|id| !is_deleted(id)) else { continue };
             let resource = all.entry(id.clone()).or_default();
             resource.configs.push(row.clone());
-            let differs = |existing: &Row| {
+            let differs = |existing: &ConfigRow| {
                 existing.md5 != row.md5 || row.kind.is_some() && existing.kind != row.kind
             };
             if self.target.configs.get(name).is_some_and(differs) && !self.is_tombstone(name) {
@@ -132,7 +134,7 @@ impl AiResources {
                 resource.conflict = Some(format!("only the new server has {group} {data_id}"));
             }
         }
-        all.values_mut().for_each(|it| it.configs.sort_by_key(|row| Stage::new(&row.name)));
+        all.values_mut().for_each(|it| it.configs.sort_by_key(|row| WriteStage::new(&row.name)));
         all
     }
 
@@ -191,9 +193,9 @@ impl AiResources {
         self.target.tombstones.contains(name)
     }
 
-    /// Handles an imported item that the source no longer has. Returns true if it must stay,
-    /// because it is part of a resource of the target. That resource is then in conflict.
-    pub fn retain(&mut self, item: &Item) -> bool {
+    /// Returns true if an item that the source has deleted is part of a resource of the target,
+    /// and records a conflict for that resource.
+    pub fn blocks_deletion(&mut self, item: &Item) -> bool {
         if matches!(item, Item::Config(name) if self.is_tombstone(name)) {
             return true;
         }
@@ -265,7 +267,7 @@ impl AiResources {
                 return Ok(0);
             }
             let mut written = Vec::new();
-            let result = self.copy_one(copier, id, resource, &mut written);
+            let result = self.copy_resource(copier, id, resource, &mut written);
             match &result {
                 Ok(()) => {}
                 Err(error) if error.is_retryable() => is_unreachable.store(true, Ordering::Relaxed),
@@ -311,12 +313,12 @@ impl AiResources {
         Ok(rejected)
     }
 
-    fn copy_one<'r>(
+    fn copy_resource<'r>(
         &self,
         copier: &Copier<'_>,
         id: &ResourceId,
         resource: &'r Resource,
-        written: &mut Vec<&'r Row>,
+        written: &mut Vec<&'r ConfigRow>,
     ) -> Result<(), HttpError> {
         let record = ai_layout::record_name(&self.namespace, id);
         let has_record = resource.has_record();
@@ -327,7 +329,7 @@ impl AiResources {
                 return Err(changed_error(&record));
             }
         }
-        let mut write = |row: &'r Row| {
+        let mut write = |row: &'r ConfigRow| {
             let existing = self.target.configs.get(&row.name);
             let tombstone = existing.filter(|_| self.is_tombstone(&row.name));
             let copy = || {
@@ -339,13 +341,14 @@ impl AiResources {
             }
             Ok::<(), HttpError>(())
         };
-        let is_index = |row: &&Row| Stage::new(&row.name) == Stage::Index;
+        let is_index = |row: &&ConfigRow| WriteStage::new(&row.name) == WriteStage::Index;
         resource.configs.iter().filter(|row| !is_index(row)).try_for_each(&mut write)?;
         if let Some(source) = copier.source.server() {
             let Copier { target, state, excluded, .. } = *copier;
             let writer = Some(WriteOptions { policy: ConflictPolicy::Skip, state, excluded });
             for name in &resource.services {
-                copier.with_retries(|| copy_services::sync_one(source, target, name, writer))?;
+                copier
+                    .with_retries(|| copy_services::sync_service(source, target, name, writer))?;
             }
         }
         resource.configs.iter().filter(is_index).try_for_each(write)
@@ -375,8 +378,8 @@ fn changed_error(name: &Name) -> HttpError {
 pub fn copy_config(
     config: Option<Config>,
     target: &Server,
-    Row { name, md5, .. }: &Row,
-    replaced: Option<&Row>,
+    ConfigRow { name, md5, .. }: &ConfigRow,
+    replaced: Option<&ConfigRow>,
     has_record: bool,
 ) -> Result<bool, HttpError> {
     let config = config.filter(|it| it.server_md5 == Some(*md5) || it.md5() == *md5);
@@ -396,7 +399,7 @@ pub fn copy_config(
 }
 
 /// Removes the configs of a rejected resource in reverse order, unless a client has changed one.
-fn roll_back(target: &Server, written: &[&Row], has_record: bool) -> Result<(), HttpError> {
+fn roll_back(target: &Server, written: &[&ConfigRow], has_record: bool) -> Result<(), HttpError> {
     for row in written {
         if target.config(&row.name)?.is_some_and(|it| it.md5() != row.md5) {
             return Ok(());

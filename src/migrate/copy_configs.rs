@@ -1,9 +1,9 @@
 //! Compares the configs of a namespace, and copies those that are missing or differ.
 
-use super::configs::{Config, Name, REPLAY_USER, Row};
+use super::configs::{Config, ConfigRow, Name, REPLAY_USER};
 use super::copy_ai::AiResources;
 use super::http::HttpError;
-use super::index::{DiffState, Index};
+use super::index::{ConfigIndex, DiffState};
 use super::item::Item;
 use super::parallel;
 use super::progress::Progress;
@@ -126,7 +126,7 @@ pub struct Copier<'a> {
 }
 
 /// The beta release of a config on the source, and on the target.
-struct Beta {
+struct BetaComparison {
     config: Config,
     addresses: String,
     existing: Option<(Config, String)>,
@@ -159,16 +159,16 @@ type ListedConfig = (Name, Option<DiffState>);
 
 impl Copier<'_> {
     /// Calls `page` with the configs of a namespace. Returns how many only the target has.
-    fn each_page(
+    fn for_each_page(
         &self,
         namespace: &str,
         mut page: impl FnMut(Vec<ListedConfig>) -> Result<(), HttpError>,
     ) -> Result<u64, HttpError> {
-        let mut index = Index::load(self.target, namespace)?;
+        let mut index = ConfigIndex::load(self.target, namespace)?;
         let mut beta_only: Vec<_> =
             self.beta_only.iter().filter(|it| it.namespace == namespace).collect();
-        self.source.each_config(namespace, &mut |rows, _| {
-            let compare = |Row { name, md5, kind, .. }| {
+        self.source.for_each_config_page(namespace, &mut |rows, _| {
+            let compare = |ConfigRow { name, md5, kind, .. }| {
                 beta_only.retain(|it| **it != name);
                 let state = index.take(&name, md5, kind.as_deref());
                 let is_deleted = state == DiffState::Differs && self.ai.is_tombstone(&name);
@@ -184,7 +184,7 @@ impl Copier<'_> {
     /// Compares the configs of a namespace, and their beta releases if `betas` is true.
     pub fn compare(&self, namespace: &str, betas: bool) -> Result<ConfigDiff, HttpError> {
         let mut diff = ConfigDiff::default();
-        let target_only = self.each_page(namespace, |rows| {
+        let target_only = self.for_each_page(namespace, |rows| {
             let results = parallel::each(&rows, self.jobs, |(name, listed)| {
                 let formal = listed.map(|state| self.formal_state(name, state)).transpose()?;
                 let beta =
@@ -250,7 +250,7 @@ impl Copier<'_> {
             && config.attributes(with_usage) == existing.attributes(with_usage)
     }
 
-    fn compare_beta(&self, name: &Name) -> Result<Option<Beta>, HttpError> {
+    fn compare_beta(&self, name: &Name) -> Result<Option<BetaComparison>, HttpError> {
         let Some(side) = self.source.server() else { return Ok(None) };
         let Some((config, addresses)) = side.beta(name)? else { return Ok(None) };
         let existing = self.target.beta(name)?;
@@ -261,7 +261,7 @@ impl Copier<'_> {
             }
             Some(_) => DiffState::Differs,
         };
-        Ok(Some(Beta { config, addresses, existing, state }))
+        Ok(Some(BetaComparison { config, addresses, existing, state }))
     }
 
     /// Copies configs according to the policy. A rerun resumes, because equal configs are skipped.
@@ -278,7 +278,7 @@ impl Copier<'_> {
             let result =
                 parallel::each(&rows, self.jobs, |(name, state)| match (self.is_stopped)() {
                     true => Err(HttpError::no_response(STOPPED)),
-                    false => self.with_retries(|| self.copy_one(name, *state)),
+                    false => self.with_retries(|| self.copy_config_and_beta(name, *state)),
                 });
             for ((name, _), result) in rows.iter().zip(result) {
                 match result {
@@ -298,10 +298,14 @@ impl Copier<'_> {
             progress.add(rows.iter().filter(|(_, state)| state.is_some()).count() as u64);
             Ok(())
         };
-        self.each_page(namespace, copy_page).map(drop)
+        self.for_each_page(namespace, copy_page).map(drop)
     }
 
-    fn copy_one(&self, name: &Name, listed: Option<DiffState>) -> Result<CopyOutcome, HttpError> {
+    fn copy_config_and_beta(
+        &self,
+        name: &Name,
+        listed: Option<DiffState>,
+    ) -> Result<CopyOutcome, HttpError> {
         let mut outcome = CopyOutcome::default();
         let should_copy = |state| {
             state == DiffState::Missing

@@ -118,8 +118,8 @@ pub fn is_compatible(
     target: &Server,
     name: &ServiceName,
 ) -> Result<Option<bool>, HttpError> {
-    let found =
-        sync_one(source, target, name, None)?.filter(|(service, _)| has_persistent_state(service));
+    let found = sync_service(source, target, name, None)?
+        .filter(|(service, _)| has_persistent_state(service));
     let Some((service, existing)) = found else { return Ok(None) };
     let Some(existing) = existing else { return Ok(Some(true)) };
     let is_shared = |it: &Instance| match it.ephemeral {
@@ -151,7 +151,7 @@ pub fn sync_namespace(
     let mut names = source.services(namespace)?;
     names.retain(|name| !ai.omits_service(name));
     for names in names.chunks(CHUNK_SERVICES) {
-        let result = parallel::each(names, jobs, |name| sync_one(source, target, name, writer));
+        let result = parallel::each(names, jobs, |name| sync_service(source, target, name, writer));
         for (name, result) in names.iter().zip(result) {
             match result {
                 // The service was removed after it was listed.
@@ -166,7 +166,7 @@ pub fn sync_namespace(
 }
 
 /// Compares one service, and copies it given a `writer`. Returns (source, previous target).
-pub fn sync_one(
+pub fn sync_service(
     source: &Server,
     target: &Server,
     name: &ServiceName,

@@ -132,9 +132,9 @@ impl Import<'_> {
             Source::Server(source) => {
                 Self::plan_uncopied(source, &mut plan)?;
                 let accounts = self.plan_accounts(source, &mut plan);
-                self.plan_limits(source, &mut plan);
+                self.plan_warnings(source, &mut plan);
                 self.plan_ai(source, &mut plan)?;
-                self.plan_removals(source, accounts.as_ref(), &mut plan)?;
+                self.plan_source_deletions(source, accounts.as_ref(), &mut plan)?;
                 let extra = accounts.iter().flat_map(|[source, target]| target.difference(source));
                 let extra = extra.filter(|item| !plan.removed_on_source.contains(item));
                 plan.warnings.extend(extra.map(|item| format!("only on the new server: {item}")));
@@ -178,7 +178,7 @@ impl Import<'_> {
 
     /// Finds items that earlier imports saw on the source and that it no longer has. `accounts` has
     /// the users, roles and permissions of the source and the target, if both list them.
-    fn plan_removals(
+    fn plan_source_deletions(
         &self,
         source: &Server,
         accounts: Option<&[BTreeSet<Item>; 2]>,
@@ -202,7 +202,7 @@ impl Import<'_> {
             .items
             .extend(plan.configs.items.drain(..).chain(plan.services.items.drain(..)));
         plan.imported.items.extend(accounts.iter().flat_map(|[source, _]| source).cloned());
-        self.plan_deleted(copied, accounts, plan);
+        self.plan_target_deletions(copied, accounts, plan);
         let selected = &self.options.namespaces;
         let is_selected = |item: &Item| match item.namespace() {
             Some(id) => selected.is_empty() || selected.iter().any(|it| it == id),
@@ -212,16 +212,16 @@ impl Import<'_> {
         let (candidates, others): (Vec<_>, Vec<_>) = unlisted.partition(is_selected);
         plan.imported.items.extend(others);
         let sides = [source, self.target];
-        let found = removed::locate(sides, accounts, &candidates, self.options.jobs);
+        let found = removed::check_presence(sides, accounts, &candidates, self.options.jobs);
         for (item, found) in candidates.into_iter().zip(found) {
             match found {
                 Ok([false, false]) => continue,
                 Ok([false, true]) => match item.namespace().map(|id| plan.ai.get_mut(id)) {
                     // The namespace could not be compared, so the item may be part of a resource.
                     Some(None) => {}
-                    Some(Some(ai)) => {
-                        plan.removed_on_source.extend((!ai.retain(&item)).then(|| item.clone()))
-                    }
+                    Some(Some(ai)) => plan
+                        .removed_on_source
+                        .extend((!ai.blocks_deletion(&item)).then(|| item.clone())),
                     None => plan.removed_on_source.push(item.clone()),
                 },
                 Ok([true, _]) => {}
@@ -243,7 +243,7 @@ impl Import<'_> {
 
     /// Finds items that were deleted on the target since an earlier import. They are conflicts,
     /// because copying them again would undo a deletion or a revocation.
-    fn plan_deleted(
+    fn plan_target_deletions(
         &self,
         mut copied: BTreeSet<Item>,
         accounts: Option<&[BTreeSet<Item>; 2]>,
@@ -315,7 +315,7 @@ impl Import<'_> {
     }
 
     /// Lists data that no import can discover, and checks that the target accepts source tokens.
-    fn plan_limits(&self, source: &Server, plan: &mut ImportPlan) {
+    fn plan_warnings(&self, source: &Server, plan: &mut ImportPlan) {
         let beta =
             "configs that have only a beta release: no API lists them; specify each with --beta";
         plan.unsupported.push(beta.to_owned());
@@ -378,7 +378,7 @@ impl Import<'_> {
         let orphans = from.take_orphans(&existing).into_iter();
         let reason = "it grants nothing, because its user is deleted or its role has no members";
         plan.unsupported.extend(orphans.map(|item| format!("{item}: {reason}")));
-        plan.accounts = from.without(&existing);
+        plan.accounts = from.missing_from(&existing);
         let missing = plan.accounts.without_password(self.node.as_ref());
         if !missing.is_empty() {
             plan.unsupported.push(format!(

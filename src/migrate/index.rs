@@ -11,7 +11,7 @@ const CONFIGS_MAX: usize = 10_000_000;
 
 /// The fingerprints of the configs of a namespace.
 #[derive(Debug, Default)]
-pub struct Index(HashMap<[u8; 16], [u8; 16]>);
+pub struct ConfigIndex(HashMap<[u8; 16], [u8; 16]>);
 
 /// The result of comparing a source config with the target's config of the same name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,14 +21,14 @@ pub enum DiffState {
     Differs,
 }
 
-impl Index {
+impl ConfigIndex {
     /// Lists the configs of a namespace.
     ///
     /// # Errors
     /// The server is unreachable, or has more than [`CONFIGS_MAX`] configs.
     pub fn load(side: &Server, namespace: &str) -> Result<Self, HttpError> {
         let mut index = Self::default();
-        side.each_config(namespace, Listing::WithInternal, &mut |rows, _| {
+        side.for_each_config_page(namespace, Listing::WithInternal, &mut |rows, _| {
             if index.0.len() + rows.len() > CONFIGS_MAX {
                 let text = format!("{namespace} has more than {CONFIGS_MAX} configs");
                 return Err(HttpError::new(400, text));
@@ -82,7 +82,7 @@ mod tests {
             group: "G".to_owned(),
             data_id: data_id.to_owned(),
         };
-        let (md5, mut index) = (Md5::digest("x"), Index::default());
+        let (md5, mut index) = (Md5::digest("x"), ConfigIndex::default());
         for data_id in ["a", "b", "c", "d", "f"] {
             index.0.insert(key(&name(data_id)), fingerprint(md5, "yaml"));
         }

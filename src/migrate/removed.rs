@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 /// Whether the source and the target have each item. Items are read individually, because a paged
 /// list can skip a row. `accounts` has the users, roles and permissions of both.
-pub fn locate(
+pub fn check_presence(
     sides: [&Server; 2],
     accounts: Option<&[BTreeSet<Item>; 2]>,
     items: &[Item],
@@ -44,7 +44,7 @@ pub fn delete(
     let mut rejected = Vec::new();
     for item in items {
         let logged = read(target, item).and_then(|value| log_write(state, "delete", item, &value));
-        match logged.and_then(|()| delete_one(target, item)) {
+        match logged.and_then(|()| delete_item(target, item)) {
             Err(error) if error.is_retryable() => return Err(error),
             Err(error) => rejected.push(format!("{item}: {error}")),
             Ok(()) => {}
@@ -53,7 +53,7 @@ pub fn delete(
     Ok(rejected)
 }
 
-fn delete_one(target: &Server, item: &Item) -> Result<(), HttpError> {
+fn delete_item(target: &Server, item: &Item) -> Result<(), HttpError> {
     let request =
         |path, pairs: &[(&str, &str)]| target.http.text(Method::Delete, path, pairs, &[]).map(drop);
     match item {

@@ -209,7 +209,6 @@ fn normalized(value: &Value) -> Value {
 }
 
 impl Server {
-    /// The names of all services of a namespace.
     pub fn services(&self, namespace: &str) -> Result<Vec<ServiceName>, HttpError> {
         let mut names = Vec::new();
         let size = PAGE_ROWS.to_string();
@@ -340,7 +339,6 @@ impl Server {
         self.http.text(method, SERVICE.select(self.generation), &pairs, &[]).map(drop)
     }
 
-    /// Sets a cluster's health check settings.
     pub fn set_cluster(&self, name: &ServiceName, cluster: &Cluster) -> Result<(), HttpError> {
         let grouped = name.grouped();
         let (port, checker) = (cluster.check_port.to_string(), cluster.checker.to_string());
@@ -464,8 +462,8 @@ impl Server {
         self.change_instance(Method::Delete, &pairs)
     }
 
-    /// Deregisters a mirror. A server without [`Server::has_conditional_mirrors`] ignores the condition,
-    /// and would remove an HTTP client that has registered the address since.
+    /// Deregisters a mirror. A server without [`Server::has_conditional_mirrors`] ignores the
+    /// condition, and would remove an HTTP client that has registered the address since.
     pub fn remove_mirror(&self, name: &ServiceName, key: &InstanceKey) -> Result<(), HttpError> {
         let (grouped, port) = (name.grouped(), key.1.to_string());
         let mut pairs = self.instance_params(name, &grouped, key, &port, true);

@@ -95,12 +95,13 @@ impl Server {
         self.product == "nacre"
     }
 
-    /// Whether the server keeps the writes of a mirror from changing a client's registration.
+    /// Whether the server ignores a write of a mirror if a client has registered the address.
     pub fn has_conditional_mirrors(&self) -> bool {
         self.has_conditional_mirrors.load(Ordering::Relaxed)
     }
 
-    /// Reads [`Server::has_conditional_mirrors`] again, which an upgrade or a rollback of nacre changes.
+    /// Reads [`Server::has_conditional_mirrors`] again, which an upgrade or a rollback of nacre
+    /// changes.
     pub fn refresh_features(&self) -> Result<(), HttpError> {
         if self.is_nacre() {
             let state = self.get(STATE, &[])?;

@@ -1,6 +1,6 @@
 //! The source of configs: a running server or an exported file.
 
-use super::configs::{Config, Listing, Name, PAGE_ROWS, Row};
+use super::configs::{Config, ConfigRow, Listing, Name, PAGE_ROWS};
 use super::http::HttpError;
 use super::side::Server;
 use nacre_api::http_api::archive::{self, ArchiveError};
@@ -51,22 +51,24 @@ pub enum Source {
 
 impl Source {
     /// Calls `page` with each page of a namespace's configs and the total count.
-    pub fn each_config<E: From<HttpError>>(
+    pub fn for_each_config_page<E: From<HttpError>>(
         &self,
         namespace: &str,
-        page: &mut dyn FnMut(Vec<Row>, u64) -> Result<(), E>,
+        page: &mut dyn FnMut(Vec<ConfigRow>, u64) -> Result<(), E>,
     ) -> Result<(), E> {
         let archive = match self {
-            Self::Server(side) => return side.each_config(namespace, Listing::WithInternal, page),
+            Self::Server(side) => {
+                return side.for_each_config_page(namespace, Listing::WithInternal, page);
+            }
             Self::File(archive) => archive,
         };
-        let row = |(name, config): (&Name, &Config)| Row {
+        let row = |(name, config): (&Name, &Config)| ConfigRow {
             name: name.clone(),
             id: String::new(),
             md5: config.md5(),
             kind: Some(config.kind.clone()),
         };
-        let rows: Vec<Row> = archive.configs.iter().map(row).collect();
+        let rows: Vec<ConfigRow> = archive.configs.iter().map(row).collect();
         for part in rows.chunks(PAGE_ROWS) {
             page(part.to_vec(), rows.len() as u64)?;
         }

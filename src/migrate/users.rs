@@ -48,14 +48,14 @@ impl Accounts {
     /// Reads all users, roles and permissions of a server.
     pub fn load(side: &Server) -> Result<Self, HttpError> {
         let mut accounts = Self::default();
-        each_row(side, USERS, |row| {
+        for_each_row(side, USERS, |row| {
             let (name, hash) = (text(row, &["username"]), text(row, &["password"]));
             accounts.users.insert(User { name, hash });
         })?;
-        each_row(side, ROLES, |row| {
+        for_each_row(side, ROLES, |row| {
             accounts.roles.insert((text(row, &["role"]), text(row, &["username"])));
         })?;
-        each_row(side, PERMISSIONS, |row| {
+        for_each_row(side, PERMISSIONS, |row| {
             let action = text(row, &["action"]);
             accounts.permissions.insert((text(row, &["role"]), text(row, &["resource"]), action));
         })?;
@@ -76,13 +76,13 @@ impl Accounts {
             permissions: unused.cloned().collect(),
             ..Accounts::default()
         };
-        let orphans = orphans.without(target).items();
+        let orphans = orphans.missing_from(target).items();
         self.remove(&orphans);
         orphans
     }
 
     /// The entries that the target lacks, including the administrator's account if it has none yet.
-    pub fn without(&self, target: &Accounts) -> Accounts {
+    pub fn missing_from(&self, target: &Accounts) -> Accounts {
         let is_new = |user: &&User| !target.users.iter().any(|other| other.name == user.name);
         let is_grantable = |(role, _): &&(String, String)| role != ADMINISTRATOR;
         Accounts {
@@ -179,7 +179,7 @@ impl User {
     }
 }
 
-fn each_row(
+fn for_each_row(
     side: &Server,
     paths: Paths<'_>,
     mut visit: impl FnMut(&serde_json::Value),

@@ -183,9 +183,9 @@ impl Simulation {
 }
 
 /// Prints the seed if the run fails.
-pub struct Replay(pub u64);
+pub struct SeedReporter(pub u64);
 
-impl Drop for Replay {
+impl Drop for SeedReporter {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("replay with NACRE_RECONCILE_SEED={}", self.0);
@@ -200,7 +200,7 @@ fn sync_loses_no_write_and_converges_or_reports_conflict() {
     }
     let mut decisions = [0; 4];
     for seed in 0..SEEDS {
-        let (_replay, mut simulation) = (Replay(seed), Simulation::new(seed));
+        let (_replay, mut simulation) = (SeedReporter(seed), Simulation::new(seed));
         simulation.run();
         decisions.iter_mut().zip(simulation.decisions).for_each(|(sum, count)| *sum += count);
     }

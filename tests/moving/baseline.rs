@@ -8,7 +8,7 @@ use crate::moving::support::{
 use nacre_testkit::server::{Server, binary};
 use std::process::Command;
 
-fn has(server: &Server, data_id: &str, expected: &str) -> bool {
+fn has_content(server: &Server, data_id: &str, expected: &str) -> bool {
     content(server, data_id).as_deref() == Some(expected)
 }
 
@@ -44,12 +44,14 @@ fn check_configs_sync_both_ways(old: &Server, address: &str) {
     publish(old, "from-old", "1");
     publish(&new, "from-new", "1");
     let bridge = Bridge::start(address, &new);
-    until("each has the other's", || has(&new, "from-old", "1") && has(old, "from-new", "1"));
+    until("each has the other's", || {
+        has_content(&new, "from-old", "1") && has_content(old, "from-new", "1")
+    });
     for number in 2..6 {
         let (from, to) = if number % 2 == 0 { (old, &new) } else { (&new, old) };
         let content = number.to_string();
         publish(from, "from-old", &content);
-        until("it is copied", || has(to, "from-old", &content));
+        until("it is copied", || has_content(to, "from-old", &content));
     }
     remove(&new, "from-new");
     until("a removal as well", || content(old, "from-new").is_none());
@@ -66,7 +68,9 @@ fn a_difference_without_a_baseline_is_a_conflict_until_a_user_resolves_it() {
     let bridge = Bridge::start(&old.address(), &new);
     let conflict = bridge.conflicts(1).remove(0);
     assert_eq!(conflict["item"], "config public G a");
-    assert!(has(&old, "a", "of the old server") && has(&new, "a", "of the new server"));
+    assert!(
+        has_content(&old, "a", "of the old server") && has_content(&new, "a", "of the new server")
+    );
     until("it is counted", || bridge.file("metrics").contains("nacre_bridge_conflicts 1\n"));
     assert_eq!(bridge.resolve(&[]).1, 1);
 
@@ -75,7 +79,7 @@ fn a_difference_without_a_baseline_is_a_conflict_until_a_user_resolves_it() {
     until("a new id", || !bridge.resolve(&[]).0.contains(conflict["id"].as_str().unwrap()));
     assert_eq!(bridge.resolve(&["--keep", "new", conflict["id"].as_str().unwrap()]).1, 1);
     let (text, exit) = bridge.resolve(&["--keep", "new", "--all"]);
-    assert!(exit == 0 && has(&old, "a", "of the new server"), "{text}");
+    assert!(exit == 0 && has_content(&old, "a", "of the new server"), "{text}");
     let log = std::fs::read_to_string(bridge.state().join("writes.jsonl")).expect("the write log");
     assert!(log.contains("changed again"), "the replaced content is recoverable: {log}");
 }
@@ -101,13 +105,20 @@ fn baseline_survives_a_bridge_restart() {
 
     let (text, exit) = once(&["--dry-run"]);
     assert!(exit == 1 && text.contains("config public G gone: delete on the old server"), "{text}");
-    assert!(has(&new, "old", "1") && has(&old, "gone", "1"), "a dry run writes nothing");
+    assert!(
+        has_content(&new, "old", "1") && has_content(&old, "gone", "1"),
+        "a dry run writes nothing"
+    );
     let (text, exit) = once(&["--once"]);
     assert!(exit == 1 && text.contains("G both: both sides changed"), "{text}");
-    assert!(has(&new, "old", "2") && has(&old, "new", "2") && content(&old, "gone").is_none());
-    assert!(has(&old, "both", "2") && has(&new, "both", "3"));
+    assert!(
+        has_content(&new, "old", "2")
+            && has_content(&old, "new", "2")
+            && content(&old, "gone").is_none()
+    );
+    assert!(has_content(&old, "both", "2") && has_content(&new, "both", "3"));
     let (text, exit) = once(&["--once", "--conflict", "overwrite"]);
-    assert!(exit == 0 && has(&new, "both", "2"), "{text}");
+    assert!(exit == 0 && has_content(&new, "both", "2"), "{text}");
 }
 
 #[test]
@@ -134,7 +145,9 @@ fn a_restore_of_the_new_server_does_not_roll_the_old_one_back() {
     remove(&old, "deleted");
     publish(&old, "created", "1");
     until("all is copied", || {
-        has(&new, "changed", "2") && has(&new, "created", "1") && config_count(&new, "public") == 2
+        has_content(&new, "changed", "2")
+            && has_content(&new, "created", "1")
+            && config_count(&new, "public") == 2
     });
     wait_for_sync(&bridge, 2);
 
@@ -143,12 +156,12 @@ fn a_restore_of_the_new_server_does_not_roll_the_old_one_back() {
     run_ok(Command::new(binary()).arg("restore").arg(&backup).arg("--data").arg(&data));
     new.start_again();
     bridge.conflicts(2);
-    until("what is missing comes back", || has(&new, "created", "1"));
-    assert!(has(&old, "changed", "2") && content(&old, "deleted").is_none());
+    until("what is missing comes back", || has_content(&new, "created", "1"));
+    assert!(has_content(&old, "changed", "2") && content(&old, "deleted").is_none());
 }
 
 #[test]
-fn a_rollback_of_an_old_server_without_an_epoch_is_a_conflict() {
+fn a_restore_of_an_old_server_without_a_cluster_id_is_a_conflict() {
     let (mut old, new) = (Server::start(), Server::start());
     publish(&old, "changed", "1");
     old.terminate();
@@ -170,10 +183,10 @@ fn a_rollback_of_an_old_server_without_an_epoch_is_a_conflict() {
         conflicts[0]["reason"].to_string().contains("old server was restored"),
         "{conflicts:?}"
     );
-    assert!(has(&new, "changed", "2") && has(&new, "created", "1"));
+    assert!(has_content(&new, "changed", "2") && has_content(&new, "created", "1"));
     assert_eq!(bridge.resolve(&["--keep", "new", "--all"]).1, 0);
     publish(&old, "changed", "3");
-    until("changes are copied again", || has(&new, "changed", "3"));
+    until("changes are copied again", || has_content(&new, "changed", "3"));
 }
 
 #[test]
@@ -191,7 +204,7 @@ fn restoring_new_server_from_disk_snapshot_leaves_old_one_unchanged() {
     let has_instance = |server: &Server| get(server, "/v1/ns/instance", &instance).is_some();
     post(&old, "/v1/ns/instance", &instance);
     publish(&old, "a", "2");
-    until("both are copied", || has(&new, "a", "2") && has_instance(&new));
+    until("both are copied", || has_content(&new, "a", "2") && has_instance(&new));
     until("both have a baseline", || bridge.log().matches("on the new server").count() == 2);
     wait_for_sync(&bridge, 1);
 
@@ -207,7 +220,7 @@ fn restoring_new_server_from_disk_snapshot_leaves_old_one_unchanged() {
     let edited_md5 = "00a8776a429166fb0cdbc5ec2e2c554d";
     let listed = || bridge.status()["conflicts"].to_string();
     until("the edit is a conflict too", || listed().contains(edited_md5));
-    assert!(has(&old, "a", "2"));
+    assert!(has_content(&old, "a", "2"));
 }
 
 #[test]
@@ -224,7 +237,10 @@ fn an_outdated_baseline_does_not_undo_a_rollback() {
     publish(&new, "a", "1");
     std::fs::write(state.join("baseline.v1.jsonl"), outdated).expect("restore the baseline");
     let (text, exit) = once();
-    assert!(exit == 1 && text.contains("both sides changed") && has(&new, "a", "1"), "{text}");
+    assert!(
+        exit == 1 && text.contains("both sides changed") && has_content(&new, "a", "1"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -236,7 +252,7 @@ fn configs_are_copied_back_to_a_wiped_old_server() {
     old.kill();
     let empty = Server::spawn_on(old.http_port(), &[]);
     until("it is back", || content(&empty, "kept").is_some());
-    assert!(has(&new, "kept", "1"));
+    assert!(has_content(&new, "kept", "1"));
 }
 
 #[test]
@@ -255,7 +271,7 @@ fn a_mass_deletion_waits_for_confirmation_also_after_a_restart() {
     );
 
     bridge.resolve(&["--keep", "old", conflicts[0]["id"].as_str().unwrap()]);
-    assert!(has(&new, "c0", "1"), "one deletion is undone");
+    assert!(has_content(&new, "c0", "1"), "one deletion is undone");
     bridge.kill();
     bridge.start_again();
     bridge.conflicts(2);
@@ -287,13 +303,16 @@ fn a_rollback_reverts_the_old_servers_edits_or_fails() {
     publish(&old, "edited", "stray");
     remove(&old, "deleted");
     let (text, exit) = once(&[]);
-    assert!(exit == 1 && has(&old, "edited", "stray"), "{text}");
+    assert!(exit == 1 && has_content(&old, "edited", "stray"), "{text}");
     let (text, exit) = once(&["--conflict", "overwrite"]);
-    assert!(exit == 0 && has(&old, "edited", "1") && has(&old, "deleted", "1"), "{text}");
+    assert!(
+        exit == 0 && has_content(&old, "edited", "1") && has_content(&old, "deleted", "1"),
+        "{text}"
+    );
     publish(&old, "own", "1");
     let (text, exit) = once(&["--conflict", "overwrite"]);
     assert!(exit == 1 && text.contains("not copied: config public G own"), "{text}");
-    assert!(has(&old, "own", "1"));
+    assert!(has_content(&old, "own", "1"));
 }
 
 #[test]
@@ -343,7 +362,7 @@ fn legacy_baseline_without_attributes_is_upgraded() {
     std::fs::write(&file, records).expect("write the baseline");
     publish_yaml("a: 2");
     let (text, exit) = once();
-    assert!(exit == 0 && has(&new, "a", "a: 2"), "{text}");
+    assert!(exit == 0 && has_content(&new, "a", "a: 2"), "{text}");
 }
 
 #[test]
@@ -372,7 +391,7 @@ fn rejected_config_does_not_block_other_copies() {
     publish(&old, "b-small", "1");
     let (text, exit) = output(&mut process::command(&old.address(), &new, &["--once"]));
     assert!(exit == 1 && text.contains("failed: config public G a-large"), "{text}");
-    assert!(has(&new, "b-small", "1"));
+    assert!(has_content(&new, "b-small", "1"));
 }
 
 #[test]
@@ -392,7 +411,7 @@ fn bridge_logs_in_again_after_its_token_expires() {
     until("the token has expired", || get(&old, "/v3/admin/core/namespace/list", &token).is_none());
     let config = [("dataId", "a"), ("group", "G"), ("content", "late")];
     post(&old, "/v1/cs/configs", &[&config[..], &login].concat());
-    until("it is copied", || has(&new, "a", "late"));
+    until("it is copied", || has_content(&new, "a", "late"));
 }
 
 #[test]
@@ -416,7 +435,7 @@ fn encrypted_configs_keep_their_stored_form() {
     }
     let _bridge = Bridge::start(&address, &new);
     publish(&new, "cipher-aes-db", "two");
-    until("it is copied", || has(&old, "cipher-aes-db", "two"));
+    until("it is copied", || has_content(&old, "cipher-aes-db", "two"));
     assert_eq!(stored(&old, "cipher-aes-db"), stored(&new, "cipher-aes-db"));
 }
 
@@ -436,7 +455,7 @@ fn v1_baseline_file_is_readable() {
         output(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state))
     };
     let (text, exit) = once(&format!("damaged\n{records}"));
-    assert!(exit == 2 && text.contains("record 1") && has(&new, "a", "1"), "{text}");
+    assert!(exit == 2 && text.contains("record 1") && has_content(&new, "a", "1"), "{text}");
     let (text, exit) = once(&format!("{records}[{{\"a partial line"));
-    assert!(exit == 0 && has(&new, "a", "2"), "{text}");
+    assert!(exit == 0 && has_content(&new, "a", "2"), "{text}");
 }

@@ -17,7 +17,7 @@ fn connect(server: &Server) -> Client {
 }
 
 /// Connects a client that registers `10.0.0.1:PORT` as an instance of the service.
-fn publisher(server: &Server, service: &str, port: u16) -> Client {
+fn register_grpc_client(server: &Server, service: &str, port: u16) -> Client {
     let client = connect(server);
     let instance = client::instance("10.0.0.1", port, &[("zone", "a")]);
     client.register(&ServiceName::public(service), &instance).expect("register");
@@ -53,7 +53,7 @@ fn instances_are_mirrored_both_ways_with_nacos_2_x() {
 #[test]
 fn the_mirror_beside_a_grpc_client_on_nacos_is_removed_through_another_cluster() {
     let (old, new) = (Server::start(), Server::start());
-    let (proxy, _before) = (Proxy::as_2_x(&old), publisher(&new, "s", 1));
+    let (proxy, _before) = (Proxy::as_2_x(&old), register_grpc_client(&new, "s", 1));
     let _bridge = Bridge::start(&proxy.address(), &new);
     until("there is a mirror", || ports(&old, "s") == Some(vec![1]));
     let removed = || {
@@ -61,7 +61,7 @@ fn the_mirror_beside_a_grpc_client_on_nacos_is_removed_through_another_cluster()
         data(&old, "/v3/admin/ns/instance/list", &query)[0].clone()
     };
     let held = proxy.hold("DELETE /nacos/v1/ns/instance?");
-    let _after = publisher(&old, "s", 1);
+    let _after = register_grpc_client(&old, "s", 1);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
     // Nacos deletes the override in the cluster of the instance that this request removes.
     until("the mirror has left the client's cluster", || removed()["enabled"] == false);
@@ -71,17 +71,17 @@ fn the_mirror_beside_a_grpc_client_on_nacos_is_removed_through_another_cluster()
 
 fn check_instances_are_mirrored(old: &Server, address: &str) {
     let new = Server::start();
-    let first = publisher(old, "known", 1);
+    let first = register_grpc_client(old, "known", 1);
     let bridge = Bridge::start(address, &new);
     until("a service from before", || ports(&new, "known") == Some(vec![1]));
-    let second = publisher(&new, "known", 2);
+    let second = register_grpc_client(&new, "known", 2);
     until("the other way", || ports(old, "known") == Some(vec![1, 2]));
-    let other = publisher(&new, "unknown", 3);
+    let other = register_grpc_client(&new, "unknown", 3);
     until("a new service", || ports(old, "unknown") == Some(vec![3]));
     assert_eq!(ports(&new, "known"), Some(vec![1, 2]));
 
     // A client that moves to the new server replaces its mirrored copy.
-    let moved = publisher(&new, "known", 1);
+    let moved = register_grpc_client(&new, "known", 1);
     until("one of each", || ports(&new, "known") == Some(vec![1, 2]));
     drop(first);
     until("seen from the old side", || ports(old, "known") == Some(vec![1, 2]));
@@ -123,7 +123,7 @@ fn assert_ports_until_stopped(
 fn restarts_remove_no_instances_on_the_other_side() {
     let (mut old, new) = (Server::start(), Server::start());
     let mut bridge = Bridge::start(&old.address(), &new);
-    let publishers = [publisher(&old, "held", 1), publisher(&new, "held", 2)];
+    let publishers = [register_grpc_client(&old, "held", 1), register_grpc_client(&new, "held", 2)];
     for server in [&old, &new] {
         until("both are on both", || ports(server, "held") == Some(vec![1, 2]));
     }
@@ -160,7 +160,8 @@ fn restarts_remove_no_instances_on_the_other_side() {
 fn a_server_that_hangs_does_not_stall_the_other() {
     let (old, new) = (Server::start(), Server::start());
     let bridge = Bridge::start(&old.address(), &new);
-    let [_kept, stopped] = [publisher(&old, "held", 1), publisher(&new, "held", 2)];
+    let [_kept, stopped] =
+        [register_grpc_client(&old, "held", 1), register_grpc_client(&new, "held", 2)];
     for server in [&old, &new] {
         until("both are on both", || ports(server, "held") == Some(vec![1, 2]));
     }
@@ -181,7 +182,7 @@ fn bridge_exits_after_the_new_server_takes_over_the_old_address() {
     let (mut old, new) = (Server::start(), Server::start());
     let address = Proxy::new(&old);
     let mut bridge = Bridge::start(&address.address(), &new);
-    let publishers = [publisher(&old, "held", 1), publisher(&new, "held", 2)];
+    let publishers = [register_grpc_client(&old, "held", 1), register_grpc_client(&new, "held", 2)];
     until("both are on the new side", || ports(&new, "held") == Some(vec![1, 2]));
     let (stop, polls) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
@@ -193,7 +194,7 @@ fn bridge_exits_after_the_new_server_takes_over_the_old_address() {
         until("the list stays", || polls.load(Ordering::Relaxed) > before + 100);
         stop.store(true, Ordering::Relaxed);
     });
-    let moved = publisher(&new, "held", 1);
+    let moved = register_grpc_client(&new, "held", 1);
     until("the bridge has ended", || bridge.child.try_wait().expect("look").is_some());
     assert_eq!(bridge.child.wait().expect("its end").code(), Some(0));
     assert_eq!(ports(&new, "held"), Some(vec![1, 2]), "each client once");
@@ -212,7 +213,8 @@ fn restarted_bridge_uses_saved_address_after_the_name_is_repointed() {
     // Stores the state of an earlier run, when the name still resolved to the old server.
     drop(Bridge::start_with(&old.address(), &new, &arguments));
     let _bridge = Bridge::start_with(&name, &new, &arguments);
-    let _publishers = [publisher(&old, "split", 1), publisher(&new, "split", 2)];
+    let _publishers =
+        [register_grpc_client(&old, "split", 1), register_grpc_client(&new, "split", 2)];
     for server in [&old, &new] {
         until("both are on both", || ports(server, "split") == Some(vec![1, 2]));
     }

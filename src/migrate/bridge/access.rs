@@ -108,7 +108,7 @@ fn read_config(side: &Server, name: &Name, with_usage: bool) -> Result<ItemState
 }
 
 /// Overwrites the item on `sides[to]` with the other server's version, unless it has changed since
-/// `readings`. `is_forced` also replaces an operator's override.
+/// `states`. `is_forced` also replaces an operator's override.
 ///
 /// Only a config publish is conditional on the server. Any other write can overwrite a change made
 /// after the check here; a config's history still keeps that change. After an error, the write may
@@ -117,14 +117,14 @@ pub fn write(
     sides: [&Server; 2],
     to: usize,
     item: &Item,
-    readings: &[ItemState; 2],
+    states: &[ItemState; 2],
     is_forced: bool,
 ) -> Result<(), HttpError> {
     let (origin, target) = (sides[1 - to], sides[to]);
-    let (source, replaced) = (&readings[1 - to], &readings[to]);
+    let (source, replaced) = (&states[1 - to], &states[to]);
     let current = read(sides, to, item)?;
     // Compare only exact stamps: inexact ones also change with other services at the same address.
-    let exact = |reading: &ItemState| reading.stamp.filter(|it| it.is_exact);
+    let exact = |state: &ItemState| state.stamp.filter(|it| it.is_exact);
     if current.version != replaced.version || exact(&current) != exact(replaced) {
         return Err(HttpError::no_response("it changed on the target before the write"));
     }

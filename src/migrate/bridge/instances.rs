@@ -96,7 +96,7 @@ pub struct RoundReport {
     pub is_up: [bool; 2],
     pub took_ms: u64,
     /// Both addresses lead to the new server.
-    pub is_one_server: bool,
+    pub is_same_server: bool,
     /// Both addresses lead to the new server and no mirrors remain, so the bridge is done.
     pub is_finished: bool,
     /// Clients that are connected over gRPC.
@@ -198,7 +198,7 @@ impl<'a> EphemeralReconciler<'a> {
         for at in [0, 1] {
             self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
         }
-        if self.same_since_ms.is_some() || has_same_id || is_one_server(&lists) {
+        if self.same_since_ms.is_some() || has_same_id || is_same_server(&lists) {
             // No probe can resolve a hold any more.
             let [held, unsynced] = HoldTracker::default().describe(&lists[1]);
             return RoundReport { held, unsynced, ..self.round_after_takeover(&lists, now_ms) };
@@ -396,7 +396,7 @@ impl<'a> EphemeralReconciler<'a> {
         }
         let (changes, rejected) = self.sync_mirrors(lists, &[1], now_ms);
         let is_finished = self.servers[0].originals.is_empty() && changes + rejected == 0;
-        RoundReport { changes, rejected, is_one_server: true, is_finished, ..self.base_report() }
+        RoundReport { changes, rejected, is_same_server: true, is_finished, ..self.base_report() }
     }
 
     fn base_report(&self) -> RoundReport {
@@ -733,7 +733,7 @@ impl ServerState<'_> {
 }
 
 /// Whether both addresses are one server: one lists a mirror registered through the other.
-fn is_one_server(lists: &Lists) -> bool {
+fn is_same_server(lists: &Lists) -> bool {
     [0, 1].iter().any(|&at| {
         let all = lists[at].values().flatten();
         let mut marks = all.filter_map(|instance| instance.metadata.get(MARK));
@@ -761,7 +761,7 @@ mod tests {
             ..Instance::default()
         };
         let lists = |marks: [&str; 2]| marks.map(|it| [(name.clone(), vec![marked(it)])].into());
-        assert!(!is_one_server(&lists(["old", "new"])));
-        assert!(is_one_server(&lists(["new", "new"])));
+        assert!(!is_same_server(&lists(["old", "new"])));
+        assert!(is_same_server(&lists(["new", "new"])));
     }
 }

@@ -129,7 +129,7 @@ impl<'a> Journal<'a> {
         }
     }
 
-    /// Writes the entries to the disk.
+    /// Makes the entries durable.
     ///
     /// # Errors
     /// The file cannot be written. The next commit writes all entries.

@@ -12,7 +12,7 @@ pub const SIDE_NAMES: [&str; 2] = ["old", "new"];
 /// Number of configs per namespace sampled to detect a shared database.
 const SAMPLE_ROWS: usize = 20;
 
-/// The position of a server in a pair.
+/// The index of a server in arrays of both: 0 for the old one, 1 for the new one.
 pub fn index(replica: Replica) -> usize {
     usize::from(replica == Replica::Local)
 }

@@ -21,7 +21,7 @@ use nacre_reconcile::Replica;
 use nacre_reconcile::deletions::DeletionWindow;
 use nacre_shards::config::class::AI_RECORD_GROUP;
 use nacre_shards::config::md5::Md5;
-use plan::{Baseline, Clusters, Parts, Plan};
+use plan::{Baseline, Clusters, ConfigDigests, Plan};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use snapshot::Snapshot;
@@ -46,11 +46,11 @@ enum Problem {
     Failure(String),
     Skipped(String),
     /// Not copied, although the options require it.
-    Unmet(String),
+    RequiredButSkipped(String),
 }
 
 #[derive(Default)]
-struct Namespace {
+struct NamespaceState {
     /// A digest of the records of both servers, or why they cannot be listed.
     records: Option<Result<Md5, String>>,
     /// Changed configs in the registry's groups that have not been assigned to a resource yet.
@@ -59,7 +59,7 @@ struct Namespace {
     problems: Vec<Problem>,
 }
 
-impl Namespace {
+impl NamespaceState {
     /// The error from listing the records, which leaves the resources' scopes unknown.
     fn error(&self) -> Option<&String> {
         self.records.as_ref()?.as_ref().err()
@@ -74,7 +74,7 @@ pub struct ResourceReconciler<'a> {
     clusters: Clusters,
     /// The configs in the registry's groups that an import has seen on each server.
     imported: [BTreeSet<Name>; 2],
-    namespaces: BTreeMap<String, Namespace>,
+    namespaces: BTreeMap<String, NamespaceState>,
     /// The namespace snapshots that [`Self::scan`] has read for [`Self::reconcile`].
     snapshots: Vec<(String, Snapshot<'a>)>,
     requests: HashMap<String, Replica>,
@@ -125,11 +125,14 @@ impl<'a> ResourceReconciler<'a> {
         }
         for problem in self.problems().cloned() {
             report.differing += 1;
-            report.unmet += usize::from(matches!(problem, Problem::Unmet(_)));
+            report.required_but_skipped +=
+                usize::from(matches!(problem, Problem::RequiredButSkipped(_)));
             match problem {
                 Problem::Conflict(conflict) => report.conflicts.push(conflict),
                 Problem::Failure(line) => report.failures.push(line),
-                Problem::Skipped(line) | Problem::Unmet(line) => report.skipped.push(line),
+                Problem::Skipped(line) | Problem::RequiredButSkipped(line) => {
+                    report.skipped.push(line)
+                }
             }
         }
     }
@@ -157,7 +160,7 @@ impl<'a> ResourceReconciler<'a> {
                 _ => true,
             });
         }
-        let is_unlisted = |it: &Namespace| it.is_due && it.records.is_none();
+        let is_unlisted = |it: &NamespaceState| it.is_due && it.records.is_none();
         let is_poll_due = now_ms >= self.poll_due_ms || self.namespaces.values().any(is_unlisted);
         if is_poll_due && self.options.mode != Mode::InstancesOnly {
             self.poll_due_ms = now_ms + POLL_INTERVAL_MS;
@@ -268,11 +271,11 @@ impl<'a> ResourceReconciler<'a> {
         let deletions = saved.iter().filter(is_deleted).count();
         let pauses_deletions =
             !self.deletions.allows(deletions, self.options.deletions_max, now_ms);
-        let pass = Pass { namespace, snapshot, pauses_deletions, now_ms };
+        let pass = NamespacePass { namespace, snapshot, pauses_deletions, now_ms };
         let (mut baselines, mut problems) = (BTreeMap::new(), Vec::new());
         for id in snapshot.resources.keys().chain(saved.keys()).collect::<BTreeSet<_>>() {
             let mut baseline = saved.get(id).cloned();
-            let result = self.reconcile_one(&pass, id, &mut baseline);
+            let result = self.reconcile_resource(&pass, id, &mut baseline);
             let failure = |error| Problem::Failure(format!("{}: {error}", snapshot.title(id)));
             problems.extend(result.unwrap_or_else(|error| Some(failure(error))));
             baselines.extend(baseline.map(|it| (id.clone(), it)));
@@ -289,7 +292,7 @@ impl<'a> ResourceReconciler<'a> {
         &self,
         snapshot: &Snapshot<'_>,
         id: &ResourceId,
-        parts: &Parts,
+        parts: &ConfigDigests,
     ) -> Result<Baseline, HttpError> {
         let nacos_revision = snapshot.nacos_revision(id)?;
         Ok(Baseline { clusters: self.clusters, configs: parts.clone(), nacos_revision })
@@ -298,10 +301,10 @@ impl<'a> ResourceReconciler<'a> {
     /// Calls [`plan::plan`], detecting deletions and rollbacks from histories and earlier imports.
     fn plan(
         &self,
-        Pass { snapshot, pauses_deletions, .. }: &Pass<'_>,
+        NamespacePass { snapshot, pauses_deletions, .. }: &NamespacePass<'_>,
         id: &ResourceId,
         baseline: Option<&Baseline>,
-        parts: &[Parts; 2],
+        parts: &[ConfigDigests; 2],
     ) -> Result<Plan, HttpError> {
         let valid = baseline.filter(|it| it.clusters == self.clusters);
         let mut was_deleted = [false; 2];
@@ -321,13 +324,13 @@ impl<'a> ResourceReconciler<'a> {
         })
     }
 
-    fn reconcile_one(
+    fn reconcile_resource(
         &mut self,
-        pass: &Pass<'_>,
+        pass: &NamespacePass<'_>,
         id: &ResourceId,
         baseline: &mut Option<Baseline>,
     ) -> Result<Option<Problem>, HttpError> {
-        let Pass { namespace, snapshot, .. } = *pass;
+        let NamespacePass { namespace, snapshot, .. } = *pass;
         let (parts, title) = (snapshot.parts(id), snapshot.title(id));
         let (from, reason) = match self.plan(pass, id, baseline.as_ref(), &parts)? {
             Plan::InSync => {
@@ -336,7 +339,9 @@ impl<'a> ResourceReconciler<'a> {
                 if !baseline.as_ref().is_some_and(is_current) {
                     *baseline = Some(self.baseline(snapshot, id, &parts[0])?);
                 }
-                return Ok(self.omission(snapshot, id).or(self.reserve(snapshot, id)?));
+                return Ok(self
+                    .describe_omission(snapshot, id)
+                    .or(self.copy_reservation(snapshot, id)?));
             }
             Plan::Conflict(reason) => (None, reason),
             Plan::CopyFrom(from) => (Some(from), String::new()),
@@ -358,8 +363,12 @@ impl<'a> ResourceReconciler<'a> {
         let line = format!("{title}: {action} on the {} server", SIDE_NAMES[to]);
         let is_allowed = self.options.mode.writes_to(REPLICAS[to]);
         if self.options.dry_run || !is_allowed {
-            let is_unmet = !is_allowed && (!parts[to].is_empty() || self.options.overwrite);
-            return Ok(Some(if is_unmet { Problem::Unmet(line) } else { Problem::Skipped(line) }));
+            let is_required = !is_allowed && (!parts[to].is_empty() || self.options.overwrite);
+            return Ok(Some(if is_required {
+                Problem::RequiredButSkipped(line)
+            } else {
+                Problem::Skipped(line)
+            }));
         }
         if let Some(reason) = snapshot.omission_reason(to, id) {
             return Err(HttpError::rejected(format!(
@@ -379,11 +388,11 @@ impl<'a> ResourceReconciler<'a> {
         (if is_deletion { &mut self.removed } else { &mut self.copied })[to] += 1;
         self.deletions.record(usize::from(is_deletion), pass.now_ms);
         *baseline = Some(self.baseline(snapshot, id, &parts[from])?);
-        Ok(self.omission(snapshot, id))
+        Ok(self.describe_omission(snapshot, id))
     }
 
     /// Copies the tombstone of a private MCP server to the server that lacks it.
-    fn reserve(
+    fn copy_reservation(
         &mut self,
         snapshot: &Snapshot<'_>,
         id: &ResourceId,
@@ -405,18 +414,18 @@ impl<'a> ResourceReconciler<'a> {
     }
 
     /// Reports a resource that the other server cannot hold.
-    fn omission(&self, snapshot: &Snapshot<'_>, id: &ResourceId) -> Option<Problem> {
+    fn describe_omission(&self, snapshot: &Snapshot<'_>, id: &ResourceId) -> Option<Problem> {
         let (from, reason) = (0..2).find_map(|at| Some((at, snapshot.omission_reason(at, id)?)))?;
         let line = format!("{}: {reason}", snapshot.title(id));
         // After an import from Nacos 3.3, both servers have the private resource.
         let is_missing = snapshot.omission_reason(1 - from, id).is_none();
-        let is_unmet = is_missing && self.options.mode.writes_to(REPLICAS[1 - from]);
-        Some(if is_unmet { Problem::Unmet(line) } else { Problem::Skipped(line) })
+        let is_required = is_missing && self.options.mode.writes_to(REPLICAS[1 - from]);
+        Some(if is_required { Problem::RequiredButSkipped(line) } else { Problem::Skipped(line) })
     }
 }
 
 /// The reconciliation of one namespace.
-struct Pass<'a> {
+struct NamespacePass<'a> {
     namespace: &'a str,
     snapshot: &'a Snapshot<'a>,
     pauses_deletions: bool,
@@ -424,8 +433,8 @@ struct Pass<'a> {
 }
 
 /// Builds a conflict. Its ID hashes both states, so a resolution never applies to unseen content.
-fn conflict(title: &str, reason: &str, parts: &[Parts; 2]) -> Conflict {
-    let digest = |parts: &Parts| Digest::from(Md5::digest(&json!(parts).to_string()));
+fn conflict(title: &str, reason: &str, parts: &[ConfigDigests; 2]) -> Conflict {
+    let digest = |parts: &ConfigDigests| Digest::from(Md5::digest(&json!(parts).to_string()));
     let [old, new] = parts.each_ref().map(|parts| (!parts.is_empty()).then(|| digest(parts)));
     let id = Md5::digest(&json!([title, old, new]).to_string()).to_hex()[..ID_DIGITS].to_owned();
     Conflict { id, item: title.to_owned(), reason: reason.to_owned(), old, new }

@@ -63,7 +63,7 @@ impl<'a> Scanner<'a> {
             return Ok(Vec::new());
         }
         let mut listed = HashMap::new();
-        self.side.each_config(namespace, Listing::Visible, &mut |rows, _| {
+        self.side.for_each_config_page(namespace, Listing::Visible, &mut |rows, _| {
             listed.extend(rows.into_iter().map(|row| (row.name, row.md5)));
             Ok::<(), HttpError>(())
         })?;

@@ -19,7 +19,7 @@ pub struct ServiceNames {
 
 impl ServiceNames {
     /// Lists the services again. A namespace that fails keeps its previous names.
-    pub fn refresh(&self, side: &Server, more: &[String]) -> Self {
+    pub fn refresh(&self, side: &Server, extra_namespaces: &[String]) -> Self {
         let failure =
             |what: &str, error: &HttpError| format!("{what} on {}: {error}", side.http.base());
         let listed = side.namespaces().and_then(|all| Ok((all, side.service_namespaces()?)));
@@ -29,7 +29,7 @@ impl ServiceNames {
                 return Self { failures: vec![failure("namespaces", &error)], ..self.clone() };
             }
         };
-        ids.extend(created.into_iter().map(|it| it.id).chain(more.iter().cloned()));
+        ids.extend(created.into_iter().map(|it| it.id).chain(extra_namespaces.iter().cloned()));
         let mut fresh = Self { is_listed: true, ..Self::default() };
         for id in ids {
             let listed = side.services(&id).and_then(|names| {

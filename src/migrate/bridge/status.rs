@@ -32,7 +32,7 @@ impl Status<'_> {
 
     pub fn line(&self) -> String {
         let Self { round, stored, lag_ms, .. } = self;
-        if round.is_one_server {
+        if round.is_same_server {
             return "both addresses point to the new server; waiting for the remaining clients"
                 .to_owned();
         }
@@ -57,7 +57,7 @@ impl Status<'_> {
             (stored.skipped.len(), "not copied in this mode"),
             (self.unsynced().count(), "differ and are not synchronized"),
             (round.held.len(), "held offline"),
-            (stored.unrecorded, "not compared yet"),
+            (stored.without_baseline, "not compared yet"),
         ] {
             if count > 0 {
                 let _ = write!(line, "; {count} {what}");
@@ -86,14 +86,14 @@ impl Status<'_> {
             "old": side(0),
             "new": side(1),
             "mode": self.mode,
-            "one_server": round.is_one_server,
+            "one_server": round.is_same_server,
             "services": round.services,
             "configs": stored.configs,
             "lag_ms": self.lag_ms,
             "instances_differ": round.changes + round.rejected,
             "configs_differ": stored.differing,
             "configs_wait_for": stored.stalled_by,
-            "without_baseline": stored.unrecorded,
+            "without_baseline": stored.without_baseline,
             "paused_deletions": stored.paused_deletions,
             "conflict_count": stored.conflicts.len(),
             "conflicts": stored.conflicts.iter().take(LISTED_MAX).collect::<Vec<_>>(),

@@ -20,7 +20,7 @@ use crate::state::{StateDirectory, StateError, write_record};
 use nacre_reconcile::deletions::DeletionWindow;
 use nacre_reconcile::instance::Registrations;
 use nacre_reconcile::{Baseline, ClusterId, Replica};
-use observed::{Observed, PlannedWrite};
+use observed::{ObservedItem, PlannedWrite};
 use plan::{Evidence, Plan, WriteReason};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -78,37 +78,38 @@ pub struct StoredReport {
     /// Items that differ, for any reason.
     pub differing: usize,
     /// Number of items that appear equal in the lists but have not been read yet.
-    pub unrecorded: usize,
+    pub without_baseline: usize,
     pub conflicts: Vec<Conflict>,
     pub paused_deletions: usize,
     pub failures: Vec<String>,
     /// Changes that the mode, or a dry run, does not copy.
     pub skipped: Vec<String>,
-    /// The skipped changes that leave the servers in a different state than the options require.
-    pub unmet: usize,
+    /// Number of skipped changes that the options require. They make `--once` fail.
+    pub required_but_skipped: usize,
     /// Differences in data that the bridge does not synchronize.
     pub unsynced: Vec<String>,
     /// Why comparing is currently stalled.
     pub stalled_by: Option<String>,
     /// Both addresses lead to the new server.
-    pub is_one_server: bool,
+    pub is_same_server: bool,
 }
 
 /// Why an item is not in sync.
-enum Cause {
+enum ProblemCause {
     Conflict(Conflict),
     Failure(String),
     Skipped {
         write: String,
-        is_unmet: bool,
+        is_required: bool,
     },
     /// The item needs a second read before a decision is made.
     Unconfirmed,
 }
 
 struct Problem {
-    cause: Cause,
-    /// The [`conflicts::id`] of the latest observed state, and when that state was first seen.
+    cause: ProblemCause,
+    /// The [`conflicts::conflict_id`] of the latest observed state, and when that state was first
+    /// seen.
     first_seen: Option<(String, u64)>,
     delay_ms: u64,
     due_ms: u64,
@@ -133,7 +134,7 @@ pub struct StoredReconciler<'a> {
     settings_mismatches: BTreeSet<(ServiceName, String)>,
     problems: BTreeMap<Item, Problem>,
     /// Persistent instances that matched their baseline on each server since it last started.
-    watched: [HashSet<Item>; 2],
+    matched_since_start: [HashSet<Item>; 2],
     paused: BTreeSet<Item>,
     deletions: DeletionWindow,
     requests: HashMap<String, Replica>,
@@ -163,7 +164,7 @@ impl<'a> StoredReconciler<'a> {
             sweep: Sweep::default(),
             settings_mismatches: BTreeSet::new(),
             problems: BTreeMap::new(),
-            watched: Default::default(),
+            matched_since_start: Default::default(),
             saved: (None, paused.clone()),
             paused,
             deletions: DeletionWindow::default(),
@@ -180,8 +181,8 @@ impl<'a> StoredReconciler<'a> {
         now_ms: u64,
     ) -> Result<(), RoundError> {
         let clusters = self.cluster_ids()?;
-        self.report.is_one_server = clusters[0].is_some() && clusters[0] == clusters[1];
-        if self.report.is_one_server {
+        self.report.is_same_server = clusters[0].is_some() && clusters[0] == clusters[1];
+        if self.report.is_same_server {
             return Ok(());
         }
         let mut batch = BTreeSet::new();
@@ -199,15 +200,15 @@ impl<'a> StoredReconciler<'a> {
     }
 
     pub fn has_queued(&self) -> bool {
-        !self.report.is_one_server && self.queues.iter().any(|queue| !queue.is_empty())
+        !self.report.is_same_server && self.queues.iter().any(|queue| !queue.is_empty())
     }
 
     /// Whether an item needs a second observation, or a user's request is still pending.
     pub fn has_pending(&self) -> bool {
         self.resources.has_pending()
             || self.problems.values().any(|problem| match &problem.cause {
-                Cause::Unconfirmed => problem.delay_ms < RETRY_MS_MAX,
-                Cause::Conflict(conflict) => self.requests.contains_key(&conflict.id),
+                ProblemCause::Unconfirmed => problem.delay_ms < RETRY_MS_MAX,
+                ProblemCause::Conflict(conflict) => self.requests.contains_key(&conflict.id),
                 _ => false,
             })
     }
@@ -217,7 +218,7 @@ impl<'a> StoredReconciler<'a> {
         report.configs = self.discovery.scanners[1].config_count();
         let queued = self.queues[0].iter().filter(|item| !self.problems.contains_key(item));
         report.differing = queued.count() + self.problems.len();
-        report.unrecorded = self.queues[1].len();
+        report.without_baseline = self.queues[1].len();
         report.paused_deletions = self.paused.len();
         report.failures.extend(self.discovery.failures.values().cloned());
         report.unsynced.extend(self.settings_mismatches.iter().map(|(name, cluster)| {
@@ -226,13 +227,13 @@ impl<'a> StoredReconciler<'a> {
         }));
         for (item, problem) in &self.problems {
             match &problem.cause {
-                Cause::Conflict(conflict) => report.conflicts.push(conflict.clone()),
-                Cause::Failure(error) => report.failures.push(format!("{item}: {error}")),
-                Cause::Skipped { write, is_unmet } => {
+                ProblemCause::Conflict(conflict) => report.conflicts.push(conflict.clone()),
+                ProblemCause::Failure(error) => report.failures.push(format!("{item}: {error}")),
+                ProblemCause::Skipped { write, is_required } => {
                     report.skipped.push(format!("{item}: {write}"));
-                    report.unmet += usize::from(*is_unmet);
+                    report.required_but_skipped += usize::from(*is_required);
                 }
-                Cause::Unconfirmed => {}
+                ProblemCause::Unconfirmed => {}
             }
         }
         self.resources.report(&mut report);
@@ -334,7 +335,7 @@ impl<'a> StoredReconciler<'a> {
     fn detect_restarts(&mut self, incarnations: [Option<u64>; 2]) {
         for (at, incarnation) in incarnations.into_iter().enumerate() {
             if incarnation != self.discovery.instances.incarnations[at] {
-                self.watched[at].clear();
+                self.matched_since_start[at].clear();
                 let instances = self.journal.items().filter(|it| matches!(it, Item::Instance(..)));
                 self.queues[1].extend(instances.filter(|_| incarnation.is_some()).cloned());
             }
@@ -405,7 +406,7 @@ impl<'a> StoredReconciler<'a> {
         let (sides, cluster) = (self.sides, self.cluster());
         let jobs: Vec<_> = batch.iter().map(|item| (item, self.valid_baseline(item))).collect();
         let results = parallel::each(&jobs, self.options.jobs, |(item, baseline)| {
-            Observed::read(sides, item, cluster, *baseline)
+            ObservedItem::read(sides, item, cluster, *baseline)
         });
         if self.cluster_ids()? != clusters {
             return Err(HttpError::no_response("a server was replaced while it was read").into());
@@ -416,11 +417,16 @@ impl<'a> StoredReconciler<'a> {
                 queue.remove(&item);
             }
             match result {
-                Ok(observed @ Observed { scope_mismatch: Some(mismatch), .. }) => {
+                Ok(observed @ ObservedItem { scope_mismatch: Some(mismatch), .. }) => {
                     self.withhold(&observed, mismatch, now_ms)?;
                 }
                 Ok(observed) => writes.extend(self.decide(observed, now_ms)),
-                Err(error) => self.postpone(&item, Cause::Failure(error.to_string()), None, now_ms),
+                Err(error) => self.schedule_retry(
+                    &item,
+                    ProblemCause::Failure(error.to_string()),
+                    None,
+                    now_ms,
+                ),
             }
         }
         self.pause_mass_deletion(&mut writes, now_ms);
@@ -430,33 +436,33 @@ impl<'a> StoredReconciler<'a> {
         self.write(writes, now_ms)
     }
 
-    fn decide(&mut self, observed: Observed, now_ms: u64) -> Option<PlannedWrite> {
+    fn decide(&mut self, observed: ObservedItem, now_ms: u64) -> Option<PlannedWrite> {
         self.update_caches(&observed);
-        let Observed { item, id, readings, seen, lineage_conflict, .. } = &observed;
+        let ObservedItem { item, id, states, seen, lineage_conflict, .. } = &observed;
         let first_seen = self.problems.get(item).and_then(|problem| problem.first_seen.as_ref());
         let evidence = Evidence {
             entry: self.journal.get(item),
             old_cluster: self.old_cluster(),
             is_stable: first_seen.is_some_and(|(it, ms)| it == id && now_ms >= ms + RETRY_MS_MIN),
-            is_watched: self.watched.each_ref().map(|it| it.contains(item)),
+            has_stayed_up: self.matched_since_start.each_ref().map(|it| it.contains(item)),
             lineage_conflict: *lineage_conflict,
             is_imported: self.imported.contains(item),
             is_paused: self.paused.contains(item),
             request: self.requests.get(id).copied(),
         };
-        let cause = match plan::plan(item, readings, seen, &evidence, self.options) {
+        let cause = match plan::plan(item, states, seen, &evidence, self.options) {
             Plan::InSync => {
                 let previous = evidence.entry.filter(|it| it.old_cluster == evidence.old_cluster);
                 let previous = previous.map(|it| &it.baseline);
                 let pending = previous.and_then(|it| it.pending.as_ref()).map(|it| it.target);
-                let stamp = |side| readings[index(side)].stamp;
+                let stamp = |side| states[index(side)].stamp;
                 let registrations = self.registrations(item).in_sync(pending, &stamp);
                 self.set_baseline_with(item, seen.in_sync(previous), registrations);
                 self.mark_in_sync(item);
                 return None;
             }
-            Plan::Write { target, authority } => {
-                let write = PlannedWrite { observed, target, authority };
+            Plan::Write { target, write_reason } => {
+                let write = PlannedWrite { observed, target, write_reason };
                 if self.options.mode.writes_to(target) {
                     return Some(write);
                 }
@@ -464,21 +470,21 @@ impl<'a> StoredReconciler<'a> {
                 return None;
             }
             Plan::Conflict(reason) => observed.conflict(reason),
-            Plan::ReadAgain => Cause::Unconfirmed,
+            Plan::ReadAgain => ProblemCause::Unconfirmed,
         };
-        self.postpone(item, cause, Some(id), now_ms);
+        self.schedule_retry(item, cause, Some(id), now_ms);
         None
     }
 
     /// Updates the caches for an item, regardless of the decision for it.
-    fn update_caches(&mut self, observed: &Observed) {
-        let Observed { item, readings, baseline, .. } = observed;
-        for (at, reading) in readings.iter().enumerate() {
-            self.cache_digest(at, item, reading);
+    fn update_caches(&mut self, observed: &ObservedItem) {
+        let ObservedItem { item, states, baseline, .. } = observed;
+        for (at, state) in states.iter().enumerate() {
+            self.cache_digest(at, item, state);
             let is_baseline =
-                |it: &Baseline<_>| it.pending.is_none() && it.digest == reading.version.digest;
+                |it: &Baseline<_>| it.pending.is_none() && it.digest == state.version.digest;
             if baseline.as_ref().is_some_and(is_baseline) {
-                self.mark_watched(at, item);
+                self.mark_matches_baseline(at, item);
             }
         }
         if let Some(baseline) = baseline {
@@ -493,39 +499,49 @@ impl<'a> StoredReconciler<'a> {
         }
     }
 
-    /// Notes that an item equals its baseline on one server.
-    fn mark_watched(&mut self, at: usize, item: &Item) {
+    fn mark_matches_baseline(&mut self, at: usize, item: &Item) {
         if matches!(item, Item::Instance(..)) && self.discovery.instances.incarnations[at].is_some()
         {
-            self.watched[at].insert(item.clone());
+            self.matched_since_start[at].insert(item.clone());
         }
     }
 
-    fn cache_digest(&mut self, at: usize, item: &Item, reading: &ItemState) {
+    fn cache_digest(&mut self, at: usize, item: &Item, state: &ItemState) {
         if let Item::Config(name) = item {
-            self.discovery.scanners[at].update(name, reading.version.digest.map(|it| it.content));
+            self.discovery.scanners[at].update(name, state.version.digest.map(|it| it.content));
         }
     }
 
     fn mark_in_sync(&mut self, item: &Item) {
         self.problems.remove(item);
         self.paused.remove(item);
-        self.mark_watched(0, item);
-        self.mark_watched(1, item);
+        self.mark_matches_baseline(0, item);
+        self.mark_matches_baseline(1, item);
     }
 
     fn skip(&mut self, write: &PlannedWrite, now_ms: u64) {
-        let Observed { item, id, .. } = &write.observed;
+        let ObservedItem { item, id, .. } = &write.observed;
         self.paused.remove(item);
         // An item that only a one-way mode's target has is a difference only with `overwrite`.
         let is_missed = write.observed.seen.version(write.target).digest.is_some();
-        let is_unmet =
+        let is_required =
             !self.options.mode.writes_to(write.target) && (is_missed || self.options.overwrite);
-        self.postpone(item, Cause::Skipped { write: write.describe(), is_unmet }, Some(id), now_ms);
+        self.schedule_retry(
+            item,
+            ProblemCause::Skipped { write: write.describe(), is_required },
+            Some(id),
+            now_ms,
+        );
     }
 
     /// Records why an item is not in sync, and when to read it again.
-    fn postpone(&mut self, item: &Item, cause: Cause, id: Option<&String>, now_ms: u64) {
+    fn schedule_retry(
+        &mut self,
+        item: &Item,
+        cause: ProblemCause,
+        id: Option<&String>,
+        now_ms: u64,
+    ) {
         let before = self.problems.remove(item);
         let (mut seen, mut delay_ms) = before.map_or((None, 0), |it| (it.first_seen, it.delay_ms));
         if id.is_some_and(|id| seen.as_ref().is_none_or(|(last, _)| last != id)) {
@@ -538,8 +554,9 @@ impl<'a> StoredReconciler<'a> {
 
     /// Turns unconfirmed deletions into conflicts if there are too many or some are already paused.
     fn pause_mass_deletion(&mut self, writes: &mut Vec<PlannedWrite>, now_ms: u64) {
-        let is_counted =
-            |write: &PlannedWrite| write.is_deletion() && write.authority != WriteReason::Request;
+        let is_counted = |write: &PlannedWrite| {
+            write.is_deletion() && write.write_reason != WriteReason::Request
+        };
         let count = writes.iter().filter(|write| is_counted(write)).count();
         if self.paused.is_empty() && self.deletions.admit(count, self.options.deletions_max, now_ms)
         {
@@ -547,7 +564,7 @@ impl<'a> StoredReconciler<'a> {
         }
         for PlannedWrite { observed, .. } in writes.extract_if(.., |write| is_counted(write)) {
             let cause = observed.conflict(plan::MASS_DELETION.to_owned());
-            self.postpone(&observed.item, cause, Some(&observed.id), now_ms);
+            self.schedule_retry(&observed.item, cause, Some(&observed.id), now_ms);
             self.paused.insert(observed.item);
         }
     }
@@ -558,11 +575,11 @@ impl<'a> StoredReconciler<'a> {
         }
         let mut records = String::new();
         for write @ PlannedWrite { observed, target, .. } in &writes {
-            let Observed { item, id, readings, seen, .. } = observed;
+            let ObservedItem { item, id, states, seen, .. } = observed;
             // Keep the item due until the write is done, even if the state cannot be saved.
-            self.postpone(item, Cause::Unconfirmed, Some(id), now_ms);
+            self.schedule_retry(item, ProblemCause::Unconfirmed, Some(id), now_ms);
             let (at, action) = (index(*target), write.action());
-            records += &write_record(action, SIDE_NAMES[at], item, &json!(readings[at].content));
+            records += &write_record(action, SIDE_NAMES[at], item, &json!(states[at].content));
             if let Some(pending) = seen.before_write(self.valid_baseline(item), *target) {
                 self.set_baseline(item, pending);
             }
@@ -571,17 +588,17 @@ impl<'a> StoredReconciler<'a> {
         self.journal.commit()?;
         let sides = self.sides;
         let results = parallel::each(&writes, self.options.jobs, |write| {
-            let (Observed { item, readings, .. }, to) = (&write.observed, index(write.target));
-            access::write(sides, to, item, readings, write.authority != WriteReason::Baseline)?;
+            let (ObservedItem { item, states, .. }, to) = (&write.observed, index(write.target));
+            access::write(sides, to, item, states, write.write_reason != WriteReason::Baseline)?;
             Ok::<_, HttpError>(access::read(sides, to, item).ok())
         });
         for (write, result) in writes.iter().zip(results) {
-            let Observed { item, id, .. } = &write.observed;
+            let ObservedItem { item, id, .. } = &write.observed;
             match result {
                 Ok(read_back) => self.record_write(write, read_back.as_ref()),
                 Err(error) => {
-                    let cause = Cause::Failure(format!("{}: {error}", write.describe()));
-                    self.postpone(item, cause, Some(id), now_ms);
+                    let cause = ProblemCause::Failure(format!("{}: {error}", write.describe()));
+                    self.schedule_retry(item, cause, Some(id), now_ms);
                 }
             }
         }
@@ -590,7 +607,7 @@ impl<'a> StoredReconciler<'a> {
 
     /// Records an acknowledged write.
     fn record_write(&mut self, write: &PlannedWrite, read_back: Option<&ItemState>) {
-        let (Observed { item, seen, readings, .. }, at) = (&write.observed, index(write.target));
+        let (ObservedItem { item, seen, states, .. }, at) = (&write.observed, index(write.target));
         // A closed pipe must not stop the bridge.
         let _ = writeln!(io::stdout(), "{item}: {}", write.describe());
         let counts =
@@ -604,15 +621,15 @@ impl<'a> StoredReconciler<'a> {
             it.version != *seen.version(write.target)
                 && content(it.version.digest) == content(source.digest)
         };
-        if let Some(reading) = read_back.filter(|it| it.version.digest == source.digest) {
-            let (target, source) = (write.target, readings[1 - at].stamp);
-            let registrations = self.registrations(item).after_write(target, source, reading.stamp);
+        if let Some(state) = read_back.filter(|it| it.version.digest == source.digest) {
+            let (target, source) = (write.target, states[1 - at].stamp);
+            let registrations = self.registrations(item).after_write(target, source, state.stamp);
             self.set_baseline_with(
                 item,
-                seen.after_write(target, reading.version.revision),
+                seen.after_write(target, state.version.revision),
                 registrations,
             );
-            self.cache_digest(at, item, reading);
+            self.cache_digest(at, item, state);
             self.mark_in_sync(item);
         } else if let replaced @ Some(_) = seen.version(write.target).revision
             && !read_back.is_some_and(is_altered)
@@ -642,7 +659,7 @@ impl<'a> StoredReconciler<'a> {
             self.saved.0 = Some(list);
         }
         let unresolved =
-            self.problems.values().filter(|it| !matches!(it.cause, Cause::Skipped { .. }));
+            self.problems.values().filter(|it| !matches!(it.cause, ProblemCause::Skipped { .. }));
         let ids = unresolved.filter_map(|it| Some(&it.first_seen.as_ref()?.0));
         let ids: HashSet<_> = ids.chain(self.resources.conflicts().map(|it| &it.id)).collect();
         for (id, keep) in self.requests.extract_if(|id, _| !ids.contains(id)) {

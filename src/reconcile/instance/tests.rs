@@ -5,7 +5,7 @@
 //! Replay one run with `NACRE_RECONCILE_SEED=N`.
 
 use super::*;
-use crate::tests::{EVENTS, Replay, SEEDS, SIDES};
+use crate::tests::{EVENTS, SEEDS, SIDES, SeedReporter};
 use crate::{ClusterId, Version};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -228,7 +228,7 @@ fn sync_never_loses_registrations_or_resurrects_instances() {
     }
     let mut results = [0; 6];
     for seed in 0..SEEDS {
-        let (_replay, mut simulation) = (Replay(seed), Simulation::new(seed));
+        let (_replay, mut simulation) = (SeedReporter(seed), Simulation::new(seed));
         simulation.run();
         results.iter_mut().zip(simulation.results).for_each(|(sum, count)| *sum += count);
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The digest of each config of a resource, by `GROUP DATA_ID`. Empty if it does not exist.
-pub type Parts = BTreeMap<String, Digest>;
+pub type ConfigDigests = BTreeMap<String, Digest>;
 
 /// The cluster ids of the old and the new server; Nacos has none.
 pub type Clusters = [Option<ClusterId>; 2];
@@ -19,7 +19,7 @@ pub struct Baseline {
     /// The cluster IDs of the servers for which this baseline is valid.
     pub clusters: Clusters,
     /// The resource's configs. Empty after a deletion, so that a restore cannot revive it.
-    pub configs: Parts,
+    pub configs: ConfigDigests,
     pub nacos_revision: u64,
 }
 
@@ -36,7 +36,7 @@ pub enum Plan {
 pub fn plan(
     baseline: Option<&Baseline>,
     clusters: Clusters,
-    sides: &[Parts; 2],
+    sides: &[ConfigDigests; 2],
     was_deleted: [bool; 2],
 ) -> Plan {
     if sides[0] == sides[1] {
@@ -53,7 +53,7 @@ pub fn plan(
         (_, [false, true]) if sides[1].is_empty() => 0,
         // The resource on a restored server may have been changed or deleted since the backup.
         (_, [true, false] | [false, true]) => return conflict(Conflict::ClusterChanged),
-        _ => match changed_side(&Parts::new(), sides) {
+        _ => match changed_side(&ConfigDigests::new(), sides) {
             Some(from) => from,
             None => return conflict(Conflict::NoBaseline),
         },
@@ -66,10 +66,11 @@ pub fn plan(
 
 /// Returns the server that changed the differing configs, if only one did. Configs that are already
 /// equal are ignored, so an interrupted copy resumes.
-fn changed_side(baseline: &Parts, sides: &[Parts; 2]) -> Option<usize> {
+fn changed_side(baseline: &ConfigDigests, sides: &[ConfigDigests; 2]) -> Option<usize> {
     let [old, new] = sides;
     let differing = || old.keys().chain(new.keys()).filter(|key| old.get(*key) != new.get(*key));
-    let has_changed = |side: &Parts| differing().any(|key| side.get(key) != baseline.get(key));
+    let has_changed =
+        |side: &ConfigDigests| differing().any(|key| side.get(key) != baseline.get(key));
     let [old, new] = sides.each_ref().map(has_changed);
     (old != new).then_some(usize::from(new))
 }
@@ -80,7 +81,7 @@ mod tests {
     use nacre_shards::config::md5::Md5;
 
     /// Builds configs from words: a word's first letter is the name, and the word is the content.
-    fn parts(words: &str) -> Parts {
+    fn parts(words: &str) -> ConfigDigests {
         words.split_whitespace().map(|it| (it[..1].to_owned(), Md5::digest(it).into())).collect()
     }
 
@@ -107,7 +108,7 @@ mod tests {
             ("r1 a1", "", "r1 a1 b1", conflict()),
         ] {
             let sides = [parts(old), parts(new)];
-            let was_deleted = sides.each_ref().map(Parts::is_empty);
+            let was_deleted = sides.each_ref().map(ConfigDigests::is_empty);
             let found = plan(Some(&baseline(base)), clusters([1, 2]), &sides, was_deleted);
             assert_eq!(found, expected, "{base} | {old} | {new}");
         }

@@ -1,9 +1,9 @@
 //! A snapshot of one namespace's AI resources on both servers, and copying a resource between them.
 
 use super::super::journal::Digest;
-use super::plan::Parts;
-use crate::ai_layout::{self, Layout, ResourceId, Stage};
-use crate::configs::{Config, Listing, Name, Row};
+use super::plan::ConfigDigests;
+use crate::ai_layout::{self, Layout, ResourceId, WriteStage};
+use crate::configs::{Config, ConfigRow, Listing, Name};
 use crate::copy_ai::copy_config;
 use crate::http::HttpError;
 use crate::side::{Server, rows};
@@ -17,14 +17,14 @@ pub struct Snapshot<'a> {
     namespace: String,
     layouts: [Layout; 2],
     /// The configs of each resource on each server, in the order of writing, without tombstones.
-    pub resources: BTreeMap<ResourceId, [Vec<Row>; 2]>,
+    pub resources: BTreeMap<ResourceId, [Vec<ConfigRow>; 2]>,
 }
 
 impl<'a> Snapshot<'a> {
     pub fn read(sides: [&'a Server; 2], namespace: &str, jobs: usize) -> Result<Self, HttpError> {
         let layout = |side: &Server| {
             let mut configs = Vec::new();
-            side.each_config(namespace, Listing::WithInternal, &mut |mut rows, _| {
+            side.for_each_config_page(namespace, Listing::WithInternal, &mut |mut rows, _| {
                 rows.retain(|row| ai_layout::is_registry_group(&row.name.group));
                 configs.append(&mut rows);
                 Ok::<(), HttpError>(())
@@ -32,7 +32,7 @@ impl<'a> Snapshot<'a> {
             Layout::read(configs, jobs, |name| Ok(side.config(name)?.map(|it| it.content)))
         };
         let layouts = [layout(sides[0])?, layout(sides[1])?];
-        let mut resources = BTreeMap::<ResourceId, [Vec<Row>; 2]>::new();
+        let mut resources = BTreeMap::<ResourceId, [Vec<ConfigRow>; 2]>::new();
         for (at, layout) in layouts.iter().enumerate() {
             // A deleted resource needs a baseline too.
             for id in layout.records.keys() {
@@ -49,7 +49,10 @@ impl<'a> Snapshot<'a> {
                 configs.extend((!layout.deleting.contains(id)).then(|| row.clone()));
             }
         }
-        resources.values_mut().flatten().for_each(|it| it.sort_by_key(|row| Stage::new(&row.name)));
+        resources
+            .values_mut()
+            .flatten()
+            .for_each(|it| it.sort_by_key(|row| WriteStage::new(&row.name)));
         Ok(Self { sides, namespace: namespace.to_owned(), layouts, resources })
     }
 
@@ -65,7 +68,7 @@ impl<'a> Snapshot<'a> {
         self.layouts.iter().any(|layout| layout.owner(&name.group, &name.data_id).is_some())
     }
 
-    pub fn row(&self, at: usize, name: &Name) -> Option<&Row> {
+    pub fn row(&self, at: usize, name: &Name) -> Option<&ConfigRow> {
         self.layouts[at].configs.get(name)
     }
 
@@ -103,10 +106,10 @@ impl<'a> Snapshot<'a> {
     }
 
     /// Returns the configs of a resource on server `at` that both servers can store.
-    fn portable_configs(&self, at: usize, id: &ResourceId) -> Vec<&Row> {
+    fn portable_configs(&self, at: usize, id: &ResourceId) -> Vec<&ConfigRow> {
         let configs = self.resources.get(id).map_or(&[][..], |configs| &configs[at]);
         let is_shared =
-            |row: &&Row| self.both_store_records() || !is_internal_group(&row.name.group);
+            |row: &&ConfigRow| self.both_store_records() || !is_internal_group(&row.name.group);
         configs
             .iter()
             .filter(is_shared)
@@ -114,8 +117,8 @@ impl<'a> Snapshot<'a> {
             .collect()
     }
 
-    pub fn parts(&self, id: &ResourceId) -> [Parts; 2] {
-        let part = |Row { name, md5, .. }: &Row| {
+    pub fn parts(&self, id: &ResourceId) -> [ConfigDigests; 2] {
+        let part = |ConfigRow { name, md5, .. }: &ConfigRow| {
             (format!("{} {}", name.group, name.data_id), Digest::from(*md5))
         };
         [0, 1].map(|at| self.portable_configs(at, id).into_iter().map(part).collect())
@@ -123,7 +126,7 @@ impl<'a> Snapshot<'a> {
 
     fn index_name(&self, id: &ResourceId) -> Option<&Name> {
         let configs = self.resources.get(id)?.iter().flatten();
-        configs.map(|row| &row.name).find(|name| Stage::new(name) == Stage::Index)
+        configs.map(|row| &row.name).find(|name| WriteStage::new(name) == WriteStage::Index)
     }
 
     /// The newest history row of the resource's index on the old server, if that is Nacos.
@@ -166,7 +169,7 @@ impl<'a> Snapshot<'a> {
     /// The configs that a copy replaces or removes on the target, for the write log.
     pub fn replaced_configs(&self, from: usize, id: &ResourceId) -> Result<Value, HttpError> {
         let mut replaced = Vec::new();
-        for Row { name, md5, .. } in &self.resources[id][1 - from] {
+        for ConfigRow { name, md5, .. } in &self.resources[id][1 - from] {
             if self
                 .portable_configs(from, id)
                 .iter()
@@ -189,20 +192,24 @@ impl<'a> Snapshot<'a> {
     pub fn copy(&self, from: usize, id: &ResourceId) -> Result<(), HttpError> {
         let (to, desired) = (1 - from, self.portable_configs(from, id));
         let (source, target) = (self.sides[from], self.sides[to]);
-        let is_record = |row: &Row| Stage::new(&row.name) == Stage::Record;
+        let is_record = |row: &ConfigRow| WriteStage::new(&row.name) == WriteStage::Record;
         let has_record = desired.iter().any(|row| is_record(row));
-        let mut extra: Vec<&Row> = self.resources[id][to].iter().collect();
+        let mut extra: Vec<&ConfigRow> = self.resources[id][to].iter().collect();
         extra.retain(|row| desired.iter().all(|it| it.name != row.name));
         let record = extra.iter().find(|row| is_record(row)).copied();
         let tombstone = record.map(|_| self.tombstone(to, id)).transpose()?;
-        let remove = |row: &Row| match has_record || record.is_some() {
+        let remove = |row: &ConfigRow| match has_record || record.is_some() {
             true => target.remove_ai_config(&row.name),
             false => target.remove_config(&row.name),
         };
-        let stages = |range: std::ops::RangeInclusive<Stage>| {
-            extra.iter().rev().copied().filter(move |row| range.contains(&Stage::new(&row.name)))
+        let stages = |range: std::ops::RangeInclusive<WriteStage>| {
+            extra
+                .iter()
+                .rev()
+                .copied()
+                .filter(move |row| range.contains(&WriteStage::new(&row.name)))
         };
-        stages(Stage::Version..=Stage::Index).try_for_each(remove)?;
+        stages(WriteStage::Version..=WriteStage::Index).try_for_each(remove)?;
         if let Some((row, tombstone)) = record.zip(tombstone) {
             target.publish_ai_config(&row.name, &tombstone, Some(row.md5))?;
         }
@@ -212,11 +219,11 @@ impl<'a> Snapshot<'a> {
                 copy_config(source.config(&row.name)?, target, row, existing, has_record)?;
             }
         }
-        stages(Stage::Content..=Stage::Content).try_for_each(remove)
+        stages(WriteStage::Content..=WriteStage::Content).try_for_each(remove)
     }
 
     /// Returns the server whose tombstone of a private MCP server the other lacks, and its row.
-    pub fn missing_reservation(&self, id: &ResourceId) -> Option<(usize, &Row)> {
+    pub fn missing_reservation(&self, id: &ResourceId) -> Option<(usize, &ConfigRow)> {
         (0..2).filter(|_| self.both_store_records()).find_map(|from| {
             let (source, target) = (&self.layouts[from], &self.layouts[1 - from]);
             Some((from, source.missing_reservation(target, &self.namespace, id)?))

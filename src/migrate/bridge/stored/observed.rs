@@ -1,6 +1,6 @@
 //! One item as it was read from both servers, and the write that is planned for it.
 
-use super::Cause;
+use super::ProblemCause;
 use super::plan::WriteReason;
 use crate::ai_storage::ScopeMismatch;
 use crate::bridge::access::{self, ItemState};
@@ -13,10 +13,10 @@ use crate::item::Item;
 use crate::side::Server;
 use nacre_reconcile::{Baseline, ClusterId, Observation, Replica};
 
-pub struct Observed {
+pub struct ObservedItem {
     pub item: Item,
     pub id: String,
-    pub readings: [ItemState; 2],
+    pub states: [ItemState; 2],
     pub seen: Observation<Digest>,
     /// The result of [`lineage::check`].
     pub lineage_conflict: Option<nacre_reconcile::Conflict>,
@@ -29,9 +29,9 @@ pub struct Observed {
 }
 
 pub struct PlannedWrite {
-    pub observed: Observed,
+    pub observed: ObservedItem,
     pub target: Replica,
-    pub authority: WriteReason,
+    pub write_reason: WriteReason,
 }
 
 impl PlannedWrite {
@@ -52,7 +52,7 @@ impl PlannedWrite {
     }
 }
 
-impl Observed {
+impl ObservedItem {
     /// Reads an item from both servers. `baseline` is its valid baseline.
     pub fn read(
         sides: [&Server; 2],
@@ -60,14 +60,12 @@ impl Observed {
         cluster: ClusterId,
         baseline: Option<&Baseline<Digest>>,
     ) -> Result<Self, HttpError> {
-        let readings = [access::read(sides, 0, item)?, access::read(sides, 1, item)?];
-        let [remote, local] = readings.each_ref().map(|it| it.version.clone());
+        let states = [access::read(sides, 0, item)?, access::read(sides, 1, item)?];
+        let [remote, local] = states.each_ref().map(|it| it.version.clone());
         let seen = Observation { cluster, local, remote };
         let baseline = baseline.map(|it| journal::with_attributes(it, &seen));
         let has_other_settings = match item {
-            Item::Instance(name, (.., cluster))
-                if readings.iter().all(|it| it.content.is_some()) =>
-            {
+            Item::Instance(name, (.., cluster)) if states.iter().all(|it| it.content.is_some()) => {
                 !access::has_equal_settings(sides, name, cluster)?
             }
             _ => false,
@@ -77,7 +75,7 @@ impl Observed {
             _ => None,
         };
         let mut scope_mismatch = None;
-        for at in (0..2).filter(|at| readings[*at].content.is_some()) {
+        for at in (0..2).filter(|at| states[*at].content.is_some()) {
             if let Item::Instance(name, _) = item
                 && scope_mismatch.is_none()
             {
@@ -88,7 +86,7 @@ impl Observed {
         Ok(Self {
             item: item.clone(),
             id,
-            readings,
+            states,
             seen,
             lineage_conflict,
             baseline,
@@ -97,9 +95,9 @@ impl Observed {
         })
     }
 
-    pub(super) fn conflict(&self, reason: String) -> Cause {
-        let [old, new] = self.readings.each_ref().map(|it| Some(it.version.digest?.content.into()));
-        Cause::Conflict(Conflict {
+    pub(super) fn conflict(&self, reason: String) -> ProblemCause {
+        let [old, new] = self.states.each_ref().map(|it| Some(it.version.digest?.content.into()));
+        ProblemCause::Conflict(Conflict {
             id: self.id.clone(),
             item: self.item.to_string(),
             reason,

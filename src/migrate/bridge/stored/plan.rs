@@ -18,7 +18,7 @@ pub struct Evidence<'a> {
     /// An earlier read returned the same versions.
     pub is_stable: bool,
     /// For each server, true if it has not restarted since it last had the baseline's version.
-    pub is_watched: [bool; 2],
+    pub has_stayed_up: [bool; 2],
     /// The histories show that the change does not descend from the baseline.
     pub lineage_conflict: Option<Conflict>,
     /// An import has copied the item, so both servers once had it.
@@ -44,7 +44,7 @@ pub enum Plan {
     InSync,
     Write {
         target: Replica,
-        authority: WriteReason,
+        write_reason: WriteReason,
     },
     Conflict(String),
     /// The observation may be a stale read.
@@ -53,7 +53,7 @@ pub enum Plan {
 
 pub fn plan(
     item: &Item,
-    readings: &[ItemState; 2],
+    states: &[ItemState; 2],
     observed: &Observation<Digest>,
     evidence: &Evidence<'_>,
     options: &BridgeOptions,
@@ -62,40 +62,39 @@ pub fn plan(
         return Plan::InSync;
     }
     if let Some(keep) = evidence.request {
-        return Plan::Write { target: keep.other(), authority: WriteReason::Request };
+        return Plan::Write { target: keep.other(), write_reason: WriteReason::Request };
     }
-    let is_replayed =
-        |side| readings[index(side)].config().is_some_and(|it| it.user == REPLAY_USER);
+    let is_replayed = |side| states[index(side)].config().is_some_and(|it| it.user == REPLAY_USER);
     let winner = options.mode.winner();
     let target = match is_replayed(Replica::Local) || is_replayed(Replica::Remote) {
         true => Err("an import is running or was interrupted; run it again".to_owned()),
-        false => write_target(item, readings, observed, evidence),
+        false => write_target(item, states, observed, evidence),
     };
     let may_overwrite = options.overwrite && !is_replayed(winner);
     // With `overwrite`, a one-way mode reverts changes on its target, but keeps target-only items.
     let is_reverted =
         |target| !options.mode.writes_to(target) && observed.version(winner).digest.is_some();
-    let (target, authority) = match target {
+    let (target, write_reason) = match target {
         Ok(target) if !may_overwrite || !is_reverted(target) => (target, WriteReason::Baseline),
         Err(reason) if !may_overwrite => return Plan::Conflict(reason),
         _ => (winner.other(), WriteReason::Overwrite),
     };
     // Instances need a second read: their lists lag behind writes, and no revision reveals that.
     let needs_second_read =
-        authority == WriteReason::Overwrite || matches!(item, Item::Instance(..));
+        write_reason == WriteReason::Overwrite || matches!(item, Item::Instance(..));
     if evidence.is_paused && observed.version(target.other()).digest.is_none() {
         Plan::Conflict(MASS_DELETION.to_owned())
     } else if needs_second_read && !evidence.is_stable {
         Plan::ReadAgain
     } else {
-        Plan::Write { target, authority }
+        Plan::Write { target, write_reason }
     }
 }
 
 /// Returns the server to write to, or the reason for the conflict. The two versions must differ.
 fn write_target(
     item: &Item,
-    readings: &[ItemState; 2],
+    states: &[ItemState; 2],
     observed: &Observation<Digest>,
     evidence: &Evidence<'_>,
 ) -> Result<Replica, String> {
@@ -111,8 +110,8 @@ fn write_target(
         },
         Some(entry) if matches!(item, Item::Instance(..)) => {
             let evidence = |side| instance::Evidence {
-                stamp: readings[index(side)].stamp,
-                is_watched: evidence.is_watched[index(side)],
+                stamp: states[index(side)].stamp,
+                is_watched: evidence.has_stayed_up[index(side)],
             };
             instance::decide(Some(&entry.baseline), &entry.registrations, observed, &evidence)
                 .map_err(describe_ambiguity)?

@@ -1,7 +1,7 @@
 //! Withholds the persistent instances of an MCP server whose scope differs between the servers.
 
-use super::observed::Observed;
-use super::{Cause, StoredReconciler};
+use super::observed::ObservedItem;
+use super::{ProblemCause, StoredReconciler};
 use crate::ai_storage::ScopeMismatch;
 use crate::bridge::options::{REPLICAS, SIDE_NAMES};
 use crate::item::Item;
@@ -15,34 +15,39 @@ impl StoredReconciler<'_> {
     /// while the MCP server was public.
     pub(super) fn withhold(
         &mut self,
-        observed: &Observed,
+        observed: &ObservedItem,
         mismatch: ScopeMismatch,
         now_ms: u64,
     ) -> Result<(), StateError> {
-        let Observed { item, id, readings, baseline, .. } = observed;
+        let ObservedItem { item, id, states, baseline, .. } = observed;
         let (mode, write) = (self.options.mode, mismatch.reason().to_owned());
         if mismatch == ScopeMismatch::Differs {
             // Keep the instances and the baseline: the sync resumes when the record is copied.
-            let is_due = |at: usize| readings[at].content.is_some();
-            let is_unmet = (0..2).any(|at| is_due(at) && mode.writes_to(REPLICAS[1 - at]));
-            self.postpone(item, Cause::Skipped { write, is_unmet }, Some(id), now_ms);
+            let is_due = |at: usize| states[at].content.is_some();
+            let is_required = (0..2).any(|at| is_due(at) && mode.writes_to(REPLICAS[1 - at]));
+            self.schedule_retry(
+                item,
+                ProblemCause::Skipped { write, is_required },
+                Some(id),
+                now_ms,
+            );
             return Ok(());
         }
         let at = usize::from(self.sides[0].is_nacre());
-        let is_unmet = mode.writes_to(REPLICAS[at]);
-        let mut cause = Cause::Skipped { write, is_unmet };
-        let mut digest = readings[at].version.digest;
+        let is_required = mode.writes_to(REPLICAS[at]);
+        let mut cause = ProblemCause::Skipped { write, is_required };
+        let mut digest = states[at].version.digest;
         let is_copy = digest.is_some() && baseline.as_ref().is_some_and(|it| it.digest == digest);
         if let Item::Instance(name, key) = item
             && is_copy
-            && is_unmet
+            && is_required
             && !self.options.dry_run
         {
-            let replaced = json!(readings[at].content);
+            let replaced = json!(states[at].content);
             self.directory.log_writes(&write_record("delete", SIDE_NAMES[at], item, &replaced))?;
             match self.sides[at].deregister(name, key) {
                 Ok(()) => (digest, self.report.removed[at]) = (None, self.report.removed[at] + 1),
-                Err(error) => cause = Cause::Failure(error.to_string()),
+                Err(error) => cause = ProblemCause::Failure(error.to_string()),
             }
         }
         // Reset the baseline, so that the missing copy is not synced back as a deletion if the MCP
@@ -57,7 +62,7 @@ impl StoredReconciler<'_> {
             };
             self.set_baseline_with(item, baseline, Registrations::default());
         }
-        self.postpone(item, cause, Some(id), now_ms);
+        self.schedule_retry(item, cause, Some(id), now_ms);
         Ok(())
     }
 }
