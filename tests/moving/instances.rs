@@ -301,9 +301,10 @@ fn an_offline_client_that_switches_with_a_heartbeat_stays_offline() {
     for port in ["2", "3"] {
         post(&old, INSTANCE_PATH, &instance_params(port, &offline));
     }
-    let metadata = instance(&old, 2)["metadata"].take();
+    let mut metadata = instance(&old, 2)["metadata"].take();
+    metadata["nacre.bridge.hold"] = "disabled-on-nacos".into();
     let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
-    until("there are mirrors", || (1..=3).all(|it| is_mirror(&instance(&new, it))));
+    until("there are held mirrors", || (1..=3).all(|it| is_held(&new, it)));
     let beat = json!({"serviceName": "s", "ip": "127.0.0.1", "port": 3, "weight": 7}).to_string();
     for (port, more) in [(1, &[][..]), (2, &[]), (3, &[("beat", beat.as_str())])] {
         let text = port.to_string();
@@ -314,7 +315,7 @@ fn an_offline_client_that_switches_with_a_heartbeat_stays_offline() {
     }
     until("they are mirrored the other way, and the override follows", || {
         let provenance = data(&new, "/v3/admin/ns/instance/provenance", &[("serviceName", "s")]);
-        provenance["overrides"][0]["port"] == 1
+        provenance["overrides"][0]["enabled"] == false
             && (1..=3).all(|it| state(&old, it) == json!([true, false, 5.0]))
     });
     for port in ["1", "2"] {
