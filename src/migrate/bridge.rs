@@ -5,16 +5,18 @@
 
 mod access;
 pub mod conflicts;
-mod copies;
 mod discovery;
+mod holds;
 mod instances;
 mod journal;
 mod lineage;
 mod liveness;
+mod mirrors;
 pub mod options;
 mod overrides;
 mod resources;
 mod scanner;
+mod service_names;
 mod status;
 mod stored;
 mod sweep;
@@ -23,10 +25,12 @@ mod writer;
 use super::side::Server;
 use super::state::{StateDirectory, StateError};
 use arc_swap::ArcSwapOption;
-use instances::{InstanceMirror, RoundReport, ServiceNames};
+use holds::HoldTracker;
+use instances::{EphemeralReconciler, RoundReport};
 use nacre_runtime::clock::Epoch;
 use options::BridgeOptions;
 use overrides::OverrideTracker;
+use service_names::ServiceNames;
 use status::Status;
 use std::collections::HashSet;
 use std::fmt::Write as _;
@@ -71,14 +75,14 @@ struct LatestResults {
 
 impl Bridge<'_> {
     /// Runs until the process ends or the new server takes over the old server's address. After an
-    /// exit, copies survive for up to a minute, so that a restarted bridge can adopt them.
+    /// exit, mirrors survive for up to a minute, so that a restarted bridge can adopt them.
     pub fn run(&self) -> Result<(), StateError> {
         let stored = StoredReconciler::open(self.sides, self.options, self.state)?;
-        let overrides = OverrideTracker::load(self.state)?;
+        let instances = self.ephemeral_reconciler(false)?;
         let latest = &LatestResults::default();
         thread::scope(|scope| {
             scope.spawn(|| self.list_names(latest));
-            scope.spawn(|| self.copy_instances(overrides, latest));
+            scope.spawn(|| self.mirror_instances(instances, latest));
             scope.spawn(|| self.reconcile(stored, latest));
             // Exit the process, because the other threads never return.
             std::process::exit(self.report_until_done(latest).into())
@@ -90,7 +94,7 @@ impl Bridge<'_> {
     pub fn run_once(&self) -> Result<(String, bool), RoundError> {
         let mut stored = StoredReconciler::open(self.sides, self.options, self.state)?;
         let names = self.refresh_names(&Default::default());
-        let mut instances = InstanceMirror::new(self.sides, self.options.jobs, true, self.clock);
+        let mut instances = self.ephemeral_reconciler(true)?;
         let round = instances.round(&names, false, self.clock.elapsed_ms());
         loop {
             let start_ms = self.clock.elapsed_ms();
@@ -108,8 +112,20 @@ impl Bridge<'_> {
         for line in problems(&status).into_iter().chain([status.line()]) {
             let _ = writeln!(text, "{line}");
         }
-        let is_complete = report.differing == report.skipped.len() && report.unmet == 0;
+        let is_complete =
+            report.differing == report.skipped.len() && report.required_but_skipped == 0;
         Ok((text, is_complete && status.failures().next().is_none()))
+    }
+
+    fn ephemeral_reconciler(
+        &self,
+        is_read_only: bool,
+    ) -> Result<EphemeralReconciler<'_>, StateError> {
+        let mut reconciler =
+            EphemeralReconciler::new(self.sides, self.options.jobs, is_read_only, self.clock);
+        reconciler.overrides = OverrideTracker::load(self.state)?;
+        reconciler.holds = HoldTracker::load(self.state)?;
+        Ok(reconciler)
     }
 
     fn refresh_names(&self, previous: &[ServiceNames; 2]) -> [ServiceNames; 2] {
@@ -125,16 +141,15 @@ impl Bridge<'_> {
         }
     }
 
-    fn copy_instances(&self, overrides: OverrideTracker, latest: &LatestResults) {
+    fn mirror_instances(&self, mut instances: EphemeralReconciler<'_>, latest: &LatestResults) {
         let now = || self.clock.elapsed_ms();
-        let mut instances = InstanceMirror::new(self.sides, self.options.jobs, false, self.clock);
-        instances.overrides = overrides;
         loop {
             let start_ms = now();
             if let Some(names) = latest.names.load_full() {
-                let has_one_id = latest.stored.load().as_ref().is_some_and(|it| it.is_one_server);
-                let mut round = instances.round(&names, has_one_id, start_ms);
-                let saved = instances.overrides.save(self.state);
+                let has_same_id = latest.stored.load().as_ref().is_some_and(|it| it.is_same_server);
+                let mut round = instances.round(&names, has_same_id, start_ms);
+                let saved =
+                    instances.overrides.save(self.state).and(instances.holds.save(self.state));
                 round.failures.extend(saved.err().map(|error| error.to_string()));
                 latest
                     .round
@@ -186,7 +201,7 @@ impl Bridge<'_> {
                     println!(
                         "both addresses point to the new server, and all clients have migrated"
                     );
-                    return u8::from(!stored.conflicts.is_empty());
+                    return u8::from(!stored.conflicts.is_empty() || !round.held.is_empty());
                 }
                 if start_ms >= line_due_ms {
                     line_due_ms = start_ms + STATUS_LINE_INTERVAL_MS;
@@ -221,10 +236,11 @@ impl Bridge<'_> {
     }
 }
 
-/// One line for each skipped change, failure and conflict.
+/// One line for each skipped change, hold, failure and conflict.
 fn problems(status: &Status<'_>) -> Vec<String> {
     let StoredReport { skipped, conflicts, .. } = status.stored;
     let mut lines: Vec<_> = skipped.iter().map(|it| format!("not copied: {it}")).collect();
+    lines.extend(status.round.held.iter().map(|it| format!("held offline: {it}")));
     lines.extend(status.unsynced().map(|it| format!("differs and is not synchronized: {it}")));
     lines.extend(status.failures().map(|it| format!("failed: {it}")));
     lines.extend(conflicts.iter().map(ToString::to_string));

@@ -32,7 +32,7 @@ impl Status<'_> {
 
     pub fn line(&self) -> String {
         let Self { round, stored, lag_ms, .. } = self;
-        if round.is_one_server {
+        if round.is_same_server {
             return "both addresses point to the new server; waiting for the remaining clients"
                 .to_owned();
         }
@@ -56,7 +56,8 @@ impl Status<'_> {
             (self.failures().count(), "FAILURES"),
             (stored.skipped.len(), "not copied in this mode"),
             (self.unsynced().count(), "differ and are not synchronized"),
-            (stored.unrecorded, "not compared yet"),
+            (round.held.len(), "held offline"),
+            (stored.without_baseline, "not compared yet"),
         ] {
             if count > 0 {
                 let _ = write!(line, "; {count} {what}");
@@ -85,14 +86,14 @@ impl Status<'_> {
             "old": side(0),
             "new": side(1),
             "mode": self.mode,
-            "one_server": round.is_one_server,
+            "one_server": round.is_same_server,
             "services": round.services,
             "configs": stored.configs,
             "lag_ms": self.lag_ms,
             "instances_differ": round.changes + round.rejected,
             "configs_differ": stored.differing,
             "configs_wait_for": stored.stalled_by,
-            "without_baseline": stored.unrecorded,
+            "without_baseline": stored.without_baseline,
             "paused_deletions": stored.paused_deletions,
             "conflict_count": stored.conflicts.len(),
             "conflicts": stored.conflicts.iter().take(LISTED_MAX).collect::<Vec<_>>(),
@@ -101,6 +102,8 @@ impl Status<'_> {
             "failures": self.failures().take(LISTED_MAX).collect::<Vec<_>>(),
             "unsynced_count": self.unsynced().count(),
             "unsynced": self.unsynced().take(LISTED_MAX).collect::<Vec<_>>(),
+            "held_count": round.held.len(),
+            "held": round.held.iter().take(LISTED_MAX).collect::<Vec<_>>(),
             "not_compared": super::NOT_COMPARED,
             "skipped_count": stored.skipped.len(),
             "skipped": stored.skipped.iter().take(LISTED_MAX).collect::<Vec<_>>(),
@@ -122,6 +125,7 @@ impl Status<'_> {
             ("failures", "Items and namespaces that fail to sync", self.failures().count()),
             ("differing", "Configs and persistent instances that differ", stored.differing),
             ("unsynced", "Differences that are not synchronized", self.unsynced().count()),
+            ("held", "Instances that are held offline on the new server", round.held.len()),
             ("stalled", "1 while configs are not compared", stored.stalled_by.is_some().into()),
         ] {
             head(&mut text, name, help);
