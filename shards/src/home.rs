@@ -234,7 +234,7 @@ impl HomeState {
         }
     }
 
-    /// Sends queued requests and at most `pushes` pushes. Call once per event-loop turn.
+    /// Sends queued requests and at most `pushes` pushes.
     pub fn drain(&mut self, pushes: usize, turn: &mut Turn<'_>) {
         self.cx.env.queues.flush(turn);
         self.cx.conns.continue_withdrawals(&mut self.cx.env, turn);

@@ -149,7 +149,7 @@ pub enum CoreRequest {
     /// by the cleaner. Mandatory. `listed`: the name appears in lists. `published`: the service has
     /// a publisher now.
     UpdateName { service: ServiceKey, listed: bool, published: bool },
-    /// A call of the HTTP API, to the core that holds its data.
+    /// A validated call of any API, to the core that holds its data.
     ApiCall { waiter: Waiter, call: Box<CheckedCall> },
     /// To the Raft core: reads the replicated state.
     ReadState { waiter: Waiter, query: Box<StateQuery> },
@@ -207,7 +207,7 @@ pub enum CoreReply {
         rejection: BudgetRejection,
         unpublished: Option<ServiceKey>,
     },
-    /// The response to an `ApiCall`.
+    /// The response to a request that returns a `CallResult`, such as `ApiCall` or `Lock`.
     ApiReply { waiter: Waiter, result: result::CallResult },
     /// Acknowledges a [`CoreRequest`] that has no client to respond to.
     Confirmed,

@@ -1,8 +1,8 @@
 //! The owner side of a shard: services, their publications, and the home cores to notify. It also
 //! acts as the directory of the namespaces assigned to this core.
 //!
-//! * Each request has exactly one response: [`OwnerState::handle`] returns it, so no path can
-//!   forget it.
+//! * [`OwnerState::handle`] returns exactly one response for each request. The shard itself handles
+//!   the requests whose response may be deferred.
 //! * Pending notifications are stored as state: a dirty bit per (service, home core) and a flag per
 //!   name. [`OwnerState::drain`] sends the latest state when there is queue capacity.
 //! * Nothing here is done per subscriber, and a list is encoded only when it is needed.

@@ -196,7 +196,7 @@ impl Shard {
         });
     }
 
-    /// Call once a turn, after pending input was handled. Sends waiting pushes (at most
+    /// Call it after pending input was handled. Sends waiting pushes (at most
     /// [`crate::limits::PUSHES_PER_TURN_MAX`]), and the changes and waiting core requests that fit
     /// into the queues.
     pub fn drain(&mut self, now: Now, limits: DrainLimits<'_>, effects: &mut Effects) {

@@ -186,7 +186,7 @@ impl HomeState {
             | CheckedCall::Search { namespace, .. }
             | CheckedCall::FindByLabels { namespace, .. } => self.cx.env.map.directory(namespace),
             other => {
-                self.cx.env.map.owner(other.service().expect("all other orders name a service"))
+                self.cx.env.map.owner(other.service().expect("all other calls name a service"))
             }
         }
     }

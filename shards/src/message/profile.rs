@@ -27,7 +27,7 @@ pub type Abilities = Box<[(Box<str>, bool)]>;
 pub enum Source {
     Sdk,
     Cluster,
-    /// Absent or any other value. Not rejected while the server is starting.
+    /// The label is missing or has another value. A starting server accepts such a client.
     #[default]
     Other,
 }

@@ -26,7 +26,7 @@ pub enum UnaryOutcome<'a> {
     Message(Message<'a>),
     /// A request that creates a subscription or registers ephemeral instances. The shard must first
     /// be sent the connection's authenticated user; see [`user_message`].
-    Subscription(Rc<Claims>, Message<'a>),
+    MessageWithUser(Rc<Claims>, Message<'a>),
     Response(Body),
     /// The password thread must verify these credentials; then the payload is translated again.
     NeedsPasswordCheck(OwnedCredentials),
@@ -175,7 +175,7 @@ fn translate_request<'a>(
     let (app, tag) = (view.header("app"), view.header("Vipserver-Tag"));
     let call = Message::Call { conn, stream, app, tag, author, request };
     match principal {
-        Some(principal) => UnaryOutcome::Subscription(principal, call),
+        Some(principal) => UnaryOutcome::MessageWithUser(principal, call),
         None => UnaryOutcome::Message(call),
     }
 }
@@ -184,7 +184,7 @@ fn is_registration(kind: Kind) -> bool {
     matches!(kind, Kind::Instance | Kind::BatchInstance)
 }
 
-/// Reports the connection's user to the shard before a [`UnaryOutcome::Subscription`].
+/// Reports the connection's user to the shard before a [`UnaryOutcome::MessageWithUser`].
 pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
     let user = &claims.user;
     if is_registration(kind) {

@@ -188,7 +188,7 @@ impl CoreState {
                         _ => message,
                     }
                 }
-                (kind, UnaryOutcome::Subscription(claims, message)) => {
+                (kind, UnaryOutcome::MessageWithUser(claims, message)) => {
                     let user = unary::user_message(conn, kind, &claims);
                     self.shard.handle(self.now, user, &mut self.effects);
                     message

@@ -203,7 +203,7 @@ impl IncomingHandler<'_> {
                     }
                 }
             }
-            unary::UnaryOutcome::Subscription(claims, message) => {
+            unary::UnaryOutcome::MessageWithUser(claims, message) => {
                 self.dispatch(unary::user_message(self.conn, kind, &claims));
                 self.dispatch(message);
             }

@@ -49,7 +49,7 @@ pub struct Reactor {
     pub started: Option<StartupSender>,
 }
 
-/// See [`Reactor::is_started`].
+/// Reports whether a core has started.
 pub type StartupSender = SyncSender<Result<(), FatalError>>;
 
 impl Reactor {

@@ -190,7 +190,7 @@ impl Peers {
                     self.departed_peer(now_ms, run, expiry);
                 }
                 Some(Control::Retained { run, left_ms, item }) => {
-                    // An older node sends no preceding expiry.
+                    // Earlier releases send no `RetainedExpiry` before these items.
                     let elapsed_ms = (DISTRO_EXPIRY_MS as u32).saturating_sub(left_ms);
                     let expiry = Expiry {
                         stage: RetentionStage::All,
