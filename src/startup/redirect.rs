@@ -1,9 +1,10 @@
 //! Redirects clients to other nodes, to balance the load or because this node is degraded.
 
 use crate::startup::cluster::Node;
-use nacre_node::cluster::balance::{Backoff, ROUND_SECONDS, surplus};
+use nacre_node::cluster::balance::{Backoff, surplus};
 use nacre_node::cluster::hello::Hello;
 use nacre_node::reactor::replica::Replica;
+use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health::State;
 use nacre_runtime::executor::sleep;
 use nacre_shards::key::Core;
@@ -12,6 +13,8 @@ use nacre_shards::message::reset::{Reset, ResetScope, ServerAddr};
 use nacre_storage::raft::Group;
 use std::rc::Rc;
 use std::time::Duration;
+
+const ROUND_SECONDS: u64 = 2;
 
 pub async fn run(node: Rc<Node>, group: Group<Replica>) {
     let mut backoff = Backoff::default();
@@ -41,7 +44,10 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
                 }
             }
             _ if assessment.is_in_minority => {
-                if backoff.is_due(own) {
+                if backoff.is_due(own + node.shared.metrics.gauge(Gauge::XdsStreams)) {
+                    if readiness.is_isolated() {
+                        readiness.redirect_streams();
+                    }
                     redirect(&node, |_| ResetScope::Optional, None).await;
                 }
             }

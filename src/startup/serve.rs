@@ -248,7 +248,7 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
     let xds = nacre_xds::Xds::new(parts);
     reactor.core_state.task_calls.add_handler(nacre_xds::FIRST_METHOD_ID, xds.clone());
     if shared.settings.cluster.is_some() {
-        executor::spawn(xds.clone().redirect_while_isolated()).detach();
+        executor::spawn(xds.clone().watch_isolation()).detach();
     }
     shed_streams_while_incomplete(shared, move |_| xds.wake_streams());
 }

@@ -4,30 +4,25 @@
 //! resources may have newer ones than this node, and keeps each until its service changes here.
 
 use super::Xds;
+use super::limits::ISOLATION_CHECK_INTERVAL;
 use super::session::Session;
 use super::watch::{Entry, Kind, Watch};
 use nacre_api::typed_api::RpcError;
-use nacre_node::cluster::balance::{Backoff, ROUND_SECONDS};
 use nacre_runtime::executor::sleep;
 use nacre_shards::limits::RECONNECT_MS;
 use nacre_transport::grpc::Status;
 use std::rc::Rc;
-use std::time::Duration;
 
 impl Xds {
-    /// Redirects this core's streams while the node is isolated. Never returns.
-    pub async fn redirect_while_isolated(self: Rc<Self>) {
-        let mut backoff = Backoff::default();
+    /// Wakes this core's streams when they are redirected, and when an isolation has ended and the
+    /// withheld resources are due. Never returns.
+    pub async fn watch_isolation(self: Rc<Self>) {
+        let mut seen = self.readiness.stream_redirects();
         loop {
-            sleep(Duration::from_secs(ROUND_SECONDS)).await;
-            if self.is_isolated() {
-                if backoff.is_due(self.streams.get()) {
-                    self.redirects.update(|count| count + 1);
-                    self.wake_streams();
-                }
-            } else if self.was_isolated.take() {
-                backoff = Backoff::default();
-                // Sends the resources that were withheld.
+            sleep(ISOLATION_CHECK_INTERVAL).await;
+            let redirects = self.readiness.stream_redirects();
+            let has_ended = !self.is_isolated() && self.was_isolated.take();
+            if std::mem::replace(&mut seen, redirects) != redirects || has_ended {
                 self.wake_streams();
             }
         }
@@ -45,7 +40,7 @@ impl Session {
     /// Fails if the client must use another node.
     pub fn check_node(&self) -> Result<(), RpcError> {
         self.xds.readiness.check_lists()?;
-        match self.xds.redirects.get() == self.redirects_at_start {
+        match self.xds.readiness.stream_redirects() == self.redirects_at_start {
             true => Ok(()),
             false => {
                 Err(RpcError::new(Status::Unavailable, "this node has no quorum; use another node"))

@@ -144,8 +144,6 @@ pub struct Xds {
     readiness: Readiness,
     epoch: Epoch,
     streams: Cell<u64>,
-    /// Number of redirects so far. A stream ends when this changes.
-    redirects: Cell<u64>,
     was_isolated: Cell<bool>,
 }
 
@@ -228,7 +226,6 @@ impl Xds {
             readiness,
             epoch,
             streams: Cell::new(0),
-            redirects: Cell::new(0),
             was_isolated: Cell::new(false),
         })
     }

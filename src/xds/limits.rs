@@ -34,3 +34,6 @@ pub const RECONNECT_GRACE: Duration = Duration::from_secs(1);
 
 /// How often configs are scanned for route rules.
 pub const RULES_SCAN_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Interval at which each core checks whether an isolation affects its streams.
+pub const ISOLATION_CHECK_INTERVAL: Duration = Duration::from_secs(1);

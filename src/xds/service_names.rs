@@ -32,7 +32,7 @@ pub struct ServiceCatalog {
 #[derive(Debug, Default)]
 pub struct ServiceList {
     /// False until the first scan has completed.
-    pub is_loaded: bool,
+    is_loaded: bool,
     pub names: BTreeSet<ServiceKey>,
     /// Recent changes, oldest first: `true` if the service was added, `false` if it was removed.
     changes: VecDeque<(ServiceKey, bool)>,
@@ -48,6 +48,11 @@ impl ServiceList {
     /// Number of the latest change, for [`ServiceList::changes_since`].
     pub fn latest(&self) -> u64 {
         self.latest
+    }
+
+    /// Whether a stream that has applied the changes up to number `seen` has all names.
+    pub fn is_current(&self, seen: Option<u64>) -> bool {
+        self.is_loaded && seen == Some(self.latest)
     }
 
     /// The changes after number `seen`. `None` if no longer retained: read all names instead.
@@ -181,6 +186,16 @@ mod tests {
 
     fn names(numbers: std::ops::Range<usize>) -> BTreeSet<ServiceKey> {
         numbers.map(|number| ServiceKey::new("public", "g", &number.to_string()).unwrap()).collect()
+    }
+
+    #[test]
+    fn stream_is_not_current_until_it_has_applied_the_first_scan() {
+        let mut list = ServiceList::default();
+        let seen = Some(list.latest());
+        assert!(!list.is_current(seen));
+        list.update(names(0..2));
+        assert!(!list.is_current(seen), "a response would remove all clusters");
+        assert!(list.is_current(Some(list.latest())));
     }
 
     #[test]

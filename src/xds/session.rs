@@ -98,7 +98,7 @@ impl Session {
     ) -> Self {
         Self {
             started_unix_ms: xds.epoch.unix_ms(),
-            redirects_at_start: xds.redirects.get(),
+            redirects_at_start: xds.readiness.stream_redirects(),
             xds,
             protocol,
             fixed_type,
@@ -412,7 +412,9 @@ impl Session {
                     || !watch.dirty.is_empty()
                     || !watch.removed.is_empty()
                     || !watch.initial_versions.is_empty();
-                let is_loaded = !watch.is_wildcard || self.xds.catalog.list().is_loaded;
+                // A request can wake the stream before it has applied the result of a scan.
+                let is_loaded =
+                    !watch.is_wildcard || self.xds.catalog.list().is_current(self.last_list_change);
                 if watch.kind != kind || !is_due || !is_loaded {
                     continue;
                 }

@@ -26,9 +26,6 @@ pub fn surplus(local: u64, others: &[(String, u64)], seconds: u64) -> Option<(u6
     Some((limit.min(local - average), emptiest))
 }
 
-/// The interval between two calls of [`Backoff::is_due`], and between two rounds of rebalancing.
-pub const ROUND_SECONDS: u64 = 2;
-
 /// Rounds before the first optional redirect. Longer than an election takes.
 const FIRST_PAUSE_ROUNDS: u32 = 4;
 

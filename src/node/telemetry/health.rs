@@ -7,7 +7,7 @@ use nacre_shards::message::result::CallError;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Interval at which streams of instance lists are ended while the lists are incomplete.
@@ -25,6 +25,7 @@ struct ReadinessFlags {
     /// A node with complete instance lists, to which clients are sent while this one is impaired.
     replacement: ArcSwapOption<ServerAddr>,
     is_isolated: AtomicBool,
+    stream_redirects: AtomicU64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,6 +98,16 @@ impl Readiness {
 
     pub fn replacement(&self) -> Option<ServerAddr> {
         self.0.replacement.load().as_deref().cloned()
+    }
+
+    /// Ends the xDS streams that are open now, so that their clients try another node.
+    pub fn redirect_streams(&self) {
+        self.0.stream_redirects.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// The number of calls of [`Self::redirect_streams`].
+    pub fn stream_redirects(&self) -> u64 {
+        self.0.stream_redirects.load(Ordering::Acquire)
     }
 
     pub fn set_isolated(&self, is_isolated: bool) {
