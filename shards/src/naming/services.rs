@@ -310,6 +310,10 @@ impl Service {
         self.revision = unix_ms.max(self.revision + u64::from(has_view));
         self.view = None;
         self.bodies = None;
+        self.invalidate_counts();
+    }
+
+    pub fn invalidate_counts(&mut self) {
         self.counts.set(None);
     }
 

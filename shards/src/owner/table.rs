@@ -247,6 +247,7 @@ impl ServiceTable {
         let instances = publication.hosts().len();
 
         let earlier = self.events.snapshot(service, publisher);
+        let is_hidden = revisions::is_hidden_duplicate(env, service, publisher, &publication);
         let old = service.publishers.get(publisher).map(|old| old.footprint(key));
         self.ledger.add(quota_account(key), publication.footprint(key) - old.unwrap_or_default());
         let put = service.publishers.put(publisher, publication, &env.hasher);
@@ -273,7 +274,10 @@ impl ServiceTable {
             service.listed = true;
             self.listing.queue_name(id, service);
         }
-        self.changes.record(now, id, service);
+        match is_hidden && put == PutOutcome::Inserted {
+            true => service.invalidate_counts(),
+            false => self.changes.record(now, id, service),
+        }
         if let Some(earlier) = earlier {
             let is_remote = matches!(publisher, ClientKey::Remote { .. });
             let cause = if is_remote { Cause::Node } else { Cause::Request };
@@ -296,6 +300,7 @@ impl ServiceTable {
         };
         self.ledger.add(quota_account(&service.key), -publication.footprint(&service.key));
         let earlier = self.events.snapshot(service, publisher);
+        let is_hidden = revisions::is_hidden_duplicate(env, service, publisher, publication);
 
         let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };
         if let Some(distro) = &mut self.distro {
@@ -309,7 +314,10 @@ impl ServiceTable {
         self.unsaved.record(&service.key, publisher);
         self.publications -= 1;
         self.instances -= instances;
-        self.changes.record(now, id, service);
+        match is_hidden {
+            true => service.invalidate_counts(),
+            false => self.changes.record(now, id, service),
+        }
         if !service.is_published() {
             self.listing.queue_name(id, service);
             self.listing.queue_cleaning(id, service);

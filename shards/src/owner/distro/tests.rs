@@ -481,6 +481,21 @@ fn subscriber_gets_a_revision_above_any_list_that_had_more_sources() {
 }
 
 #[test]
+fn isolated_node_keeps_the_revision_while_a_provider_reconnects() {
+    let mut owner = node();
+    publish(&mut owner, 1, 1, 80);
+    let mut reachability = Reachability::default();
+    reachability.conditions.visibility = Visibility::Isolated;
+    execute(&mut owner, Request::Reachability(reachability));
+    let before = subscribe(&mut owner, 40_000, 0).revision;
+    publish(&mut owner, 1, 2, 80);
+    withdraw(&mut owner, 1, 1);
+    assert_eq!(subscribe(&mut owner, 41_000, 0).revision, before);
+    withdraw(&mut owner, 1, 2);
+    assert!(subscribe(&mut owner, 42_000, 0).revision > before);
+}
+
+#[test]
 fn isolated_node_raises_an_old_revision_only_after_the_partition() {
     let mut owner = node();
     publish(&mut owner, 1, 1, 80);

@@ -3,7 +3,9 @@
 use super::ServiceTable;
 use crate::distro::limits::REVISION_LEAP_MS;
 use crate::distro::retention::Visibility;
-use crate::limits::{CHANGES_PER_TURN_MAX, DISTRO_COMPARE_MS, RECONNECT_MS};
+use crate::key::ClientKey;
+use crate::limits::{CHANGES_PER_TURN_MAX, DISTRO_COMPARE_MS, RECONNECT_MS, REPLACEMENT_SCAN_MAX};
+use crate::naming::host::Publication;
 use crate::naming::services::{Service, ServiceId};
 use crate::owner::environment::Environment;
 use crate::time::Now;
@@ -31,6 +33,23 @@ pub(super) struct Revisions {
 
 fn is_isolated(env: &Environment) -> bool {
     env.reachability.conditions.visibility == Visibility::Isolated
+}
+
+/// Whether adding or removing a publication keeps the revision, because another client publishes
+/// the same instances. An isolated node redirects its providers and hands over its HTTP clients,
+/// and must not push an unchanged list to subscribers that have a newer one.
+pub(super) fn is_hidden_duplicate(
+    env: &Environment,
+    service: &Service,
+    publisher: ClientKey,
+    publication: &Publication,
+) -> bool {
+    is_isolated(env)
+        && service.publishers.len() <= REPLACEMENT_SCAN_MAX
+        && service
+            .publishers
+            .versions()
+            .any(|(client, _, other)| client != publisher && other.hosts() == publication.hosts())
 }
 
 /// The tick time of the last change of a service or of its included sources.
