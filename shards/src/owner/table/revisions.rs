@@ -36,15 +36,16 @@ fn is_isolated(env: &Environment) -> bool {
 }
 
 /// Whether adding or removing a publication keeps the revision, because another client publishes
-/// the same instances. An isolated node redirects its providers and hands over its HTTP clients,
-/// and must not push an unchanged list to subscribers that have a newer one.
+/// the same instances. A node that loses its peers takes over HTTP clients even before it counts as
+/// isolated, and then redirects its providers. Neither may push its unchanged list to subscribers
+/// that have a newer one. Other registrations are not compared, because that scans the service.
 pub(super) fn is_hidden_duplicate(
     env: &Environment,
     service: &Service,
     publisher: ClientKey,
     publication: &Publication,
 ) -> bool {
-    is_isolated(env)
+    (is_isolated(env) || publisher.uses_heartbeats() && env.members.is_some())
         && service.publishers.len() <= REPLACEMENT_SCAN_MAX
         && service
             .publishers

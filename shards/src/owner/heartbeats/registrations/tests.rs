@@ -117,6 +117,19 @@ fn exchange(nodes: &mut [OwnerState; 3], at_ms: u64, order: [usize; 3]) {
 
 const ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
 
+#[test]
+fn takeover_of_an_unchanged_instance_keeps_the_revision() {
+    let mut nodes = three_nodes();
+    let revisions = |nodes: &[OwnerState; 3]| {
+        nodes.each_ref().map(|node| node.service(&service()).expect("a service").revision)
+    };
+    let before = revisions(&nodes);
+    heartbeat(&mut nodes[1], 1_000);
+    exchange(&mut nodes, 1_100, [1, 0, 2]);
+    assert_eq!(nodes.each_ref().map(|node| node.heartbeats().is_empty()), [true, false, true]);
+    assert_eq!(revisions(&nodes), before);
+}
+
 /// The owner of an instance registers it again, while a late heartbeat reaches a node that has not
 /// seen this and takes the client over with stale data.
 #[test]
