@@ -212,6 +212,9 @@ fn agent_leaves_an_isolated_node() {
 /// Applies `rule` in one direction between each pair of nodes, so that no node is complete.
 fn check_lists_converge_in_a_ring(rule: Rule) {
     let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);
+    wait_until("the cluster version of core links and polls", || {
+        ALL.iter().all(|node| bed[*node].endpoint().metric("nacre_cluster_version") >= Some(3.0))
+    });
     let providers = ALL.map(|node| register_provider(&bed, node, &format!("dead-{node}")));
     let _live = register_provider(&bed, 0, "live");
     for service in ["dead-0", "dead-1", "dead-2", "live"] {
