@@ -138,6 +138,8 @@ def rnacos_command(binary: Path, setup: Setup, data: Path) -> list[str]:
         f"RNACOS_ENABLE_OPEN_API_AUTH={'true' if setup.permissions else 'false'}",
         f"RNACOS_INIT_ADMIN_USERNAME={USER}",
         f"RNACOS_INIT_ADMIN_PASSWORD={PASSWORD}",
+        # `log_in` polls until the user exists, 10 s after the start.
+        "RNACOS_API_LOGIN_ONE_MINUTE_LIMIT=10000",
         # Its default level logs every request.
         "RUST_LOG=warn",
         # Otherwise it stores the metadata of an instance's first registration, and ignores the
@@ -363,7 +365,9 @@ def running(setup: Setup, binaries: Path, log: Path) -> Iterator[Server]:
             if setup.product == "Nacos":
                 move_jit(process, setup.generator_cpus())
             wait_for(process, ready_port, ready_path)
-            if setup.permissions and setup.product != "r-nacos":
+            if setup.permissions and setup.product == "r-nacos":
+                log_in(process, USER)
+            elif setup.permissions:
                 create_user(process, setup.permissions)
             yield Server(setup, process.pid, data, binaries)
         finally:

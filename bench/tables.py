@@ -182,7 +182,7 @@ def tables(scale: float) -> dict[str, Table]:
     load = Workloads(scale)
     nacre, etcd = {"nacre": Setup()}, {"etcd": Setup("etcd")}
     registries = {name: Setup(name) for name in ["nacre", "Nacos", "r-nacos"]}
-    secured = {name: Setup(name, permissions=1) for name in registries}
+    secured = {name: Setup(name, permissions=1) for name in ["nacre", "Nacos"]}
     counts = [2**power for power in range(len(CPUS).bit_length())]
     cores = {f"{count} of {len(CPUS)} cores": Setup(cores=count) for count in counts}
     shards = {f"nacre.shards={it}": Setup(settings=(f"nacre.shards={it}",)) for it in [1, 16]}
