@@ -1,7 +1,7 @@
 //! `nacre lock`: runs a command while holding a distributed lock.
 //!
 //! This process acquires and renews the lock. Its child, the watchdog, runs the command and stops
-//! it before the lease expires. If either process dies or is suspended, the other stops it.
+//! it before the lease expires. If one of them dies or is suspended, the other stops the command.
 
 mod channel;
 mod clock;

@@ -1,4 +1,4 @@
-//! Starts processes and reaps them, including orphans, as PID 1 must.
+//! Spawns and reaps child processes. Orphans are reaped too, because the agent may be PID 1.
 
 use crate::report::{Limit, Report};
 use crate::settings::connection::SECRET_VARIABLES;

@@ -28,9 +28,9 @@ const RENEWALS_PER_LEASE: u32 = 6;
 /// How long shutdown waits for deregistration, in request timeouts: enough for one failover.
 const DEREGISTER_TIMEOUTS: u32 = 3;
 
-/// Claims the instances for this agent. Fails if another agent registers one of them, because its
-/// exit would deregister it. A claim is an abstract socket, so it is scoped to the network
-/// namespace and ends with the process.
+/// Claims the instances for this agent, so that two agents cannot register the same instance and
+/// deregister it for each other on exit. A claim is an abstract socket, so it is scoped to the
+/// network namespace and ends with the process.
 pub fn claim_instances(settings: &Settings) -> Result<Vec<UnixDatagram>, Error> {
     let connection = &settings.connection;
     let servers: BTreeSet<_> =
@@ -135,7 +135,7 @@ async fn set_registered(
 /// Stops the checks and deregisters all instances. Returns whether clients may still use one.
 pub async fn deregister_all(context: &Context) -> bool {
     set_if_changed(&context.is_active, false);
-    // An address that this run has never checked may belong to another process.
+    // Skip instances that this run has never checked: their address may belong to another process.
     let states = || context.registrations.iter().filter(|it| it.desired.borrow().is_some());
     let mut was_listed = false;
     for state in states() {

@@ -82,7 +82,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Records a failure. The same error again is counted, but not logged.
+    /// Records a failure. A repeat of the previous error is counted, but not logged.
     pub fn fail(&self, component: Component, subject: &str, error: impl Display) {
         self.errors.get_or_create(&vec![("component", component.name())]).inc();
         let (key, error) = ((component, subject.to_owned()), error.to_string());

@@ -42,7 +42,7 @@ pub fn block_on(main: impl Future<Output = Result<u8, Error>>) -> Result<u8, Err
 
 async fn run_tasks(mut settings: Settings) -> Result<u8, Error> {
     if settings.once.is_some() {
-        // Ignore these, so that an init container can share the application's settings file.
+        // Ignore the child and services, so an init container can share the application's settings.
         (settings.child, settings.services) = (None, Vec::new());
     }
     let (context, signals) = (Rc::new(Context::new(settings)), Signals::install()?);

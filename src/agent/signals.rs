@@ -1,5 +1,3 @@
-//! The signals that the agent receives.
-
 use crate::context::until;
 use crate::process::Process;
 use rustix::process::Signal;

@@ -82,7 +82,7 @@ pub fn routable_instances(instances: &[Instance]) -> Vec<&Instance> {
     routable
 }
 
-/// Where a value comes from, from the least to the most reliable.
+/// The origin of a value, ordered from least to most reliable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Source {
     Cache,
@@ -96,7 +96,7 @@ pub struct Entry<T> {
     pub source: Source,
 }
 
-/// `None` until a server or the cache has provided a value. A failure never resets it.
+/// The value of one watch: `None` until a server or the cache provides it. Failures never reset it.
 pub type Slot<T> = watch::Sender<Option<Entry<T>>>;
 
 pub fn get<T>(slot: &Slot<T>) -> Option<Rc<T>> {

@@ -35,7 +35,7 @@ pub fn to_service(context: &Context, key: &Key) -> Service {
     Service { namespace, group: key.group.clone(), name: key.name.clone() }
 }
 
-/// The retry state, error reporting and liveness of one watch. The store counts it while it exists.
+/// The retry state, error reporting and liveness of one watch. Counted in `Store::watches`.
 struct Watch {
     context: Rc<Context>,
     component: Component,

@@ -107,7 +107,7 @@ impl ResourceType for Agent {
     }
 }
 
-/// An optional parameter. The Python maintainer SDK sends an absent one as `None`.
+/// Reads an optional parameter. The Python maintainer SDK sends an absent one as the string `None`.
 fn optional_param<'a>(cx: &'a Context, name: &str) -> Option<&'a str> {
     cx.param(name).filter(|value| *value != "None")
 }
@@ -212,7 +212,7 @@ async fn create(cx: &Context) -> Result<Response> {
     Ok(Response::ok())
 }
 
-/// Adds a version, or changes the registration type or the latest mark of one. Cards are immutable.
+/// Adds a version, changes its registration type or marks it as latest. Cards are immutable.
 async fn update(cx: &Context) -> Result<Response> {
     let mut content = CardContent::from_request(cx, RegistrationType::Url).await?;
     let (name, version) = (content.name().to_owned(), content.version().to_owned());

@@ -97,7 +97,7 @@ impl Receiver {
     }
 
     pub async fn report_expiry(&mut self) {
-        // `nacre lock` may have exited.
+        // Errors are ignored, because `nacre lock` may have exited.
         let _ = self.0.write_u8(1).await;
     }
 }

@@ -22,7 +22,7 @@ pub fn until(deadline: Duration) -> Duration {
     read().map_or(Duration::ZERO, |now| deadline.saturating_sub(now))
 }
 
-/// Waits for a deadline that may move.
+/// Sleeps until `deadline`, which is re-read periodically because a renewal may extend it.
 pub async fn sleep_until(deadline: impl Fn() -> Duration) {
     loop {
         match until(deadline()) {

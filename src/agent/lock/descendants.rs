@@ -10,7 +10,7 @@ use tokio::time::sleep;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub struct Descendants {
-    /// Children from before `exec`, such as a shell's process substitutions. They are left alone.
+    /// Children inherited across `exec`, such as a shell's process substitutions. Never signalled.
     inherited: Vec<Pid>,
 }
 

@@ -86,7 +86,7 @@ impl Lock {
         }
     }
 
-    /// Waits for the lock. The servers have until `failover` after the end of `wait` to respond.
+    /// Acquires the lock. Gives up if no server responds within `wait` plus `failover`.
     pub async fn acquire(
         &self,
         wait: Option<Duration>,

@@ -13,7 +13,7 @@ const GRPC_PORT_OFFSET: u16 = 1000;
 /// Allows two failovers before an instance with the default lease becomes unhealthy.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The variables with credentials, which commands and the child do not inherit.
+/// Environment variables that hold credentials. Commands and the child do not inherit them.
 pub const SECRET_VARIABLES: [&str; 2] = ["NACRE_PASSWORD", "NACRE_TOKEN"];
 
 pub struct ConnectionSettings {
@@ -27,7 +27,7 @@ pub struct Server {
     /// The HTTP endpoint. Its target is the context path, without a trailing slash.
     pub endpoint: Endpoint,
     pub grpc_port: u16,
-    /// `None` without TLS.
+    /// The trust roots; `None` if TLS is disabled.
     pub trust: Option<Trust>,
 }
 
@@ -52,7 +52,7 @@ impl Secret {
     }
 }
 
-/// Fills the options that no flag has set from environment variables.
+/// Reads options from environment variables, unless a flag has already set them.
 pub fn apply_environment(options: &mut ConnectionOptions) {
     fn fill_from_env<T: From<String>>(option: &mut Option<T>, name: &str) {
         *option = option.take().or_else(|| env_var(name).map(T::from));

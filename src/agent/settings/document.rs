@@ -19,7 +19,7 @@ pub fn parse(path: &Path) -> Result<Options, String> {
     })
 }
 
-/// The innermost key whose value is at this location.
+/// Returns the dotted path of the innermost key whose value is at `location`.
 fn key_at(node: &Node, location: &Location) -> Option<String> {
     let precedes = |it: &Location| (it.line(), it.column()) <= (location.line(), location.column());
     match node {

@@ -15,7 +15,7 @@ pub struct File {
     pub template: Option<Arc<Template>>,
     pub template_path: Option<PathBuf>,
     pub allows_empty: bool,
-    /// The sources, with the names under which the template finds them.
+    /// The input configs, each with the name by which the template refers to it.
     pub configs: Vec<(String, Key)>,
     pub services: Vec<(String, Key)>,
     pub min_instances: usize,

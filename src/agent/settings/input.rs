@@ -26,7 +26,6 @@ pub fn read_text(path: &Path) -> Result<String, String> {
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
-/// Reads a password or token from a single-line file.
 pub fn read_secret(path: &Path) -> Result<String, String> {
     let text = read_text(path)?;
     let line = text.trim_end_matches(['\r', '\n']);

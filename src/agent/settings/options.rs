@@ -1,4 +1,4 @@
-//! The flags, and the keys of the settings file, which have the same names.
+//! The command-line flags. The settings file uses the same names as keys.
 
 use super::value::{
     Address, CommandLine, Delay, FileMode, FileOwner, Lease, Loopback, Name, NonNegative, OnChange,
@@ -316,7 +316,7 @@ fn deserialize_servers<'de, D: Deserializer<'de>>(
 }
 
 impl Options {
-    /// Fills the options that no flag has set from the settings file.
+    /// Takes options from the settings file, unless a flag has already set them.
     pub(super) fn merge(&mut self, file: Self) {
         macro_rules! fill {
             ($to:ident: $($field:ident)*) => {

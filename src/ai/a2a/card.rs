@@ -1,5 +1,5 @@
-//! Agent cards of A2A 0.x and 1.0. Missing members are filled in so that clients of either form can
-//! read a card; the publisher's members are never changed.
+//! Agent cards in the A2A 0.x and 1.0 formats. Missing fields are filled in so that clients of
+//! either format can read a card; the publisher's fields are never changed.
 
 use super::security;
 use crate::document::JsonType::{self, Bool, List, Object, Str};
