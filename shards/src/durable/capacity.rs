@@ -9,7 +9,7 @@ use crate::durable::kind::ApplyContext;
 use crate::durable::{Table, record};
 use nacre_proto::code::Code;
 
-/// Numbers of configs before a new one is added.
+/// The config counts before a new config is added.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ConfigCounts {
     pub total: usize,

@@ -1,7 +1,8 @@
 //! The replicated state of config changes and approval policies.
 //!
-//! It is part of the resource kind of configs, so that one command checks the policies, writes the
-//! configs and updates the changes that depend on them. `docs/changes.md` lists the invariants.
+//! Changes belong to the same resource kind as configs, so that one command checks the policies,
+//! writes the configs and updates the changes that depend on them. `docs/changes.md` lists the
+//! invariants.
 
 pub mod contents;
 #[cfg(any(test, feature = "sim"))]

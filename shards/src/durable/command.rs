@@ -80,7 +80,7 @@ pub enum Command<'a> {
     RaiseVersion {
         version: u16,
     },
-    /// Changes nothing. Each member takes a digest of its state after the entry that contains it.
+    /// A consistency check: each member computes a digest of its state at this log entry.
     CheckState,
     Lock(LockChange<'a>),
     /// `request` is an encoded [`EditRequest`] of an export or link.
@@ -239,7 +239,7 @@ impl<'a> Command<'a> {
         }
     }
 
-    /// The single commands that this one consists of: the writes of a batch, or itself.
+    /// Returns the writes of a batch, or the command itself if it is not a batch.
     pub fn flatten(self) -> Vec<Self> {
         match self {
             Command::Batch(batch) => batch.commands().collect(),

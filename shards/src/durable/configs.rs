@@ -41,7 +41,7 @@ pub struct Author {
     pub ip: Box<str>,
 }
 
-/// A removed config or gray variant. The tables no longer record who removed it.
+/// A removed config or gray variant, with its author, which the tables do not store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Removal {
     pub key: ConfigKey,
@@ -309,7 +309,7 @@ impl Command<'_> {
 }
 
 impl Configs {
-    /// Ends a batch. Returns the changes that every core must be notified of.
+    /// Returns the config changes of the applied batch, which every core must be notified of.
     pub fn take_changes(&mut self, scope: StateScope) -> Arc<[ConfigChange]> {
         self.removals.clear();
         if !scope.includes::<Self>() {

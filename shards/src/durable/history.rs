@@ -154,7 +154,6 @@ fn footprint(key: &ConfigKey, is_only_row: bool) -> Amount {
     Amount { history_bytes: bytes as i64, ..Amount::default() }
 }
 
-/// Returns true if a config belongs in the namespace's list of recent changes.
 fn is_listed_in_recent_changes(key: &ConfigKey, namespace: &str) -> bool {
     let name = key.name();
     name.namespace == namespace && ConfigClass::from_key(name.group, name.data_id).is_user()

@@ -159,7 +159,7 @@ impl ResourceKind for IdentityState {
 }
 
 impl IdentityState {
-    /// Decodes a record key into (is a user, name); the name is a role's if the flag is false.
+    /// Decodes a record key into a name and a flag that is true for a user and false for a role.
     pub(super) fn read_key(key: &[u8]) -> Result<(bool, &str), DecodeError> {
         let mut key = Reader::new(key);
         match key.u8()? {
@@ -385,7 +385,7 @@ impl IdentityState {
         }
     }
 
-    /// Stores the signing key if there is none yet; concurrent offers of other nodes are ignored.
+    /// Several nodes may propose a signing key concurrently; the first one wins.
     fn store_key_if_absent(&mut self, offered: &[u8], records: &mut Vec<Record>) {
         if self.working.signing_key.is_some() {
             return;

@@ -44,10 +44,10 @@ pub(super) trait ResourceKind: Default {
         cx: &mut ApplyContext,
     ) -> Result<(), DecodeError>;
 
-    /// Called after the last record, before [`Self::publish`].
+    /// Called after the last record is loaded, before [`Self::publish_tables`].
     fn loaded(&mut self, _: &ApplyContext) {}
 
-    /// Removes everything. Readers keep the old data until [`Self::publish`].
+    /// Clears the working copy. Readers keep the old data until [`Self::publish_tables`].
     fn clear(&mut self);
 
     /// Makes all changes since the last call visible to readers.
@@ -90,7 +90,7 @@ pub(super) struct ApplyContext {
     pub index: u64,
     /// Memory use by namespace.
     pub ledger: Ledger,
-    /// Counts all changes. Ids of configs and numbers of history rows are taken from it.
+    /// Incremented by every change. It also supplies config ids and history row numbers.
     pub revision: u64,
     pub cluster_version: u16,
     /// The records that the current command has changed.

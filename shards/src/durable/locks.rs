@@ -28,12 +28,13 @@ pub const WAITER_RESERVATION_MS: u32 = 5_000;
 /// The key of the [`LockHeader`]. Keys of claims begin with their lock type, which is never 0.
 const HEADER_KEY: &[u8] = &[0];
 
-/// Cap on the timestamp that serves as a minimum fencing token, so tokens stay exact in JSON.
+/// Caps the timestamp used as a lower bound for fencing tokens, so tokens fit a JSON number
+/// exactly.
 const TOKEN_CLOCK_MS_MAX: u64 = 1 << 43;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LockHeader {
-    /// The highest fencing token, waiter number or version so far.
+    /// The last value issued as a fencing token, waiter number or claim version.
     pub counter: u64,
     /// [`Acquire::cluster`] of the last acquisition; 0 before the first.
     pub cluster: u64,
@@ -54,7 +55,7 @@ pub enum LockEvent {
 pub struct Locks {
     header: LockHeader,
     table: LockTable,
-    /// Events since the last [`ResourceKind::publish`].
+    /// Events since the last [`ResourceKind::publish_tables`].
     pub(super) events: Vec<LockEvent>,
 }
 

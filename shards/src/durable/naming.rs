@@ -22,7 +22,7 @@ pub enum NamingChange<'a> {
     SetHealth {
         changes: HealthChanges<'a>,
     },
-    /// Creates a service explicitly, if its settings are still at revision `seen` (0: no settings).
+    /// Creates a service explicitly, if its settings are still at `if_revision` (0: no settings).
     Create {
         service: ServiceRef<'a>,
         seen: u64,
@@ -33,7 +33,7 @@ pub enum NamingChange<'a> {
         service: ServiceRef<'a>,
         settings: SettingsDraft<'a>,
     },
-    /// Removes a service's settings, if they are still at revision `seen` and it has no instances.
+    /// Removes a service's settings, if they are still at `if_revision` and it has no instances.
     Remove {
         service: ServiceRef<'a>,
         seen: u64,
@@ -209,7 +209,6 @@ impl InstanceRef<'_> {
 }
 
 impl<'a> HealthChanges<'a> {
-    /// Wraps the output of [`HealthChange::encode_list`].
     pub fn new(list: &'a [u8]) -> Self {
         Self(list)
     }
@@ -322,7 +321,7 @@ impl EditMode {
     }
 }
 
-/// Bit flags for the fields present in an edit or override. `ENABLED` is that field's value.
+/// Flags for the fields present in an edit or override. `ENABLED` holds the value of `enabled`.
 const HAS_WEIGHT: u8 = 1;
 const HAS_ENABLED: u8 = 2;
 const ENABLED: u8 = 4;

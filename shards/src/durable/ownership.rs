@@ -15,7 +15,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The owner field precedes every unbounded field, so it is within this prefix of a record.
+/// How much of a record is searched for its owner, which precedes every unbounded field.
 const RECORD_HEAD_BYTES: usize = 4_096;
 
 /// In-memory index of the configs and services of private AI resources, built from their records.
@@ -66,7 +66,7 @@ impl PrivateIndex {
     }
 }
 
-/// The configs of a private resource, including those that are being removed.
+/// Returns the configs and services of a private resource, including those being removed.
 fn private_claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<PrivateClaim>>> {
     memchr::memmem::find(record_head(record), b"PRIVATE")?;
     let record: Value = serde_json::from_str(&record.content()).ok()?;

@@ -49,7 +49,7 @@ pub enum StateQuery {
     Baselines {
         namespace: Box<str>,
     },
-    /// Responds once the tables contain every write that was committed before the query.
+    /// A read barrier: responds once the tables contain every write committed before the query.
     ReadIndex,
     /// Like [`StateQuery::ReadIndex`] for configs, which may be in an external database. Only the
     /// listed configs have to be current; `None` stands for all.
@@ -61,8 +61,9 @@ pub enum StateQuery {
 }
 
 impl StateQuery {
-    /// The empty reply for a config that only the AI registry writes. Such a config has no history,
-    /// although an older release or an external database may have rows for it.
+    /// Returns an empty history reply if the query is about a config that only the AI registry
+    /// writes. Such configs have no history, although an older release or an external database may
+    /// have stored rows for them.
     pub fn reply_without_history(&self) -> Option<StateReply> {
         let (key, reply) = match self {
             Self::Page { key, .. } => (key, StateReply::Page { total: 0, rows: Vec::new() }),
@@ -91,9 +92,9 @@ pub enum StateReply {
     Baselines(Result<Sources, BaselinesUnsupported>),
     /// The response to [`StateQuery::ReadIndex`] and [`StateQuery::SyncConfigs`].
     Current,
-    /// There is no memory for the row's content now.
+    /// The memory budget is too low to load the row's content.
     NoMemory,
-    /// The rows cannot be read now.
+    /// Reading the rows failed.
     Failed(String),
 }
 
@@ -137,8 +138,8 @@ pub struct HistoryGray {
 }
 
 impl HistoryRow {
-    /// A row's content is loaded only if memory has room for this many copies, which decrypting and
-    /// encoding it need.
+    /// Copies of a row's content needed to decrypt and encode it. The row loads only if they all
+    /// fit.
     pub const CONTENT_COPIES: usize = 4;
 
     pub fn class(&self) -> ConfigClass {
@@ -187,7 +188,7 @@ impl HistoryRow {
         name(self) == name(newer)
     }
 
-    /// The variant of the current config that has the row's content.
+    /// Returns the variant of `entry` that has this row's content.
     pub fn variant_in<'a>(&self, entry: &'a Entry) -> Option<&'a Variant> {
         let variant = match &self.gray {
             None => entry.formal.as_ref(),
@@ -210,7 +211,7 @@ pub struct RowsToRead {
     /// Rows to read, newest first. For [`StateQuery::Row`]: all newer rows, then the requested one.
     pub numbers: Vec<u64>,
     pub entry: Option<Arc<Entry>>,
-    /// Whether older rows remain; only used for [`StateQuery::Recent`].
+    /// Whether older rows remain. Only used for [`StateQuery::Recent`].
     pub rest: OlderRows,
 }
 
@@ -252,7 +253,7 @@ impl ReplicatedState {
                 self.row_lookup(key, numbers)
             }
             StateQuery::Previous { key, .. } => self.row_lookup(key, newest_first(key)),
-            // Replicas, which can lag, handle these queries before they get here.
+            // The replica has already waited to catch up before it passes these queries on.
             StateQuery::ReadIndex | StateQuery::SyncConfigs(_) => {
                 Lookup::StateReply(StateReply::Current)
             }
@@ -438,7 +439,7 @@ mod tests {
         state.apply(1, &Command::CreateNamespace(draft).encode(), &mut Vec::new());
         let Lookup::StateReply(StateReply::Namespaces(all)) = state.lookup(&StateQuery::Namespaces)
         else {
-            panic!("known")
+            panic!("expected a list of namespaces")
         };
         let summary: Vec<_> =
             all.iter().map(|(id, namespace, count)| (&**id, &*namespace.name, *count)).collect();

@@ -15,10 +15,10 @@ use bytes::Bytes;
 /// First byte of every value.
 const VERSION: u8 = 1;
 
-/// First byte of a history row without its content. Rows with [`VERSION`] contain it.
+/// Version byte of a history row whose content is stored elsewhere. [`VERSION`] rows inline it.
 const HISTORY_VERSION: u8 = 2;
 
-/// First byte of a history row that ends with a comment; otherwise like [`HISTORY_VERSION`].
+/// Version byte of a history row that ends with a comment; otherwise like [`HISTORY_VERSION`].
 const COMMENTED_HISTORY_VERSION: u8 = 3;
 
 /// The key of the revision in [`Table::Global`], which also contains the switches.

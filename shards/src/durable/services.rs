@@ -1,9 +1,9 @@
 //! Applies changes of services and persistent instances (`naming.md` 3.3, 11).
 //!
-//! Conflicts between ephemeral and persistent instances are checked twice: against the clients'
-//! instances by the owner core, before the command is proposed; against the replicated ones here. A
-//! service's table is copied once per batch that changes it, not once per command. So a batch that
-//! registers a thousand instances of one service costs one copy.
+//! Conflicts between ephemeral and persistent instances are checked twice: the owner core checks
+//! against ephemeral instances before it proposes the command, and this module checks against the
+//! replicated state. A service's table is copied once per batch, not once per command, so a batch
+//! that registers a thousand instances of one service costs one copy.
 
 #[cfg(any(test, feature = "sim"))]
 mod examples;
@@ -59,7 +59,7 @@ pub const OVERRIDE_KEYS_MAX: usize = 1_024;
 #[derive(Debug)]
 pub(super) struct Services {
     slots: Box<[Vec<Arc<Entry>>]>,
-    /// Services changed since the last [`Services::publish`].
+    /// Services changed since the last [`Services::publish_tables`].
     drafts: BTreeMap<ServiceKey, Draft>,
     unpublished_slots: BTreeSet<u32>,
     /// Slots whose changes were published, and whose owner cores must be notified.
@@ -569,7 +569,7 @@ fn to_settings(draft: &SettingsDraft<'_>) -> ServiceSettings {
     }
 }
 
-/// The override of an instance after an edit.
+/// Returns the instance's override with `edit` applied.
 pub(super) fn apply_edit(
     before: Option<&Override>,
     instance: &InstanceRef<'_>,

@@ -1,4 +1,4 @@
-//! The resource kind of exports and links.
+//! The replicated state of the exports and links that share resources between namespaces.
 
 #[cfg(any(test, feature = "sim"))]
 pub mod examples;

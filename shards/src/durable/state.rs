@@ -1,10 +1,10 @@
 //! The replicated state, built from committed commands. Lives on the Raft core.
 //!
-//! Applying a command is total and deterministic: any bytes give a reply. The same bytes in the
+//! Applying a command is deterministic and returns a reply for any input. The same commands in the
 //! same order give the same state, replies and records, whatever the node, its clock or its
-//! settings. What readers see changes only in [`ReplicatedState::publish`],
-//! [`ReplicatedState::loaded`] and a preload. So a batch becomes visible atomically, and reads
-//! continue while a snapshot is loaded.
+//! settings. What readers see changes only in [`ReplicatedState::publish_tables`],
+//! [`ReplicatedState::finish_loading`] and a preload. So a batch becomes visible atomically, and
+//! reads continue while a snapshot is loaded.
 
 pub use crate::durable::configs::{Author, ConfigChange, Removal};
 pub use crate::durable::kind::StateScope;
@@ -54,8 +54,8 @@ impl ReplicatedState {
         Self { kinds: Kinds::default(), cx }
     }
 
-    /// Applies one committed command. Adds the changed records to `records`. Takes about 5 µs for a
-    /// KiB. The command must have passed [`super::version::check_supported`].
+    /// Applies one committed command, which must have passed [`super::version::check_supported`],
+    /// and appends the changed records to `records`. Takes about 5 µs for a 1 KiB command.
     pub fn apply(&mut self, index: u64, command: &[u8], records: &mut Vec<Record>) -> CommandReply {
         self.cx.index = index;
         let before = self.cx.revision;
@@ -95,32 +95,30 @@ impl ReplicatedState {
         self.kinds.configs.take_changes(self.cx.scope)
     }
 
-    /// Takes the removed configs with their authors. Call before [`ReplicatedState::publish`],
-    /// which clears them.
+    /// Takes the removed configs with their authors. [`Self::publish_tables`] discards them.
     pub fn take_removals(&mut self) -> Vec<Removal> {
         std::mem::take(&mut self.kinds.configs.removals)
     }
 
-    /// Takes the lock grants and offers for waiters. Call before [`ReplicatedState::publish`],
-    /// which clears them.
+    /// Takes the lock grants and offers for waiters. [`Self::publish_tables`] discards them.
     pub fn take_lock_events(&mut self) -> Vec<locks::LockEvent> {
         std::mem::take(&mut self.kinds.locks.events)
     }
 
     /// Takes the slots with changed services, whose owner cores must be notified. Call after
-    /// [`ReplicatedState::publish`] or [`ReplicatedState::loaded`].
+    /// [`Self::publish_tables`] or [`Self::finish_loading`].
     pub fn take_touched_slots(&mut self) -> Arc<[u32]> {
         self.kinds.services.take_touched_slots()
     }
 
     /// Starts the next preload pass. Preloading replaces configs one by one when memory may not
-    /// hold both the old and the new state. Call before [`ReplicatedState::clear`]; while it
-    /// returns `true`, pass every snapshot record to [`ReplicatedState::preload`].
+    /// hold both the old and the new state. Call before [`Self::clear`]; while it returns `true`,
+    /// pass every snapshot record to [`Self::preload_record`].
     pub fn next_preload_pass(&mut self) -> bool {
         self.cx.scope == StateScope::All && self.kinds.configs.next_preload_pass(&self.cx.tables)
     }
 
-    /// Replaces what readers see of one record, and frees its old content.
+    /// Replaces a visible config variant with the snapshot's record, which frees the old content.
     pub fn preload(&mut self, record: &Record) -> Result<(), RecordError> {
         let Record { table, key, value } = record;
         let value = value.as_deref().unwrap_or_default();
@@ -190,12 +188,11 @@ impl ReplicatedState {
         protected.chain(self.kinds.sharing.rules.linking_namespaces()).collect()
     }
 
-    /// Number of changes so far.
+    /// The number of state changes applied so far.
     pub fn revision(&self) -> u64 {
         self.cx.revision
     }
 
-    /// The cluster version. It never decreases.
     pub fn cluster_version(&self) -> u16 {
         self.kinds.version.0
     }

@@ -80,7 +80,7 @@ pub fn parse_permission(resource: &str, action: &str) -> Option<Permission> {
 }
 
 impl ReplicatedState {
-    /// Loads a row of the database. Readers see it after the next [`ReplicatedState::publish`].
+    /// Loads a database row. Readers see it after the next [`Self::publish_tables`].
     pub fn load_row(&mut self, row: StoredRow) {
         match row {
             StoredRow::Config { key, formal, grays } => {
@@ -165,12 +165,12 @@ pub struct Evaluation {
     pub history: Vec<HistoryRow>,
 }
 
-/// A record that a command has just written cannot be decoded, which is a bug.
+/// A record that a command has just written could not be decoded. This indicates a bug.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("failed to decode a record of an applied command: {0}")]
 pub struct ScratchError(DecodeError);
 
-/// Applies single commands to rows that were read for them.
+/// A temporary state that evaluates one command at a time against rows read from the database.
 #[derive(Debug)]
 pub struct ScratchState(ReplicatedState);
 

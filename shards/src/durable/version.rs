@@ -13,7 +13,7 @@ use crate::durable::naming::INVALID_SERVICE_NAME;
 use crate::durable::record::{put, read_value, value};
 use bytes::Bytes;
 
-/// The version of a state that has no version record.
+/// The cluster version of a state without a version record.
 pub const INITIAL: u16 = 1;
 
 /// The highest cluster version that this binary supports.

@@ -101,8 +101,8 @@ pub(super) fn undo_batch(batch: &Batch<'_>, bases: &[Option<&Variant>]) -> Bytes
     Bytes::copy_from_slice(&builder.finish(batch.namespace, "", None))
 }
 
-/// Keeps the attributes that were edited after the draft was saved, unless the draft modifies them.
-/// `bases` has the current config for each item.
+/// Merges config attributes that were edited after the draft was saved into the draft, unless the
+/// draft also modifies them. `bases` has the current config for each item.
 pub(super) fn merge_attributes(stored: &mut StoredChange, bases: &[Option<&Variant>]) {
     let Some(batch) = decode(&stored.batch) else { return };
     let mut builder = BatchBuilder::default();

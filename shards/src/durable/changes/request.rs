@@ -24,7 +24,7 @@ encoded! {
         Save { replaces: Option<ChangeRef>, digest: Digest, plan: Option<Plan> } = 3,
         /// A user's action on a change. For an advance, `stage` is the stage to end.
         Act { target: ChangeRef, action: ChangeAction, stage: u32 } = 4,
-        /// A rollout step. `revision` is that of the change when the leader decided on it.
+        /// A rollout step. `revision` is the change's revision when the leader chose the step.
         Step { id: u64, revision: u64, step: Step } = 5,
     }
 }
@@ -33,7 +33,7 @@ encoded! {
     pub struct ChangeRequest {
         pub namespace: String,
         pub at_ms: u64,
-        /// The size to which the namespace's closed changes are reduced.
+        /// The oldest closed changes of the namespace are evicted beyond this total size.
         pub closed_bytes_max: u64,
         pub actor: Actor,
         pub comment: String,

@@ -84,7 +84,7 @@ impl ChangeStore {
         self.modify(namespace, |all| all.policies = Arc::new(policies));
     }
 
-    /// Stores the changes that one command has modified, and gives their new events its revision.
+    /// Stores the changes that one command modified, and stamps their new events with the revision.
     pub fn commit(&mut self, modified: Vec<StoredChange>, cx: &mut ApplyContext) {
         if modified.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! Applies change commands. Each runs all its checks before it modifies the state.
+//! Applies change commands. Each command runs all its checks before it modifies the state.
 
 use super::contents;
 use super::request::{ChangeCommand, ChangeOperation, ChangeRef, ChangeRequest};
@@ -290,7 +290,8 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Creates the opposite change. It needs no approval if it undoes each config's latest change.
+    /// Creates a change that undoes `original`. No approval is needed if `original` is the latest
+    /// change of each of its configs.
     fn revert(&mut self, original: StoredChange) -> CheckResult {
         let StoredChange { change: original, batch, undo } = original;
 

@@ -201,7 +201,7 @@ impl Configs {
         change.items.iter().find(|item| md5(item) != item.base)
     }
 
-    /// Serves the staged contents to the addresses below the change's threshold.
+    /// Stores the staged contents as gray variants for the clients that the rollout has selected.
     pub(super) fn put_rollout_variants(
         &mut self,
         stored: &StoredChange,

@@ -314,7 +314,7 @@ impl Configs {
         );
     }
 
-    /// Stores a config and marks it dirty. `existed` is whether the formal config existed before.
+    /// `existed` is whether the formal config existed before the write.
     pub fn put(&mut self, entry: Entry, existed: bool, notifies: bool, cx: &mut ApplyContext) {
         self.dirty.push(DirtyConfig { key: entry.key.clone(), existed, notifies });
         self.store(entry, cx);

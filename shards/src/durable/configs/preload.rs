@@ -1,9 +1,10 @@
 //! Replaces the visible configs one by one before a snapshot is loaded, if memory is short.
 //!
-//! Loading keeps the old state visible until the new one is complete, and shares what is equal.
-//! After the preload, every visible config equals the snapshot's, so no content is held twice.
-//! Memory is freed before it is allocated: the first pass applies deletions and the replacements
-//! that do not grow, the second pass the others. Listeners are notified when the load completes.
+//! Loading a snapshot keeps the old state visible until the new one is complete, and shares equal
+//! contents between the two. After the preload, every visible config equals the snapshot's, so no
+//! content is held twice. To free memory before allocating it, the first pass applies deletions and
+//! the replacements that do not grow, and the second pass the rest. Listeners are notified when the
+//! load completes.
 
 use super::{Configs, DirtyConfig};
 use crate::codec::DecodeError;
@@ -32,7 +33,7 @@ enum Pass {
 }
 
 impl Configs {
-    /// Ends the current pass. Returns whether another one is needed.
+    /// Advances to the next preload pass. Returns false if no further pass is needed.
     pub fn next_preload_pass(&mut self, tables: &Tables) -> bool {
         self.preload.pass = match self.preload.pass {
             None => {
@@ -57,7 +58,7 @@ impl Configs {
         self.preload.pass.is_some()
     }
 
-    /// Applies a record of the snapshot, if its config is visible.
+    /// Applies a config or gray record of the snapshot, if the config exists in the current state.
     pub fn preload(
         &mut self,
         table: Table,

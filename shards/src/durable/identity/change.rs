@@ -13,7 +13,7 @@ pub const RESOURCE_UNITS_MAX: usize = 512;
 /// Maximum password length. Longer ones are rejected, because bcrypt would ignore the rest.
 pub const PASSWORD_BYTES_MAX: usize = 72;
 
-/// A change of users, roles or permissions. It must pass [`Self::check`] before it is proposed.
+/// A change of users, roles or permissions. Call [`Self::validate`] before proposing it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IdentityChange<'a> {
     /// Creates the first administrator, unless there is one.
@@ -84,7 +84,7 @@ impl<'a> IdentityChange<'a> {
         }
     }
 
-    /// Checks that need no state: empty strings, lengths, characters.
+    /// Runs the checks that need no state: blank strings, lengths and control characters.
     pub fn check(&self) -> Result<(), ValidationError> {
         let check_user = |name: &str| validate(name, "username", NAME_UNITS_MAX);
         let check_role = |role: &str| validate(role, "role", NAME_UNITS_MAX);

@@ -113,7 +113,7 @@ fn valid_changes_apply_and_invalid_ones_are_rejected() {
         resource: "dev:*:*",
         action: PermissionAction::Read,
     });
-    assert_eq!(fixture.state.identities().permissions().count(), 1, "the rights differ");
+    assert_eq!(fixture.state.identities().permissions().count(), 1, "the actions differ");
     fixture.apply_ok(IdentityChange::RemovePermission {
         role: "dev",
         resource: "dev:*:*",

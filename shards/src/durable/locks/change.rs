@@ -1,4 +1,4 @@
-//! The commands of locks, their encoding and their outcomes.
+//! Lock commands, their encoding and their outcomes.
 
 use super::claim::{Api, LockKey, LockType, Session};
 use crate::codec::{DecodeError, Reader, Writer};
@@ -56,7 +56,8 @@ pub struct Acquire<'a> {
     pub lease_ms: u32,
     /// How long the owner stays queued without another command. 0: it is not queued.
     pub queue_ms: u32,
-    /// The owner was queued by an earlier command. With [`Api::Typed`] it is not queued again.
+    /// True if an earlier command queued the owner. With [`Api::Typed`], a retry only refreshes an
+    /// existing claim.
     pub is_retry: bool,
     /// Part of the proposer's cluster id, which changes with a restore.
     pub cluster: u64,

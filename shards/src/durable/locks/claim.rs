@@ -45,7 +45,7 @@ pub enum Api {
     /// Nacos' protocol: acquisitions are counted. A free lock is reserved for the first waiter,
     /// which must then acquire it again.
     Nacos = 1,
-    /// The typed API: acquiring is idempotent, and a freed lock goes to the first waiter at once.
+    /// The typed API: acquiring is idempotent, and a freed lock is granted to the first waiter.
     Typed = 2,
 }
 
@@ -69,7 +69,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// A placeholder session for holders and waiters that no disconnect or cancellation may remove.
+    /// Marks a claim that belongs to no session, so that no disconnect or cancellation removes it.
     pub const NONE: Self = Self { process: 0, id: 0 };
 
     pub(super) fn write(self, writer: &mut Writer) {

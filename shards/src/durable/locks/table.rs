@@ -50,7 +50,7 @@ impl LockTable {
         self.by_version.get(&version).map(|(key, _)| key)
     }
 
-    /// Version and timeout of each claim with at least this version, in ascending order.
+    /// Iterates over the (version, timeout) of all claims from `version` on, in ascending order.
     pub fn timeouts_from(&self, version: u64) -> impl Iterator<Item = (u64, u32)> {
         self.by_version.range(version..).map(|(version, (_, timeout_ms))| (*version, *timeout_ms))
     }

@@ -118,7 +118,6 @@ pub enum Metadata {
     Instance(ServiceKey, Override),
 }
 
-/// Decodes the records from [`service`] and [`instance_metadata`].
 pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> {
     let mut key = Reader::new(key);
     let kind = key.u8()?;

@@ -178,7 +178,7 @@ fn service_create_and_remove_check_the_revision() {
     assert_eq!(
         rejection_code(fixture.register("10.0.0.1", true)),
         Code::InvalidParam,
-        "of clients"
+        "the service is ephemeral"
     );
     assert_eq!(fixture.apply_change(create(1, false)), CommandReply::Done { revision: 2 });
     fixture.register("10.0.0.1", true);
@@ -188,10 +188,10 @@ fn service_create_and_remove_check_the_revision() {
     assert_eq!(
         rejection_code(fixture.apply_change(remove(1))),
         Code::ServiceDeleteFailure,
-        "changed since"
+        "the revision is outdated"
     );
     assert!(matches!(fixture.apply_change(remove(2)), CommandReply::Done { .. }));
-    assert!(matches!(fixture.apply_change(remove(2)), CommandReply::Done { .. }), "and again");
+    assert!(matches!(fixture.apply_change(remove(2)), CommandReply::Done { .. }), "idempotent");
     assert_eq!(fixture.entry(), None);
     fixture.register("10.0.0.1", true);
     fixture.apply_change(NamingChange::Update { service: SERVICE, settings: SETTINGS });

@@ -78,7 +78,8 @@ impl SharingValidator<'_> {
         }
     }
 
-    /// Rejects deleting a namespace with exports or links, which a later one would inherit.
+    /// Rejects deleting a namespace with exports or links: a new one with its ID would inherit
+    /// them.
     fn check_deletion(&self, id: &str) -> CheckResult {
         if self.rules.links_of(id).is_empty() && self.rules.exports_of(id).is_empty() {
             return Ok(());

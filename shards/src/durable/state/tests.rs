@@ -178,7 +178,7 @@ fn batch_is_published_atomically_with_one_change_per_config() {
     fixture.publish("b", "1");
     fixture.publish("c", "1");
     fixture.remove("c", "");
-    assert_eq!(fixture.content("a"), None, "readers see nothing before the batch is settled");
+    assert_eq!(fixture.content("a"), None, "nothing is visible before publishing");
     let changes = fixture.state.publish();
     let added = Some(NameChange::Added);
     assert_eq!(summarize(&changes), [("a", true, added), ("b", true, added), ("c", true, None)]);
@@ -289,7 +289,7 @@ fn removing_absent_config_changes_nothing() {
     assert_eq!((summarize(&fixture.state.publish()), fixture.disk.len()), (vec![], 0));
 }
 
-/// `config.md` 11: the row of an insert has the new content, the others the old one.
+/// `config.md` 11: an insert row has the new content; update and delete rows have the old one.
 #[test]
 fn history_rows_record_inserted_or_replaced_content() {
     let mut fixture = Fixture::new();
@@ -336,7 +336,7 @@ fn history_is_bounded_by_number_bytes_and_age() {
     assert_eq!(fixture.state.history().len(), 2);
 }
 
-/// The checks run in the order given in `config.md` 12.
+/// The quota checks run in the order given in `config.md` 12.
 #[test]
 fn capacity_is_enforced_when_quotas_are_set() {
     let mut fixture = Fixture::new();

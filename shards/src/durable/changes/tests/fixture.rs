@@ -29,7 +29,7 @@ pub fn name(data_id: &str) -> ConfigName<'_> {
     ConfigName { data_id, group: "g", namespace: "n" }
 }
 
-/// Covers the data IDs that start with `p`. Each user has one role, with the user's name.
+/// A policy for the data IDs that start with `p`. Each user has one role, named after the user.
 pub fn policy(approvals: u32) -> Policy {
     Policy {
         name: "production".into(),
@@ -56,7 +56,7 @@ pub struct Replicas {
 }
 
 impl Replicas {
-    /// Publishes `0` in each config, and then sets the policy.
+    /// Creates each config with the content `0`, and then sets the policy.
     pub fn new(data_ids: &[&str], policy: Policy) -> Self {
         let states = [(); 2].map(|()| ReplicatedState::new(Arc::default()));
         let mut replicas = Self { states, records: BTreeMap::new() };

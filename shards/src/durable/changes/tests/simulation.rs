@@ -13,7 +13,6 @@ const CONFIGS: [&str; 4] = ["p1", "p2", "p3", "free"];
 const USERS: [&str; 6] = ["ann", "bo", "cy", "oncall", "robot", ""];
 const CLIENTS: [&str; 6] = ["::1", "::2", "::3", "::4", "::5", "::6"];
 
-/// The model's expected state of a change.
 #[derive(Default)]
 struct ExpectedChange {
     editors: BTreeSet<&'static str>,
