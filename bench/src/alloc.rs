@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 static LIVE_BYTES: AtomicUsize = AtomicUsize::new(0);
 static ALLOCATIONS: AtomicUsize = AtomicUsize::new(0);
 
-/// To be used as a benchmark's `#[global_allocator]`.
+/// Wraps the system allocator and counts allocations. Install it as the `#[global_allocator]`.
 pub struct CountingAllocator;
 
 /// Bytes currently allocated, excluding the allocator's rounding (up to an eighth).

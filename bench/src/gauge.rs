@@ -8,7 +8,7 @@ use std::fs;
 
 const REPEATS: usize = 9;
 
-/// Minimum CPU time of a repeat, because the kernel may count it in ticks of 4 ms.
+/// Minimum CPU time per repetition, because the kernel may count CPU time in ticks of 4 ms.
 const REPEAT_NS: u64 = 200_000_000;
 
 /// Environment variable that fixes the number of calls, which then run once, untimed. Subtracting
@@ -28,7 +28,7 @@ pub struct Gauge {
 }
 
 impl Gauge {
-    /// Reads the names from the command line: `cargo bench -- hpack` passes them on.
+    /// Reads the benchmark name filters from the command line, as in `cargo bench -- hpack`.
     pub fn from_arguments() -> Self {
         let words = std::env::args().skip(1);
         let gauge =

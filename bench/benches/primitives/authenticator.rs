@@ -1,5 +1,5 @@
-//! The cost of authentication per gRPC request: checking a known token, and the user's permission
-//! to read the requested config. For comparison, the same check with authentication off.
+//! The cost of authentication per gRPC request: checking a cached token and the user's permission
+//! to read the requested config. Also measured with authentication off, as a baseline.
 
 use nacre_auth::token::Signer;
 use nacre_auth::{Authenticator, Policy, worker};
@@ -26,7 +26,7 @@ const AUTH_OFF_BUDGET_NS: u64 = 20;
 /// Number of users. Each has its own role; requests rotate among them.
 const USERS: usize = 1_000;
 
-/// Permissions of each role; the matching one is last.
+/// Permissions of each role. Only the last one matches the request, which is the worst case.
 const PERMISSIONS: [&str; 3] = ["test:*:*", "stage:*:naming/*", "dev:*:*"];
 
 const NOW: Now = Now { tick_ms: 5, unix_ms: 1_000_000 };
@@ -46,7 +46,7 @@ fn create_users(tables: Arc<Tables>) -> Vec<String> {
         state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
     };
     change(IdentityChange::OfferKey { key: &KEY });
-    let signer = Signer::new(&KEY).expect("it is long enough");
+    let signer = Signer::new(&KEY).expect("the key is long enough");
     let tokens = (0..USERS).map(|number| {
         let (user, role) = (format!("user-{number}"), format!("role-{number}"));
         change(IdentityChange::CreateUser { name: &user, hash: Secret("x") });

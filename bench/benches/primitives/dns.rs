@@ -30,7 +30,7 @@ const BUDGET_NS: u64 = 500;
 const INSTANCES: usize = 5;
 const LOCAL_IP: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// `orders.nacos`, with EDNS.
+/// A DNS query for the A records of `orders.nacos`, with an EDNS record.
 const QUERY: &[u8] = b"\0\x07\x01\0\0\x01\0\0\0\0\0\x01\x06orders\x05nacos\0\0\x01\0\x01\
                        \0\0\x29\x04\xd0\0\0\0\0\0\0";
 

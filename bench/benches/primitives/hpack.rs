@@ -1,5 +1,5 @@
-//! Decoding header blocks of a grpc-java client: the first has literals, every later one has one
-//! byte per field.
+//! The cost of decoding a grpc-java client's HPACK header blocks. The first block has literal
+//! fields; later blocks have a one-byte table index per field.
 
 use nacre_bench::gauge::Gauge;
 use nacre_transport::http2::hpack::decode::DecodeBuffers;
@@ -54,7 +54,7 @@ pub fn measure(gauge: &mut Gauge) {
     let mut atoms = Atoms::new(ATOM_BYTES);
     let mut strings = DecodeBuffers::default();
     let mut head = Head::default();
-    // Pre-intern the fields through another connection, as on any server with more than one client.
+    // Intern the strings through another connection first, as on a server with several clients.
     let mut other = Table::default();
     decode(&first, &mut other, &mut atoms, &mut strings, &mut head).expect("a good block");
     gauge.measure("hpack: a client's first block", FIRST_BLOCK_NS, 10_000, |_| {

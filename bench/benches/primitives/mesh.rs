@@ -1,6 +1,5 @@
-//! A message from one core to another and back: the CPU time of both sides to queue it, wake the
-//! receiver if it sleeps, and take it. Both ends are on this thread, so the kernel's time to wake a
-//! sleeping core (40 to 50 µs) is not included.
+//! The CPU cost of a message round trip between two cores: enqueue, wake the receiver, dequeue.
+//! Both ends run on this thread, so the kernel's wake-up latency (40 to 50 µs) is not included.
 
 use nacre_bench::gauge::Gauge;
 use nacre_runtime::channels::{ChannelSizes, CoreWaker, create_ports};

@@ -1,5 +1,5 @@
-//! The cost of a registration, a query and a subscription on the owner core: 10,000 services of ten
-//! instances, used in an order that defeats the cache.
+//! The cost of a registration, a query and a subscription on the owner core, with 10,000 services
+//! of ten instances, accessed in an order that defeats the CPU cache.
 
 use nacre_bench::gauge::Gauge;
 use nacre_proto::naming::{

@@ -1,5 +1,5 @@
-//! Measures this host's wake-up latency with two threads that exchange one byte: the baseline for
-//! one call in flight. Shares no code with nacre, so a bug in its parking cannot skew both figures.
+//! Measures this host's wake-up latency with two threads that exchange one byte. This is the
+//! baseline for nacre's single-call latency, so it shares no code (and no bugs) with nacre.
 //!
 //! `bare_echo blocking|io_uring|epoll [SECONDS]`
 //!
@@ -55,7 +55,7 @@ impl Endpoint {
         self.socket.write_all(&self.byte)
     }
 
-    /// Waits for the byte; false when the other end has closed.
+    /// Waits for one byte. Returns false if the peer has closed the connection.
     fn receive(&mut self) -> io::Result<bool> {
         match &mut self.wait {
             WaitMode::Blocking => Ok(self.socket.read(&mut self.byte)? > 0),

@@ -1,7 +1,7 @@
 //! An echo server on nacre's socket engine, with fixed request and response sizes and no protocol.
 //! Given the sizes of a real call, a load generator measures the cost of the engine alone.
 //!
-//! Budget: a HealthCheck on 1,000 connections may cost 1.3 times what it costs here.
+//! Budget: with 1,000 connections, a HealthCheck may cost 1.3 times as much as one echo.
 //!
 //! `bare_engine_echo ADDRESS [--cores 0,1] [--request-bytes N] [--answer-bytes N]`
 //!

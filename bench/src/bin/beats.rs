@@ -96,7 +96,7 @@ fn main() {
         sweep_ns += cpu_ns() - sweep_started;
     }
     let counts = state.counts();
-    assert_eq!((counts.heartbeats, counts.timed_out), (INSTANCES, 0), "all of them live");
+    assert_eq!((counts.heartbeats, counts.timed_out), (INSTANCES, 0), "no instance has timed out");
     println!("a beat: {} ns, budget 1,000", heartbeat_ns / beats as u64);
     let per_sweep = sweep_ns * 15_000 / (4 * PERIOD_MS) / INSTANCES as u64;
     println!("a sweep (15 s): {per_sweep} ns an instance, budget 300");

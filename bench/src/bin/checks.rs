@@ -1,5 +1,4 @@
-//! The cost of instances with health checks on their owner core, without the checks' own I/O: per
-//! sweep over all of them, and in memory.
+//! The owner core's CPU time and memory for health-checked instances, excluding the probes' I/O.
 //!
 //! `cargo run --profile dist -p nacre-bench --bin checks`. Measures the CPU time of this thread,
 //! which is less sensitive to a busy machine. Sockets are not included.
@@ -21,7 +20,7 @@ const INSTANCES: usize = 100_000;
 const PER_SERVICE: usize = 10;
 /// The interval at which the reactor advances the wheel: about the width of a bucket.
 const STEP_MS: u64 = 16;
-/// After this time every instance is checked once per second, the interval for fast responders.
+/// After the warm-up, every instance is checked once per second, the fastest check interval.
 const WARM_UP_MS: u64 = 20_000;
 const MEASURED_MS: u64 = 10_000;
 
@@ -122,8 +121,8 @@ fn main() {
     }
     let spent_ns = cpu_ns() - started_ns;
     let sweeps = core.completed as f64 / INSTANCES as f64;
-    assert!(sweeps > 8.0, "all are asked about once a second: {sweeps}");
-    assert!(core.updates > 0, "those that are down are said to be");
+    assert!(sweeps > 8.0, "each instance is checked about once a second: {sweeps}");
+    assert!(core.updates > 0, "failed instances are reported as unhealthy");
     println!("{sweeps:.1} sweeps in {} s", MEASURED_MS / 1_000);
     println!("a check: {} ns, budget 2,000", spent_ns / core.completed as u64);
 }

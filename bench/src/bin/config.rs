@@ -24,7 +24,7 @@ use std::sync::{Arc, LazyLock};
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const CONFIGS: usize = 100_000;
-/// Number of commands applied between swaps of the readers' tables, as for one log entry.
+/// Number of commands applied before the tables are published to readers, as for one log entry.
 const BATCH: usize = 64;
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_795_264_929_711 };
 
@@ -55,7 +55,7 @@ fn cpu_us() -> f64 {
     ran.parse::<f64>().expect("a number") / 1_000.0
 }
 
-/// CPU time per call of `work` in microseconds: the best of three rounds over all configs.
+/// Calls `work` once per config and prints the CPU time per call, as the best of three runs.
 fn measure(name: &str, mut work: impl FnMut(usize)) {
     let mut best = f64::INFINITY;
     for _ in 0..3 {

@@ -1,5 +1,5 @@
-//! The time until a change of one service has reached 1,000 direct subscribers, and as many that
-//! each link to it from a namespace of their own. Needs an empty server without authentication.
+//! Compares the push latency to 1,000 direct subscribers of a service with that to 1,000 that
+//! subscribe through cross-namespace links. Needs an empty server without authentication.
 //!
 //!     links HTTP_ADDRESS
 
@@ -83,7 +83,7 @@ fn main() -> Result<()> {
     let (provider, mut cases) = (connect()?, [("direct", Vec::new()), ("linked", Vec::new())]);
     for number in 0..=CHANGES {
         for (name, times) in &mut cases {
-            // The first change coincides with the pushes that follow the subscriptions.
+            // Discard the first change, which overlaps with the subscriptions' initial pushes.
             let ms = time_change(&provider, &subscribers, name, number)?;
             times.extend((number > 0).then_some(ms));
         }

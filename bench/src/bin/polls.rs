@@ -1,5 +1,5 @@
-//! Long polls over HTTP: the memory of each, and the time until all have a response after the
-//! config has changed. Needs a running server. Budgets: 5 KiB and 1 s.
+//! Measures the server's memory per HTTP long poll, and the time from a config change until all
+//! polls have a response. Needs a running server. Budgets: 5 KiB and 1 s.
 //!
 //!     nacre --cores 0 & taskset -c 1 target/dist/polls 127.0.0.1:8848 $! 15000
 
@@ -30,7 +30,7 @@ fn main() -> Result<()> {
         for _ in 0..round {
             held.push(open_long_poll(address)?);
         }
-        // The server responds only after it has read all polls, so they are all pending by then.
+        // Acts as a barrier: the server responds to this publish only after reading all the polls.
         publish(address, "first")?;
         let bytes = resident_bytes(pid)?.saturating_sub(before) / round as u64;
         let started = now();
@@ -79,7 +79,7 @@ fn open_long_poll(address: &str) -> Result<TcpStream> {
     post(address, "/nacos/v1/cs/configs/listener", &header, &body)
 }
 
-/// Reads the head and body of a response that arrives in one read, as short ones do.
+/// Reads a response with a single `read`, which is enough for short responses.
 fn read_response(stream: &mut TcpStream) -> Result<String> {
     let mut bytes = [0; 2_048];
     let read = stream.read(&mut bytes)?;

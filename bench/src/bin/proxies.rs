@@ -1,5 +1,5 @@
-//! xDS streams that watch all services, as Envoy does: the server's CPU time for one change, the
-//! time until the last stream has it, and the memory of a stream. `bench/mesh` starts it.
+//! Opens xDS streams that watch all services, as Envoy does. Measures the server's CPU time and
+//! push latency per change, and its memory per stream. Started by the `bench/mesh` script.
 //!
 //!     proxies HTTP_ADDRESS PID SERVICES whole|delta
 
@@ -26,7 +26,7 @@ const ENDPOINTS_TYPE: &str = "type.googleapis.com/envoy.config.endpoint.v3.Clust
 const STREAM_COUNTS: [usize; 4] = [1, 10, 100, 1_000];
 const CHANGES: u32 = 50;
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// A stream that is idle for this long has delivered everything.
+/// A stream that is idle for this long is assumed to have no responses pending.
 const IDLE_TIME: Duration = Duration::from_millis(300);
 
 /// A state-of-the-world (SotW) or delta stream, subscribed to all clusters and their endpoints.

@@ -1,8 +1,8 @@
-//! The cost of a write on disk: log, apply, checkpoint, without any network.
+//! The cost of a Raft write (log append, apply, checkpoint) on a single node, without networking.
 //!
-//! Budget (CPU of the whole process): 64 in flight, 1 KiB each, 64,000 keys with a config and a
-//! history record per command: 20,000 commands/s and at most 30 µs per command. For one in flight,
-//! its p50 is printed beside that of a plain fdatasync on the same disk, before and after.
+//! Budget: 20,000 commands/s and at most 30 µs of process CPU time per command, with 64 commands of
+//! 1 KiB in flight over 64,000 keys. Each command writes a config and a history record. The latency
+//! with one command in flight is printed next to that of a plain fdatasync on the same disk.
 //!
 //! `cargo run --profile dist -p nacre-bench --bin raft -- FOLDER [SECONDS]`
 
@@ -224,7 +224,7 @@ fn main() {
     // Write in a child process that exits without a clean shutdown, leaving only its files.
     let mut child = Command::new(std::env::current_exe().expect("this program"));
     child.arg(&dir).arg(seconds.to_string()).arg("write");
-    assert!(child.status().expect("it runs").success());
+    assert!(child.status().expect("the child process runs").success());
     print_fdatasync(&dir, "after");
     measure_restart(&dir);
     let _ = fs::remove_dir_all(&dir);
@@ -251,7 +251,7 @@ fn measure_restart(dir: &Path) {
     let disk = start_disk(dir);
     run_on_executor(move || async move {
         let group = Group::open(disk, Settings::default(), MockMachine::default()).await;
-        let group = group.expect("what a kill leaves");
+        let group = group.expect("recovery after a kill");
         println!(
             "start after a kill, {} configs: {:.0} ms, {} ms of CPU",
             group.with_machine(|configs| configs.contents.len()),

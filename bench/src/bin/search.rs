@@ -53,7 +53,7 @@ fn cpu_us() -> f64 {
     ran.parse::<f64>().expect("a number") / 1_000.0
 }
 
-/// CPU time per call of `work` in microseconds: mean, median, 99th percentile, maximum. If the
+/// Prints the CPU time per call of `work` in microseconds: mean, p50, p99 and maximum. If the
 /// kernel counts in ticks of 4 ms, only the mean is meaningful for short calls.
 fn measure(name: &str, rounds: usize, mut work: impl FnMut(usize)) {
     let mut took: Vec<f64> = (0..rounds)
@@ -70,7 +70,7 @@ fn measure(name: &str, rounds: usize, mut work: impl FnMut(usize)) {
     println!("{name:<40} mean {mean:>7.0} p50 {half:>7.0} p99 {most:>7.0} max {longest:>7.0} µs");
 }
 
-/// Finds one page as the server does.
+/// Looks up one page as the server does. Returns the total matches and the number of rows loaded.
 fn find_page(tables: &Tables, filter: &Filter, from: usize) -> (usize, usize) {
     let mut ranges = NameRanges::new(filter, tables).expect("names alone decide");
     while !ranges.step(STEP_GROUPS) {}

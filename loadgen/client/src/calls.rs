@@ -77,7 +77,7 @@ impl Client {
         self.call::<InstanceResponse, _>(&request).map(drop)
     }
 
-    /// Registers the whole list for this connection and replaces its previous one.
+    /// Registers a list of instances, replacing this connection's previous list for the service.
     pub fn batch_register(
         &self,
         service: &ServiceName,

@@ -7,7 +7,6 @@ pub fn now() -> Instant {
     Instant::now()
 }
 
-/// The wall clock, for reports.
 #[allow(clippy::disallowed_methods, reason = "reports say when they were made")]
 pub fn wall_clock() -> std::time::SystemTime {
     std::time::SystemTime::now()

@@ -1,6 +1,6 @@
 //! The protobuf `Payload` around every JSON body, and the gRPC prefix around that.
 //!
-//! Separate from the server's codec, so that they share no bugs (`grpc-protocol.md` 1.1, 2).
+//! Independent of the server's codec, so that the two share no bugs (`grpc-protocol.md` 1.1, 2).
 
 use std::fmt;
 
@@ -37,7 +37,7 @@ pub enum EnvelopeError {
     /// A varint of more than ten bytes, or field number zero.
     InvalidVarint,
     InvalidUtf8,
-    /// A group or an unknown wire type.
+    /// The deprecated protobuf group type, or an unknown wire type.
     InvalidWireType,
     /// The gRPC compressed flag is set, although the client offers no compression.
     Compressed,
@@ -101,7 +101,7 @@ pub fn encode(
     put_field(ANY_VALUE, body, out);
 }
 
-/// Reads one `Payload`. Skips unknown fields; of repeated scalars the last wins.
+/// Decodes one `Payload`. Unknown fields are skipped; if a scalar field repeats, the last one wins.
 pub fn decode(bytes: &[u8]) -> Result<Envelope<'_>, EnvelopeError> {
     let mut envelope = Envelope::default();
     let mut fields = Fields(bytes);
