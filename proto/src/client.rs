@@ -26,7 +26,7 @@ pub fn payload<M: NamedMessage>(message: &M, client_ip: &str, headers: &[(&str, 
     Payload { metadata: Some(metadata), body: Some(Any { type_url: String::new(), value }) }
 }
 
-/// The type name of a payload; empty when it has none.
+/// Returns the payload's message type name, or "" if it has none.
 pub fn kind(payload: &Payload) -> &str {
     payload.metadata.as_ref().map_or("", |metadata| &metadata.kind)
 }
@@ -134,7 +134,7 @@ pub struct ConfigContext {
     pub changed_type: String,
 }
 
-/// The version of one config that a listening client has.
+/// A config that a client listens to, with the MD5 of the client's copy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ListenContext {

@@ -46,7 +46,7 @@ codes! {
     Success = 0, "success";
     /// A message could not be serialized to JSON.
     Serialize = 100, "";
-    /// A message could not be parsed as JSON, outside of any handler.
+    /// A message could not be parsed as JSON before it reached a handler.
     Deserialize = 101, "";
 
     /// Never sent by a server: the client itself rejects a parameter.
@@ -62,7 +62,8 @@ codes! {
 
     /// The server is still starting.
     InvalidServerStatus = 300, "";
-    /// The connection is not registered. Makes the client reconnect, so no other error may use it.
+    /// The connection is not registered. Clients reconnect on this code, so use it for nothing
+    /// else.
     UnRegister = 301, "";
     NoHandler = 302, "";
     /// HTTP only: the write must be sent to another node.
@@ -77,9 +78,9 @@ codes! {
     /// Used by HTTP only.
     ConfigAlreadyExists = 410, "";
     ServerError = 500, "";
-    /// Known to the protocol, not implemented by this server.
+    /// The protocol defines the operation, but this server does not implement it.
     ServerNotImplemented = 501, "";
-    /// A malformed body, or a sender that may not send this type.
+    /// The body is malformed, or the sender is not allowed to send this request type.
     BadGateway = 502, "";
     /// Rate limited. The response is delayed by a second to slow down clients that retry in a loop.
     OverThreshold = 503, "";

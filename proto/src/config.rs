@@ -77,7 +77,7 @@ form!(ConfigRemoveRequest {
     "tag" => tag,
 });
 
-/// The version of one config that a listening client has cached.
+/// A config that a client listens to, with the MD5 of the client's copy.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ListenContext<'a> {
     pub group: Option<Text<'a>>,
@@ -106,7 +106,7 @@ impl<'a> Value<'a> for Option<Vec<ListenContext<'a>>> {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConfigBatchListenRequest<'a> {
-    /// False stops listening; true when absent.
+    /// True starts listening and false stops it. Defaults to true.
     pub listen: bool,
     /// `None` is treated as empty.
     pub contexts: Option<Vec<ListenContext<'a>>>,

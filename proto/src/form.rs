@@ -9,7 +9,7 @@ pub(crate) trait FromJsonObject<'a>: Default {
     fn member(&mut self, name: &str, scan: &mut Scanner<'a>) -> Result<(), ParseError>;
 }
 
-/// Reads one object; `None` for null.
+/// Reads one JSON object into `F`. Returns `None` for JSON null.
 pub(crate) fn read<'a, F: FromJsonObject<'a>>(
     scan: &mut Scanner<'a>,
 ) -> Result<Option<F>, ParseError> {
@@ -21,7 +21,7 @@ pub(crate) fn read<'a, F: FromJsonObject<'a>>(
     Ok(Some(form))
 }
 
-/// Reads a whole body; `None` for null.
+/// Parses a whole JSON body into `F`. Returns `None` for JSON null.
 pub(crate) fn parse<'a, F: FromJsonObject<'a>>(body: &'a [u8]) -> Result<Option<F>, ParseError> {
     let mut scan = Scanner::new(body)?;
     if scan.is_at_end() {

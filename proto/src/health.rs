@@ -12,7 +12,7 @@ pub struct HealthParams {
     pub max: i64,
     /// Minimum milliseconds between two checks.
     pub min: i64,
-    /// The weight of the previous interval in the next one.
+    /// Smoothing factor: the weight of the previous interval when the next one is computed.
     pub factor: f64,
 }
 
@@ -29,7 +29,7 @@ impl<'a> FromJsonObject<'a> for HealthParams {
 }
 
 impl HealthParams {
-    /// Reads the value; `None` for JSON's null.
+    /// Parses the switch's JSON value. Returns `None` for JSON null.
     pub fn parse(text: &str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }

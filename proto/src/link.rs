@@ -10,7 +10,7 @@ pub struct ConnectionSetupRequest<'a> {
     pub client_version: Option<Text<'a>>,
     pub tenant: Option<Text<'a>>,
     pub labels: Pairs<'a>,
-    /// If `Some`, even empty, the server sends a `SetupAckRequest`.
+    /// If this is `Some`, even an empty map, the server replies with a `SetupAckRequest`.
     pub ability_table: Option<Flags<'a>>,
 }
 

@@ -1,5 +1,4 @@
-//! Bodies of long polls: the request lists the client's cached configs, and the response the
-//! changed ones (`http-api.md` 2.3).
+//! Long poll bodies (`http-api.md` 2.3). Requests list cached configs; responses list changed ones.
 
 pub const FIELD_SEPARATOR: char = '\u{2}';
 

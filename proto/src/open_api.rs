@@ -115,7 +115,7 @@ pub fn parse_instances(text: &str) -> Result<Option<Vec<Instance<'_>>>, ParseErr
     Value::read(&mut scan)
 }
 
-/// The `metadata` parameter: a JSON object of text, or `k=v,k2=v2`. `None` for anything else.
+/// Parses the `metadata` parameter: a JSON object of strings, or `k=v,k2=v2`. `None` if invalid.
 pub fn parse_metadata(text: &str) -> Option<Pairs<'_>> {
     if text.trim().is_empty() {
         return Some(Pairs::default());

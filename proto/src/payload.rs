@@ -30,7 +30,7 @@ pub struct Metadata {
     pub headers: std::collections::HashMap<String, String>,
 }
 
-/// `google.protobuf.Any` by prost. Here `value` is JSON, not a nested message.
+/// The prost version of `google.protobuf.Any`. In Nacos, `value` is JSON, not a nested message.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Any {
     /// Empty from Java and Go, the type name from the Rust SDK. Never read.
@@ -72,8 +72,7 @@ impl fmt::Display for PayloadError {
 
 impl std::error::Error for PayloadError {}
 
-/// A received payload that borrows from its bytes. Decoding a HealthCheck should take 100 ns, a
-/// third of prost's time.
+/// A zero-copy view of a received payload. Decoding should take a third of prost's time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct PayloadView<'a> {
     /// `Metadata.type`; empty when absent.
@@ -82,7 +81,7 @@ pub struct PayloadView<'a> {
     pub client_ip: &'a str,
     /// `Any.value`: the JSON.
     pub body: &'a [u8],
-    /// The whole message, parsed again to find headers; empty when there are none.
+    /// The whole message, which header lookups parse again. Empty if there are no headers.
     bytes: &'a [u8],
 }
 

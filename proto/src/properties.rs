@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Maximum file size, so that a wrong file is not read at startup. Nacos' own has 15 KiB.
+/// Maximum file size, in case the path names an unrelated large file. Nacos' own file has 15 KiB.
 pub const FILE_BYTES_MAX: usize = 1024 * 1024;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -36,19 +36,18 @@ macro_rules! requests {
         pub enum Kind {
             HealthCheck,
             $($variant,)*
-            /// A request of the AI registry: see [`ai_response_kind`].
+            /// A request of the AI registry: see [`ai_response_type`].
             Ai,
             /// `ServerCheckRequest`, which is handled before any check. Its body is never parsed.
             ServerCheck,
-            /// Valid only as the first message of the stream; error 302 as a unary call.
+            /// `ConnectionSetupRequest`. Must be first on the stream; error 302 as a unary call.
             ConnectionSetup,
             /// A request that only cluster members may send; error 502 on the client port.
             ClusterOnly,
             /// Any response type. Acknowledges a push on the stream; error 302 as a unary call.
             Response,
-            /// Known to Nacos but without a handler here: legacy requests (`PushAckRequest`), and
-            /// types that only servers send (`SetupAckRequest`, pushes). 302 when unary, dropped on
-            /// the stream.
+            /// A Nacos type without a handler here: a legacy request (`PushAckRequest`) or one that
+            /// only servers send. Error 302 as a unary call, dropped on the stream.
             NoHandler,
             /// Unknown or missing type name: error 302 as a unary call, dropped on the stream.
             Unknown,
@@ -226,15 +225,15 @@ impl Kind {
         self as usize
     }
 
-    /// Whether the response depends on the services and instances that this node knows. True for
-    /// every naming request that is not exempted here.
+    /// Whether the response depends on this node's services and instances. True for all naming
+    /// requests except registrations and deregistrations.
     pub const fn reads_service_state(self) -> bool {
         matches!(self.module(), Module::Naming)
             && !matches!(self, Kind::Instance | Kind::BatchInstance | Kind::PersistentInstance)
     }
 }
 
-/// Maximum elements of an HTTP parameter or a typed request. A core parses them in about 3 ms.
+/// Maximum list items in an HTTP parameter or typed request; parsing that many takes about 3 ms.
 pub const ELEMENTS_MAX: usize = 16_384;
 
 /// An upper bound of the memory that parsing a JSON text or a list of key-value pairs allocates for
@@ -323,8 +322,8 @@ fn lookup_rare_kind(type_name: &str) -> Kind {
     }
 }
 
-/// The response type of a request of the AI registry. Failures must have it too, because an
-/// `ErrorResponse` makes the Java SDK reconnect.
+/// Returns the response type name for an AI registry request. Failures must use that type too,
+/// because an `ErrorResponse` makes the Java SDK reconnect.
 pub fn ai_response_kind(type_name: &str) -> Option<&'static str> {
     Some(match type_name {
         "QueryMcpServerRequest" => "QueryMcpServerResponse",

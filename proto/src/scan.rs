@@ -1,9 +1,9 @@
-//! Reads JSON as Jackson does for Nacos: in one pass, without a tree, with text borrowed from the
-//! body. Without recursion, so a level of nesting costs one bit and not a stack frame.
+//! A single-pass JSON scanner that behaves like Jackson in Nacos. It builds no tree, borrows
+//! strings from the body, and does not recurse: a nesting level costs one bit.
 //!
-//! A serde derive does not fit: it rejects duplicate keys (Jackson takes the last), does not keep
-//! the spelling of a number that is wanted as text (`"ip":1.50`), and copies what it has to buffer.
-//! The tests compare the result with serde_json, which shares no code with this module.
+//! A serde derive is unsuitable: it rejects duplicate keys (Jackson takes the last), loses the
+//! spelling of a number that is read as a string (`"ip":1.50`), and copies buffered input. The
+//! tests compare the result with serde_json, which shares no code with this module.
 //!
 //! Bytes after the first value are not checked, as in Jackson.
 
@@ -37,7 +37,7 @@ pub(crate) struct Scanner<'a> {
 const TRUNCATED: &str = "the JSON text is truncated";
 
 impl<'a> Scanner<'a> {
-    /// Starts at the first byte. Checks UTF-8 once, for everything that is borrowed later.
+    /// Creates a scanner. Validates UTF-8 once, so that strings can be borrowed without checks.
     pub(crate) fn new(body: &'a [u8]) -> Result<Self, ParseError> {
         let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
         match std::str::from_utf8(body) {
@@ -64,7 +64,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// The slow path of [`Self::peek`]: skips white space, which only the Python SDK sends.
+    /// The slow path of [`Self::peek`]: skips whitespace, which only the Python SDK sends.
     fn peek_slow(&mut self) -> Result<u8, ParseError> {
         let bytes = self.text.as_bytes();
         while let Some(byte) = bytes.get(self.offset) {

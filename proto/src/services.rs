@@ -1,4 +1,4 @@
-//! The fields that nacre uses of the external services it calls, numbered as in their schemas.
+//! Messages of the external gRPC services that nacre calls, reduced to the fields that it uses.
 
 pub mod authorization;
 pub mod key_management;

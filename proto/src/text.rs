@@ -1,6 +1,6 @@
 //! Value types of requests: text, pairs and flags, borrowed from the received bytes where possible.
 //!
-//! `value.rs` defines how leniently they are read.
+//! `value.rs` defines which JSON values each type accepts.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -39,8 +39,8 @@ pub struct PlanSize {
     pub services: Vec<()>,
 }
 
-/// Whether a message and its direct children have more than `max` fields. It reads no further than
-/// that, and allocates nothing.
+/// Whether a message and its direct children have more than `max` fields in total. Stops reading at
+/// the limit, and does not allocate.
 pub fn has_more_fields_than(message: &[u8], max: usize) -> bool {
     let with_children = |child| std::iter::once(child).chain(fields(child));
     fields(message).flat_map(with_children).nth(max).is_some()

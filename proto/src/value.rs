@@ -1,4 +1,4 @@
-//! How leniently each type is read (`grpc-protocol.md` 2.3). Jackson accepts these forms, and real
+//! Type coercion for JSON fields (`grpc-protocol.md` 2.3). Jackson accepts these forms, and real
 //! clients rely on them.
 //!
 //! | Rust               | accepts besides its own JSON type                          | `null` |
@@ -369,7 +369,7 @@ mod tests {
             let last = if i < 10 { i + 30 } else { i };
             assert_eq!(pairs.get(&i.to_string()), Some(last.to_string().as_str()));
         }
-        assert_eq!(pairs.0[0].0, "10", "the place of the last of a key counts");
+        assert_eq!(pairs.0[0].0, "10", "a key keeps its last position");
     }
 
     #[test]

@@ -106,11 +106,12 @@ fn is_non_object_error(error: &ParseError, tree: &Value) -> bool {
     !tree.is_object() && !tree.is_null() && error.reason() == "an object was expected"
 }
 
-/// Like Jackson, our parser allows trailing bytes, a byte order mark and out-of-range numbers.
+/// Asserts that the body starts with valid JSON. Like Jackson, our parser allows trailing bytes, a
+/// byte order mark and out-of-range numbers.
 fn assert_starts_with_json(body: &[u8]) {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let mut reader = serde_json::Deserializer::from_slice(body);
-    IgnoredAny::deserialize(&mut reader).expect("we accept it");
+    IgnoredAny::deserialize(&mut reader).expect("an accepted body starts with JSON");
 }
 
 fn starts_with_null(body: &[u8]) -> bool {

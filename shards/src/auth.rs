@@ -1,7 +1,7 @@
 //! Authorization: users, roles, permissions and access decisions.
 //!
-//! The caller has authenticated the user. Tokens, passwords and clocks are in the server crate's
-//! `auth` module; the result here is the same on every node.
+//! Callers authenticate the user first, with the `nacre-auth` crate. Decisions in this module read
+//! no clock, so they are the same on every node.
 
 pub mod api_token;
 pub mod credential;

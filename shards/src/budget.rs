@@ -17,7 +17,8 @@ use usage::{Amount, Usage};
 /// Below this percentage of the memory capacity, state may grow without restriction.
 const STATE_PERCENT: u64 = 50;
 
-/// Up to this share of the capacity, small namespaces may grow and users and namespaces be created.
+/// Up to this percentage of the capacity, small namespaces may grow, and users and namespaces may
+/// be created.
 const RESERVE_PERCENT: u64 = 60;
 
 /// Up to this share of the capacity, clients with few subscriptions and listeners may add more.
@@ -26,7 +27,8 @@ const WATCH_PERCENT: u64 = 70;
 /// Up to this share of the capacity, connections are accepted and large messages are buffered.
 const BUFFER_PERCENT: u64 = 75;
 
-/// A namespace that uses at most this share of the capacity for one resource is small.
+/// A namespace counts as small while its stored data and its instances each use at most this
+/// percentage of the capacity.
 const SMALL_NAMESPACE_PERCENT: u64 = 3;
 
 /// A connection with fewer subscriptions or listeners than this may add more until memory use
@@ -39,8 +41,8 @@ const NAMESPACE_WATCH_PERCENT: u64 = 5;
 /// Estimated memory of one subscription or listener, with its topic record and a typical name.
 const WATCH_BYTES: u64 = 256;
 
-/// The share of the limit that the index of config history may take. Exceeding it deletes history,
-/// so it does not depend on the capacity, which varies with the load.
+/// Maximum size of the config history index, as a percentage of the memory limit. Exceeding it
+/// deletes history, so it is not based on the capacity, which varies with the load.
 const HISTORY_PERCENT: u64 = 15;
 
 const UNCHECKED_BUFFER_BYTES: usize = 64 << 10;
@@ -150,12 +152,12 @@ impl Budget {
         self.heap_used().max(self.usage.total_bytes())
     }
 
-    /// The value of [`Budget::used`] above which only small namespaces may grow.
+    /// The threshold for [`Budget::used`] above which only small namespaces may grow.
     pub fn state_limit(&self) -> u64 {
         percent_of(self.cluster_capacity(), STATE_PERCENT)
     }
 
-    /// The heap size from which large buffers are rejected.
+    /// Large buffers are rejected if they would grow the heap beyond this size.
     pub fn heap_limit(&self) -> u64 {
         self.baseline + percent_of(self.capacity(), BUFFER_PERCENT)
     }
@@ -165,7 +167,7 @@ impl Budget {
         (self.heap_bytes)() + bytes <= self.heap_limit()
     }
 
-    /// Checks that a response of this size fits, and counts a rejection. Small ones always fit.
+    /// Checks that a response buffer of this size fits, and counts a rejection if it does not.
     pub fn admit_buffer(&self, bytes: usize) -> Result<(), BudgetRejection> {
         let fits = bytes <= UNCHECKED_BUFFER_BYTES || self.can_buffer(bytes as u64);
         if fits { Ok(()) } else { Err(self.count_rejection(BudgetRejection::Memory)) }
@@ -216,7 +218,7 @@ impl Budget {
         if fits { Ok(()) } else { Err(BudgetRejection::Memory) }
     }
 
-    /// Whether a client with `held` subscriptions, listeners or long polls may add `more`.
+    /// Whether a client with `current` subscriptions, listeners or long polls may add `more`.
     pub fn can_add_watches(&self, held: usize, more: usize) -> bool {
         let percent = if held < LIGHT_CLIENT_WATCHES_MAX { WATCH_PERCENT } else { STATE_PERCENT };
         self.heap_used() + more as u64 * WATCH_BYTES <= percent_of(self.capacity(), percent)

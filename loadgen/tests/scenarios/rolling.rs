@@ -26,7 +26,7 @@ fn run(plan: &rolling::Plan, registry: &Registry) -> Report {
     rolling::run(plan, &Target { threads: 2, ..Target::new("registry", registry.addr) }).unwrap()
 }
 
-/// Runs with `fault` and without bystander changes, so that it affects only deployment pushes.
+/// Runs with `fault` injected. Bystanders make no changes, so only deployment pushes are affected.
 fn run_with_fault(fault: RegistryFault) -> Report {
     let registry = Registry::start(true);
     registry.inject(fault);

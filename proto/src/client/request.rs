@@ -44,13 +44,13 @@ requests! {
     /// Queries the connection id; allowed before the setup.
     ServerCheckRequest in "internal" {}
 
-    /// First message on the stream.
+    /// The first message that a client sends on the bidirectional stream.
     ConnectionSetupRequest in "internal" {
         client_version: String,
         #[serde(skip_serializing_if = "Option::is_none")]
         tenant: Option<String>,
         labels: Map,
-        /// If `Some`, even empty, the server sends a `SetupAckRequest`.
+        /// If this is `Some`, even an empty map, the server replies with a `SetupAckRequest`.
         #[serde(skip_serializing_if = "Option::is_none")]
         ability_table: Option<BTreeMap<String, bool>>,
     }

@@ -23,7 +23,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Copies a string that has escapes, which is rare.
+    /// Slow path: copies the string and decodes its escape sequences.
     #[cold]
     fn read_escaped(&mut self, start: usize) -> Result<String, ParseError> {
         let bytes = self.text.as_bytes();

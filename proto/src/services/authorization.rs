@@ -27,7 +27,7 @@ mod tests {
             (b"\x0a\x02\x08\x07\x12\x05\x0a\x03\x08\x93\x03", false),
             (b"\x12\x00", false),
         ] {
-            let response = CheckResponse::decode(bytes).expect("it is one");
+            let response = CheckResponse::decode(bytes).expect("a valid CheckResponse");
             assert_eq!(response.allows(), allows, "{bytes:x?}");
         }
     }

@@ -3,7 +3,7 @@
 pub use crate::generated::grpc::health::v1::health_check_response::ServingStatus;
 pub use crate::generated::grpc::health::v1::*;
 
-/// The health service that is `NOT_SERVING` while this node has no quorum and others may have one.
+/// Health check name: `NOT_SERVING` while this node lacks a quorum that other nodes may have.
 pub const QUORUM_SERVICE: &str = "nacre.quorum";
 
 impl HealthCheckResponse {

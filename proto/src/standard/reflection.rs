@@ -1,5 +1,5 @@
-//! `grpc.reflection.v1` and `v1alpha`, which differ in their package name only: clients ask for
-//! services, symbols and files of the schema, and get serialized file descriptors.
+//! gRPC server reflection (`v1` and `v1alpha`, which differ only in their package name). Clients
+//! query services, symbols and files, and receive serialized file descriptors.
 
 pub use crate::generated::grpc::reflection::v1::server_reflection_request::MessageRequest;
 pub use crate::generated::grpc::reflection::v1::server_reflection_response::MessageResponse;
@@ -166,10 +166,10 @@ mod tests {
             ServerReflectionRequest { host: "h".to_owned(), message_request: Some(message) };
         let response =
             schema.respond(&request.encode_to_vec()).expect("the request is well-formed");
-        let response = ServerReflectionResponse::decode(&*response).expect("so is the answer");
+        let response = ServerReflectionResponse::decode(&*response).expect("a valid response");
         assert_eq!(response.original_request, Some(request));
         assert_eq!(response.valid_host, "h");
-        response.message_response.expect("there always is one")
+        response.message_response.expect("the response has a message")
     }
 
     fn file_names(response: &MessageResponse) -> Vec<String> {

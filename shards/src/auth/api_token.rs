@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 /// The prefix of a token's text, which is `nacre_NAME_SECRET`.
 pub const TEXT_PREFIX: &str = "nacre_";
 
-/// The prefix of the user name under which a token acts.
+/// Requests with a token are attributed to the user name `api-token:NAME`.
 pub const USER_PREFIX: &str = "api-token:";
 
 /// Maximum tokens per cluster, including expired ones.
@@ -19,7 +19,7 @@ pub type ApiTokens = BTreeMap<String, ApiToken>;
 encoded! {
     pub struct ApiToken {
         pub role: String,
-        /// The SHA-256 of the text. Its 256 random bits make a slow hash unnecessary.
+        /// The SHA-256 of the token string. The token has 256 random bits, so needs no slow hash.
         pub hash: [u8; 32],
         pub created_by: String,
         pub created_ms: u64,
@@ -41,7 +41,7 @@ pub fn hash(text: &str) -> [u8; 32] {
     Sha256::digest(text).into()
 }
 
-/// Finds the token with this text, and its name.
+/// Looks up a presented token string and verifies its hash. Returns the token's name and record.
 pub fn find<'a>(tokens: &'a ApiTokens, text: &'a str) -> Option<(&'a str, &'a ApiToken)> {
     let (name, _) = text.strip_prefix(TEXT_PREFIX)?.rsplit_once('_')?;
     tokens.get(name).filter(|token| token.hash == hash(text)).map(|token| (name, token))

@@ -16,7 +16,7 @@ pub enum Denial {
     Revoked,
     /// Too many failed attempts of this user or from this address.
     Throttled,
-    /// Too many passwords are being checked. Does not count as a failed attempt.
+    /// Too many password checks are in progress. Does not count as a failed attempt.
     Busy,
     /// The LDAP directory cannot be reached. Does not count as a failed attempt.
     LdapUnreachable,
@@ -28,11 +28,11 @@ pub enum Denial {
     NoSigningKey,
     /// The user is authenticated but has no permission.
     Forbidden,
-    /// The policy service denies what the user's permissions allow.
+    /// The user has the permission, but the external authorization service denies the request.
     PolicyDenied,
-    /// The policy service does not respond, which counts as a denial.
+    /// The external authorization service does not respond, so the request is denied.
     PolicyUnavailable,
-    /// Too many requests wait for the policy service.
+    /// Too many requests are waiting for the external authorization service.
     PolicyBusy,
 }
 

@@ -96,7 +96,7 @@ impl PermissionAction {
 /// All users, roles and permissions. Cheap to clone: names and records are shared.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Identities {
-    /// Increases with every published change. Results derived from an older table are invalid.
+    /// Increases each time the shared table is replaced, which invalidates cached decisions.
     epoch: u64,
     pub(crate) users: BTreeMap<Arc<str>, Arc<User>>,
     pub(crate) permissions: BTreeMap<Arc<str>, Arc<Vec<Permission>>>,
@@ -106,7 +106,7 @@ pub struct Identities {
     pub(crate) signing_key: Option<SigningKey>,
     /// The private AI resources. Empty in the Raft core's working copy.
     private: Arc<PrivateConfigs>,
-    /// Empty in the Raft core's working copy; set when the table is published to readers.
+    /// Set only in the table that the cores read; empty in the Raft core's working copy.
     api_tokens: Arc<ApiTokens>,
 }
 
@@ -154,7 +154,7 @@ impl Identities {
         self.api_tokens.get(user.strip_prefix(USER_PREFIX)?)
     }
 
-    /// The subject of a user who has just been authenticated against this table.
+    /// Creates the subject for a user who was just authenticated, bound to the current credential.
     pub fn subject(&self, name: &str) -> Subject {
         Subject { credential: Some(self.fingerprint(name)), ..name.into() }
     }
@@ -226,7 +226,7 @@ impl Identities {
         )
     }
 
-    /// The permissions of one user, for repeated decisions. An unknown user has none.
+    /// Returns a snapshot of a user's permissions, for repeated checks. An unknown user has none.
     pub fn permissions_of(&self, subject: &Subject) -> UserPermissions {
         let rows = self.roles_of(subject).filter_map(|role| self.indexes.get(role)).cloned();
         let is_administrator = self.is_administrator(subject);
@@ -291,7 +291,7 @@ impl UserPermissions {
         self.epoch
     }
 
-    /// Like [`Identities::decide`], but without looking up the user and roles again.
+    /// Like [`Identities::authorize`], but without looking up the user and roles again.
     pub fn decide(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
         decide(
             self.is_administrator,
@@ -302,7 +302,7 @@ impl UserPermissions {
         )
     }
 
-    /// The permissions that may cover something in this namespace, as they were stored.
+    /// Iterates over the stored permissions that may match a resource in this namespace.
     pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = (&str, PermissionAction)> {
         let rows = self.rows.iter().flat_map(|role| role.rows().iter());
         let may_cover = move |row: &&Permission| row.pattern.may_cover_namespace(namespace);
@@ -353,7 +353,7 @@ impl SharedIdentities {
         self.0.load_full()
     }
 
-    /// Publishes a new table with the next epoch.
+    /// Replaces the table that the cores read, and increments its epoch.
     pub(crate) fn publish(&self, identities: &Identities) {
         let current = self.load_full();
         let (epoch, private) = (current.epoch + 1, current.private.clone());

@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// Up to this many permissions, comparing all of them is faster than a lookup.
 const LINEAR_SEARCH_MAX: usize = 2;
 
-/// Positions of permissions by the prefixes of namespace, group and name.
+/// Indexes into a role's permission list, keyed by namespace, group and name prefix.
 type Positions = PrefixMap<PrefixMap<PrefixMap<Vec<usize>>>>;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl RoleIndex {
     }
 }
 
-/// Entries sorted by key. A lookup finds all whose keys are prefixes of a text.
+/// A sorted map whose lookup finds every entry whose key is a prefix of a given string.
 #[derive(Debug, PartialEq, Eq)]
 struct PrefixMap<T>(Vec<Entry<T>>);
 

@@ -88,8 +88,8 @@ pub fn may_be_private(service: &ServiceKey) -> bool {
     service.group() == MCP_SERVICE_GROUP
 }
 
-/// Whether a service belongs to another user's private MCP server. If so, an open subscription is
-/// sent an empty list; after the loss of a permission it only stops receiving changes.
+/// Whether a service belongs to another user's private MCP server. Its subscribers are then sent an
+/// empty list, whereas subscribers that lose a permission only stop receiving changes.
 pub fn is_hidden(all: &Identities, user: Option<&Subject>, service: &ServiceKey) -> bool {
     let Some(user) = user else { return all.is_private(&for_service(service)) };
     all.hidden_items(user, service.namespace()).is_some_and(|it| it.has_service(service))

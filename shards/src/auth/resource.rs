@@ -27,12 +27,12 @@ impl ResourceKind {
     }
 }
 
-/// The resource that one request accesses. An empty part stands for all.
+/// The resource that a request accesses. An empty group or name means all groups or names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resource<'a> {
     /// `<namespace>:<group>:<kind>/<name>`.
     Item { namespace: &'a str, group: &'a str, kind: ResourceKind, name: &'a str },
-    /// An endpoint that names its resource itself, such as `console/users` or `/v1/cs/ops`.
+    /// A fixed resource name that an endpoint declares, such as `console/users` or `/v1/cs/ops`.
     Named(&'a str),
 }
 
@@ -42,7 +42,7 @@ const CONSOLE_PREFIX: &str = "console/";
 const ALL: &str = "*";
 
 impl Resource<'_> {
-    /// The namespace, group and name of an item, as patterns match them.
+    /// The namespace, group and name to match against patterns, with defaults for blank parts.
     pub(super) fn parts(&self) -> Option<[&str; 3]> {
         let Resource::Item { namespace, group, name, .. } = *self else { return None };
         Some(with_defaults(namespace, group, name))

@@ -31,8 +31,8 @@ impl Quota {
     /// The limit of a namespace or a [`quota_account`], if it has one.
     pub fn limit(&self, account: &str) -> Option<u64> {
         let namespace = account.strip_prefix(LEASE_GROUP_PREFIX).unwrap_or(account);
-        // The default quota does not apply to the AI client namespace: all namespaces share it, and
-        // their lease quotas bound it.
+        // The AI client namespace is exempt from the default quota: it holds the leases of all
+        // namespaces, which are limited by their own quotas.
         let default = self.default.filter(|_| account != AI_CLIENTS_NAMESPACE);
         self.by_namespace.get(namespace).copied().unwrap_or(default)
     }

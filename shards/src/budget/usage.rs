@@ -16,17 +16,17 @@ use std::sync::{Arc, Weak};
 /// Number of hash buckets for accounts. Adding an account copies only its bucket.
 const BUCKETS: usize = 256;
 
-/// A ledger updates the shared total in steps of this many bytes.
+/// A ledger updates the shared total only when its usage has changed by this many bytes.
 const REPORT_BYTES: u64 = 64 << 10;
 
-/// An amount of resources, or a change of one.
+/// The resource usage of a namespace, or a change in that usage.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Amount {
     /// Ephemeral and persistent instances.
     pub instances: i64,
     /// Configs, including those that only have gray variants.
     pub configs: i64,
-    /// Configs, gray variants, persistent instances, service settings and instance overrides.
+    /// Bytes of configs, gray variants, persistent instances, service settings and overrides.
     pub stored_bytes: i64,
     /// Memory of instances and of the service lists that contain them.
     pub instance_bytes: i64,

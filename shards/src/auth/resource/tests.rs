@@ -149,7 +149,7 @@ proptest! {
         prop_assert!(!Pattern::new(&stored).covers(&resource), "{} of {:?}", stored, resource);
     }
 
-    /// Invariant: if something in a namespace may be read, the namespace is listed.
+    /// Invariant: a user who may read any resource in a namespace also sees that namespace listed.
     #[test]
     fn pattern_that_covers_a_resource_also_matches_its_namespace(
         stored in "[a-b:*]{0,8}",
