@@ -59,7 +59,7 @@ pub struct SyncPass<'a> {
     pub owns_baseline: bool,
 }
 
-/// The state of both sides as it was read. Writes are conditional on it.
+/// The configs and Kubernetes objects that the plan is based on. Writes are conditional on them.
 #[derive(Default)]
 struct Snapshot {
     configs: BTreeMap<ConfigId, Config>,
@@ -178,7 +178,7 @@ impl SyncPass<'_> {
         Ok(())
     }
 
-    /// The keys that exist on either side or in the baseline.
+    /// The keys that this resource syncs, among those in nacre, in Kubernetes or in the baseline.
     fn covered_keys(&self, records: &Records) -> KeysByGroup {
         let mut keys = KeysByGroup::new();
         for (group, key) in records.keys().cloned().chain(self.configs.ids(self.namespace())) {
@@ -330,7 +330,8 @@ impl SyncPass<'_> {
     ) -> Result<WriteResults, Stopped> {
         let (mut results, mut ids, mut calls) = (WriteResults::new(), Vec::new(), Vec::new());
         let namespace = self.namespace();
-        // Use batches only if already enabled: raising the cluster version prevents downgrades.
+        // Use batch writes only if the cluster version already allows them: raising it prevents
+        // downgrades.
         let has_batches = self.leader.position().cluster_version >= BATCHES;
         for item in items {
             let Action::Write { target: Replica::Local, .. } = item.action else { continue };

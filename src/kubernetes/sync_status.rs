@@ -76,7 +76,7 @@ pub fn truncate<T>(entries: &mut Vec<T>, text_bytes: impl Fn(&T) -> usize) -> Op
     Some(format!("Entries omitted from this status: {}", entries.split_off(fitting).len()))
 }
 
-/// The status of a resource that could not be reconciled at all. Its keys stay as last reported.
+/// The status of a resource whose reconciliation failed. Per-key statuses are left unchanged.
 pub fn failed_status(resource: &Configuration, message: String) -> ConfigurationStatus {
     let (phase, observed_generation) = (FAILED.to_owned(), resource.metadata.generation);
     ConfigurationStatus { phase, message, observed_generation, ..resource.status.clone() }

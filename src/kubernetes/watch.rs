@@ -88,7 +88,7 @@ impl Watch {
                 Ok(Err(failure)) => failure,
                 Err(panicked) => WatchError::from(ApiError::from(panicked)),
             };
-            // An expired resource version is routine, as after an outage, unless it recurs.
+            // An expired resource version (410) is expected after an outage; report only repeats.
             let is_recent = started.elapsed() < BACKOFF_RESET;
             let is_routine = failure.error.status == 410 && !(is_recent && last_status == 410);
             failures = if is_recent && !is_routine { failures + 1 } else { 1 };

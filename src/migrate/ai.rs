@@ -8,15 +8,14 @@ use super::http::{HttpError, Method, Pair};
 use super::side::{Server, rows, text};
 use serde_json::Value;
 
-/// Page size. Some list endpoints allow no more.
+/// The largest page size that all of Nacos' AI list endpoints accept.
 const PAGE_ROWS: &str = "100";
 
-/// A major and a minor version of Nacos.
 type Release = (u32, u32);
 
 const AI_TABLES_SINCE: Release = (3, 2);
 
-/// A type of resource. Paths are relative to `/v3/admin/ai`.
+/// A type of AI resource. Paths are relative to `/v3/admin/ai`.
 struct ResourceType {
     title: &'static str,
     /// The first release that keeps this type in its tables.
@@ -160,7 +159,8 @@ impl ResourceType {
     }
 }
 
-/// All rows of a list: its pages, a plain array, or the versions in a resource's metadata.
+/// Fetches all rows of a list endpoint, which may return pages, a plain array, or a resource's
+/// metadata with its versions.
 fn list(side: &Server, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, HttpError> {
     let (path, mut found) = (format!("/v3/admin/ai/{path}"), Vec::new());
     for number in 1_u64.. {

@@ -75,12 +75,12 @@ pub fn is_tombstone(record: &Value) -> bool {
     record["versions"].as_array().is_some_and(Vec::is_empty)
 }
 
-/// The registry of one server in one namespace.
+/// The configs of one namespace's AI registry on one server, and the resources that own them.
 #[derive(Debug, Default)]
 pub struct Layout {
     /// The configs in the registry's groups. Applications may use some of these groups too.
     pub configs: BTreeMap<Name, ConfigRow>,
-    /// The records and indexes that make a resource exist.
+    /// The root configs (records and indexes). A resource exists as long as it has one.
     pub roots: Vec<(ResourceId, Name)>,
     /// The records, including those of deleted resources.
     pub records: BTreeMap<ResourceId, Value>,
@@ -130,9 +130,9 @@ impl Layout {
         keys.find_map(|key| self.owners.get(&(group.to_owned(), key.to_owned())))
     }
 
-    /// Returns the tombstone of a private MCP server if `target` still needs it. It keeps the
-    /// endpoints private and the name reserved. It replaces only an older public tombstone: a newer
-    /// one means that the name was released.
+    /// Returns the tombstone of a private MCP server if it must be copied to `target`. The
+    /// tombstone keeps the endpoints private and the name reserved. It replaces only an older
+    /// public tombstone, because a newer one means that the name was released.
     pub fn missing_reservation(
         &self,
         target: &Self,

@@ -41,9 +41,9 @@ impl ScopeMismatch {
 }
 
 impl Server {
-    /// Maps the error of a server without the storage path to `None`. Release 0.1 returns 501, as a
-    /// disabled registry does. The version is re-read, because the server may have been upgraded
-    /// and would then hide the records from the config API.
+    /// Returns `None` if the error means that the server lacks [`STORAGE_PATH`]. nacre 0.1 returns
+    /// 501, as a disabled registry does, so the version is re-read: an upgraded server would hide
+    /// the records from the config API.
     fn if_supported<T>(&self, result: Result<T, HttpError>) -> Result<Option<T>, HttpError> {
         match result {
             Err(error) if error.status == 404 => Ok(None),
@@ -118,9 +118,9 @@ impl Server {
         Ok(record.map(|(_, content)| json!({ "content": content, "type": "json" })))
     }
 
-    /// Checks whether a service may be copied to `target`: the endpoints of an MCP server may only
-    /// while both servers have the same scope for it and, if it is private, the same owner. Call it
-    /// after reading the instances, so that the scope is at least as recent as they are.
+    /// Returns why `service` must not be copied to `target`, if it holds the endpoints of an MCP
+    /// server whose scope or private owner differs between the servers. Call this after reading the
+    /// instances, so that the scope is at least as recent as they are.
     pub fn scope_mismatch(
         &self,
         target: &Self,
@@ -131,7 +131,7 @@ impl Server {
         }
         let ours = self.private_owner(service)?;
         let theirs = match target.private_owner(service) {
-            // Such a target serves no MCP server, or checks the user's permission itself.
+            // The target either serves no MCP servers, or checks the user's permission itself.
             Err(error) if is_unavailable(&error) => None,
             result => result?,
         };
@@ -223,7 +223,7 @@ impl Server {
     }
 }
 
-/// The record of a private server whose versions exist only in Nacos' layout.
+/// Builds the record of a private MCP server whose versions exist only in Nacos' layout.
 fn derive_record(owner: &str, id: &str, index: &Value) -> String {
     let version = |detail: &Value| {
         json!({
@@ -239,6 +239,6 @@ fn derive_record(owner: &str, id: &str, index: &Value) -> String {
         "labels": latest.map_or(json!({}), |latest| json!({ "latest": latest })),
         "versions": rows(index, &["versionDetails"]).iter().map(version).collect::<Value>(),
     });
-    // The store expects the owner and the scope at the start.
+    // nacre's AI store expects a record to start with `owner` and `scope`.
     format!(r#"{{"owner":{},"scope":"PRIVATE",{}"#, json!(owner), &rest.to_string()[1..])
 }

@@ -54,7 +54,6 @@ const STATUS_LINE_INTERVAL_MS: u64 = 5_000;
 pub const NOT_COMPARED: &str = "users, roles, permissions, beta and tag releases, changes of \
                                 namespaces, and settings of services without persistent instances";
 
-/// A bridge between the old and the new server.
 pub struct Bridge<'a> {
     pub sides: [&'a Server; 2],
     pub options: &'a BridgeOptions,
@@ -177,7 +176,7 @@ impl Bridge<'_> {
         }
     }
 
-    /// Reports until the bridge ends. Returns the exit code.
+    /// Prints and writes the status until the migration is complete. Returns the exit code.
     fn report_until_done(&self, latest: &LatestResults) -> u8 {
         let resolve_command = conflicts::resolve_command(self.state);
         let (mut logged, mut line_due_ms) = (HashSet::new(), 0);

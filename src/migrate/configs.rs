@@ -27,10 +27,10 @@ pub const REPLAY_USER: &str = "nacre-import-history";
 /// The namespace pattern that lists the configs of all namespaces.
 const ALL_NAMESPACES: &str = "*";
 
-/// History rows searched for the newest change of the formal config; gray releases have rows too.
+/// The number of history rows searched for a config's latest revision, skipping gray releases.
 const REVISION_ROWS: usize = 50;
 
-/// History rows listed to find the first changes after a revision; Nacos' maximum.
+/// The number of history rows listed to find the changes after a revision. Nacos allows no more.
 const LINEAGE_ROWS: usize = 500;
 
 /// Maximum changes after a revision whose content is read, with one request each.
@@ -56,7 +56,6 @@ pub enum Listing {
     WithInternal,
 }
 
-/// One row of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigRow {
     pub name: Name,
@@ -71,7 +70,7 @@ pub struct ConfigRow {
 /// A config, or a gray release of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Config {
-    /// In stored form (encrypted if it has a data key) from a server; plain text from a file.
+    /// The stored content, encrypted if it has a data key. Plain text if read from a file.
     pub content: String,
     pub kind: String,
     pub app_name: String,
@@ -280,7 +279,8 @@ impl Server {
                 group: text(value, &["groupName", "group"]),
                 data_id: text(value, &["dataId"]),
             };
-            // 1.x and 2.x list decrypted content and no MD5; an unusable row costs a request.
+            // Nacos 1.x and 2.x list decrypted content and no MD5, so an encrypted config needs an
+            // extra request.
             let content = value["content"].as_str().filter(|_| !may_be_encrypted(&name));
             let md5 = match content.map(Md5::digest).or(value["md5"].as_str().and_then(Md5::parse))
             {
@@ -337,7 +337,6 @@ impl Server {
         ]
     }
 
-    /// Reads a config with its attributes.
     pub fn config(&self, name: &Name) -> Result<Option<Config>, HttpError> {
         self.detail(name)?.map(|value| Config::from_response(name, &value)).transpose()
     }
@@ -358,7 +357,7 @@ impl Server {
         none_if_absent(self.get(CONFIG, &pairs))
     }
 
-    /// The beta release of a config and its client addresses.
+    /// Reads the beta release of a config and the client addresses that it targets.
     pub fn beta(&self, name: &Name) -> Result<Option<(Config, String)>, HttpError> {
         if is_internal_group(&name.group) {
             return Ok(None);

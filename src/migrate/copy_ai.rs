@@ -1,7 +1,7 @@
 //! Copies each AI resource whole or not at all, and never changes one that the target has.
 //!
-//! A resource is copied only if every part that the target already has equals the source's. An
-//! import therefore completes what an interrupted import left behind.
+//! A resource is copied only if its configs and services on the target equal the source's or are
+//! missing. An import therefore completes an interrupted one.
 
 use super::ai_layout::{self, Layout, ResourceId, WriteStage};
 use super::ai_storage::is_unavailable;
@@ -84,7 +84,6 @@ impl AiResources {
         Ok(this)
     }
 
-    /// Checks whether both servers serve their records.
     fn check_records(&mut self, source: &Source, target: &Server) -> Result<(), HttpError> {
         let check = |side: &Server| match side.internal_configs(&self.namespace, AI_RECORD_GROUP) {
             Err(error) if is_unavailable(&error) => {
@@ -100,7 +99,7 @@ impl AiResources {
         Ok(())
     }
 
-    /// Leaves out the resources that would lose their scope.
+    /// Marks resources as conflicting if copying could expose a private one.
     fn check_scopes(&mut self, target: &Server) {
         for (id, resource) in &mut self.all {
             let is_private = self.source.records.get(id).is_some_and(|it| it["scope"] == "PRIVATE");
@@ -153,7 +152,8 @@ impl AiResources {
             let Some(id) = id.filter(|id| !self.source.deleting.contains(id)) else { continue };
             let Some(is_compatible) = is_compatible? else { continue };
             let resource = self.all.entry(id).or_default();
-            // A service without configs on the source would join the target's own resource.
+            // If the source has only the service, copying it would add endpoints to the target's
+            // own resource of that name.
             if !is_compatible || resource.configs.is_empty() {
                 resource.conflict.get_or_insert_with(|| format!("service {name} differs"));
             }
@@ -183,7 +183,8 @@ impl AiResources {
         self.omits(&name.group, &name.service)
     }
 
-    /// Whether a config may be copied only with its resource, even a newly created one.
+    /// Whether a config may be copied only with its resource. Also true for records and MCP indexes
+    /// created after the comparison.
     pub fn has_config(&self, name: &Name) -> bool {
         ai_layout::is_reserved(name) || self.owner(&name.group, &name.data_id).is_some()
     }
@@ -241,7 +242,7 @@ impl AiResources {
     /// Copies the resources without a conflict. Returns those that were rejected.
     ///
     /// # Errors
-    /// A server is unreachable, or a signal has stopped the import.
+    /// Fails if a server is unreachable or a signal has stopped the import.
     pub fn copy(
         &self,
         copier: &Copier<'_>,

@@ -95,7 +95,6 @@ struct Comparison {
     beta: Option<DiffState>,
 }
 
-/// Counts of copied and rejected configs.
 #[derive(Debug, Default)]
 pub struct CopyStats {
     pub configs: u64,
@@ -136,7 +135,7 @@ struct BetaComparison {
 /// Logs a write that replaces or deletes something on the target.
 ///
 /// # Errors
-/// The log cannot be written; the write must not be sent then.
+/// Fails if the log cannot be written. The caller must then not send the write.
 pub fn log_write(
     state: Option<&StateDirectory>,
     action: &str,
@@ -208,8 +207,8 @@ impl Copier<'_> {
         Ok(ConfigDiff { target_only, ..diff })
     }
 
-    /// Refines the state from the listings, which omit most attributes and hide interrupted
-    /// replays.
+    /// Compares a config in full. `listed` is only a hint, because listings omit most attributes
+    /// and do not reveal an interrupted history replay.
     fn formal_state(&self, name: &Name, listed: DiffState) -> Result<DiffState, HttpError> {
         if listed == DiffState::Missing {
             return Ok(listed);
@@ -244,7 +243,7 @@ impl Copier<'_> {
     fn is_equal(&self, name: &Name, config: &Config, existing: &Config) -> bool {
         let source = self.source.server();
         let with_usage = source.is_none_or(Server::reports_usage) && self.target.reports_usage();
-        // A file has the plain text of what the target stores encrypted.
+        // An archive holds plain text even for configs that the target stores encrypted.
         let is_decrypted = || source.is_none() && config.content == existing.plain_text(name);
         (config.content == existing.content || is_decrypted())
             && config.attributes(with_usage) == existing.attributes(with_usage)
@@ -267,7 +266,7 @@ impl Copier<'_> {
     /// Copies configs according to the policy. A rerun resumes, because equal configs are skipped.
     ///
     /// # Errors
-    /// A server is still unreachable after retries, or a signal has stopped the import.
+    /// Fails if a server is still unreachable after retries, or a signal has stopped the import.
     pub fn copy(
         &self,
         namespace: &str,
@@ -360,7 +359,7 @@ impl Copier<'_> {
                     match self.target.publish(name, version, replaces, None) {
                         Ok(()) => replaces = Some(version.md5()),
                         Err(error) if error.is_retryable() => return Err(error),
-                        // The current version matters more than a complete history.
+                        // Continue: an incomplete history must not block the current version.
                         Err(error) => {
                             eprintln!("config {name}: a previous version was rejected: {error}")
                         }

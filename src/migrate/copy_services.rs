@@ -138,7 +138,8 @@ pub struct WriteOptions<'a> {
     pub excluded: &'a BTreeSet<Item>,
 }
 
-/// Compares a namespace's services, and copies them given a `writer`. Also returns rejections.
+/// Compares a namespace's services, and copies them if `writer` is set. Returns the differences and
+/// a line for each rejected service.
 pub fn sync_namespace(
     source: &Server,
     target: &Server,
@@ -165,7 +166,8 @@ pub fn sync_namespace(
     Ok((diff, rejected))
 }
 
-/// Compares one service, and copies it given a `writer`. Returns (source, previous target).
+/// Compares one service, and copies it if `writer` is set. Returns the source's service and the
+/// target's service from before the copy.
 pub fn sync_service(
     source: &Server,
     target: &Server,

@@ -217,7 +217,8 @@ impl Import<'_> {
             match found {
                 Ok([false, false]) => continue,
                 Ok([false, true]) => match item.namespace().map(|id| plan.ai.get_mut(id)) {
-                    // The namespace could not be compared, so the item may be part of a resource.
+                    // Keep the item: its namespace could not be compared, so it may belong to an AI
+                    // resource.
                     Some(None) => {}
                     Some(Some(ai)) => plan
                         .removed_on_source
@@ -231,7 +232,8 @@ impl Import<'_> {
             plan.imported.items.insert(item);
         }
         let ImportedItems { items, copied, .. } = &mut plan.imported;
-        // Users resolve an AI conflict by deleting the target's resource; that is no new conflict.
+        // Users resolve an AI conflict by deleting the target's resource, so that deletion must not
+        // count as a conflict in the next import.
         let is_in_conflict = |item: &Item| {
             item.namespace()
                 .and_then(|id| plan.ai.get(id))
@@ -271,7 +273,7 @@ impl Import<'_> {
         saved.map_err(|error| HttpError::rejected(error.to_string()))
     }
 
-    /// Records what this run has created. `absent` lists what the target still lacks.
+    /// Saves which items this run has created. `absent` lists those that the target still lacks.
     fn save_copied(
         &self,
         plan: &ImportPlan,
@@ -314,7 +316,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Lists data that no import can discover, and checks that the target accepts source tokens.
+    /// Adds notes on data that no API lists, and warns if the target rejects the source's tokens.
     fn plan_warnings(&self, source: &Server, plan: &mut ImportPlan) {
         let beta =
             "configs that have only a beta release: no API lists them; specify each with --beta";
@@ -351,7 +353,8 @@ impl Import<'_> {
         if !source.requires_login || !self.target.requires_login {
             return;
         }
-        // Any route that checks the token will do; a missing user or permission is another error.
+        // Probe with any route that checks tokens. A missing user or permission gives a different
+        // error.
         let pairs = [("dataId", "nacre-token-check"), ("group", "DEFAULT_GROUP")];
         let response = self.target.http.get_with_token_of(&source.http, "/v1/cs/configs", &pairs);
         if response.and_then(Result::err).is_some_and(|error| error.is_invalid_token()) {
@@ -452,11 +455,10 @@ impl Import<'_> {
         }
     }
 
-    /// Executes the plan and compares again. Returns the report, and whether the import is
-    /// complete.
+    /// Executes the plan and verifies it. Returns the report and whether the import is complete.
     ///
     /// # Errors
-    /// A server is unreachable. Running the import again resumes it.
+    /// Fails if a server is unreachable. Running the import again resumes it.
     pub fn run(&self, plan: &ImportPlan) -> Result<(String, bool), HttpError> {
         self.save(&plan.imported)?;
         let mut rejected = Vec::new();

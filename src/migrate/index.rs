@@ -22,10 +22,10 @@ pub enum DiffState {
 }
 
 impl ConfigIndex {
-    /// Lists the configs of a namespace.
+    /// Builds the index by listing the configs of a namespace.
     ///
     /// # Errors
-    /// The server is unreachable, or has more than [`CONFIGS_MAX`] configs.
+    /// Fails if the server is unreachable or the namespace has more than [`CONFIGS_MAX`] configs.
     pub fn load(side: &Server, namespace: &str) -> Result<Self, HttpError> {
         let mut index = Self::default();
         side.for_each_config_page(namespace, Listing::WithInternal, &mut |rows, _| {
@@ -62,7 +62,7 @@ fn key(name: &Name) -> [u8; 16] {
     Md5::digest(&format!("{}\0{}", name.group, name.data_id)).0
 }
 
-/// Combines content hash and type.
+/// XORs the MD5 of a config's content with the MD5 of its type.
 fn fingerprint(md5: Md5, kind: &str) -> [u8; 16] {
     let mut bytes = md5.0;
     for (into, from) in bytes.iter_mut().zip(Md5::digest(kind).0) {

@@ -1,5 +1,3 @@
-//! Identifiers of the stored items that are migrated.
-
 use super::configs::Name;
 use super::services::{InstanceKey, ServiceName};
 use serde::{Deserialize, Serialize};
@@ -48,7 +46,8 @@ impl fmt::Display for Item {
             Self::Role(role, user) => format!("role {role} of {user}"),
             Self::User(name) => format!("user {name}"),
         };
-        // The names come from another server and are printed on terminals.
+        // Escape control characters: the names come from another server and are printed on
+        // terminals.
         f.write_str(&nacre_runtime::escape::line(&text))
     }
 }

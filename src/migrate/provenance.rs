@@ -16,7 +16,7 @@ use std::{fmt, thread};
 
 const PROVENANCE: &str = "/v3/admin/ns/instance/provenance";
 
-/// Available since Nacos 2.2.
+/// The client detail endpoint, available since Nacos 2.2.
 const CLIENT: Paths<'_> = Paths { v1: "/v2/ns/client", v3: "/v3/admin/ns/client" };
 
 const OVERRIDE: Paths<'_> = Paths { v1: "/v1/ns/instance", v3: "/v3/admin/ns/instance" };
@@ -135,7 +135,8 @@ impl Server {
             let numbers = provenance["revision"].as_u64().zip(provenance["renewal"].as_u64());
             numbers.map(|(revision, renewal)| revision ^ renewal.rotate_left(u32::BITS))
         } else if self.has_overrides() {
-            // Inexact: health checks, restarts and other services at this address change it too.
+            // This stamp is inexact: health checks, restarts and other services at the address
+            // change it.
             let id = format!("{}:{}#false", instance.ip, instance.port);
             optional(self.get(CLIENT, &[("clientId", &id)]))?["lastUpdatedTime"].as_u64()
         } else {
@@ -224,7 +225,7 @@ impl Server {
     /// A conflicting override is replaced only if `is_forced`.
     ///
     /// # Errors
-    /// A conflicting override remains, or a request fails.
+    /// Fails if a conflicting override remains or a request fails.
     pub fn replace_persistent(
         &self,
         name: &ServiceName,

@@ -1,6 +1,6 @@
-//! Items that an earlier import saw on the source and that have since been removed there: revoked
-//! permissions, stopped betas, deregistered instances. Items that only ever existed on the target
-//! are never touched.
+//! Deletes from the target the items that an earlier import saw on the source and that have since
+//! been removed there, such as revoked permissions, stopped betas and deregistered instances. Items
+//! that only ever existed on the target are never touched.
 
 use super::copy_configs::log_write;
 use super::http::{HttpError, Method};
@@ -25,7 +25,7 @@ pub fn check_presence(
     })
 }
 
-/// The value of an item; null if it is absent or has no value besides its name.
+/// Reads an item as JSON. Returns null if it is absent or has no value besides its name.
 fn read(side: &Server, item: &Item) -> Result<Value, HttpError> {
     Ok(match item {
         Item::Config(name) => json!(side.config(name)?),

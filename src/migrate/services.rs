@@ -68,13 +68,13 @@ pub struct Instance {
     pub ephemeral: bool,
     pub metadata: Metadata,
     /// True for an unhealthy persistent instance whose cluster has no health check. Only
-    /// [`Server::service`] and [`Server::persistent`] set it.
+    /// [`Server::get_service`] and [`Server::get_persistent`] set it.
     #[serde(skip)]
     pub is_marked_down: bool,
     /// The operator's override. Empty unless it was read from a server that reports overrides.
     #[serde(skip)]
     pub overridden: Override,
-    /// The hold at this address. Its key is not part of `metadata`.
+    /// The bridge's hold at this address, if any. Its metadata key is removed from `metadata`.
     #[serde(skip)]
     pub hold: Option<Hold>,
     /// On Nacos 1.x, the time of the registration of a persistent instance.
@@ -245,9 +245,10 @@ impl Server {
         }
     }
 
-    /// A service with its settings and all instances; `None` if there is none.
+    /// Reads a service with its settings and all instances, or `None` if it does not exist.
     pub fn service(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
-        // nacre's instance list reports all instances as healthy below the protection threshold.
+        // On nacre, read the instances from the service detail: below the protection threshold, the
+        // instance list reports all of them as healthy.
         let is_inline = self.is_nacre() && self.generation == ApiVersion::V3;
         let Some(mut service) = self.service_detail(name, is_inline)? else { return Ok(None) };
         let mut listed = std::mem::take(&mut service.instances);
@@ -258,7 +259,7 @@ impl Server {
         Ok(Some(Service { instances, ..service }))
     }
 
-    /// A service without its instances; `None` if there is none.
+    /// Reads a service without its instances, or `None` if it does not exist.
     pub fn settings(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
         self.service_detail(name, false)
     }
@@ -415,7 +416,7 @@ impl Server {
         self.change_instance(Method::Post, &pairs)
     }
 
-    /// Creates a mirror with a heartbeat, for which the server checks that the address is free.
+    /// Creates a mirror through a heartbeat, which registers it only if the address is free.
     /// Returns false if that is impossible: a heartbeat cannot carry the health or the `enabled`
     /// flag, and Nacos 3.2 lacks the route.
     pub fn create_mirror(&self, name: &ServiceName, mirror: &Instance) -> Result<bool, HttpError> {
@@ -447,7 +448,7 @@ impl Server {
         Ok(response.filter(is_known).and_then(|it| it["clientBeatInterval"].as_u64()))
     }
 
-    /// Returns `None` if the server lacks the route.
+    /// Sends a v1 heartbeat. Returns `None` if the server lacks the route.
     fn v1_heartbeat(&self, pairs: &[Pair<'_>]) -> Result<Option<Value>, HttpError> {
         match self.http.json(Method::Put, V1_HEARTBEAT, pairs, &[]) {
             Err(error) if matches!(error.status, 404 | 410 | 501) => Ok(None),
@@ -471,7 +472,6 @@ impl Server {
         self.change_instance(Method::Delete, &pairs)
     }
 
-    /// The persistent instance at an address.
     pub fn persistent(
         &self,
         name: &ServiceName,

@@ -55,7 +55,7 @@ impl Server {
     /// Detects the server's API generation, and logs in.
     ///
     /// # Errors
-    /// The server is unreachable, is not Nacos-compatible, or rejects the login.
+    /// Fails if the server is unreachable, is not Nacos-compatible, or rejects the login.
     pub fn connect(http: HttpClient) -> Result<Self, HttpError> {
         let third = http.json(Method::Get, STATE.v3, &[], &[]);
         let (generation, state) = match third {
@@ -100,8 +100,7 @@ impl Server {
         self.has_conditional_mirrors.load(Ordering::Relaxed)
     }
 
-    /// Reads [`Server::has_conditional_mirrors`] again, which an upgrade or a rollback of nacre
-    /// changes.
+    /// Re-reads the server's features, which an upgrade or a rollback of nacre can change.
     pub fn refresh_features(&self) -> Result<(), HttpError> {
         if self.is_nacre() {
             let state = self.get(STATE, &[])?;
@@ -119,7 +118,7 @@ impl Server {
     /// Fetches the ID of the nacre cluster that is currently at this address; `None` for Nacos.
     ///
     /// # Errors
-    /// The server is unreachable or still starting.
+    /// Fails if the server is unreachable or still starting.
     pub fn cluster_id(&self) -> Result<Option<ClusterId>, HttpError> {
         let state = self.get(STATE, &[])?;
         let Some(id) = state.get("cluster_id") else { return Ok(None) };
@@ -149,11 +148,8 @@ impl Server {
         self.http.json(Method::Get, paths.select(self.generation), pairs, &[])
     }
 
-    /// Like [`Server::get`], for services and instances. An unready nacre node serves its own view
-    /// to operators, in which a missing instance would look like a deletion.
-    ///
-    /// # Errors
-    /// A retryable error if the node is not ready.
+    /// Like [`Server::get`], but fails with a retryable error if a nacre node is not ready. Such a
+    /// node serves only its local view, in which a missing instance would look like a deletion.
     pub fn get_complete(&self, paths: Paths<'_>, pairs: &[Pair<'_>]) -> Result<Value, HttpError> {
         if !self.is_nacre() {
             return self.get(paths, pairs);
@@ -162,7 +158,8 @@ impl Server {
         if response.as_ref().is_err_and(HttpError::is_retryable) {
             return response;
         }
-        // That parameter has no effect while the node knows no better one, or in release 0.1.
+        // Also check readiness: `requireComplete` has no effect in release 0.1, or while the node
+        // has no better node to redirect to.
         match self.http.json(Method::Get, READINESS, &[], &[]) {
             Ok(_) => response,
             Err(error) if error.is_retryable() => Err(error),
@@ -198,7 +195,7 @@ impl Server {
         }
     }
 
-    /// Clients that are connected over gRPC; `None` before 2.x, which has only HTTP.
+    /// The number of gRPC clients; `None` before Nacos 2.x, which has only HTTP.
     pub fn connections(&self) -> Option<u64> {
         let state = self.get(METRICS, &[("onlyStatus", "false")]).ok()?;
         state["connectionBasedClientCount"].as_u64()
@@ -258,7 +255,7 @@ pub fn text(value: &Value, names: &[&str]) -> String {
     names.iter().find_map(|name| value[*name].as_str()).unwrap_or_default().to_owned()
 }
 
-/// The rows of a page.
+/// The first array among these members, whose names vary between versions; empty if none.
 pub fn rows<'a>(page: &'a Value, names: &[&str]) -> &'a [Value] {
     let found = names.iter().find_map(|name| page[*name].as_array());
     found.map(Vec::as_slice).unwrap_or_default()

@@ -6,7 +6,7 @@ use super::side::Server;
 use nacre_api::http_api::archive::{self, ArchiveError};
 use std::collections::BTreeMap;
 
-/// Configs of a file, in one namespace.
+/// The configs read from an exported zip file, all in one namespace.
 #[derive(Debug, Default)]
 pub struct Archive {
     pub namespace: String,
@@ -19,7 +19,7 @@ impl Archive {
     /// Reads an exported zip file.
     ///
     /// # Errors
-    /// The data is not a zip file, is too large, or has unreadable metadata.
+    /// Fails if the data is not a zip file, is too large, or has unreadable metadata.
     pub fn read(bytes: &[u8], namespace: &str) -> Result<Self, ArchiveError> {
         let unpacked = archive::unpack(bytes, true)?;
         let named = |item: archive::Item| {

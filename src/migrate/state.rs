@@ -76,7 +76,7 @@ impl StateDirectory {
     /// Takes the lock that a running bridge holds.
     ///
     /// # Errors
-    /// Another bridge holds it, or the file cannot be created.
+    /// Fails if another bridge holds the lock or the file cannot be created.
     pub fn lock(&self) -> Result<File, StateError> {
         let path = self.0.join(LOCK_FILE);
         let file = append_to(&path).map_err(|error| StateError::new(&path, error))?;
@@ -127,10 +127,10 @@ impl StateDirectory {
         write().map_err(|error| StateError::new(&path, error))
     }
 
-    /// Appends [`write_record`] lines to the write log, before the writes are sent.
+    /// Appends [`format_log_line`] lines to the write log, before the writes are sent.
     ///
     /// # Errors
-    /// The log cannot be written. The writes must not be sent then.
+    /// Fails if the log cannot be written. The caller must then not send the writes.
     pub fn log_writes(&self, records: &str) -> Result<(), StateError> {
         let path = self.0.join(WRITE_LOG);
         if fs::metadata(&path).is_ok_and(|file| file.len() > WRITE_LOG_BYTES_MAX) {
@@ -156,7 +156,6 @@ impl StateDirectory {
     }
 }
 
-/// Formats one line of the write log.
 pub fn write_record(action: &str, server: &str, item: &Item, replaced: &Value) -> String {
     let record = json!({
         "time_ms": wall_ms(), "action": action, "server": server, "item": item, "replaced": replaced,

@@ -1,4 +1,4 @@
-//! Users, roles and permissions.
+//! Reads users, roles and permissions, and copies them to the new server.
 //!
 //! The old server returns password hashes to its administrators. No HTTP endpoint accepts a hash,
 //! so they are sent to the new node through the socket in its data directory.
@@ -203,7 +203,7 @@ fn for_each_row(
 pub struct TargetNode(PathBuf);
 
 impl TargetNode {
-    /// The node that runs on this data directory, if it listens at `address`.
+    /// Returns the node that runs on the data directory `data`, if it listens at `address`.
     pub fn find(data: &Path, address: &str) -> Option<Self> {
         let stream = client::connect(data).ok()??;
         let status = client::call(stream, &Request::Status, &mut Vec::new()).ok()?;

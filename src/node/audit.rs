@@ -1,8 +1,9 @@
 //! The audit log (`audit.md`): one record for each command that is submitted to a store, and one
 //! for each write request that is denied or submits no command.
 //!
-//! An API creates a [`Request`] and runs its handler in [`scope`]. The reactor finds the request
-//! again when a command leaves for a store (`reactor::audit`), so handlers need no audit code.
+//! An API creates an [`AuditRequest`] and runs its handler in [`scope`]. The reactor looks the
+//! request up when a command is submitted to a store (`reactor::audit`), so handlers need no audit
+//! code.
 
 mod command;
 mod rate_limit;
@@ -116,7 +117,8 @@ impl Request {
         })
     }
 
-    /// A login, which may create its user. Logs no parameters: a mistyped name may be a password.
+    /// Creates the request for a login, which may create its user. No parameters are logged,
+    /// because a mistyped user name may be a password.
     pub fn from_login(source: RequestSource) -> Rc<Self> {
         let request = Self::new(source, false);
         request.is_login.set(true);

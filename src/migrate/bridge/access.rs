@@ -13,10 +13,9 @@ use nacre_shards::config::md5::Md5;
 use serde::Serialize;
 use serde_json::json;
 
-/// Attempts to get a consistent read of a config that is changing.
+/// The maximum number of attempts to read a config consistently while it is changing.
 const READ_ATTEMPTS: usize = 5;
 
-/// The value of an item.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 pub enum Content {
@@ -24,7 +23,7 @@ pub enum Content {
     Instance(Instance),
 }
 
-/// An item on one server.
+/// The state of a config or persistent instance on one server.
 #[derive(Debug)]
 pub struct ItemState {
     pub version: Version<Digest>,
@@ -110,9 +109,9 @@ fn read_config(side: &Server, name: &Name, with_usage: bool) -> Result<ItemState
 /// Overwrites the item on `sides[to]` with the other server's version, unless it has changed since
 /// `states`. `is_forced` also replaces an operator's override.
 ///
-/// Only a config publish is conditional on the server. Any other write can overwrite a change made
-/// after the check here; a config's history still keeps that change. After an error, the write may
-/// still have been applied.
+/// Only config publishes use compare-and-swap. Other writes can overwrite a concurrent change,
+/// though a config's history still keeps that change. After an error, the write may still have been
+/// applied.
 pub fn write(
     sides: [&Server; 2],
     to: usize,

@@ -31,7 +31,7 @@ pub fn rollback_reason(at: usize) -> String {
     format!("the {} server was restored, lost data or was edited in SQL", SIDE_NAMES[at])
 }
 
-/// An item that waits for a user's decision.
+/// A conflicting item, which the user must resolve with `nacre bridge-resolve`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conflict {
     pub id: String,

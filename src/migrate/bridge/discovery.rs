@@ -9,10 +9,10 @@ use nacre_shards::config::md5::Md5;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-/// Interval of reading the namespaces and their counts.
+/// How often the namespaces and their config counts are read.
 const COUNT_INTERVAL_MS: u64 = 3_000;
 
-/// Interval of full listings, which find changes that the counts and the listener miss.
+/// How often all configs are listed, to find changes that counts and config listening miss.
 const LIST_INTERVAL_MS: u64 = 300_000;
 
 /// The persistent instances of both servers, as the instance loop last listed them.
@@ -35,7 +35,7 @@ pub struct Changes {
     pub namespaces: Option<[Vec<Namespace>; 2]>,
 }
 
-/// The cached digests of both servers.
+/// Detects changed items by caching the digests of both servers.
 pub struct Discovery<'a> {
     sides: [&'a Server; 2],
     options: &'a BridgeOptions,
@@ -62,7 +62,6 @@ impl<'a> Discovery<'a> {
         }
     }
 
-    /// The cached digests of an item.
     pub fn digests(&self, item: &Item) -> [Option<Md5>; 2] {
         match item {
             Item::Config(name) => self.scanners.each_ref().map(|it| it.md5(name)),
@@ -73,7 +72,7 @@ impl<'a> Discovery<'a> {
     /// Updates the caches. A namespace that cannot be listed affects only itself.
     ///
     /// # Errors
-    /// The namespaces of a server cannot be read. No cache has changed then.
+    /// Fails, leaving the caches unchanged, if the namespaces of a server cannot be read.
     pub fn scan(
         &mut self,
         instances: Arc<PersistentInstances>,

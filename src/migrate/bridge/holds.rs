@@ -1,4 +1,5 @@
-//! Keeps an address that is disabled on Nacos disabled on nacre until the cause is known.
+//! Keeps an instance that is disabled on Nacos disabled on nacre too, until the bridge knows
+//! whether its client or an operator disabled it.
 //!
 //! Nacos does not report whether a client or an operator has disabled an instance. So the bridge
 //! sets a [`Hold`] at the mirror's address. nacre stores it and applies it to a client that
@@ -20,7 +21,7 @@ use std::collections::{BTreeMap, HashMap};
 
 const FILE: &str = "holds.json";
 
-/// Nacos keeps an override for a minute after its client has left; less a margin for list lag.
+/// Nacos keeps an override for 60 s after its client has left. 10 s are a margin for stale lists.
 const OVERRIDE_LIFETIME_MS: u64 = 50_000;
 
 /// How long a mirror may take to be listed on Nacos after its client has registered on nacre.
@@ -34,8 +35,8 @@ const TIME_STEP_MS: u64 = 5_000;
 struct Observation {
     /// When Nacos last listed the disabled client.
     listed_ms: u64,
-    /// Until then, a probe that finds no override justifies a release: an override either still
-    /// exists, or has expired because the client was absent from both servers.
+    /// Before this time, the hold may be released if the probe finds no override: an override would
+    /// still exist, unless it expired because the client was absent from both servers.
     deadline_ms: u64,
 }
 
@@ -50,14 +51,14 @@ type Saved = Vec<(ServiceName, InstanceKey, u64)>;
 /// Sets the hold at an address on nacre, or releases it.
 pub type HoldChange = (InstanceKey, Option<Hold>);
 
-/// Has an observation for each address whose hold can still be released by a probe.
+/// Tracks the addresses whose holds can still be released by a probe.
 #[derive(Default)]
 pub struct HoldTracker {
     observations: BTreeMap<ServiceName, BTreeMap<InstanceKey, Observation>>,
     saved: Saved,
 }
 
-/// The ephemeral instance at each address. A client takes precedence over a mirror beside it.
+/// Indexes ephemeral instances by address. A client's instance takes precedence over a mirror.
 fn by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
     let mirrors = list.iter().filter(|it| is_mirror(it));
     let clients = list.iter().filter(|it| it.ephemeral && !is_mirror(it));
@@ -99,7 +100,7 @@ impl HoldTracker {
         self.observations.keys()
     }
 
-    /// Drops the observations that no longer justify a release. Precedes [`Self::plan`].
+    /// Drops the observations that are too old to release a hold. Call it before [`Self::plan`].
     pub fn expire(&mut self, unix_ms: u64) {
         self.observations.retain(|_, observations| {
             observations.retain(|_, it| {
@@ -113,8 +114,8 @@ impl HoldTracker {
         self.observations.get(name).is_some_and(|it| it.contains_key(key))
     }
 
-    /// Plans the changes for one service from its lists on Nacos and on nacre. `is_replaying`:
-    /// Nacos has just restarted, and may not have loaded its overrides yet.
+    /// Plans the hold changes for one service from its lists on Nacos and on nacre. `is_replaying`
+    /// means that Nacos has just restarted and may not have loaded its overrides yet.
     pub fn plan(
         &mut self,
         name: &ServiceName,

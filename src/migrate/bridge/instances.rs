@@ -45,21 +45,20 @@ const RESOLVE_AFTER_MS: u64 = 10_000;
 /// How long a round waits for an unreachable server. The other server's mirrors need heartbeats.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Interval of reading the number of connections.
+/// How often each server's connection count is read.
 const CONNECTIONS_POLL_MS: u64 = 5_000;
 
-/// An instance, and when its server last listed it.
+/// An instance with the time at which it was last seen.
 #[derive(Debug, Clone)]
 struct ListedInstance {
     instance: Instance,
-    /// When the instance was last listed; `None` if it is known only from a mirror of an earlier
-    /// run.
+    /// When its server last listed it; `None` if it is known only from an earlier run's mirror.
     at_ms: Option<u64>,
 }
 
 type Originals = HashMap<ServiceName, HashMap<InstanceKey, ListedInstance>>;
 
-/// The state for one server, including the instances that its clients have registered.
+/// The bridge's state for one server, including the instances that its clients have registered.
 struct ServerState<'a> {
     side: &'a Server,
     liveness: LivenessMonitor,
@@ -78,7 +77,7 @@ struct ServerState<'a> {
     down_since_ms: Option<u64>,
     /// The server counts as down because it is not ready, but still accepts mirrors.
     is_write_only: bool,
-    /// The server has been read completely, so the mirrors of earlier runs are known.
+    /// Whether the mirrors that earlier bridge runs left on this server have been adopted.
     has_adopted: bool,
 }
 
@@ -88,7 +87,7 @@ pub struct RoundReport {
     /// Instances that clients have registered on the old and the new server.
     pub instances: [usize; 2],
     pub services: usize,
-    /// Mirrors that had to be made, changed or removed.
+    /// The number of mirrors and holds that had to be created, changed or removed.
     pub changes: usize,
     /// Changes that a server rejected.
     pub rejected: usize,
@@ -99,7 +98,7 @@ pub struct RoundReport {
     pub is_same_server: bool,
     /// Both addresses lead to the new server and no mirrors remain, so the bridge is done.
     pub is_finished: bool,
-    /// Clients that are connected over gRPC.
+    /// The number of gRPC connections of the old and the new server.
     pub connections: [Option<u64>; 2],
     pub failures: Vec<String>,
     /// Mirrors that an operator has edited, and services that are withheld because of their scope.
@@ -181,7 +180,7 @@ impl<'a> EphemeralReconciler<'a> {
             .chain(self.holds.services());
         self.services = names.iter().flat_map(|it| &it.names).chain(tracked).cloned().collect();
         let mut lists = self.read_lists(now_ms);
-        // After the lists, which have detected a server that hangs.
+        // Poll after reading the lists, so that a hung server is already marked as down.
         if now_ms >= self.connections_due_ms {
             self.connections_due_ms = now_ms + CONNECTIONS_POLL_MS;
             for server in &mut self.servers {
@@ -199,11 +198,11 @@ impl<'a> EphemeralReconciler<'a> {
             self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
         }
         if self.same_since_ms.is_some() || has_same_id || is_same_server(&lists) {
-            // No probe can resolve a hold any more.
+            // The old server is gone, so all remaining holds are unresolved.
             let [held, unsynced] = HoldTracker::default().describe(&lists[1]);
             return RoundReport { held, unsynced, ..self.round_after_takeover(&lists, now_ms) };
         }
-        // Before the mirrors: a hold can be changed only while its address has an instance.
+        // Sync holds before mirrors: a hold can be changed only while its address has an instance.
         let hold_changes = self.sync_holds(&lists, now_ms);
         let [held, unresolved] = self.holds.describe(&lists[1]);
         for at in [0, 1] {
@@ -322,7 +321,7 @@ impl<'a> EphemeralReconciler<'a> {
         lines
     }
 
-    /// Takes over the mirrors that an earlier run has made, when a server is first read.
+    /// Adopts the mirrors left by an earlier bridge run, the first time that a server is read.
     fn adopt(&mut self, lists: &Lists) {
         for (to, from) in [(0, 1), (1, 0)] {
             if self.servers[to].has_adopted {
@@ -335,7 +334,8 @@ impl<'a> EphemeralReconciler<'a> {
                     let other =
                         lists[from].get(name).into_iter().flatten().find(|it| it.key() == key);
                     let has_client = || list.iter().any(|it| it.key() == key && !is_mirror(it));
-                    // A mirror that has a mirror itself was a client's in the earlier run.
+                    // If this mirror is itself mirrored, a client had claimed it in the earlier
+                    // run.
                     let is_claimed = !self.servers[to].side.has_conditional_mirrors()
                         && self.servers[from].side.has_conditional_mirrors()
                         && other.is_some_and(is_mirror)
@@ -479,8 +479,8 @@ impl<'a> EphemeralReconciler<'a> {
         (lists, is_unreachable)
     }
 
-    /// The services whose instances must not be mirrored to a side: those of MCP servers whose
-    /// scope differs there or is unknown.
+    /// The services that must not be mirrored to server `to`: endpoints of MCP servers whose scope
+    /// differs there or is unknown.
     fn withheld_services(&mut self, to: usize, lists: &Lists) -> HashSet<ServiceName> {
         let (origin, target) = (&self.servers[1 - to], &self.servers[to]);
         let names = origin.originals.keys().filter(|name| name.group == MCP_SERVICE_GROUP);
@@ -504,7 +504,8 @@ impl<'a> EphemeralReconciler<'a> {
         withheld
     }
 
-    /// Makes the mirrors on each side match what the other side's clients have registered.
+    /// Makes the mirrors on each of `sides` match the other server's originals. Returns the numbers
+    /// of changes and of rejected changes.
     fn sync_mirrors(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
         let (mut steps, none) = (Vec::new(), MirrorRecords::new());
         for &to in sides {
@@ -550,7 +551,7 @@ impl<'a> EphemeralReconciler<'a> {
         let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
             execute([&servers[1 - *to], &servers[*to]], &writer(*to, *name, step), step)
         });
-        // A slow round must not make a mirror look older than it is.
+        // Re-read the clock, so that a slow round does not make a mirror look older than it is.
         let now_ms = self.clock.elapsed_ms();
         let mut rejected = 0;
         for ((to, name, step), result) in steps.into_iter().zip(results) {
@@ -594,7 +595,8 @@ fn execute(
         // On nacre, overrides were already copied while the client was registered there.
         MirrorStep::InheritOverride(_) if target.side.is_nacre() => Ok(None),
         MirrorStep::InheritOverride(mirror) => {
-            // Lists do not reveal an override with default values, which must not be undone.
+            // Read the original's override, because lists hide one with default values. It must not
+            // be overwritten.
             let own =
                 origin.call(|it| it.overrides(name))?.remove(&mirror.key()).unwrap_or_default();
             let values = Override {
@@ -611,7 +613,6 @@ fn execute(
 }
 
 impl ServerState<'_> {
-    /// Returns the server unless it is unreachable.
     fn reachable(&self) -> Result<&Server, HttpError> {
         let responds = self.down_since_ms.is_none() || self.is_write_only;
         match responds && !self.has_timed_out.load(Ordering::Relaxed) {
@@ -695,8 +696,8 @@ impl ServerState<'_> {
         });
     }
 
-    /// The mirrors as they were registered. They stand in for the lists of an unready node, whose
-    /// cluster would otherwise lose its mirrors.
+    /// Builds instance lists from the mirror records. They replace the lists of an unready node,
+    /// whose cluster would otherwise lose its mirrors.
     fn recorded_lists(&self, names: &BTreeSet<ServiceName>) -> HashMap<ServiceName, Vec<Instance>> {
         let mirrors = |name| {
             let records = self.records.get(name).into_iter().flat_map(MirrorRecords::values);
@@ -705,7 +706,7 @@ impl ServerState<'_> {
         names.iter().map(|name| (name.clone(), mirrors(name))).collect()
     }
 
-    /// Updates the instances that clients have registered here.
+    /// Updates `originals` from this server's lists.
     fn update_originals(&mut self, lists: &HashMap<ServiceName, Vec<Instance>>, now_ms: u64) {
         for (name, list) in lists {
             let originals = self.originals.entry(name.clone()).or_default();

@@ -1,4 +1,5 @@
-//! The durable baselines: one JSON record per line; the last record of an item wins.
+//! Stores the bridge's baselines in an append-only file, one JSON record per line. The last record
+//! of an item wins.
 
 use crate::item::Item;
 use crate::state::{StateDirectory, StateError};
@@ -82,7 +83,6 @@ pub fn with_attributes(
     Baseline { digest, ..baseline.clone() }
 }
 
-/// The baselines of all items.
 pub struct Journal<'a> {
     directory: &'a StateDirectory,
     entries: HashMap<Item, Entry>,
@@ -129,10 +129,10 @@ impl<'a> Journal<'a> {
         }
     }
 
-    /// Makes the entries durable.
+    /// Writes the uncommitted entries to disk, compacting the file if needed.
     ///
     /// # Errors
-    /// The file cannot be written. The next commit writes all entries.
+    /// Fails if the file cannot be written. The next commit then rewrites the whole file.
     pub fn commit(&mut self) -> Result<(), StateError> {
         if self.unwritten.is_empty() {
             return Ok(());

@@ -11,7 +11,7 @@ use crate::http::HttpError;
 use crate::side::Server;
 use nacre_reconcile::{Baseline, Conflict, Decision, Observation, Replica, decide};
 
-/// Returns a conflict if the histories forbid the write that [`decide`] allows.
+/// Returns a conflict if the config histories show that the write chosen by [`decide`] is unsafe.
 pub fn check(
     sides: [&Server; 2],
     name: &Name,

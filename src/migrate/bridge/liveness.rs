@@ -61,7 +61,8 @@ impl LivenessProbe {
         Self { resolver, stream: None, opened_ms: 0 }
     }
 
-    /// Whether the server has been up continuously since the last call. The first only connects.
+    /// Whether the server has been up continuously since the last call. The first call only
+    /// connects.
     fn stayed_up(&mut self, now_ms: u64) -> bool {
         let is_first = self.stream.is_none() && self.opened_ms == 0;
         let is_old = now_ms >= self.opened_ms + CONNECTION_AGE_MAX_MS;
@@ -122,7 +123,7 @@ mod tests {
             std::thread::yield_now();
         }
         assert!(!alive.stayed_up(300), "the new connection is made now");
-        assert!(alive.stayed_up(400), "and from then on all is well");
+        assert!(alive.stayed_up(400), "the new connection stays open");
         assert!(
             alive.stayed_up(400 + CONNECTION_AGE_MAX_MS),
             "a new connection replaces an old one"

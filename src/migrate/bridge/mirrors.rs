@@ -4,12 +4,12 @@
 //! A mirror has [`MARK`] in its metadata, by which a restarted bridge recognises it.
 //!
 //! A mirror and an HTTP client at the same address share one entry on the server, and the client
-//! may register at any time. So a mirror is deregistered only where the server checks the mark in
-//! the same step. Elsewhere it gets no more heartbeats, and expires. If it does not, a client is
-//! sending heartbeats for it, and it counts as that client's registration.
+//! may register at any time. So a mirror is deregistered only on servers that check the mark
+//! atomically. Elsewhere the bridge stops its heartbeats and lets it expire. A mirror that does not
+//! expire is receiving a client's heartbeats, and counts as that client's registration.
 //!
-//! A gRPC client has its own entry, so the mirror beside it can be removed on any server. The two
-//! share an override; see [`super::overrides`].
+//! A gRPC client has its own entry, so a mirror at its address can be removed on any server. The
+//! two share an override; see [`super::overrides`].
 
 use crate::services::{Instance, InstanceKey};
 use nacre_shards::naming::host::mirror::{
@@ -21,10 +21,10 @@ use std::collections::{HashMap, HashSet};
 /// The metadata key of a mirror. Its value is the side on which the mirror was made.
 pub const MARK: &str = nacre_shards::naming::host::mirror::MARK;
 
-/// The additional metadata key of a probe.
+/// The metadata key that marks a probe instance; see [`super::overrides`].
 pub const PROBE_MARK: &str = "nacre.bridge.probe";
 
-/// An unusual weight. Nacos lists a registration with it unless the address has an override.
+/// A probe's distinctive weight. If Nacos lists another weight, the address has an override.
 pub const PROBE_WEIGHT: f64 = 1.0007;
 
 /// Metadata that keeps a mirror alive without heartbeats for long enough to restart the bridge.
@@ -33,11 +33,11 @@ pub const PROBE_WEIGHT: f64 = 1.0007;
 const TTL_METADATA: [(&str, &str); 3] =
     [(TIMEOUT_KEY, "24000"), (DELETE_TIMEOUT_KEY, "24000"), (INTERVAL_KEY, "5003")];
 
-/// A mirror that is still healthy this long after the bridge's last heartbeat gets a client's
-/// heartbeats.
+/// If a mirror is still healthy this long after the bridge's last heartbeat, a client is renewing
+/// it.
 pub const EXPIRED_MS: u64 = 32_000;
 
-/// The cluster of a [`tombstone`].
+/// The cluster of a [`tombstone_instance`].
 const TOMBSTONE_CLUSTER: &str = "nacre-bridge-removed";
 
 /// The metadata keys that the bridge adds to a mirror.
@@ -91,20 +91,18 @@ pub struct MirrorRecord {
     /// The mirror as registered.
     mirror: Instance,
     form: MirrorForm,
-    /// Another listed state of the mirror that needs no [`MirrorStep::RemoveBridgeKeys`]: the one
-    /// for which that step was already sent, or the previous registration, which a stale list still
-    /// shows.
+    /// A state in which the mirror may be listed without needing [`MirrorStep::RemoveBridgeKeys`]:
+    /// either the step was already sent for it, or it is the previous registration in a stale list.
     tolerated: Option<Instance>,
     /// True for the first mirror at this address, until the server lists it as registered.
     is_first_unconfirmed: bool,
-    /// The mirror was registered and then listed as unhealthy, and the bridge has sent no
-    /// heartbeat.
+    /// The mirror was registered as unhealthy, is listed as such, and has had no bridge heartbeat.
     is_confirmed_unhealthy: bool,
 }
 
 pub type MirrorRecords = HashMap<InstanceKey, MirrorRecord>;
 
-/// What the registration of a mirror may replace.
+/// What is currently registered at a mirror's address, and may be replaced by the mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Occupant {
     Vacant,
@@ -153,7 +151,7 @@ pub fn is_mirror(instance: &Instance) -> bool {
     instance.ephemeral && instance.metadata.contains_key(MARK)
 }
 
-/// An instance as the bridge registers it on the named side.
+/// Builds the mirror of `instance` for the server named `side`.
 pub fn to_mirror(instance: &Instance, side: &str, form: MirrorForm) -> Instance {
     let mut mirror = instance.clone();
     mirror.metadata.retain(|key, _| !key.starts_with("preserved.heart."));
@@ -172,10 +170,9 @@ pub fn to_original(mirror: &Instance) -> Instance {
     Instance { metadata: mirror.metadata.iter().filter_map(restore).collect(), ..mirror.clone() }
 }
 
-/// Returns the values with which to mirror `original`. They differ from its own while the mirror is
-/// a probe for an override on Nacos ([`MirrorStep::InheritOverride`]): until a hold ends, or until
-/// the first mirror is listed, because a client that has adopted its mirror may have an override's
-/// values.
+/// Returns the values with which to mirror `original`. They are altered while the mirror probes for
+/// an override on Nacos ([`MirrorStep::InheritOverride`]): during a hold, and until the first
+/// mirror is listed, because a client that has adopted its mirror may have an override's values.
 pub fn with_probe_values<'a>(
     original: &'a Instance,
     records: &MirrorRecords,
@@ -200,8 +197,8 @@ pub fn with_probe_values<'a>(
     })
 }
 
-/// A disabled, unhealthy instance that replaces `duplicate` on Nacos. An HTTP registration is
-/// identified by IP and port, but an override also by cluster, so removing this one affects none.
+/// Builds a disabled, unhealthy instance that replaces `duplicate` on Nacos. HTTP registrations are
+/// keyed by IP and port, but overrides also by cluster, so removing it deletes no override.
 pub fn tombstone(duplicate: &Instance, side: &str) -> Instance {
     let instance = Instance {
         ip: duplicate.ip.clone(),
@@ -274,7 +271,7 @@ impl MirrorRecord {
     }
 }
 
-/// Whether a registration with this heartbeat interval can be `mirror`.
+/// Whether `interval_ms` is the heartbeat interval of `mirror`. True if the mirror sets none.
 pub fn matches_interval(mirror: &Instance, interval_ms: u64) -> bool {
     mirror.metadata.get(INTERVAL_KEY).is_none_or(|it| it.parse() == Ok(interval_ms))
 }
@@ -356,7 +353,7 @@ pub fn plan_steps<'a>(
     let live: HashSet<_> =
         clients.filter(|it| it.healthy || !it.ephemeral).map(Instance::key).collect();
     let mut mirrors = mirrors_by_address(listed);
-    // An IP and port hold one mirror, whatever its cluster. A heartbeat would only renew that one.
+    // A server keeps one mirror per IP and port, whatever the cluster, so it must be replaced.
     let taken: HashSet<_> = mirrors.values().map(|it| (it.ip.as_str(), it.port)).collect();
     let mut steps = Vec::new();
     for original in originals {

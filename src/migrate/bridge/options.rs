@@ -5,7 +5,7 @@ use crate::side::Server;
 use nacre_reconcile::Replica;
 use serde::{Deserialize, Serialize};
 
-/// The old and the new server, in the order of every pair in the bridge.
+/// The old and the new server. All two-element arrays in the bridge use this order.
 pub const REPLICAS: [Replica; 2] = [Replica::Remote, Replica::Local];
 pub const SIDE_NAMES: [&str; 2] = ["old", "new"];
 
@@ -42,14 +42,14 @@ impl Mode {
 #[derive(Debug, Clone)]
 pub struct BridgeOptions {
     pub mode: Mode,
-    /// Resolve conflicts in favour of [`Mode::winner`].
+    /// Resolve conflicts in favour of [`SyncMode::winner`].
     pub overwrite: bool,
     /// Maximum deletions per minute. Above it, all deletions wait for confirmation.
     pub deletions_max: usize,
     pub dry_run: bool,
     /// Additional namespaces to sync that the servers do not list.
     pub namespaces: Vec<String>,
-    /// Concurrent requests, for instances and for configs.
+    /// The number of concurrent requests. Instances and configs each get this many.
     pub jobs: usize,
 }
 

@@ -28,7 +28,7 @@ use std::io::{self, Write};
 
 const FILE: &str = "overrides.json";
 
-/// An unusual interval, which distinguishes a probe from a mirror.
+/// A probe's heartbeat interval, which distinguishes it from a mirror.
 const PROBE_INTERVAL_MS: u64 = 5_007;
 
 /// How long to wait for a probe to be listed before registering it again.
@@ -64,7 +64,7 @@ pub enum OverrideStep {
     Restore(Instance, Override),
 }
 
-/// The instances at one address.
+/// The client, mirror and probe instances that Nacos lists at one address.
 #[derive(Default)]
 struct AddressListing<'a> {
     client: Option<&'a Instance>,
@@ -117,13 +117,14 @@ impl AddressState {
             return Vec::new();
         }
         let Some(client) = listed.client.filter(|_| self.known.is_some()) else {
-            // A client that registers later cancels the deletion itself.
+            // A client that registers later stops Nacos from deleting the override, so no probe is
+            // needed.
             *self = Self { probed_ms: self.probed_ms, ..Self::default() };
             return Vec::new();
         };
         let values = Override::from_instance(client);
         if self.checked == Some(values) {
-            // The override is safe once the probe that confirmed it has gone.
+            // The probe has confirmed the override and is gone, so it need not be saved any more.
             self.known.take_if(|it| it.values == values);
             return Vec::new();
         }
@@ -152,7 +153,7 @@ impl AddressState {
     }
 }
 
-/// Has one entry for each listed address that has a known override.
+/// Tracks the listed addresses on Nacos that are known to have an override.
 #[derive(Default)]
 pub struct OverrideTracker {
     entries: BTreeMap<ServiceName, BTreeMap<InstanceKey, AddressState>>,
@@ -213,7 +214,7 @@ impl OverrideTracker {
         now: Time,
     ) -> Vec<OverrideStep> {
         let mut entries = self.entries.remove(name).unwrap_or_default();
-        // A client has the mark, too, if an operator has edited the probe in a console.
+        // A client also has `PROBE_MARK` if an operator has edited the probe in a console.
         let is_recent = |it: &AddressState| it.is_probed_within(EXPIRED_MS, now);
         let is_probe = |it: &mut Instance| {
             it.metadata.contains_key(PROBE_MARK)
@@ -256,7 +257,7 @@ impl OverrideTracker {
     pub fn record(&mut self, name: &ServiceName, step: &OverrideStep, was_sent: Option<bool>) {
         let entry = self.entries.get_mut(name).and_then(|it| it.get_mut(&step.key()));
         match (entry, step, was_sent) {
-            // An HTTP client replaces the mirror, which therefore has not expired beside it.
+            // An HTTP client has replaced the mirror, so no expiry can delete the override.
             (Some(entry), OverrideStep::Probe(_), Some(false)) => *entry = AddressState::default(),
             (Some(entry), _, None) => entry.checked = None,
             _ => {}

@@ -30,7 +30,7 @@ use std::io::{self, Write as _};
 
 const BASELINES_FILE: &str = "ai-resources.json";
 
-/// Interval of listing the records and retrying failures.
+/// How often the AI records are listed and failed resources are retried.
 const POLL_INTERVAL_MS: u64 = 3_000;
 
 /// The content of [`BASELINES_FILE`].
@@ -117,7 +117,6 @@ impl<'a> ResourceReconciler<'a> {
             .filter_map(|it| if let Problem::Conflict(it) = it { Some(it) } else { None })
     }
 
-    /// Adds the resources' counters and problems to the report.
     pub fn report(&self, report: &mut StoredReport) {
         for at in 0..2 {
             report.copied[at] += self.copied[at];
@@ -220,7 +219,8 @@ impl<'a> ResourceReconciler<'a> {
         namespace.is_due |= has_changed || has_failed;
     }
 
-    /// Reconciles what the last scan has read, and the conflicts that users have resolved.
+    /// Reconciles the namespaces that the last scan has read, and schedules those with new conflict
+    /// resolution requests.
     pub fn reconcile(
         &mut self,
         requests: &HashMap<String, Replica>,
@@ -298,7 +298,8 @@ impl<'a> ResourceReconciler<'a> {
         Ok(Baseline { clusters: self.clusters, configs: parts.clone(), nacos_revision })
     }
 
-    /// Calls [`plan::plan`], detecting deletions and rollbacks from histories and earlier imports.
+    /// Calls [`plan::plan_sync`], detecting deletions and rollbacks from histories and earlier
+    /// imports.
     fn plan(
         &self,
         NamespacePass { snapshot, pauses_deletions, .. }: &NamespacePass<'_>,
@@ -413,7 +414,7 @@ impl<'a> ResourceReconciler<'a> {
         Ok(None)
     }
 
-    /// Reports a resource that the other server cannot hold.
+    /// Reports a resource that is not copied because the other server cannot store it.
     fn describe_omission(&self, snapshot: &Snapshot<'_>, id: &ResourceId) -> Option<Problem> {
         let (from, reason) = (0..2).find_map(|at| Some((at, snapshot.omission_reason(at, id)?)))?;
         let line = format!("{}: {reason}", snapshot.title(id));
@@ -424,7 +425,7 @@ impl<'a> ResourceReconciler<'a> {
     }
 }
 
-/// The reconciliation of one namespace.
+/// The inputs for reconciling one namespace.
 struct NamespacePass<'a> {
     namespace: &'a str,
     snapshot: &'a Snapshot<'a>,

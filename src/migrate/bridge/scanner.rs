@@ -18,7 +18,7 @@ const LISTEN_BATCH_MAX: usize = 3_000;
 /// Maximum configs per namespace. Each takes about 200 bytes of memory.
 const CONFIGS_MAX: u64 = 1_000_000;
 
-/// The md5 of each config of one server, by namespace.
+/// Caches the MD5 of each config of one server, by namespace, to detect changes.
 pub struct Scanner<'a> {
     side: &'a Server,
     cache: BTreeMap<String, HashMap<Name, Md5>>,
@@ -51,7 +51,7 @@ impl<'a> Scanner<'a> {
     /// Lists a namespace if `is_due` or if its count differs. Returns the names that changed.
     ///
     /// # Errors
-    /// A request fails, or the namespace has more than [`CONFIGS_MAX`] configs.
+    /// Fails if a request fails or the namespace has more than [`CONFIGS_MAX`] configs.
     pub fn list(&mut self, namespace: &str, is_due: bool) -> Result<Vec<Name>, HttpError> {
         let count = self.side.config_page(namespace, 1, 1)?.1;
         if count > CONFIGS_MAX {
@@ -74,7 +74,7 @@ impl<'a> Scanner<'a> {
         Ok(changed)
     }
 
-    /// The known configs whose md5 differs now.
+    /// Sends listener requests, and returns the configs whose MD5 differs from the cached one.
     pub fn changed(&mut self, jobs: usize) -> Vec<Name> {
         let listened = self.cache.iter().filter(|(id, _)| !self.polled.contains(*id));
         let cached: Vec<Vec<_>> = listened.map(|(_, cache)| cache.iter().collect()).collect();
@@ -95,7 +95,7 @@ impl<'a> Scanner<'a> {
     }
 }
 
-/// Sends a listening request that returns immediately.
+/// Sends a config listener request that returns immediately with the changed configs.
 fn listen(side: &Server, cached: &[(&Name, &Md5)]) -> Result<Vec<Name>, HttpError> {
     let mut request = String::new();
     for (Name { namespace, group, data_id }, md5) in cached {

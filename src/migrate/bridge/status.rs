@@ -10,7 +10,7 @@ use std::fmt::Write;
 /// Maximum conflicts, failures and skipped changes listed in the JSON; the counts include all.
 const LISTED_MAX: usize = 100;
 
-/// The latest results of both loops.
+/// The latest reports of the ephemeral and the stored reconciler.
 pub struct Status<'a> {
     pub sides: [&'a Server; 2],
     pub mode: Mode,
@@ -25,7 +25,7 @@ impl Status<'_> {
         self.stored.failures.iter().chain(&self.round.failures)
     }
 
-    /// Differences that the bridge leaves to the operator.
+    /// Differences that the bridge does not sync, and that an operator must resolve.
     pub fn unsynced(&self) -> impl Iterator<Item = &String> {
         self.stored.unsynced.iter().chain(&self.round.unsynced)
     }
@@ -110,7 +110,7 @@ impl Status<'_> {
         })
     }
 
-    /// The text exposition format, for the textfile collector of node_exporter.
+    /// Renders the status in Prometheus' text format, for node_exporter's textfile collector.
     pub fn metrics(&self) -> String {
         let Self { round, stored, .. } = self;
         let mut text = String::new();

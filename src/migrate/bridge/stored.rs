@@ -28,7 +28,7 @@ use std::fmt;
 use std::io::{self, Write as _};
 use std::sync::Arc;
 
-/// Items that are read, and held in memory, at a time.
+/// The number of items that are read and reconciled per batch.
 const BATCH_ITEMS: usize = 64;
 
 const SCAN_INTERVAL_MS: u64 = 900;
@@ -68,7 +68,7 @@ impl From<StateError> for RoundError {
     }
 }
 
-/// The state of the stored items, for the status.
+/// The sync state of configs and persistent instances, as shown in the bridge's status.
 #[derive(Debug, Clone, Default)]
 pub struct StoredReport {
     pub configs: usize,
@@ -88,7 +88,7 @@ pub struct StoredReport {
     pub required_but_skipped: usize,
     /// Differences in data that the bridge does not synchronize.
     pub unsynced: Vec<String>,
-    /// Why comparing is currently stalled.
+    /// The error that stopped the last round, if any.
     pub stalled_by: Option<String>,
     /// Both addresses lead to the new server.
     pub is_same_server: bool,
@@ -115,7 +115,6 @@ struct Problem {
     due_ms: u64,
 }
 
-/// Reconciles the configs and persistent instances of both servers.
 pub struct StoredReconciler<'a> {
     sides: [&'a Server; 2],
     options: &'a BridgeOptions,
@@ -244,7 +243,8 @@ impl<'a> StoredReconciler<'a> {
         Ok([self.sides[0].cluster_id()?, self.sides[1].cluster_id()?])
     }
 
-    /// The cluster ID for new baselines. An older nacre has none; only revisions show its restores.
+    /// The new server's cluster ID, which baselines record. It is 0 for an older nacre, whose
+    /// restores can be detected only by revisions.
     fn cluster(&self) -> ClusterId {
         self.clusters.and_then(|ids| ids[1]).unwrap_or(ClusterId(0))
     }
@@ -356,8 +356,8 @@ impl<'a> StoredReconciler<'a> {
         Ok(())
     }
 
-    /// Creates missing namespaces on the other server. Skips those that both servers have had, and
-    /// those that an import created for a namespace that was used but never created.
+    /// Creates namespaces that only one server has. Skips those that both servers once had, and
+    /// those that an import created on the new server because configs used them.
     fn create_namespaces(&mut self, created: &[Vec<Namespace>; 2]) -> Result<(), RoundError> {
         for (from, to) in [(0, 1), (1, 0)] {
             for namespace in &created[from] {
@@ -476,7 +476,6 @@ impl<'a> StoredReconciler<'a> {
         None
     }
 
-    /// Updates the caches for an item, regardless of the decision for it.
     fn update_caches(&mut self, observed: &ObservedItem) {
         let ObservedItem { item, states, baseline, .. } = observed;
         for (at, state) in states.iter().enumerate() {
@@ -522,7 +521,8 @@ impl<'a> StoredReconciler<'a> {
     fn skip(&mut self, write: &PlannedWrite, now_ms: u64) {
         let ObservedItem { item, id, .. } = &write.observed;
         self.paused.remove(item);
-        // An item that only a one-way mode's target has is a difference only with `overwrite`.
+        // In a one-way mode, an item that exists only on the mode's destination counts as a
+        // required change only with `overwrite`.
         let is_missed = write.observed.seen.version(write.target).digest.is_some();
         let is_required =
             !self.options.mode.writes_to(write.target) && (is_missed || self.options.overwrite);
@@ -640,7 +640,7 @@ impl<'a> StoredReconciler<'a> {
         }
     }
 
-    /// Makes the state durable, and removes the requests that are done or outdated.
+    /// Saves the journal, paused deletions and conflicts, and removes obsolete resolution requests.
     fn save(&mut self) -> Result<(), StateError> {
         if self.options.dry_run {
             return Ok(());

@@ -13,7 +13,7 @@ const ITEMS_PER_SCAN: usize = 8;
 pub struct Sweep([Vec<Item>; 2]);
 
 impl Sweep {
-    /// The next items that exist and have a baseline.
+    /// Returns the next items to re-read, among those whose baseline is not a deletion.
     pub fn next(&mut self, journal: &Journal<'_>, with_configs: bool) -> Vec<Item> {
         let mut next = Vec::new();
         for (remaining, is_config_list) in self.0.iter_mut().zip([true, false]) {

@@ -16,8 +16,8 @@ pub struct MirrorWriter<'a> {
 pub type WriteResult = Result<Option<MirrorForm>, HttpError>;
 
 impl MirrorWriter<'_> {
-    /// The form of the existing mirror, if the server can tell it from a client's registration.
-    /// Only such a mirror, or a duplicate, is ever deregistered.
+    /// The form of the existing mirror, if the server can distinguish it from a client's
+    /// registration. Only such a mirror, or a duplicate, is ever deregistered.
     pub fn conditional_form(&self) -> Option<MirrorForm> {
         self.record.map(MirrorRecord::form).filter(|form| self.is_conditional(*form))
     }
@@ -59,10 +59,12 @@ impl MirrorWriter<'_> {
         self.target.register(self.service, &mirror).map(|()| Some(form))
     }
 
-    /// Checks the occupant, because the list that showed it may predate a client's registration.
+    /// Re-checks what is registered at the address, because a client may have registered since the
+    /// list was read.
     fn may_replace(&self, mirror: &Instance, occupant: Occupant) -> Result<bool, HttpError> {
         if occupant == Occupant::UnhealthyClient {
-            // A gRPC client would stay beside the mirror.
+            // Only an HTTP registration, which a heartbeat finds, can be replaced. A gRPC client
+            // would stay listed next to the mirror.
             return self.target.heartbeat(self.service, &mirror.key());
         }
         let interval = self.target.heartbeat_interval(self.service, &mirror.key())?;
@@ -93,7 +95,7 @@ impl MirrorWriter<'_> {
     /// Keeps the mirror of a healthy original alive.
     pub fn renew(&self, original: &Instance) -> WriteResult {
         match self.conditional_form() {
-            // That server takes every heartbeat for a client's.
+            // Re-register instead: this server would attribute a heartbeat to a client.
             Some(form) => self.register_as(original, form, Occupant::Mirror).map(|_| None),
             None if self.target.heartbeat(self.service, &original.key())? => Ok(None),
             None => self.register(original, Occupant::Vacant),

@@ -1,5 +1,5 @@
-//! Describes commands without their contents or secrets. The matches are exhaustive, so a new
-//! command does not compile until it has a description.
+//! Describes commands for the audit log, without their contents or secrets. The matches are
+//! exhaustive, so a new command does not compile until it has a description.
 
 use super::object_name;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;

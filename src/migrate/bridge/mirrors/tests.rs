@@ -62,7 +62,7 @@ fn mirror_is_registered_renewed_and_removed() {
         round(records, &[], &[full_mirror(&one)], HEARTBEAT_INTERVAL_MS),
         [MirrorStep::Remove(full_mirror(&one))]
     );
-    assert_eq!(round(records, &[], &[one], 60_000), [], "what clients register is left alone");
+    assert_eq!(round(records, &[], &[one], 60_000), [], "a client's instance is not removed");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The decision for one AI resource. No I/O.
+//! Decides in which direction to copy one AI resource, without I/O.
 
 use super::super::conflicts;
 use super::super::journal::Digest;
@@ -12,13 +12,13 @@ pub type ConfigDigests = BTreeMap<String, Digest>;
 /// The cluster ids of the old and the new server; Nacos has none.
 pub type Clusters = [Option<ClusterId>; 2];
 
-/// The last state that both servers had.
+/// The state of a resource when both servers were last in sync.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Baseline {
     /// The cluster IDs of the servers for which this baseline is valid.
     pub clusters: Clusters,
-    /// The resource's configs. Empty after a deletion, so that a restore cannot revive it.
+    /// The resource's configs. Empty after a deletion, so that restoring a backup cannot revive it.
     pub configs: ConfigDigests,
     pub nacos_revision: u64,
 }

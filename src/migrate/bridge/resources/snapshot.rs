@@ -129,7 +129,7 @@ impl<'a> Snapshot<'a> {
         configs.map(|row| &row.name).find(|name| WriteStage::new(name) == WriteStage::Index)
     }
 
-    /// The newest history row of the resource's index on the old server, if that is Nacos.
+    /// The revision of the resource's index on the old server, or 0 if that server is not Nacos.
     pub fn nacos_revision(&self, id: &ResourceId) -> Result<u64, HttpError> {
         let index = self.index_name(id).filter(|_| !self.sides[0].is_nacre());
         index.map_or(Ok(0), |name| Ok(self.sides[0].revision(name)?.number))
@@ -162,7 +162,7 @@ impl<'a> Snapshot<'a> {
         let Some(index) = self.index_name(id) else { return Ok(false) };
         let found = self.sides[at].revision(index)?;
         let is_lost = self.row(at, index).is_none() && !found.is_deletion;
-        // Old history rows expire, so their absence proves nothing.
+        // Revision 0 does not indicate a rollback, because old history rows expire.
         Ok(is_lost || (at == 0 && (1..nacos_revision).contains(&found.number)))
     }
 
@@ -222,7 +222,8 @@ impl<'a> Snapshot<'a> {
         stages(WriteStage::Content..=WriteStage::Content).try_for_each(remove)
     }
 
-    /// Returns the server whose tombstone of a private MCP server the other lacks, and its row.
+    /// Finds a tombstone of a private MCP server that only one server has. Returns that server's
+    /// index and the tombstone's row.
     pub fn missing_reservation(&self, id: &ResourceId) -> Option<(usize, &ConfigRow)> {
         (0..2).filter(|_| self.both_store_records()).find_map(|from| {
             let (source, target) = (&self.layouts[from], &self.layouts[1 - from]);
@@ -242,7 +243,7 @@ impl<'a> Snapshot<'a> {
                 "it is private there, or has drafts or offline versions; change or delete it there",
             ));
         }
-        // The endpoints of a private MCP server may outlive it.
+        // Keep the tombstone private, because an MCP server's endpoints may outlive its record.
         let is_guarded = id.starts_with("mcp.") && self.is_private(at, id);
         let (owner, scope) =
             if is_guarded { (record["owner"].take(), "PRIVATE") } else { (json!(""), "PUBLIC") };

@@ -99,7 +99,7 @@ fn write_target(
     evidence: &Evidence<'_>,
 ) -> Result<Replica, String> {
     let is_same_old = |entry: &Entry| entry.old_cluster == evidence.old_cluster;
-    // An entry from a different pair of servers at the same addresses is ignored.
+    // Ignore a journal entry that was recorded for two other servers at the same addresses.
     let entry =
         evidence.entry.filter(|it| is_same_old(it) || it.baseline.cluster == observed.cluster);
     let decision = match entry {
