@@ -68,7 +68,7 @@ impl ResourceType for Agent {
         Ok(vec![layout::card_file(record, version, content)])
     }
 
-    /// Always true: `layout::check_keys` already detects foreign configs by their content.
+    /// Always true: `layout::check_key_conflicts` already detects foreign configs by their content.
     fn owns_index(_: &Record) -> bool {
         true
     }

@@ -109,7 +109,7 @@ impl ResourceType for AgentSpec {
         vec![index_key(record)]
     }
 
-    /// The Java client 3.2 reads this index and listens to it.
+    /// Builds the index config, which the Java client 3.2 reads and listens to.
     fn index_files(record: &Record, latest: Option<&Bundle>) -> Result<Vec<ConfigFile>> {
         let (Some(version), Some(bundle)) = (record.resolve(None, None), latest) else {
             return Ok(Vec::new());

@@ -24,7 +24,7 @@ const FORM_OVERHEAD_BYTES: usize = 64 * 1024;
 pub struct Manifest {
     pub name: Option<String>,
     pub description: String,
-    /// Requested versions, by priority.
+    /// The version numbers requested for this bundle, most preferred first.
     pub versions: Vec<String>,
     pub tags: Vec<String>,
 }

@@ -1,5 +1,5 @@
-//! Caches data that reads derive from stored contents. Keys contain the digests of those contents,
-//! so no entry is ever stale. Permissions, scopes and endpoints are never cached.
+//! Caches data derived from stored contents, such as encoded responses. Keys contain the digests of
+//! those contents, so no entry is ever stale. Permissions, scopes and endpoints are never cached.
 //!
 //! The cache has two generations. A hit moves an entry to the young generation. The old generation
 //! is dropped when the young one is full, and every minute.
@@ -104,7 +104,7 @@ pub fn put(key: String, entry: Entry) -> Rc<Entry> {
     entry
 }
 
-/// Returns the entry of a key. Concurrent requests for a missing one compute it once.
+/// Returns the cached entry, or computes it. Concurrent requests for a key share one computation.
 pub async fn get_or_compute(
     key: String,
     compute: impl Future<Output = Result<Entry>>,

@@ -48,7 +48,7 @@ pub struct Context {
     shared: Rc<RequestState>,
 }
 
-/// `pageNo` and `pageSize`; both are at least 1.
+/// The pagination parameters `pageNo` and `pageSize`. Both are at least 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Page {
     pub number: usize,
@@ -66,7 +66,7 @@ pub fn namespace_or_default(id: &str) -> &str {
     Some(id.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC)
 }
 
-/// An authorized request, still on the core that received it.
+/// An authorized request that has not yet moved from its core to the AI registry's thread.
 pub struct AuthorizedRequest {
     pub session: Session,
     pub caller: Caller,

@@ -5,7 +5,7 @@ use crate::{Context, Error, Result, work};
 use chrono::{DateTime, SecondsFormat};
 use serde_json::Value;
 
-/// The expected type of a member. Null counts as absent.
+/// The expected type of a JSON field. Null counts as absent.
 #[derive(Debug, Clone, Copy)]
 pub enum JsonType {
     Str,
@@ -72,7 +72,7 @@ pub fn remove(object: &mut Value, name: &str) -> Value {
     object.as_object_mut().and_then(|object| object.remove(name)).unwrap_or_default()
 }
 
-/// Copies the members of `members` that are not null into `object`.
+/// Copies the non-null fields of `members` into `object`.
 pub fn merge(object: &mut Value, members: Value) {
     if let (Value::Object(object), Value::Object(members)) = (object, members) {
         object.extend(members.into_iter().filter(|(_, value)| !value.is_null()));

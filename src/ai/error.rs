@@ -59,7 +59,7 @@ impl Error {
         Self::new(ErrorKind::Failed, Code::ServerError, message)
     }
 
-    /// The client's copy is current. Nacos' gRPC reports this as an error.
+    /// Signals that the client's copy is current. Nacos' gRPC API reports this as an error.
     pub fn not_modified() -> Self {
         Self { is_not_modified: true, ..Self::invalid("not modified") }
     }

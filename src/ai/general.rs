@@ -35,7 +35,7 @@ async fn get_capabilities(_: &Context) -> Result<Response> {
     Ok(Response::data(json!({ "schemaVersion": 1, "capabilities": capabilities })))
 }
 
-/// There is no review pipeline, so there are no executions.
+/// Always returns an empty page, because this server has no review pipeline.
 async fn list_pipelines(cx: &Context) -> Result<Response> {
     cx.required("resourceType")?;
     Ok(Response::page(0, cx.page(100)?, Vec::<Value>::new()))

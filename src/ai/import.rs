@@ -46,7 +46,7 @@ impl From<FetchError> for Error {
     }
 }
 
-/// As in Nacos, a failure is an HTTP 200 response with an error code.
+/// Lists the tools of an MCP server. As in Nacos, a failure is HTTP 200 with an error code.
 async fn import_tools(cx: &Context) -> Result<Response> {
     let (transport, base) = (cx.required("transportType")?, cx.required("baseUrl")?);
     Ok(fetch_tools(cx, transport, base).await.map_or_else(Response::error_with_200, Response::data))

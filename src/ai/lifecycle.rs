@@ -45,8 +45,8 @@ pub trait ResourceType: 'static {
     const PATH: &'static str;
     const NAME_FIELD: &'static str;
     const DEFAULT_SCOPE: Scope = Scope::Public;
-    /// True if clients register in services named after the resource. Those services outlive it, so
-    /// the tombstone of a private resource keeps its scope, owner and name.
+    /// True if clients register in services named after the resource. Those services outlive the
+    /// resource, so the tombstone of a private one keeps its scope, owner and name.
     const HAS_ENDPOINTS: bool = false;
     /// True if contents can be megabytes in size and are typed structures rather than JSON trees.
     const IS_LARGE: bool = false;
@@ -59,7 +59,7 @@ pub trait ResourceType: 'static {
         content: &Self::Content,
     ) -> Result<Vec<ConfigFile>>;
 
-    /// The fixed address of a published version, in the record's namespace.
+    /// The service that holds a published version's fixed address, in the record's namespace.
     fn version_service(_: &Record, _: &Version, _: &Self::Content) -> Option<FixedService> {
         None
     }
@@ -79,7 +79,7 @@ pub trait ResourceType: 'static {
         Vec::new()
     }
 
-    /// The configs that refer to the versions. They are written last.
+    /// Builds the index configs, which list the versions. They are written after the versions.
     fn index_files(_record: &Record, _latest: Option<&Self::Content>) -> Result<Vec<ConfigFile>> {
         Ok(Vec::new())
     }
@@ -89,7 +89,7 @@ pub trait ResourceType: 'static {
         Ok(BTreeSet::new())
     }
 
-    /// The configs from which [`ResourceType::foreign_content`] reads.
+    /// The keys of the configs that [`ResourceType::foreign_content`] reads.
     fn foreign_keys(_: &Store, _: &Record, _: &Version) -> Result<Vec<Key>> {
         Ok(Vec::new())
     }
@@ -217,8 +217,8 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         }
     }
 
-    /// The result of `derive` for a version's content, cached until the content changes. `purpose`
-    /// must identify `derive` and all its other inputs.
+    /// Applies `derive` to a version's content, and caches the result until the content changes.
+    /// `purpose` is part of the cache key, so it must identify `derive` and all its other inputs.
     pub async fn cached_derivation(
         &self,
         (record, version): (&Record, &Version),
@@ -278,7 +278,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
 
     /// Adds the versions that another program has written in Nacos' layout.
     fn merge_foreign(&self, mut record: Record) -> Result<Record> {
-        // While work is pending, Nacos' layout may still list deleted versions.
+        // Skip the merge while work is pending: Nacos' layout may still list deleted versions.
         if record.pending.is_some() {
             return Ok(record);
         }

@@ -119,7 +119,7 @@ pub(crate) fn is_latest(record: &Record, version: &Version) -> bool {
     record.latest().is_some_and(|latest| latest.version == version.version)
 }
 
-/// Nacos' `ServerVersionDetail`.
+/// Describes a version in the format of Nacos' `ServerVersionDetail`.
 fn version_detail(record: &Record, version: &Version) -> Value {
     document::without_nulls(json!({
         "version": version.version,
@@ -132,7 +132,7 @@ fn online_versions(record: &Record) -> Value {
     record.online_versions().map(|version| version_detail(record, version)).collect()
 }
 
-/// Nacos' `McpServerVersionSummary`.
+/// Describes a version in the format of Nacos' `McpServerVersionSummary`.
 fn version_summary(record: &Record, version: &Version) -> Value {
     json!({
         "version": version.version,
@@ -145,7 +145,7 @@ fn version_summary(record: &Record, version: &Version) -> Value {
     })
 }
 
-/// Nacos' `McpServerBasicInfo`.
+/// Describes a server in the format of Nacos' `McpServerBasicInfo`.
 fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
     let mut info = content.server.clone();
     let mut detail = document::without_nulls(document::remove(&mut info, "versionDetail"));
@@ -178,7 +178,7 @@ enum UnsetFields {
     Null,
 }
 
-/// Nacos' `McpServerDetailInfo`, with the current endpoints.
+/// Describes a server and its current endpoints in the format of Nacos' `McpServerDetailInfo`.
 async fn server_detail(
     cx: &Context,
     record: &Record,

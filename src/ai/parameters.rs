@@ -39,7 +39,7 @@ impl Parameters {
         (!value.trim().is_empty()).then_some(value)
     }
 
-    /// A parameter that need not be a string.
+    /// Returns a parameter of any type. A value that is not a string is returned as JSON text.
     pub fn get_any(&self, name: &str) -> Option<&Arc<str>> {
         let structured = self.structured.iter().find(|(key, _)| key == name);
         structured.map(|(_, value)| value).or_else(|| self.get(name))

@@ -93,7 +93,7 @@ pub fn routes() -> Vec<Route> {
     routes
 }
 
-/// The config with the latest version, for clients that read prompts as configs.
+/// The key of the config that holds the latest version, for clients that read prompts as configs.
 fn mirror_key(record: &Record) -> Key {
     layout::index_key(Prompt::KIND, &record.name)
 }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub const SCHEMA_VERSION: u32 = 1;
 
-/// The label that the server maintains.
+/// The label of the latest online version. Only the server can change it.
 pub const LATEST: &str = "latest";
 
 const VERSIONS_MAX: usize = 1_000;
@@ -35,7 +35,7 @@ impl Scope {
     }
 }
 
-/// All of Nacos' states. Without a review pipeline, no version stays `Reviewing` or `Reviewed`.
+/// A version's status. There is no review pipeline, so no version stays `Reviewing` or `Reviewed`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
@@ -133,7 +133,7 @@ pub struct RetiredVersion {
     pub extra: Map<String, Value>,
 }
 
-/// A reference to a [`FixedService`] in the record's namespace.
+/// A reference to a [`FixedAddressService`] in the record's namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ServiceRef {
     pub group: String,
@@ -160,9 +160,9 @@ pub struct PendingWork {
     /// Versions whose configs in Nacos' layout may be outdated.
     pub versions: BTreeSet<String>,
     pub retired: Vec<RetiredVersion>,
-    /// Configs to remove, unless a current version or the index has them.
+    /// Configs to remove, unless a current version or the index still uses them.
     pub stale: BTreeSet<Key>,
-    /// Fixed addresses to remove, unless a current version has them or refers to their service.
+    /// Fixed addresses to remove, unless a current version uses them or refers to their service.
     pub stale_services: BTreeSet<ServiceRef>,
 }
 
@@ -279,7 +279,7 @@ impl Record {
         self.versions.iter().filter(|it| it.status == Status::Online)
     }
 
-    /// The version for a client: by version, else by label, else the latest.
+    /// Selects the online version to serve: by `version`, else by `label`, else the latest.
     pub fn resolve(&self, version: Option<&str>, label: Option<&str>) -> Option<&Version> {
         let labelled = || self.labels.get(label.unwrap_or(LATEST)).map(String::as_str);
         let resolved = self.version(version.or_else(labelled)?)?;
@@ -330,7 +330,7 @@ impl Record {
         Ok(&mut self.versions[index])
     }
 
-    /// The version of the draft, which must be `version` if that is given.
+    /// Returns the draft's version. Fails if there is no draft, or if it differs from `version`.
     pub fn require_draft(&self, version: Option<&str>) -> Result<String> {
         let draft = self.draft().map(|draft| draft.version.as_str());
         match (draft, version) {
@@ -389,7 +389,7 @@ impl Record {
         Ok(())
     }
 
-    /// Changes the state of a version, by default of the unpublished one, and returns it.
+    /// Changes the status of a version (default: the unpublished one) and returns that version.
     /// Repeating a transition succeeds, so a client can retry after a timeout.
     pub fn apply(&mut self, transition: Transition, version: Option<&str>) -> Result<String> {
         let entry = match version {

@@ -60,7 +60,7 @@ fn is_served(record: &Record) -> bool {
     record.scope == Scope::Public && record.resolve(None, None).is_some()
 }
 
-/// Encodes a version as a registry entry. `None` if it is deleted and those are not requested.
+/// Encodes a version as a registry entry. `None` if it is deleted and the request excludes those.
 async fn encode_entry(
     cx: &Context,
     api: Api,
@@ -70,7 +70,7 @@ async fn encode_entry(
     let cx = &cx.in_namespace(&record.namespace);
     work::check_memory()?;
     let content = mcp::outline(cx, record, version).await?;
-    // A client that synchronizes must learn of deletions.
+    // By default, `updated_since` includes deleted versions, so that syncing clients see deletions.
     let has_deleted = cx.flag("include_deleted")?.unwrap_or(cx.param("updated_since").is_some());
     if content.server["status"] == server_json::DELETED && !has_deleted {
         return Ok(None);

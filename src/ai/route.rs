@@ -1,4 +1,4 @@
-//! The entries of the route and gRPC tables, and their conversion to rows of the HTTP API.
+//! Definitions of the registry's HTTP routes and gRPC calls, and their conversion to API routes.
 
 use crate::context::{AuthorizedRequest, Caller};
 use crate::parameters::Parameters;
@@ -108,7 +108,7 @@ impl Route {
         Self { action, ..self }
     }
 
-    /// Needs no credentials if anonymous access is enabled.
+    /// Allows requests without credentials if anonymous access is enabled.
     pub fn allow_anonymous(self) -> Self {
         Self { allows_anonymous: settings().anonymous, ..self }
     }
@@ -266,7 +266,7 @@ impl Rpc {
         Self { request, response, action, name_field, is_durable: action == Action::Write, handler }
     }
 
-    /// A read whose response has one document as `member`.
+    /// Defines a read-only call whose response holds the handler's JSON in the field `member`.
     pub fn query(
         [request, response]: [&'static str; 2],
         name_field: &'static str,

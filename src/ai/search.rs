@@ -65,14 +65,14 @@ pub async fn filter_records<T: ResourceType>(cx: &Context) -> Result<Vec<Record>
     Ok(records)
 }
 
-/// The latest version's description, for clients. The record's own may come from a draft.
+/// The description of the latest version. `Record::description` may come from an unpublished draft.
 pub fn client_description(record: &Record) -> &str {
     let published = record.latest().and_then(|version| version.extra.get("description"));
     published.and_then(Value::as_str).unwrap_or(&record.description)
 }
 
-/// The visible, enabled records with an online version that have all `tagsAll`, and each word of
-/// the parameter `query_name` in their name, description or tags.
+/// Searches the visible, enabled records that have an online version. A match has all `tagsAll`,
+/// and every word of the parameter `query_name` in its name, description or tags.
 pub async fn search_online<T: ResourceType>(cx: &Context, query_name: &str) -> Result<Vec<Record>> {
     let (query, tags) = (query_param(cx, query_name)?, cx.params("tagsAll"));
     if tags.len() > TAGS_MAX {

@@ -71,7 +71,7 @@ impl ResourceType for Skill {
     const DEFAULT_SCOPE: Scope = Scope::Private;
     const IS_LARGE: bool = true;
 
-    /// One config per file. An empty file has none.
+    /// Builds one config per non-empty file.
     fn version_files(
         record: &Record,
         version: &Version,

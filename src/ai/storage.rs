@@ -1,6 +1,6 @@
-//! The stored form of resources, which `nacre import` and `nacre bridge` copy. It bypasses scopes
-//! and validation, so it is for administrators only. Parameters and responses are those of the
-//! config API.
+//! Routes for raw access to the registry's configs, used by `nacre import` and `nacre bridge`. They
+//! bypass scopes and validation, so they are for administrators only. Parameters and responses
+//! match the config API.
 
 use crate::Verb::{Delete, Get, Post};
 use crate::record::Record;
@@ -58,7 +58,7 @@ fn describe_entry(entry: &Entry, with_content: bool) -> Option<Value> {
     }))
 }
 
-/// The records or the contents of a namespace, sorted by data ID.
+/// Lists the record configs or the blob configs of a namespace, sorted by data ID.
 async fn list(cx: &Context) -> Result<Response> {
     let (group, page) = (cx.required("groupName")?, cx.page(100)?);
     if !INTERNAL_GROUPS.contains(&group) {
@@ -79,7 +79,7 @@ async fn list(cx: &Context) -> Result<Response> {
     Ok(Response::page(total, page, items))
 }
 
-/// Returns a stored config, or `null` if it is missing: a 404 means that this route is missing.
+/// Returns a stored config, or `null` if it is missing. Callers treat 404 as an unsupported route.
 async fn get(cx: &Context) -> Result<Response> {
     let entry = cx.store().entry(cx.namespace(), &key_from_params(cx)?);
     Ok(Response::data(entry.and_then(|entry| describe_entry(&entry, true))))

@@ -177,7 +177,7 @@ impl Store {
         })
     }
 
-    /// A config as JSON; null if it is not valid.
+    /// Reads a config as JSON. Invalid JSON becomes null.
     pub fn json(&self, namespace: &str, key: &Key) -> Result<Option<Value>> {
         self.read(namespace, key, parse).transpose()
     }
@@ -249,7 +249,7 @@ impl Store {
         result
     }
 
-    /// The size up to which every config is accepted in this namespace.
+    /// The largest config size that both the server's limit and the namespace's quota allow.
     pub fn content_bytes_max(&self, namespace: &str) -> usize {
         let rules = &self.rules;
         let Some(quotas) = &rules.quotas else { return rules.content_units_max };
@@ -261,7 +261,7 @@ impl Store {
         rules.content_units_max.min(quota as usize)
     }
 
-    /// Checks everything about a write that does not depend on other configs.
+    /// Runs the checks of a write that do not depend on other configs.
     pub fn validate(&self, namespace: &str, file: &ConfigFile) -> Result<()> {
         let (name, bytes_max) = (&file.key.data_id, self.content_bytes_max(namespace));
         if file.content.len() > bytes_max {
@@ -309,7 +309,8 @@ impl Store {
         .await
     }
 
-    /// Removes the gray releases of a config, which clients would get instead of it.
+    /// Removes a config's gray releases, which clients would otherwise receive instead of its
+    /// content.
     pub async fn remove_grays(&self, namespace: &str, key: &Key) -> Result<()> {
         // Older versions accepted gray releases of internal configs, but they are never served.
         let entry = self.entry(namespace, key).filter(|_| !is_internal_group(&key.group));
@@ -332,8 +333,8 @@ impl Store {
 
     pub async fn call_shard(&self, call: Call) -> Result<CallResult> {
         let send = |session: Rc<Session>| async move {
-            // Only the reads that need instances are rejected, so prompts and skills stay
-            // available.
+            // While instance lists are incomplete, reject only the reads that need them, so that
+            // prompts and skills stay available.
             if session.is_client_read
                 && matches!(call, Call::List { .. })
                 && let Err(rejection) = session.backend.check_lists()

@@ -1,5 +1,3 @@
-//! The order of version strings.
-
 use std::cmp::Ordering;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +39,7 @@ fn rank(version: &str) -> VersionRank<'_> {
     VersionRank::Semantic(core, pre_release.is_none(), identifiers.map(identifier).collect())
 }
 
-/// Semantic versions are greater than `vN`, and those are greater than any other string.
+/// Orders versions: semantic versions above `vN`, and `vN` above any other string.
 pub fn compare(left: &str, right: &str) -> Ordering {
     rank(left).cmp(&rank(right)).then_with(|| left.cmp(right))
 }

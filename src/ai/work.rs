@@ -1,7 +1,7 @@
-//! Bounds the memory and the time that large documents take.
+//! Bounds the memory and CPU time spent on large JSON documents.
 //!
-//! A tree of small elements needs up to a hundred times the size of its JSON, so memory is
-//! reserved for the parsed form. Long computations are jobs, so that other requests continue.
+//! A parsed tree of small elements needs up to a hundred times the size of its JSON, so memory is
+//! reserved for the parsed form. Long computations run as background jobs.
 
 use crate::{Error, Result, cache, metrics};
 use nacre_node::jobs::{self, JobError, Tenant};
@@ -51,7 +51,7 @@ thread_local! {
     static TENANT_LOCKS: KeyedLocks<()> = KeyedLocks::default();
 }
 
-/// Runs a job. A tenant's jobs wait here, so that a burst of its replicas cannot fill the queue.
+/// Runs a background job, one per tenant at a time, so that one tenant cannot fill the job queue.
 pub async fn run_job<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Result<R> {
     let lock = TENANT_LOCKS.with(|locks| locks.get(&format!("{:?}", Tenant::current())));
     let _turn = with_timeout(QUEUE_TIMEOUT, lock.lock()).await.ok_or_else(|| {
@@ -81,7 +81,7 @@ pub fn check_memory() -> Result<()> {
     reserve(heap::UNCHECKED_BYTES + 1).map(drop)
 }
 
-/// An upper bound of the memory of the tree that is parsed from `json`.
+/// An upper bound on the memory that `json` needs once it is parsed into a `Value`.
 pub fn tree_bytes(json: &[u8]) -> usize {
     let (mut bytes, mut at) = (json.len(), 0);
     while at < json.len() {

@@ -1,7 +1,7 @@
 //! Runs handlers on the node's `ai` thread, so that none of them can stall a core.
 //!
-//! The request's task stays on its core, where it executes the handler's calls to the shard. They
-//! are therefore audited like those of any other request. Dropping that task cancels the handler.
+//! The request's task stays on its core, where it executes the handler's calls to the shard, so
+//! those calls are audited like any other. Dropping that task cancels the handler.
 
 use crate::{Error, Result, cache};
 use futures_util::future::{Either, LocalBoxFuture, select};
@@ -74,7 +74,7 @@ fn cancelled_error() -> Error {
     Error::busy("the request was cancelled")
 }
 
-/// Runs a handler on the thread, and its calls on this core.
+/// Runs a handler on the `ai` thread, and executes its [`CoreHandle`] calls on this core.
 pub async fn run<T: Send + 'static>(
     session: Session,
     handler: Box<dyn FnOnce(CoreHandle) -> LocalBoxFuture<'static, Result<T>> + Send>,
@@ -113,7 +113,8 @@ async fn worker_queue() -> Result<&'static mpsc::Sender<StartHandler>> {
             start();
         }
     };
-    // Spawn from the blocking thread, so as not to inherit a core's CPU affinity.
+    // Spawn from the blocking thread, so that the `ai` thread does not inherit a core's CPU
+    // affinity.
     let spawn = move || executor::spawn_thread("ai", None, serve).is_ok();
     if !executor::run_blocking(spawn).await || confirmed.await.is_err() {
         return Err(Error::busy("cannot start the AI registry's thread: no memory or descriptors"));

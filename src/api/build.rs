@@ -18,7 +18,7 @@ use std::{env, fs};
 
 const STATUS_PAGE: &str = "console/status.html";
 
-/// The packaging scripts search a binary for this tag.
+/// Marks a binary that was built without the console. The packaging scripts search for it.
 const STATUS_PAGE_TAG: &str = "nacre-console-not-built";
 
 fn main() -> ExitCode {

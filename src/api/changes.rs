@@ -1,7 +1,7 @@
 //! Operations on config changes for the HTTP and typed APIs: permissions, validation and proposal.
 //!
-//! States and policies are checked when a command is applied. Each command names the digest of the
-//! items that were authorized here, so that a concurrent edit cannot add others.
+//! States and policies are checked when a command is applied. Each command carries the digest of
+//! the items that were authorized here, so that a concurrent edit cannot add unauthorized items.
 
 use crate::denial::denial_rejection;
 use bytes::Bytes;
@@ -128,7 +128,7 @@ fn over_limit_error(metrics: &metrics::CoreMetricsHandle, text: String) -> CallE
 }
 
 impl ChangeSession<'_> {
-    /// Checks that the caller has this permission for at least a part of the namespace.
+    /// Checks that the caller may perform `action` on at least a part of the namespace.
     pub async fn open(self, action: Action) -> Result<Self, CallError> {
         let all = resource(ConfigName { data_id: "", group: "", namespace: self.namespace });
         let identities = self.tables.identities().load_full();
@@ -263,7 +263,7 @@ impl ChangeSession<'_> {
         lookup()
     }
 
-    /// Checks the numbers of items, and of the plan's stages and services, before they are parsed.
+    /// Checks the item count and the plan's (stages, services) counts, before the body is parsed.
     pub fn check_size(&self, items: usize, plan: Option<(usize, usize)>) -> Result<(), CallError> {
         if let Some((stages, services)) = plan {
             Plan::check_size(stages, services).map_err(CallError::invalid)?;

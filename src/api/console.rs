@@ -93,7 +93,7 @@ mod tests {
     const BROWSER: BrowserHeaders<'_> = BrowserHeaders { accepts_gzip: true, if_none_match: None };
 
     fn header_value<'r>(reply: &'r Reply, name: &str) -> &'r str {
-        reply.headers().get(name).map_or("", |value| value.to_str().expect("a text"))
+        reply.headers().get(name).map_or("", |value| value.to_str().expect("an ASCII header value"))
     }
 
     #[test]
@@ -168,7 +168,7 @@ mod tests {
     #[cfg_attr(not(console_built), ignore = "built without the console")]
     fn the_editor_and_the_charts_load_on_demand() {
         let first = initial_files();
-        // A CSS class of CodeMirror, and an event of uPlot.
+        // The markers are a CSS class of CodeMirror (editor) and an event name of uPlot (charts).
         for marker in ["cm-announced", "dppxchange"] {
             let names = PAGES.iter().map(|(name, ..)| *name);
             let holders: Vec<&str> =
@@ -191,7 +191,7 @@ mod tests {
     #[test]
     fn matching_etag_returns_not_modified() {
         let again = BrowserHeaders { if_none_match: Some(TAG), ..BROWSER };
-        let reply = serve_page("/", "", again).expect("an answer");
+        let reply = serve_page("/", "", again).expect("index.html is served");
         assert_eq!(reply.status(), StatusCode::NOT_MODIFIED);
     }
 }

@@ -1,4 +1,4 @@
-//! Converts a denied authentication or authorization to the error of a call.
+//! Converts an authentication or authorization failure to a `CallError`.
 
 use nacre_proto::code::Code;
 use nacre_shards::auth::Denial;

@@ -109,7 +109,7 @@ const CONTENT_BYTES_MAX: usize = 33 * 1024 * 1024;
 /// Seconds that the response to a long poll may take beyond the poll's timeout.
 const POLL_GRACE_SECONDS: u16 = 10;
 
-/// Delay of rejections that some clients would retry immediately.
+/// How long a rejection is delayed, to slow down clients that retry immediately.
 const REJECT_DELAY: Duration = Duration::from_millis(REJECTION_DELAY_MS as u64);
 
 struct RequestLabels {
@@ -286,13 +286,14 @@ impl Api {
         console::serve_page(head.uri.path(), &self.context_path, browser)
     }
 
-    /// A copy for the console's port: only the console's routes, under their own context path.
+    /// Clones the API for the console port, with only the console's routes under `context_path`.
     pub fn for_console(&self, context_path: &str) -> Self {
         let routes = Rc::new(Routes::for_console(rows(), context_path));
         Self { routes, is_console: true, context_path: context_path.into(), ..self.clone() }
     }
 
-    /// The response that the operator's switches force for a v1 path, if any.
+    /// Returns the fixed response that the operator's switches prescribe for a v1 naming path, if
+    /// any.
     fn forced_response(&self, head: &Parts) -> Option<Reply> {
         if !self.is_naming_v1(head.uri.path()) {
             return None;
@@ -394,7 +395,7 @@ impl Api {
             Ok(reply) => reply,
             Err(rejection) => reject(rejection, input.version).await,
         };
-        // Logs need the request together with the final status.
+        // Await a deferred reply here, because the audit and monitoring logs need its status.
         if (audited.is_some() || self.info.limits.monitored.contains(|| Some(input.source)))
             && let Some(pending) = reply::take_deferred(&mut reply)
         {
@@ -484,7 +485,7 @@ impl Api {
         }
     }
 
-    /// Whether the caller has permission for a resource that the request does not name.
+    /// Checks a permission on an additional resource, such as an item of a list.
     fn is_allowed(&self, input: &Input<'_>, action: Action, resource: &Resource<'_>) -> bool {
         let is_granted = |claims: &Rc<Claims>| {
             self.authenticator.check_permission(&claims.user, action, resource).is_ok()
@@ -502,7 +503,7 @@ impl Api {
         }
     }
 
-    /// Counts a response that was rejected because the list is too long.
+    /// Counts a request that was rejected because its result list is too long.
     fn count_list_limit(&self) {
         self.metrics.0.inc(Counter::LimitListed);
     }
@@ -599,7 +600,7 @@ impl Api {
     }
 }
 
-/// Nacos' text for unknown paths below `/v1/ns`.
+/// The 501 response that Nacos sends for unknown paths under `/v1/ns`.
 fn no_such_api_reply(method: &Method, path: &str) -> Reply {
     let text = format!("no such api:{method}:{}", response::truncate_path(path));
     reply::text(StatusCode::NOT_IMPLEMENTED, text)

@@ -208,7 +208,7 @@ fn complete_interfaces(card: &mut Value) -> Result<()> {
     set_if_empty(card, "url", main["url"].clone());
     set_if_empty(card, "preferredTransport", main["protocolBinding"].clone());
     set_if_empty(card, "protocolVersion", main["protocolVersion"].clone());
-    // Apply the new defaults here too, so that filling in a card twice changes nothing.
+    // Apply the new defaults to the additional interfaces too, so that this function is idempotent.
     card["additionalInterfaces"] =
         additional.iter().map(|interface| complete_interface(interface, card)).collect();
     card["supportedInterfaces"] = supported.into();

@@ -36,7 +36,8 @@ fn version_service(cx: &Context, name: &str, version: &str) -> Service {
     Service::new(cx.namespace(), "agent-endpoints", name)
 }
 
-/// The service of an endpoint. As in Nacos, the card need not exist yet.
+/// Returns the service in which an endpoint is registered. As in Nacos, the card need not exist
+/// yet.
 fn endpoint_service(cx: &Context, endpoint: &Value) -> Result<Service> {
     let name = cx.required("agentName")?;
     let version = text(&endpoint["version"]).ok_or_else(|| Error::missing("endpoint.version"))?;

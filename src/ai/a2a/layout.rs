@@ -48,7 +48,7 @@ pub fn index_file(record: &Record, latest: &CardContent) -> ConfigFile {
     config_file(record, index_key(&record.name), &summary(record, latest))
 }
 
-/// Nacos' `AgentCardVersionInfo`.
+/// Builds the summary of an agent, in the format of Nacos' `AgentCardVersionInfo`.
 pub fn summary(record: &Record, latest: &CardContent) -> Value {
     const SUMMARY_FIELDS: &[&str] =
         &["protocolVersion", "name", "description", "version", "iconUrl", "capabilities", "skills"];
@@ -59,7 +59,7 @@ pub fn summary(record: &Record, latest: &CardContent) -> Value {
     summary
 }
 
-/// Java clients read `latest`, and the Python SDK reads `isLatest`.
+/// Lists the online versions. Sets both `latest` (Java clients) and `isLatest` (Python SDK).
 pub fn version_details(record: &Record) -> Value {
     let detail = |version: &Version| {
         let is_latest = record.latest().is_some_and(|latest| latest.version == version.version);

@@ -98,7 +98,7 @@ pub fn normalize(name: &str) -> Result<String, ArchiveError> {
     Ok(parts.join("/"))
 }
 
-/// Adds a file, unless its path is empty or in use.
+/// Adds a file. Fails if the path is empty or conflicts with another file or directory.
 pub fn insert(files: &mut Files, path: String, file: File) -> Result<(), ArchiveError> {
     let prefix = format!("{path}/");
     let next = files.range(prefix.clone()..).next();
@@ -127,7 +127,7 @@ fn is_system_file(path: &str) -> bool {
 
 /// Opens an archive, if the sizes that it declares are within the limits.
 fn open(bytes: &[u8]) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
-    // The library loads the whole central directory, and retries for each end record.
+    // Count signatures first: `zip` loads the whole central directory again for each end record.
     let count = |signature: &[u8]| memchr::memmem::find_iter(bytes, signature).count();
     if count(b"PK\x01\x02") > 4 * ENTRIES_MAX {
         return Err(ArchiveError::TooManyEntries);
@@ -171,7 +171,8 @@ pub fn unpack(bytes: &[u8]) -> Result<Files, ArchiveError> {
     let mut files = Files::new();
     for index in 0..archive.len() {
         let header = archive.by_index_data(index)?;
-        // The flag for UTF-8 names is unreliable, and other encodings cannot be told apart.
+        // Require UTF-8 names: the zip flag for them is unreliable, and other encodings are
+        // ambiguous.
         let name = String::from_utf8(header.name_raw().to_vec()).map_err(|error| {
             let problem = "has a name that is not UTF-8; rename it, or zip it with UTF-8 names";
             entry_error(&String::from_utf8_lossy(error.as_bytes()), problem)

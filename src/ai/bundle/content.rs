@@ -42,7 +42,8 @@ pub struct EncodedFile {
 
 impl EncodedFile {
     fn new(File { bytes, executable }: File) -> Self {
-        // A config cannot be blank, and PostgreSQL cannot store NUL.
+        // Use Base64 for blank text or NUL: a config cannot be blank, and PostgreSQL cannot store
+        // NUL.
         let is_visible = |character: char| !character.is_whitespace() && !character.is_control();
         let is_text =
             |text: &str| text.is_empty() || (text.contains(is_visible) && !text.contains('\0'));
@@ -92,12 +93,12 @@ impl Bundle {
         decode_text(main_file, &file.decode(main_file)?.bytes)
     }
 
-    /// The files except the main file, by their key in a card.
+    /// Returns all files except the main file, keyed by their ID in a card's `resource` map.
     pub fn resources(&self, main_file: &str) -> BTreeMap<String, (&str, &EncodedFile)> {
         let mut resources = BTreeMap::new();
         for (path, file) in self.files.iter().filter(|(path, _)| *path != main_file) {
             let mut id = layout::resource_id(path);
-            // Nacos' keys are ambiguous: `a/b` and `a_b` have the same one.
+            // Nacos' resource IDs can collide (`a/b` and `a_b`), so append a hash of the path.
             if resources.contains_key(&id) {
                 id = format!("{id}_{}", md5_hex(path.as_bytes()));
             }
@@ -179,7 +180,6 @@ pub fn pack(prefix: &str, files: &Files, method: CompressionMethod) -> Result<Ve
         .map_err(|error| Error::internal(format!("failed to write the archive: {error}")))
 }
 
-/// A validated bundle that is ready to be saved.
 #[derive(Debug)]
 pub struct Package {
     pub bundle: Bundle,

@@ -1,4 +1,4 @@
-//! Drafts from a card, or as a copy of another version.
+//! Creates and updates drafts, from a JSON card or as a copy of another version.
 
 use super::archive::{self, File, Files};
 use super::content::{self, EncodedFile, Package, VersionSummary};
@@ -113,7 +113,7 @@ async fn package_from_base<T: BundleType>(cx: &Context) -> Result<Package> {
     Ok(Package { bundle, summary, versions: Vec::new(), tags: Vec::new() })
 }
 
-/// Saves a package as the draft that `choose` adds or selects, and returns its version.
+/// Saves a bundle as the draft that `choose` adds or selects, and returns its version.
 pub async fn save<T: BundleType>(
     cx: &Context,
     Package { bundle, summary, tags, .. }: Package,

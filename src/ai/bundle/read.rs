@@ -71,7 +71,7 @@ pub async fn respond_if_changed(
     Ok(response.header("etag", &etag).header(md5_header, &md5))
 }
 
-/// A version as a zip archive with one directory, named after the resource.
+/// Serves a version as a zip archive with one directory, named after the resource.
 pub async fn zip<T: BundleType>(
     cx: &Context,
     record: &Record,
@@ -115,7 +115,7 @@ pub async fn download<T: BundleType>(cx: &Context) -> Result<Response> {
     zip::<T>(cx, &record, select_version(&record, cx.param("version"))?).await
 }
 
-/// The resource with its versions, newest first.
+/// Returns the metadata of a resource and its versions, newest first.
 pub async fn describe_resource<T: BundleType>(cx: &Context) -> Result<Response> {
     let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
     let describe = |version: &Version| -> Result<Value> {

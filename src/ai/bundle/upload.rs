@@ -29,7 +29,7 @@ fn archive_bytes<T: BundleType>(cx: &Context) -> Result<Bytes> {
     Ok(bytes)
 }
 
-/// Accepts `x.y.z`, `x.y.z-pre` and `vN`, and completes `x` and `x.y`.
+/// Accepts `x.y.z`, `x.y.z-pre` and `vN`. Pads `x` and `x.y` with zeros to three components.
 fn normalize_version(text: &str) -> Option<String> {
     let text = text.trim();
     let is_number = |part: &str| {

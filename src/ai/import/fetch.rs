@@ -76,8 +76,7 @@ impl From<http::Error> for FetchError {
     fn from(error: http::Error) -> Self {
         match RequestError::new(error, IO_TIMEOUT, TIMEOUT) {
             RequestError::Io(error) => match error.kind() {
-                // An OS denial, such as by a firewall, has an error code; the address filter's has
-                // none.
+                // Only the address filter denies without an OS error code; a firewall sets one.
                 ErrorKind::PermissionDenied if error.raw_os_error().is_none() => {
                     Self::PrivateAddress
                 }
@@ -154,7 +153,7 @@ impl Client {
         format!("{}://{}/{target}", self.server.scheme, self.server.authority())
     }
 
-    /// The client for the next request, limited to the remaining time.
+    /// Creates the HTTP agent for the next request, with the remaining time as its timeout.
     pub fn agent(&self) -> Result<Agent, FetchError> {
         let left = self.deadline.saturating_duration_since(now());
         if left.is_zero() {

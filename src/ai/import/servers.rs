@@ -64,7 +64,7 @@ enum ImportAction {
 struct ImportPlan {
     /// Each server's name and version, and the planned action.
     items: Vec<(Value, ImportAction)>,
-    /// A digest of the source's response.
+    /// A digest of the fetched servers. `execute` uses it to detect changes since `validate`.
     token: String,
 }
 

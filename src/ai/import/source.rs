@@ -42,7 +42,7 @@ impl Source {
         }
     }
 
-    /// The `server.json` of each name and version; `None` if the source does not have it.
+    /// Fetches the `server.json` of each (name, version); `None` if the source does not have it.
     pub async fn read(self, requested: Vec<(String, String)>) -> Result<Vec<Option<Value>>> {
         let read_all = move |client: &Client| {
             let read = |(name, version): &(String, String)| match get(
@@ -77,8 +77,8 @@ fn into_server(mut entry: Value) -> Value {
     server
 }
 
-/// Requests a path below the list of servers. The configured URL is that list or the registry's
-/// root, and its query is sent with every request.
+/// Sends a GET for a path under `/servers`. The configured URL is either that path or the
+/// registry's root, and its query string is added to every request.
 fn get(client: &Client, segments: &[&str], query: &[(&str, String)]) -> Result<Value, FetchError> {
     let target = &client.server.target;
     let (path, fixed) = target.split_once('?').unwrap_or((target, ""));

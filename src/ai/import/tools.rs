@@ -178,7 +178,7 @@ impl EventStream {
         Err(FetchError::Protocol(format!("the stream ended before an event of type {expected}")))
     }
 
-    /// The response to request `id`. The server's own requests and notifications are skipped.
+    /// Reads the response to request `id`, skipping the server's own requests and notifications.
     fn response(&mut self, id: u64) -> Result<Value, FetchError> {
         loop {
             let message = fetch::parse(self.next("message")?.as_bytes(), "an event")?;

@@ -1,4 +1,4 @@
-//! Registers and removes the fixed addresses of versions.
+//! Registers and removes the fixed addresses of versions, which are stored as service instances.
 
 use super::projection::ReconcilePass;
 use super::{ResourceType, Resources, yield_periodically};

@@ -13,7 +13,7 @@ use std::time::Duration;
 /// Maximum bytes per part, unless the config size limit is lower.
 const PART_BYTES_MAX: usize = 1 << 20;
 
-/// Starts every part after the first, because a config cannot be blank.
+/// The prefix of every part except the first. It keeps a part from being a blank (invalid) config.
 const CONTINUATION: &str = "+";
 
 /// An unreferenced blob of this age belongs to a write that was interrupted before its commit. The

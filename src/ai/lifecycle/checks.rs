@@ -1,4 +1,4 @@
-//! Rejects a change before its commit if it could not be written in Nacos' layout.
+//! Pre-commit checks that reject a change if it could not be written in Nacos' config layout.
 
 use super::projection::is_large;
 use super::{ResourceType, Resources, Snapshot};

@@ -31,14 +31,14 @@ fn hash_files(files: Vec<ConfigFile>) -> Vec<HashedFile> {
 pub(super) struct ReconcilePass<'a> {
     pub snapshot: &'a Snapshot,
     pub work: &'a mut PendingWork,
-    /// The configs of the index and of the affected versions that must exist in this state.
+    /// The keys of the index and version configs that must exist for this state of the record.
     desired: BTreeSet<Key>,
     pub desired_services: Vec<ServiceRef>,
     /// The services that versions refer to; read when first needed.
     pub references: Option<Vec<Service>>,
     /// Versions that could not be written. They do not block other work.
     pub failures: Vec<(String, Error)>,
-    /// The failed versions that lack a config, and that the index therefore must not list.
+    /// Versions with a config that could not be written. The index must not list them.
     incomplete: Vec<String>,
     pub remaining: PendingWork,
     has_written: bool,
@@ -119,7 +119,7 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok(())
     }
 
-    /// Writes the versions, then the index that refers to them, and removes the rest.
+    /// Writes the versions' configs and then the index, and removes obsolete configs and services.
     async fn write_projection(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
         let record = &pass.snapshot.record;
         for version in record.versions.iter().filter(|it| it.status.is_published()) {

@@ -104,7 +104,7 @@ async fn set_scope<T: ResourceType>(cx: &Context) -> Result<Response> {
         .ok_or_else(|| Error::invalid("parameter 'scope' must be PUBLIC or PRIVATE"))?;
     let edit = |record: &mut Record| {
         record.scope = scope;
-        // Prevent a writer from hiding another user's resource, even from itself.
+        // Only a caller who could still see the resource afterwards may make it private.
         let message = "only the owner or an administrator can make a resource private";
         cx.is_visible(record).then_some(()).ok_or_else(|| Error::forbidden(message))
     };
@@ -139,7 +139,7 @@ pub fn parse_tags(text: &str) -> Result<Vec<String>> {
     Ok(tags.iter().map(|tag| tag.trim()).filter(|tag| !tag.is_empty()).map(Into::into).collect())
 }
 
-/// The members that the summaries of skills and agent specs have in common.
+/// The JSON fields that the summaries of all resource types have in common.
 pub fn summary_fields(cx: &Context, record: &Record) -> Map<String, Value> {
     let members = [
         ("namespaceId", json!(record.namespace)),

@@ -261,7 +261,8 @@ impl<T: ResourceType> Resources<'_, T> {
         }
     }
 
-    /// The follow-up work for the change from `old` to `new`, plus any left by earlier writes.
+    /// Computes the follow-up work for the change from `old` to `new`, plus any from earlier
+    /// writes.
     fn pending_work(&self, old: &Record, new: &Record) -> Result<PendingWork> {
         let mut pending = old.pending.clone().unwrap_or_default();
         let changed = new.versions.iter().filter(|it| old.version(&it.version) != Some(it));
@@ -280,8 +281,8 @@ impl<T: ResourceType> Resources<'_, T> {
                 pending.retired.push(retired);
                 continue;
             }
-            // This version's content is in the configs to be removed, so collect their keys now. A
-            // damaged version can still be deleted, but its configs are left behind.
+            // A version without a blob has its content only in the configs to be removed, so
+            // collect their keys now. A damaged version can be deleted, but its configs remain.
             let content = ignore_if_damaged(T::foreign_content(self.cx.store(), old, version))?;
             if let Some(content) = content {
                 let files = T::version_files(old, version, &content).unwrap_or_default();

@@ -35,7 +35,7 @@ pub fn routes() -> Vec<Route> {
     named.into_iter().map(|route| route.name_param("mcpName")).chain([list.login_only()]).collect()
 }
 
-/// The server that `mcpName` or `mcpId` names. If both are given, they must agree.
+/// Looks up the server by `mcpName` or `mcpId`. If both are given, they must agree.
 async fn find_server(cx: &Context) -> Result<Record> {
     let resources = Resources::<Mcp>::new(cx);
     let (name, mcp_id) = (cx.param("mcpName"), cx.param("mcpId"));
@@ -147,7 +147,7 @@ async fn save_draft(cx: &Context, mode: Mode) -> Result<Response> {
     version_response(cx, &write::save(cx, spec, mode).await?, &version).await
 }
 
-/// Nacos' `McpServerVersionDetail`, and the endpoint specification that an editor needs.
+/// Responds with Nacos' `McpServerVersionDetail`, plus the endpoint specification for editors.
 async fn version_response(cx: &Context, record: &Record, name: &str) -> Result<Response> {
     let version = record.version(name).ok_or_else(|| version_not_found(record, Some(name)))?;
     let content = Resources::<Mcp>::new(cx).content(record, version).await?;

@@ -147,8 +147,8 @@ pub(super) async fn prepare_registration(
     Ok(service)
 }
 
-/// The services from which to deregister an endpoint. The SDKs send no version, and the latest may
-/// have changed since the registration, so these are the services of all versions that list it.
+/// Finds the services from which to deregister an endpoint. The SDKs send no version, and the
+/// latest may have changed since the registration, so all versions' services are searched.
 pub(super) async fn registered_services(
     cx: &Context,
     record: &Record,

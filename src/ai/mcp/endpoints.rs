@@ -15,7 +15,7 @@ fn dedicated_service(namespace: &str, name: &str, version: &str) -> Service {
     Service::new(namespace, GROUP, format!("{name}::{version}"))
 }
 
-/// The service that a reference names. References never leave the server's namespace.
+/// Resolves a service reference. Returns `None` if it points outside the server's namespace.
 fn referenced_service(namespace: &str, reference: &Value) -> Option<Service> {
     let group = text(&reference["groupName"]).unwrap_or("DEFAULT_GROUP");
     let is_inside = text(&reference["namespaceId"]).is_none_or(|named| named == namespace);
@@ -140,8 +140,8 @@ pub(super) async fn authorize_references(
     Ok(())
 }
 
-/// The service in which running servers register. For a REST API behind a gateway, it is the
-/// gateways' service.
+/// The service in which running MCP servers register. For a REST API behind a gateway, this is the
+/// gateway's service.
 pub(super) fn registration_service(namespace: &str, content: &Content) -> Option<Service> {
     match content.server["protocol"] == "http" {
         true => front_services(namespace, content).next(),

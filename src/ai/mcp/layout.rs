@@ -32,13 +32,13 @@ fn version_key(group: &str, record: &Record, version: &Version) -> Key {
 }
 
 fn config_file(record: &Record, key: Key, content: &Value) -> ConfigFile {
-    // Pad `true` to the length of `false`, so that a full quota cannot reject disabling.
+    // Pad `true` to the length of `false`, so that a server can be disabled at a full quota.
     let padding = if content["enabled"] == true { " " } else { "" };
     let file = ConfigFile::json(key, format!("{content}{padding}"));
     ConfigFile { tags: TAG.to_owned(), app_name: record.name.clone(), ..file }
 }
 
-/// The files of a version. The server file comes after those that it refers to.
+/// Builds the configs of a version. The server config is last, because it refers to the others.
 pub fn version_files(record: &Record, version: &Version, content: &Content) -> Vec<ConfigFile> {
     let mut server = basic_info(record, version, content);
     // The versions file is authoritative; a copy here would become stale.
@@ -126,7 +126,7 @@ pub fn published_namespaces(store: &Store) -> Vec<String> {
     store.namespaces(VERSIONS_GROUP)
 }
 
-/// The basic information of the latest version, which is cheaper to read than its content.
+/// Reads the latest version's summary from the index, which is cheaper than reading its content.
 pub fn published_summary(store: &Store, record: &Record) -> Result<Option<Value>> {
     let summary = read_object(store, &record.namespace, &versions_key(server_id(record)))?;
     let (Some(latest), Some(mut summary)) = (record.latest(), summary) else { return Ok(None) };
@@ -172,7 +172,7 @@ pub fn read_record(
     Ok((!record.versions.is_empty()).then_some(record))
 }
 
-/// The configs with the server, the tools and the resources of a version.
+/// The keys of a version's server, tools and resources configs.
 pub fn content_keys(store: &Store, record: &Record, version: &Version) -> Result<[Option<Key>; 3]> {
     let key = version_key(SERVER_GROUP, record, version);
     let server = store.outline(&record.namespace, &key)?.unwrap_or_default();

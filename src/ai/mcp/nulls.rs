@@ -1,5 +1,5 @@
-//! Nacos' HTTP API sends every member of its models, with null for those that are not set. Clients
-//! such as nacos-mcp-router fail if one is absent.
+//! Adds `null` for unset fields, as Nacos' HTTP API does. Clients such as nacos-mcp-router fail if
+//! a field is absent.
 
 use crate::document::{self, items_mut};
 use serde_json::Value;
@@ -23,7 +23,7 @@ pub fn add_server_nulls(server: &mut Value) {
     }
 }
 
-/// Completes a `McpServerDetailInfo`, apart from its tools and resources.
+/// Adds the unset fields of a `McpServerDetailInfo`, except for its tools and resources.
 pub fn add_detail_nulls(server: &mut Value) {
     add_server_nulls(server);
     for name in ["backendEndpoints", "frontendEndpoints"] {

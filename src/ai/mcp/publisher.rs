@@ -99,8 +99,8 @@ async fn register(cx: &Context) -> Result<Response> {
     }
     let (leases, mut lease) = (lease_service(&service, &endpoint), lease_instance(&index, &entry));
     lease.metadata.clone_from(&endpoint.metadata);
-    // Take the lease first: a concurrent release then either sees it, or ends before the endpoint
-    // is added.
+    // Take the lease first, so that a concurrent release either sees the lease or finishes before
+    // the endpoint is added.
     register_instance(cx, &leases, &lease).await?;
     if let Err(error) = register_instance(cx, &service, &endpoint).await {
         if replaced.iter().all(|old| (&old.ip, old.port) != (&entry.ip, entry.port)) {
@@ -124,7 +124,7 @@ async fn deregister(cx: &Context) -> Result<Response> {
     Ok(Response::data(()))
 }
 
-/// Ends the client's registration, if it has one. The endpoint stays while others have a lease.
+/// Ends the client's registration, if any. The endpoint stays while other clients hold a lease.
 async fn release_lease(cx: &Context, index: &Service, entry: &Instance) -> Result<()> {
     deregister_instance(cx, index, entry).await?;
     let Some((_, service, endpoint)) = parse_index_entry(entry) else { return Ok(()) };

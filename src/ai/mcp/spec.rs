@@ -172,7 +172,7 @@ impl Specification {
         document::check_version(&version)?;
 
         let (mut tools, resources) = (tools.filter(has_content), resources.filter(has_content));
-        // Nacos stores this default, and gateways read an absent field as false.
+        // Default `enabled` to true, as Nacos does, because gateways read an absent field as false.
         let metas = tools.as_mut().and_then(|tools| tools.get_mut("toolsMeta")?.as_object_mut());
         for meta in metas.into_iter().flat_map(|metas| metas.values_mut()) {
             if let Some(meta) = meta.as_object_mut() {
@@ -197,7 +197,7 @@ impl Specification {
     }
 }
 
-/// Java clients send empty collections for a specification without tools or resources.
+/// Whether any field is non-empty. Java clients send empty collections for absent tools.
 fn has_content(specification: &Value) -> bool {
     let is_empty = |member: &Value| *member == json!([]) || *member == json!({});
     specification.as_object().is_some_and(|members| !members.values().all(is_empty))

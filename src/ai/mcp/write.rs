@@ -33,7 +33,7 @@ pub async fn find_withdrawn(cx: &Context, spec: &Specification) -> Result<Option
     let Some(record) = resources.find(&spec.name).await? else { return Ok(None) };
     let is_hidden = record.resolve(Some(&spec.version), None).is_none();
     let version = record.version(&spec.version).filter(|it| is_hidden && it.status.is_published());
-    // A retry of an interrupted release must complete it.
+    // If work is pending, this is a retry of an interrupted release, which `save` must complete.
     let Some(version) = version.filter(|_| record.pending.is_none()) else { return Ok(None) };
     let identity = |content: &Content| {
         let tools = content.tools.iter().flat_map(|tools| items(&tools["tools"]));

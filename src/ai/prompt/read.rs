@@ -119,7 +119,7 @@ pub async fn get_detail(cx: &Context) -> Result<Response> {
     detail_response(cx, &record, version).await
 }
 
-/// A version as Markdown. The front matter has JSON values, which are also YAML.
+/// Serves a version as Markdown. Front matter values are written as JSON, which is valid YAML.
 pub async fn download(cx: &Context) -> Result<Response> {
     let record = requested_record(cx).await?;
     let version = select_version(&record, cx.param("version"))?;

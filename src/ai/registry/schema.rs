@@ -160,7 +160,7 @@ fn retain_items(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> boo
     }
 }
 
-/// A name in the form `namespace/name`, which the schema requires.
+/// Converts a server name to the form `namespace/name`, which the schema requires.
 pub fn qualified_name(name: &str) -> String {
     let is_valid = name.split_once('/').is_some_and(|(namespace, rest)| {
         !namespace.is_empty() && !namespace.contains('_') && !rest.is_empty() && !rest.contains('/')

@@ -22,7 +22,7 @@ fn find_transport(name: &Value) -> Option<(&'static str, &'static str)> {
     TRANSPORTS.into_iter().find(|(nacos, community)| name == nacos || name == community)
 }
 
-/// When the version or its server last changed, such as by getting a new latest version.
+/// The last change of the version or its server. A new latest version also changes the server.
 pub fn updated_ms(record: &Record, version: &Version) -> u64 {
     version.update_time.max(record.update_time)
 }
@@ -81,7 +81,7 @@ fn default_port(scheme: &str) -> u16 {
     if scheme == "https" { 443 } else { 80 }
 }
 
-/// The specification of a `server.json`. Its first remote becomes the fixed address.
+/// Converts a `server.json` to a specification. Its first remote becomes the fixed address.
 pub fn to_specification(namespace: &str, mut server: Value) -> Result<Specification> {
     if !server.is_object() {
         return Err(Error::invalid("the source's entry is not a JSON object"));
@@ -89,7 +89,7 @@ pub fn to_specification(namespace: &str, mut server: Value) -> Result<Specificat
     schema::rename_old_members(&mut server);
     let version = server["versionDetail"]["version"].clone();
     document::set_if_empty(&mut server, "version", version);
-    // Members of Nacos' format must come from this conversion, not from the source.
+    // Drop Nacos-specific fields from the input; only this conversion may set them.
     for name in ["id", "enabled", "versionDetail", "remoteServerConfig", "localServerConfig"] {
         document::remove(&mut server, name);
     }

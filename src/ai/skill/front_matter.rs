@@ -6,7 +6,7 @@ const BYTES_MAX: usize = 64 * 1024;
 const DEPTH_MAX: usize = 16;
 const NODES_MAX: usize = 10_000;
 
-/// Values that look like numbers are kept as written: `1.10` is not `1.1`.
+/// The YAML front matter of `SKILL.md`. Numbers are kept as written: `1.10` does not become `1.1`.
 #[derive(Debug, Default, Deserialize)]
 pub struct FrontMatter {
     pub name: Option<String>,

@@ -14,7 +14,7 @@ use percent_encoding::utf8_percent_encode;
 use serde_json::{Value, json};
 
 const SCHEMA: &str = "https://schemas.agentskills.io/discovery/0.2.0/schema.json";
-/// The limit of the Agent Skills specification. Clients skip an entry with a longer description.
+/// The Agent Skills specification's limit. Clients skip an entry with a longer description.
 const DESCRIPTION_CHARS_MAX: usize = 1_024;
 const RESULTS_DEFAULT: i64 = 10;
 const RESULTS_MAX: i64 = 100;

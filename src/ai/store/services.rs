@@ -1,4 +1,4 @@
-//! The registry's access to services: reading endpoints, and fixed addresses.
+//! The registry's access to services: reads endpoints, and adds and removes fixed addresses.
 
 use super::{Store, unexpected_response};
 use crate::{Error, Result, work};
@@ -146,7 +146,7 @@ impl Store {
         entry.is_some_and(|entry| entry.instance(host, port.into()).is_some())
     }
 
-    /// The address of a marked service that has exactly one persistent instance.
+    /// Returns a service's address if it has `marker` in its metadata and one persistent instance.
     pub fn sole_address(&self, service: &Service, marker: &str) -> Option<(String, u16)> {
         let entry = self.replicated_entry(service).ok()??;
         let host = &entry.instances.first()?.host;
@@ -240,7 +240,7 @@ impl Store {
         entry.is_some_and(|entry| entry.instances.is_empty()) && self.is_fixed(service, marker)
     }
 
-    /// Removes a service, unless it is gone or in use again.
+    /// Removes a service. Succeeds without effect if it is absent or has instances again.
     pub async fn remove_service(&self, service: &Service) -> Result<()> {
         let is_superseded =
             |code| matches!(code, Code::ServiceNotExist | Code::ServiceDeleteFailure);

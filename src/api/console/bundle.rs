@@ -52,7 +52,7 @@ pub fn build(out_dir: &Path) -> Result<Files, BuildError> {
 
     let work = target_directory(out_dir).join("console/project");
     fs::create_dir_all(&work)?;
-    // Cargo's own lock covers only one profile.
+    // Lock the shared copy, because Cargo's own lock covers only one profile.
     let lock = File::create(work.join("lock"))?;
     lock.lock()?;
 
@@ -120,7 +120,7 @@ fn run_if_changed(
     Ok(fs::write(stamp, expected)?)
 }
 
-/// Vite needs Node.js 20.19, or 22.12 or later.
+/// Checks that Node.js is recent enough for Vite: 20.19, or 22.12 or later.
 fn check_node() -> Result<(), BuildError> {
     let version =
         run_command(Command::new("node").arg("--version")).map_err(BuildError::Unavailable)?;
@@ -136,7 +136,7 @@ fn check_node() -> Result<(), BuildError> {
     }
 }
 
-/// Returns the standard output, or a message whose first line is a summary.
+/// Returns the command's standard output, or an error message whose first line is a summary.
 fn run_command(command: &mut Command) -> Result<String, String> {
     let program = command.get_program().display().to_string();
     let output = command.output().map_err(|error| format!("cannot run {program}: {error}"))?;

@@ -63,7 +63,7 @@ impl<'a> ListKey<'a> {
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     }
 
-    /// The servers as text, or an error if there are none.
+    /// Responds with the servers as text, or with 404 if the product or cluster does not exist.
     fn respond(self, lookup: ListLookup) -> Outcome {
         match lookup {
             ListLookup::Servers(servers) => Ok(reply::text(StatusCode::OK, servers)),
@@ -98,7 +98,7 @@ struct Server<'a> {
     port: u16,
 }
 
-/// `/{product}/{cluster}`, any method.
+/// Handles `/{product}/{cluster}`, with any method.
 pub(super) async fn get_server_list(api: &Api, input: &Input<'_>) -> Outcome {
     let key = ListKey::from_input(input);
     match lookup_list(api, key).await? {
@@ -129,7 +129,7 @@ pub(super) async fn get_default_server_list(api: &Api, input: &Input<'_>) -> Out
     Ok(reply::text(StatusCode::OK, servers))
 }
 
-/// GET of `/v1/as/nodes`, which Nacos does not have: the current list, for administrators.
+/// Handles `GET /v1/as/nodes`, a nacre extension that returns the current list to administrators.
 pub(super) async fn get_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     let key = ListKey::from_input(input);
     key.respond(lookup_list(api, key).await?)
@@ -140,7 +140,7 @@ async fn lookup_list(api: &Api, key: ListKey<'_>) -> Result<ListLookup, CallErro
     let (name, clusters) = (key.service(), key.cluster.to_owned());
     let (needs, poller) = (ExistenceCheck::Cluster, None);
     let call = Call::List { name, clusters, healthy_only: false, needs, poller };
-    // A comma would separate several clusters.
+    // Reject commas, which the shard would treat as separators between several clusters.
     let result = match key.cluster.contains(',') {
         true => Err(CallError::invalid("not a valid cluster name")),
         false => api.encode_instances(call, |view, filter| view.hosts_body(filter, false)).await,
@@ -161,7 +161,7 @@ async fn lookup_list(api: &Api, key: ListKey<'_>) -> Result<ListLookup, CallErro
     Ok(ListLookup::Servers(servers.iter().map(line).collect()))
 }
 
-/// Whether a list was ever set for this product.
+/// Whether this product's service exists, even with an empty list.
 async fn product_exists(api: &Api, key: ListKey<'_>) -> Result<bool, CallError> {
     let call = Call::Service { name: key.service(), with_instances: false };
     match api.call_shard(call).await {
@@ -171,7 +171,6 @@ async fn product_exists(api: &Api, key: ListKey<'_>) -> Result<bool, CallError> 
     }
 }
 
-/// POST of `/v1/as/nodes`.
 pub(super) async fn add_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     let list_key = ListKey::from_input(input);
     let addresses = match parse_addresses(input)? {
@@ -228,7 +227,6 @@ async fn create_list(api: &Api, key: ListKey<'_>) -> Result<(), CallError> {
     api.call_write(Call::SetCluster { name: key.service(), cluster }).await
 }
 
-/// DELETE of `/v1/as/nodes`.
 pub(super) async fn remove_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     let key = ListKey::from_input(input);
     if input.form.get("ips").is_some() && !product_exists(api, key).await? {

@@ -186,7 +186,7 @@ impl PartialOrd for ServiceByName {
 /// Maximum concurrent calls to owner cores, so that they do not fill the inter-core queues.
 const CONCURRENT_CALLS: usize = 64;
 
-/// The data of each service. Services that were removed meanwhile are left out.
+/// Fetches and encodes each service. Services that were removed meanwhile are omitted.
 async fn encode_services(
     api: &Api,
     input: &Input<'_>,
