@@ -4,7 +4,7 @@ use crate::config;
 use crate::limits::{PUSH_WINDOW, PushWindowLimits, QueueLimits, STORM_ARRIVALS_PER_WINDOW};
 use crate::naming::rules::NamingSettings;
 
-/// Settings of a shard. The defaults are those of Nacos (`ops.md` 3). Times are in milliseconds.
+/// Times are in milliseconds. The defaults are those of Nacos (`ops.md` 3).
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// `nacre.connection.idle-ms`: after this idle time a client gets a detection request.
@@ -15,16 +15,15 @@ pub struct Settings {
     pub setup_ms: u32,
     /// How long a client may stop reading before its connection is closed.
     pub congested_ms: u32,
-    /// `nacos.naming.push.pushTaskDelay`, if set: delays every push of a change. If not set, the
-    /// first change is pushed at once, and later ones are merged until the acknowledgement, for
-    /// [`Settings::push_coalesce_ms`] at most.
+    /// `nacos.naming.push.pushTaskDelay`: delays every push. If unset, the first change is pushed
+    /// immediately, and later ones are coalesced for up to [`Settings::push_coalesce_ms`].
     pub push_delay_ms: Option<u32>,
     /// How long a newer state waits for the acknowledgement of the previous push.
     pub push_coalesce_ms: u32,
     /// Paces the fan-out of large lists and configs. The simulation uses a small window.
     pub push_window: PushWindowLimits,
-    /// The number of setups on one core per [`crate::limits::STORM_WINDOW_MS`] that, if sustained,
-    /// counts as a reconnect storm. 0 means a permanent storm.
+    /// Connection setups per core and [`crate::limits::STORM_WINDOW_MS`] that, if sustained, count
+    /// as a reconnect storm. With 0, the core is always in storm mode.
     pub storm_arrivals: u64,
     /// `nacos.naming.push.pushTaskTimeout`: a push fails unless acknowledged within this time.
     pub push_timeout_ms: u32,
@@ -42,7 +41,7 @@ pub struct Settings {
     pub config: config::rules::ConfigSettings,
     /// Overrides [`QueueLimits::for_cores`]. The simulation uses small inter-core queues.
     pub queues: Option<QueueLimits>,
-    /// A bug that the simulation must detect.
+    /// A deliberately injected bug that the simulation must detect.
     #[cfg(any(test, feature = "sim"))]
     pub planted: Option<PlantedBug>,
 }

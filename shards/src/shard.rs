@@ -2,9 +2,9 @@
 //! owner (the services it holds).
 //!
 //! State changes only in [`Shard::handle`], [`Shard::drain`], [`Shard::tick`] and
-//! [`Shard::on_stall`]. They take the time as an argument and never wait. All but `on_stall` append
-//! to [`Effects`], which must be executed in order. Core requests to this same core are handled in
-//! order before the call returns.
+//! [`Shard::on_stall`], which take the time as an argument and never block. The first three append
+//! [`Effects`] that the caller must execute in order. Requests to the local core complete within
+//! the call.
 
 use crate::budget::usage::Ledger;
 use crate::config::function_mode::FunctionMode;
@@ -44,7 +44,7 @@ pub struct DrainLimits<'a> {
     /// Per core: how many changes ([`crate::message::CoreReply::Changed`], `NameChanged`) fit into
     /// its queue, besides the responses to core requests in flight. This core's entry is ignored.
     pub changes: &'a [usize],
-    /// Pushes allowed in this turn: [`PUSHES_PER_TURN_MAX`], or fewer if unsent output piles up.
+    /// Pushes allowed in this drain: [`PUSHES_PER_TURN_MAX`], or fewer if unsent output piles up.
     pub pushes: usize,
 }
 
@@ -60,7 +60,7 @@ pub struct Shard {
     blocked_at: Option<u64>,
     next_owner_tick_ms: u64,
     stalled_ms: u64,
-    /// Set by a stall long enough for clients to fail over; cleared by the next turn.
+    /// Set by a stall long enough for clients to fail over; cleared by [`Shard::with_context`].
     clients_may_have_left: bool,
     credit: owner::SendCredit,
     sent: Vec<Effect>,
@@ -107,7 +107,8 @@ impl Shard {
         self
     }
 
-    /// Sets the time at which this turn began, for [`Self::take_delivery`] only.
+    /// Sets the start time of this event-loop iteration, for the latency in
+    /// [`Self::take_delivery`].
     pub fn set_turn_us(&mut self, turn_us: u64) {
         self.home.cx.latency.turn_us = turn_us as u32;
     }
@@ -196,9 +197,8 @@ impl Shard {
         });
     }
 
-    /// Call it after pending input was handled. Sends waiting pushes (at most
-    /// [`crate::limits::PUSHES_PER_TURN_MAX`]), and the changes and waiting core requests that fit
-    /// into the queues.
+    /// Sends pending pushes (at most [`crate::limits::PUSHES_PER_TURN_MAX`]), and as many changes
+    /// and core requests as the queues accept. Call this after handling the pending input.
     pub fn drain(&mut self, now: Now, limits: DrainLimits<'_>, effects: &mut Effects) {
         if self.has_owner_output() {
             self.drain_owner(now, limits.changes, effects);
@@ -212,8 +212,8 @@ impl Shard {
         self.turn(now, effects, |home, _, turn| home.drain(pushes, turn));
     }
 
-    /// Handles a bounded number of due timers (see [`Shard::has_overdue_timers`]). Call it at
-    /// [`Shard::next_wake`], or every turn.
+    /// Handles a bounded number of due timers (see [`Shard::has_overdue_timers`]). Call this at
+    /// [`Shard::next_wake_ms`], or in every event-loop iteration.
     pub fn tick(&mut self, now: Now, effects: &mut Effects) {
         if now.tick_ms >= self.next_owner_tick_ms {
             self.next_owner_tick_ms = now.tick_ms + OWNER_TICK_MS;
@@ -337,7 +337,6 @@ impl Shard {
         self.local_requests.shrink_to(RETAINED_CAPACITY);
     }
 
-    /// Sends the effects that the owner side has put into [`Shard::sent`].
     fn flush_sent(&mut self, now: Now, effects: &mut Effects) {
         let mut sent = std::mem::take(&mut self.sent);
         self.turn(now, effects, |home, _, turn| {
@@ -347,7 +346,7 @@ impl Shard {
         self.sent = sent;
     }
 
-    /// Runs `action` on this core, then handles the core requests it sent to this core.
+    /// Runs `action`, then handles the requests that it queued for this same core.
     fn turn(
         &mut self,
         now: Now,

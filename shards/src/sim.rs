@@ -1,12 +1,12 @@
 //! Simulation of a whole node from one seed: its shards, the queues between them, its clients, and
 //! faults.
 //!
-//! [`run`] lets clients act while queues are slow and full and cores stall; clients stop reading,
-//! do not acknowledge, disconnect and reconnect. Then all faults end, and the [`oracle`] compares
-//! what every client last received with the expected state ([`shadow`]). The same seed always gives
-//! the same run.
+//! In [`run`], clients send requests while queues are slow or full and cores stall; clients also
+//! stop reading, drop acknowledgements and reconnect. Then all faults end, and the [`oracle`]
+//! compares each client's last received state with the expected one ([`shadow`]). Runs are
+//! deterministic.
 //!
-//! [`cluster`] runs several nodes in the same way, joined by links that fail.
+//! [`cluster`] simulates several nodes, joined by an unreliable network.
 
 pub mod actions;
 pub mod client;
@@ -35,7 +35,7 @@ pub struct Failure {
     /// The test target that replays the failure.
     pub test: &'static str,
     pub text: String,
-    /// Everything that happened, if the run was a replay.
+    /// The full event trace; empty unless the run was a replay.
     pub trace: Vec<String>,
 }
 
@@ -54,7 +54,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Counters of a run, to verify that runs exercise what they should.
+/// Coverage counters of a run, which show that the simulation reaches the interesting cases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Summary {
     pub calls: u64,

@@ -228,7 +228,7 @@ mod tests {
         assert_eq!(
             Members::default().remote_owner("10.0.0.1", 80),
             None,
-            "a node alone does all itself"
+            "a standalone node owns all clients"
         );
     }
 }

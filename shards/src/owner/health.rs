@@ -31,7 +31,7 @@ pub struct HealthChecks {
     checks: Checks,
     /// Services whose check targets changed, without duplicates; `None` until tracking starts.
     changed: Option<VecDeque<ServiceId>>,
-    /// Running time before which no health changes are proposed, so that they are batched.
+    /// Earliest time of the next batch of health changes, in process run time (excluding stalls).
     next_batch_ms: u64,
 }
 
@@ -80,8 +80,8 @@ impl HealthChecks {
         self.with_checks(now, env, wheel, |checks, context| checks.on_timer(at, tick, context));
     }
 
-    /// Applies changes of checked instances, starts probes that are due, and proposes health
-    /// changes; each a bounded number at a time. True if something was proposed.
+    /// Updates the check targets, starts due probes and proposes health changes, each in a bounded
+    /// batch. Returns true if a command was proposed.
     pub fn check(
         &mut self,
         now: Now,
@@ -134,7 +134,7 @@ impl HealthChecks {
         }
         self.next_batch_ms = run_time_ms + HEALTH_BATCH_MS;
         let updates = self.checks.take_updates(HEALTH_CHANGES_MAX);
-        // If the queue is full they are dropped; the next probe results produce them again.
+        // A full proposal queue drops the updates; later probe results regenerate them.
         !updates.is_empty() && proposals.propose_health(&updates)
     }
 

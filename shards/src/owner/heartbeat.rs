@@ -1,8 +1,8 @@
 //! Ephemeral instances that their clients keep alive with heartbeats (`naming.md` 9): one record
 //! for each (service, ip, port), on the owner core of the service.
 //!
-//! A heartbeat only stores a time, and a timer entry checks it once for each timeout. So a million
-//! instances need one table and one wheel. All times are running time of the process.
+//! A heartbeat only updates a timestamp, which a timer checks once per timeout, so a million
+//! instances need one table and one wheel. All times are process run time, which excludes stalls.
 
 use crate::containers::index::Index;
 use crate::containers::slab::Slab;
@@ -23,7 +23,7 @@ const DEADLINE_GRANULARITY_MS: u64 = 256;
 /// Maximum recheck delay while expiry is suspended. Equals Nacos' check period.
 const RECHECK_MS: u64 = 5_000;
 
-/// The time limits of one instance, ms.
+/// The heartbeat timeouts of one instance, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timeouts {
     /// The heartbeat interval that is sent to the client.
@@ -35,8 +35,8 @@ pub struct Timeouts {
 }
 
 impl Timeouts {
-    /// Reads the timeouts from metadata, capped at 49 days. An instance is always removed after
-    /// `client_expired_ms` at the latest (`naming.md` 12).
+    /// Reads the timeouts from metadata, capped at 49 days. `client_expired_ms` caps the removal
+    /// timeout (`naming.md` 12).
     pub fn new(times: HeartbeatTimes, client_expired_ms: u32) -> Self {
         let ms = |time: i64| u32::try_from(time.max(0)).unwrap_or(u32::MAX);
         Self {
@@ -73,8 +73,7 @@ struct Record {
     port: i32,
     last_ms: u64,
     times: Timeouts,
-    /// `name` is the registration that identifies the instance to other nodes; `registered` is the
-    /// latest one.
+    /// `identity` is the registration that other nodes know; `registered` is the latest one.
     name: Registration,
     registered: Registration,
     tick: Tick,
@@ -92,7 +91,7 @@ impl Record {
     }
 }
 
-/// An instance as shown to operators.
+/// An instance's heartbeat status, for the inspection API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeartbeatRow<'a> {
     pub service: ServiceId,
@@ -274,8 +273,8 @@ impl HeartbeatTable {
         (Self::deadline(record) <= now_ms).then(|| (record.service, record.name.client()))
     }
 
-    /// Returns the service and key of the instance, if other nodes would have removed it after
-    /// `idle_ms` without its heartbeats.
+    /// Returns the instance's service and key if peers would have expired it after `idle_ms`
+    /// without a heartbeat.
     pub fn expired_on_peers(&self, at: u32, idle_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.route != Route::DIRECT)?;
         let is_late = idle_ms >= u64::from(record.times.timeout);

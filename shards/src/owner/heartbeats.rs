@@ -1,7 +1,7 @@
 //! Ephemeral instances of HTTP clients: registration, heartbeats and their timeouts.
 //!
-//! Each record of the heartbeat table has one publication in the service table, under the key that
-//! the record names. Both are added, renamed and removed together.
+//! Each heartbeat record has one publication in the service table, under the record's client key.
+//! Both are added, rekeyed and removed together.
 
 mod registrations;
 
@@ -54,7 +54,7 @@ impl Heartbeats {
         (self.timed_out, self.expired)
     }
 
-    /// Registers an instance. A mirror replaces a client's registration only if that is unhealthy.
+    /// Registers an instance. A bridge's mirror never replaces a healthy client's registration.
     pub fn api_register(
         &mut self,
         cx: &mut Context<'_>,
@@ -162,7 +162,7 @@ impl Heartbeats {
         if let Some((mirror, ..)) = taken_over.as_ref().filter(|(host, ..)| host.is_mirror()) {
             return self.adopt_mirror(cx, retention, key, mirror, via);
         }
-        // Old clients resend their first registration in heartbeats, so any other one wins.
+        // Old clients' heartbeats carry their initial registration, so give it the lowest priority.
         let repeated = register.map(|(host, timeouts)| {
             (host, timeouts, self.earliest_registration(cx, key, &address.ip, address.port))
         });
@@ -178,9 +178,9 @@ impl Heartbeats {
         Ok(CallResult::Heartbeat { interval_ms })
     }
 
-    /// Handles a heartbeat for a mirror. The bridge renews its mirrors by registering them, so the
-    /// sender is a client that has switched servers. It gets the mirror's values: old clients
-    /// would register their first ones again, and without `enabled`.
+    /// Turns a mirror into a client's registration on its first heartbeat. The bridge sends no
+    /// heartbeats, so the sender is a client that has switched servers. The mirror's values are
+    /// kept, because old clients would re-register their initial values, without `enabled`.
     fn adopt_mirror(
         &mut self,
         cx: &mut Context<'_>,

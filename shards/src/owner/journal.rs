@@ -19,13 +19,13 @@ use std::sync::Arc;
 pub struct Journal {
     id: u64,
     events: VecDeque<Arc<Event>>,
-    /// Number of the oldest event.
+    /// Sequence number of the oldest event.
     first: u64,
     bytes: usize,
     pending_reads: Vec<PendingRead>,
     /// True if a pending read may be ready to complete.
     is_due: bool,
-    /// Tick time of the last read.
+    /// Monotonic time of the last read.
     last_read_ms: u64,
 }
 
@@ -34,16 +34,16 @@ struct PendingRead {
     from: Core,
     waiter: Waiter,
     read: EventRead,
-    /// Tick time at which the read completes without an event.
+    /// Monotonic time at which the read times out.
     until_ms: u64,
 }
 
-/// [`JOURNAL_READERS_MAX`] is reached.
+/// The journal already has [`JOURNAL_READERS_MAX`] pending reads.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ReaderLimitError;
 
 impl Journal {
-    /// Creates a journal. `id` must differ from that of every journal that readers may know.
+    /// Creates a journal. `id` must be new, so that positions in earlier journals are rejected.
     pub fn new(id: u64) -> Self {
         Self {
             id,
@@ -71,7 +71,7 @@ impl Journal {
         self.is_due = !self.pending_reads.is_empty();
     }
 
-    /// Returns a page, or holds the request until there is an event (`None`).
+    /// Returns a page of events, or `None` if the read must wait for an event.
     pub fn read(
         &mut self,
         now_ms: u64,
@@ -152,7 +152,7 @@ impl Journal {
         replies
     }
 
-    /// Called once a second. False if the journal has had no reader for long enough to be dropped.
+    /// Checks for timed-out reads, once a second. Returns false if the idle journal can be dropped.
     pub fn tick(&mut self, now_ms: u64) -> bool {
         self.is_due |= self.pending_reads.iter().any(|pending| pending.until_ms <= now_ms);
         !self.pending_reads.is_empty() || now_ms < self.last_read_ms + JOURNAL_RETENTION_MS

@@ -13,7 +13,7 @@ use crate::time::Now;
 /// The pending long polls, at most one from each core.
 #[derive(Debug, Default)]
 pub struct ListReaders {
-    /// Number of the latest change.
+    /// Sequence number of the latest change.
     latest: u64,
     pending_reads: Vec<PendingRead>,
     /// True if a pending read may be ready to complete.
@@ -24,7 +24,7 @@ pub struct ListReaders {
 struct PendingRead {
     from: Core,
     waiter: Waiter,
-    /// Tick time at which the read completes without a change.
+    /// Monotonic time at which the read times out.
     until_ms: u64,
 }
 
@@ -65,7 +65,7 @@ impl ListReaders {
         self.is_due
     }
 
-    /// The number of the latest change, for each read that is complete.
+    /// Removes the completed reads, and returns each with the latest change number.
     fn take_replies(&mut self, now_ms: u64) -> impl Iterator<Item = (Core, Waiter, u64)> {
         self.is_due = false;
         let latest = self.latest;
@@ -130,14 +130,14 @@ mod tests {
     fn reader_is_notified_once_per_change() {
         let [a, b] = CORES.map(|core| (core, waiter(core, 1)));
         let mut readers = ListReaders::default();
-        assert_eq!(readers.read(5, a, None), Some(0), "it begins");
+        assert_eq!(readers.read(5, a, None), Some(0), "the first read returns immediately");
         assert_eq!((readers.read(5, a, Some(0)), readers.read(5, b, Some(0))), (None, None));
         assert_eq!(completed_reads(&mut readers, 5), []);
         readers.changed();
         readers.changed();
         assert_eq!(completed_reads(&mut readers, 5), [(a.0, a.1, 2), (b.0, b.1, 2)]);
         readers.changed();
-        assert_eq!(readers.read(5, a, Some(2)), Some(3), "it came between two requests");
+        assert_eq!(readers.read(5, a, Some(2)), Some(3), "changed between two reads");
         assert_eq!(readers.read(5, a, Some(3)), None);
         assert_eq!(completed_reads(&mut readers, 5), []);
     }
@@ -151,15 +151,15 @@ mod tests {
         assert_eq!(
             completed_reads(&mut readers, 5),
             [(first.0, first.1, 0)],
-            "another one has come"
+            "replaced by the second read"
         );
         readers.cancel(second.1);
-        assert_eq!(completed_reads(&mut readers, 5), [(second.0, second.1, 0)], "it has gone");
+        assert_eq!(completed_reads(&mut readers, 5), [(second.0, second.1, 0)], "cancelled");
         assert_eq!(readers.read(5, first, Some(0)), None);
         let end = 5 + LIST_HOLD_MS;
         readers.tick(end - 1);
         assert_eq!(completed_reads(&mut readers, end - 1), []);
         readers.tick(end);
-        assert_eq!(completed_reads(&mut readers, end), [(first.0, first.1, 0)], "long enough");
+        assert_eq!(completed_reads(&mut readers, end), [(first.0, first.1, 0)], "timed out");
     }
 }

@@ -87,8 +87,8 @@ impl Listing {
         is_changed
     }
 
-    /// A service without publishers is removed from lists 60 s after its last change (`naming.md`
-    /// 12). Subscribers do not keep it listed, but they keep its record.
+    /// Unlists services without publishers, 60 s after their last change (`naming.md` 12).
+    /// Subscribers keep a service's record in memory, but do not keep it listed.
     pub fn clean(
         &mut self,
         now: Now,

@@ -213,7 +213,7 @@ impl Harness {
                 Effect::CoreReply { to, .. } => usize::from(to.0.0) == core,
                 _ => false,
             };
-            assert!(out.iter().filter(to).count() <= limits, "never more than there is room for");
+            assert!(out.iter().filter(to).count() <= limits, "the send credit is never exceeded");
         }
         for effect in out {
             match effect {
@@ -244,13 +244,13 @@ impl Harness {
             let published = !self.published[service].is_empty();
             let named = self.directory.get(&service).copied().unwrap_or_default();
             assert_eq!(named.1, published);
-            assert!(named.0 || !published, "what is published is listed");
+            assert!(named.0 || !published, "a published service is listed");
         }
         let publications: usize = self.published.iter().map(Vec::len).sum();
         assert_eq!(self.state.counts().publications, publications);
     }
 
-    /// Removes all instances and subscriptions; after two scans nothing is left.
+    /// Removes all instances and subscriptions, and asserts that two cleanup scans empty the table.
     fn remove_all(&mut self) {
         for service in 0..self.keys.len() {
             for (conn, _) in self.published[service].clone() {

@@ -38,13 +38,13 @@ struct Subscription {
     filter: Filter,
     /// The authenticated user; `None` while authentication is off.
     user: Option<Box<Subject>>,
-    /// The epoch of the exports and links at the last poll.
+    /// The epoch of the cross-namespace sharing rules at the last poll.
     sharing_epoch: u32,
     /// Name and version of the client's software.
     agent: Box<str>,
     /// Time of the last poll, in monotonic time that excludes stalls of the process.
     seen_ms: u64,
-    /// The time to send the datagram that repeats a poll's response; 0 for none.
+    /// When to push a copy of the poll's response over UDP, as Nacos does; 0 if none is scheduled.
     repeat_ms: u64,
     sent_ms: u64,
     /// Number of the datagram whose acknowledgement is awaited; 0 for none.
@@ -88,7 +88,7 @@ pub struct ReadyPoller<'a> {
     pub sharing_epoch: u32,
 }
 
-/// A subscription as shown to operators.
+/// A polling client's subscription, for the inspection API.
 #[derive(Debug, Clone, Copy)]
 pub struct PollerInfo<'a> {
     pub service: ServiceId,
@@ -215,7 +215,7 @@ impl Pollers {
         }
     }
 
-    /// The next subscription to notify.
+    /// Dequeues the next subscription that is due a datagram.
     pub fn next_ready(&mut self) -> Option<ReadyPoller<'_>> {
         loop {
             let at = self.ready.pop_front()?;
@@ -235,8 +235,8 @@ impl Pollers {
         self.ready.push_front(at);
     }
 
-    /// A new datagram number, one for each list that is sent. Below 2^53, since clients parse it as
-    /// a double. Increases with time, as in Nacos, where it is the clock.
+    /// Returns a new datagram sequence number. It increases with time, like Nacos' timestamp, and
+    /// stays below 2^53, because clients parse it as a double.
     pub fn next_number(&mut self, unix_ms: u64) -> u64 {
         self.last_number = (self.last_number + 1).max(unix_ms << 10);
         self.last_number

@@ -1,9 +1,9 @@
 //! Applies changes to the replicated state of this core's services, and cleans up unused state.
 //!
-//! The shared tables are authoritative. The owner core keeps what it last saw of each slot and
-//! compares. To remove settings and overrides that are no longer used, it proposes a command with
-//! the revision it saw, and checks again later; no client waits for the result. In a cluster only
-//! the leader does so, and only if it has seen every member's instances for the whole period.
+//! The shared tables are authoritative; the owner core diffs each slot against its last snapshot.
+//! It removes unused settings and overrides by proposing a command that is conditional on their
+//! revision, and retries later if needed. In a cluster only the leader does so, and only if it has
+//! seen every member's instances for the whole expiry period.
 
 use crate::config::function_mode::Module;
 use crate::durable::naming::{InstanceRef, InstanceRefs, NamingChange, ServiceRef};
@@ -40,8 +40,8 @@ pub struct ReplicatedView {
     next_sweep_ms: u64,
     /// Unlisted services whose explicit settings are to be removed, with the tick time of queuing.
     expired: VecDeque<(u64, ServiceId)>,
-    /// Tick time since which this node may propose removals. Earlier absence of an instance proves
-    /// nothing: it may have been on a node that this one could not see.
+    /// Start of the period in which this node has seen all members' instances; `None` blocks
+    /// cleanup. An instance that was missing before may have been on an unreachable node.
     cleanup_since_ms: Option<u64>,
 }
 
@@ -99,8 +99,8 @@ impl ReplicatedView {
         part.claimed_until_ms = now.tick_ms + PERSISTENT_CLAIM_MS;
     }
 
-    /// Applies the current replicated state. Costs one load if nothing changed, otherwise 2 µs for
-    /// the slots of a whole node, plus the changes.
+    /// Applies changes of the replicated state. Costs one atomic load if there are none, otherwise
+    /// 2 µs to scan all slots, plus the changes.
     pub fn catch_up(&mut self, cx: &mut Context<'_>, heartbeats: &mut Heartbeats) {
         cx.services.catch_up_sharing(cx.now, cx.env);
         let version = cx.env.tables.services().version();
@@ -171,7 +171,7 @@ impl ReplicatedView {
         }
     }
 
-    /// Approves a persistent registration, unless clients publish the service.
+    /// Approves a persistent registration, unless the service is ephemeral.
     pub(super) fn approve_persistent(
         &mut self,
         cx: &mut Context<'_>,

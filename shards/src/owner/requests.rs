@@ -61,8 +61,8 @@ pub fn withdraw(
     success_reply(waiter, response::naming::deregister_response)
 }
 
-/// Records a home core's interest, and returns the view for a subscriber whose connection is
-/// `age_ms` old, with whether that subscriber may have a newer list.
+/// Subscribes a home core to a service. Returns the view, and whether the client may already have a
+/// newer list from another node. `age_ms` is the age of the client's connection.
 pub fn subscribe(
     cx: &mut Context<'_>,
     from: Core,

@@ -24,8 +24,8 @@ use crate::owner::context::Context;
 use crate::owner::environment::Environment;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-/// With this many deadlines, an HTTP client that its node drops is removed immediately. Otherwise a
-/// client that keeps registering on nodes that then stop would exhaust memory.
+/// Limit on retention deadlines. Above it, an HTTP client that its node drops is not retained, so
+/// clients that keep registering on nodes that then stop cannot exhaust memory.
 pub(super) const HANDOVERS_MAX: usize = if cfg!(test) { 256 } else { HEARTBEATS_PER_CORE_MAX };
 
 #[derive(Debug, Default)]
@@ -64,7 +64,7 @@ impl Retention {
         self.departed.extend(is_departed.then_some(peer));
     }
 
-    /// Returns true, once, if a client has only just moved here and may be reconnecting again.
+    /// Clears and returns the mark of a client that has just re-registered and may reconnect again.
     pub(super) fn is_still_moving(&mut self, id: ServiceId, client: ClientKey) -> bool {
         self.resumed.remove(&(id, client)).is_some()
     }
@@ -92,8 +92,8 @@ impl Retention {
         matching.map(|(client, version, _)| (client, Flags::from_version(version))).collect()
     }
 
-    /// Returns true if connected clients publish all addresses of a remote client's publication.
-    /// This core may not know yet that the remote node has departed.
+    /// Returns true if clients of other nodes now publish all addresses of a remote client. This
+    /// holds even before this core learns that the client's node has departed.
     fn has_moved(&self, service: &Service, client: ClientKey, publication: &Publication) -> bool {
         let ClientKey::Remote { peer, .. } = client else { return false };
         let is_published = |host: &Host| {
@@ -151,16 +151,15 @@ impl Retention {
         }
     }
 
-    /// Replaces an HTTP client's publication by an unreplicated copy if its heartbeats may go to
-    /// other nodes. The client is either dead or owned by another node, and replicating would
-    /// override that. Returns true if the publication was replaced.
+    /// Replaces an HTTP client's publication by a local-only copy if its heartbeats may go to other
+    /// nodes, so that it cannot override their registration. Returns true if it was replaced.
     pub(super) fn disown(
         &mut self,
         cx: &mut Context<'_>,
         (id, client): (ServiceId, ClientKey),
     ) -> bool {
         let Some(service) = cx.services.peek(id) else { return false };
-        // Skip large services: they are not searched, so the copy would never be replaced.
+        // Skip large services: they are not scanned for superseded copies, so the copy would stay.
         let publication = service.publishers.get(client).cloned();
         let is_small = service.publishers.len() < REPLACEMENT_SCAN_MAX;
         let Some(publication) = publication.filter(|_| is_small) else { return false };
@@ -206,7 +205,7 @@ impl Retention {
         let Some((version, publication)) = service.publishers.get_with_version(client) else {
             return;
         };
-        // Large services are not searched, so a retained instance could never be replaced.
+        // Large services are not scanned for superseded instances, so they retain none.
         let is_large = service.publishers.len() > REPLACEMENT_SCAN_MAX;
         let has_capacity = cx.services.exchange().is_some() && self.deadlines.len() < HANDOVERS_MAX;
         if is_large || !has_capacity || service.publishers.get(moving).is_some() {
@@ -452,7 +451,7 @@ impl Retention {
     }
 }
 
-/// The time without heartbeats after which an HTTP client that no node checks is removed.
+/// Returns the heartbeat timeout after which an ownerless HTTP client is removed.
 fn timeout_ms(env: &Environment, publication: &Publication) -> u64 {
     let timeouts = publication.hosts().iter().map(|host| {
         let times = env.timeouts(host.heartbeat_times());
@@ -465,7 +464,7 @@ fn has_address(publication: &Publication, host: &Host) -> bool {
     publication.hosts().iter().any(|other| other.is_at(host.ip(), host.port()))
 }
 
-/// The share of a service's instances that only clients of one other node publish.
+/// Returns the fraction of a service's addresses that only clients of `peer` publish.
 fn loss_ratio(service: &Service, peer: Peer) -> f32 {
     let (mut lost, mut left) = (HashSet::new(), HashSet::new());
     for (_, client, publication) in service.publishers.iter_from(0) {

@@ -1,6 +1,6 @@
 //! Service CRUD for the API (`naming.md` 11, `http-api.md` 3.2, 5, 7.3).
 //!
-//! The owner core checks what clients publish; then the change goes through the Raft log.
+//! The owner core validates a change against the ephemeral instances before it is proposed to Raft.
 
 use crate::durable::command::Command;
 use crate::durable::naming::{NamingChange, ServiceRef};

@@ -38,7 +38,7 @@ use std::collections::VecDeque;
 use std::ops::{Deref, Range};
 use std::sync::Arc;
 
-/// Services that [`ServiceTable::announce_scopes`] visits per tick.
+/// Number of services that [`ServiceTable::bump_mcp_revisions`] visits per tick.
 const SCOPE_VISITS_PER_TICK: usize = 8_192;
 
 #[derive(Debug)]
@@ -57,7 +57,7 @@ pub struct ServiceTable {
     distro: Option<Exchange>,
     unsaved: UnsavedPublications,
     events: EventRecorder,
-    /// The identity epoch of the current pass of [`Self::announce_scopes`], and the slots left.
+    /// The identity epoch of the current [`Self::bump_mcp_revisions`] pass, and the slots left.
     scope_pass: (u64, Range<u32>),
 }
 
@@ -82,7 +82,7 @@ struct ChangeQueues {
     /// Exclusive lower bound for new revisions.
     floor: u64,
     namespaces: Arc<NamespaceRevisions>,
-    /// The rules and the copies of exported services, as last applied.
+    /// The last applied snapshot of the sharing rules and the copies of exported services.
     sharing: Arc<Sharing>,
     exports: exports::Exports,
 }
@@ -204,8 +204,8 @@ impl ServiceTable {
         self.service(key).is_some_and(|service| service.listed)
     }
 
-    /// Gives the services of MCP servers a new revision after scopes or users have changed. A
-    /// subscriber may have lost or regained their endpoints, and ignores a revision that it has.
+    /// Bumps the revisions of MCP servers' services after scopes or users have changed. Access to
+    /// their endpoints may have changed, and subscribers ignore a push with an old revision.
     pub fn announce_scopes(&mut self, now: Now, env: &Environment) {
         let epoch = env.tables.identities().load().epoch();
         if self.scope_pass.0 != epoch && self.scope_pass.1.is_empty() {
@@ -258,7 +258,7 @@ impl ServiceTable {
             let before = service.publishers.set_version(publisher, version);
             distro.record_change(key, publisher, before, version);
         } else if version != 0 {
-            // Keeps the flags of an instance from the previous run.
+            // Without replication, still store the flags of an instance restored from the last run.
             service.publishers.set_version(publisher, version);
         }
         if put != PutOutcome::Unchanged || version != 0 {
@@ -305,8 +305,8 @@ impl ServiceTable {
         let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };
         if let Some(distro) = &mut self.distro {
             match cause {
-                // The other nodes detect the move themselves. If this node reported the removal, it
-                // might arrive before the new registration.
+                // Do not replicate the removal of a moved client: it might overtake the new
+                // registration, and peers detect the move themselves.
                 Cause::Node => distro.update_digests(&service.key, publisher, version, 0),
                 _ => distro.record_change(&service.key, publisher, version, 0),
             }

@@ -131,7 +131,7 @@ fn full_credit() -> SendCredit {
     SendCredit::unbounded(usize::from(CORES))
 }
 
-/// After a restart the clock is an hour behind, and clients remember the last revision.
+/// The node restarts with its clock an hour behind, while clients remember the last revision.
 #[test]
 fn revisions_increase_after_restart_with_earlier_clock() {
     let (key, later) = (core0_service(0), at(3_600_000));
@@ -151,7 +151,7 @@ fn revisions_increase_after_restart_with_earlier_clock() {
             publish(waiter(1, 0), &key, single_instance(&key, "10.0.0.1")),
         );
     }
-    assert!(revision(&mut before, later) <= later.unix_ms + 1, "no client saw the others");
+    assert!(revision(&mut before, later) <= later.unix_ms + 1, "unread changes do not advance the revision");
     before.handle(later, Core(1), publish(waiter(1, 0), &key, single_instance(&key, "10.0.0.2")));
     let mut served = revision(&mut before, later);
     assert!(served > later.unix_ms && served <= before.highest_revision());
@@ -201,7 +201,7 @@ fn response_type_matches_request() {
     assert_eq!(state.handle(at(2), Core(1), core_request), CoreReply::Confirmed);
 }
 
-/// `naming.md` 17: one entry per connection, whatever its address; a batch replaces a batch.
+/// A connection has one publication per service, whatever its addresses (`naming.md` 17).
 #[test]
 fn publication_replaces_the_connections_previous_one() {
     let mut state = state();
@@ -266,7 +266,7 @@ fn a_change_goes_once_to_each_interested_core() {
     assert!(!state.pending());
 
     state.handle(at(3), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "2")));
-    assert!(!state.pending(), "no change, no bytes");
+    assert!(!state.pending(), "an unchanged instance is not pushed");
 
     state.handle(at(4), Core(1), CoreRequest::NoSubscribers { service: key.clone() });
     state.handle(at(4), Core(1), withdraw(waiter(1, 2), &key));
@@ -314,7 +314,7 @@ fn changes_per_turn_are_limited_despite_unlimited_credit() {
         keys.push(key);
     }
     let mut out = vec![];
-    assert!(!state.drain(at(1), &mut full_credit(), &mut out), "there was room");
+    assert!(!state.drain(at(1), &mut full_credit(), &mut out), "not blocked by credit");
     assert_eq!(out.len(), 2 * CHANGES_PER_TURN_MAX);
     assert!(state.pending());
     state.drain(at(1), &mut full_credit(), &mut out);
@@ -335,7 +335,7 @@ fn large_list_is_not_rebuilt_for_every_change() {
         (0..3 * crate::limits::CHANGE_PACE_INSTANCES).map(|n| n.to_string()).collect();
     let ips: Vec<&str> = ips.iter().map(String::as_str).collect();
     state.handle(at(1), Core(1), publish(waiter(1, 2), &large, batch(&large, &ips)));
-    assert_eq!(drain(&mut state, at(1), &mut full_credit()).0.len(), 2, "the first leaves at once");
+    assert_eq!(drain(&mut state, at(1), &mut full_credit()).0.len(), 2, "the first is not delayed");
     for tick in [1, 3] {
         for (key, slot) in [(&large, 3), (&small, 3)] {
             let core_request =
@@ -345,7 +345,7 @@ fn large_list_is_not_rebuilt_for_every_change() {
         let (changes, _) = drain(&mut state, at(tick), &mut full_credit());
         let names: Vec<&str> = changes.iter().map(|change| &*change.1).collect();
         assert_eq!(names, [small.service(), small.service()], "a small one does not wait");
-        assert!(state.drain(at(tick), &mut full_credit(), &mut vec![]), "it reports that it waits");
+        assert!(state.drain(at(tick), &mut full_credit(), &mut vec![]), "reported as blocked");
     }
     let (changes, _) = drain(&mut state, at(4), &mut full_credit());
     assert_eq!(changes.len(), 2);
@@ -393,7 +393,7 @@ fn directory_is_notified_of_first_and_last_publisher() {
     assert_eq!(drain(&mut state, at(4), &mut full_credit()).1, [named(true, true)]);
 }
 
-/// `naming.md` 12: first scan at 30 s, then every 60 s; empty for at least 60 s.
+/// The cleaner scans at 30 s, then every 60 s, for services empty for 60 s (`naming.md` 12).
 #[test]
 fn cleaner_removes_services_empty_for_a_minute() {
     let mut state = state();

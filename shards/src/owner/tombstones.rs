@@ -8,7 +8,7 @@ use std::collections::{HashMap, VecDeque};
 
 #[derive(Debug, Default)]
 pub struct Tombstones {
-    /// By hash of service and address: the last removed registration, and its expiry in tick ms.
+    /// The last removed registration and its expiry time, keyed by a hash of service and address.
     ended: HashMap<u64, (Registration, u64)>,
     queue: VecDeque<(u64, u64)>,
 }
@@ -35,7 +35,6 @@ impl Tombstones {
         }
     }
 
-    /// The last removed registration of an address.
     pub fn last(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<Registration> {
         // Fast path: there are usually no tombstones.
         let hash = (!self.ended.is_empty()).then(|| tombstone_key(service, ip, port))?;

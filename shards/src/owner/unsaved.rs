@@ -1,7 +1,7 @@
 //! Tracks publications not yet saved to the `instances` file, and encodes the file's items.
 //!
-//! The file is a snapshot followed by changes (`docs/storage.md`). Both name a publication by its
-//! service and a hash of its client, so a later item replaces or removes an earlier one.
+//! The file is a snapshot followed by changes (`docs/storage.md`). Items identify a publication by
+//! its service and a hash of its client, so a later item replaces or removes an earlier one.
 
 use crate::codec::Reader;
 use crate::distro::item::{self, Items, Origin};
@@ -24,7 +24,7 @@ pub(super) struct UnsavedPublications {
 }
 
 impl UnsavedPublications {
-    /// Restarts recording at the beginning of a snapshot of this many publications.
+    /// Clears the recorded changes when a snapshot of `publications` entries begins.
     pub(super) fn restart(&mut self, publications: usize) {
         self.changes = Some(VecDeque::new());
         self.limit = UNSAVED_CHANGES_MIN.max(publications / 4);
@@ -86,8 +86,8 @@ fn put_item(
     item::put(service, origin(client), version, publication)
 }
 
-/// The name of a client in the file. The file is loaded as if one peer had sent all of it, and an
-/// [`Origin`] is too short for a peer and its client, hence a 64-bit hash.
+/// Returns a client's ID in the file. The file is loaded as if one peer had sent it, and an
+/// [`Origin`] cannot hold both a peer and its client, so the ID is a 64-bit hash of them.
 fn origin(client: ClientKey) -> Origin {
     let (source, slot, generation) = match client {
         ClientKey::Connection { home, slot, generation } => (home.0.0.into(), slot, generation),

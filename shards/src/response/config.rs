@@ -138,7 +138,7 @@ pub fn client_metrics(request_id: u64, config: Option<&str>) -> Body {
     Body::new("ClientConfigMetricRequest", Json::Owned(out))
 }
 
-/// `dataId+group+tenant`, its parts escaped (`config.md` 1).
+/// Formats a key as `dataId+group+tenant`, escaping each part (`config.md` 1).
 pub fn group_key(key: &ConfigKey) -> String {
     let name = key.name();
     let escaped = |part: &str| part.replace('%', "%25").replace('+', "%2B");

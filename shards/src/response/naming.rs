@@ -68,14 +68,14 @@ pub fn batch_register_response() -> Body {
 
 const SERVICE_INFO_PREFIX: &str = r#"{"resultCode":200,"errorCode":0,"serviceInfo":"#;
 
-/// `QueryServiceResponse` around a `ServiceInfo` (`View::body`).
+/// Wraps a `ServiceInfo` (`View::body`) in a `QueryServiceResponse`.
 pub fn query(info: Bytes) -> Body {
     let before = InlineBytes::concat(&[SERVICE_INFO_PREFIX]);
     let json = Json::Shared { before, shared: info, after: br#","success":true}"#.into() };
     Body::new(QUERY_RESPONSE, json)
 }
 
-/// `SubscribeServiceResponse` around a `ServiceInfo` (`View::body`). Also used for unsubscribe.
+/// Wraps a `ServiceInfo` (`View::body`) in a `SubscribeServiceResponse`, also for unsubscribe.
 pub fn subscribe(info: Bytes) -> Body {
     let before = InlineBytes::concat(&[SERVICE_INFO_PREFIX]);
     let after = br#","message":"success","success":true}"#.into();
@@ -123,7 +123,7 @@ fn fuzzy_limit_error(code: Code) -> Body {
     typed_error(Kind::NamingFuzzyWatch, code.number(), code.text())
 }
 
-/// `NotifySubscriberRequest` around a `ServiceInfo`: no copy, no allocation.
+/// Wraps a `ServiceInfo` in a `NotifySubscriberRequest`, without copying or allocating.
 pub fn notify(request_id: u64, info: Bytes) -> Body {
     // The inline prefix fits only the keys and a 20-digit id; other fields follow the list.
     let before = InlineBytes::concat(&[
@@ -229,7 +229,6 @@ pub enum SyncKind {
 }
 
 impl SyncKind {
-    /// The value on the wire.
     pub fn name(self) -> &'static str {
         match self {
             SyncKind::Init => "FUZZY_WATCH_INIT_NOTIFY",
@@ -325,13 +324,13 @@ pub fn read_error_response(kind: Kind, result: &message::result::CallResult) -> 
     typed_error(kind, code.number(), &rejection.text)
 }
 
-/// An error of the request's own response type, `resultCode` 500, as Nacos' request filters send
-/// it. Also used for 503.
+/// Builds an error in the request's own response type with `resultCode` 500, like Nacos' request
+/// filters. Also used for error code 503.
 pub fn typed_error(kind: Kind, code: i32, message: &str) -> Body {
     typed_failure(kind, RESULT_FAIL, code, message)
 }
 
-/// The error response to a request of this kind: its own type or `ErrorResponse`.
+/// Builds a rejection in the request's own response type, or as an `ErrorResponse`.
 pub fn rejection_body(error: &GrpcRejection, kind: Kind) -> Body {
     let (result_code, error_code) = (error.result_code, error.error_code);
     if error.typed {

@@ -108,7 +108,7 @@ fn changes_blocked_by_a_full_queue_are_retried_soon() {
         matches!(effect, Effect::CoreReply { core_reply: CoreReply::Changed { .. }, .. })
     };
     assert!(!effects.list.iter().any(changed));
-    assert!(!shard.has_work(), "no work while the lanes are full");
+    assert!(!shard.has_work(), "no work while the queues are full");
     assert_eq!(shard.next_wake(), Some(3));
     let effects = drain(&mut shard, 3);
     assert_eq!(effects.iter().filter(|effect| changed(effect)).count(), 1);

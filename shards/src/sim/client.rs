@@ -18,15 +18,15 @@ pub enum Op {
     Unsubscribe(ServiceKey),
     Query(ServiceKey, &'static str),
     List(&'static str, &'static str),
-    /// The pattern and the names already known; `None` for the first watch.
+    /// A naming fuzzy watch: the pattern, and the names already known (`None` the first time).
     Watch(&'static str, Option<Vec<String>>),
     Cancel(&'static str),
-    /// dataId and content. The content is unique in the run.
+    /// Publishes (dataId, content). Each content is unique in the run.
     ConfigPublish(String, String),
     ConfigRemove(String),
-    /// dataId, and the version index of the oldest content that the response may return.
+    /// Queries a dataId; the response must not be older than the given version index.
     ConfigQuery(String, usize),
-    /// dataId and the content that the client has.
+    /// Listens to a dataId, with the content that the client has cached.
     ConfigListen(String, Option<String>),
     ConfigUnlisten(String),
     /// A config fuzzy watch: the pattern, and the names already known (`None` for the first watch).
@@ -34,7 +34,7 @@ pub enum Op {
     ConfigCancel(&'static str),
 }
 
-/// An instance. Its ip and port are unique in the run.
+/// A service instance whose ip and port are unique in the run.
 #[derive(Debug, Clone)]
 pub struct Instance {
     pub ip: String,

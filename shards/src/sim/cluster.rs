@@ -29,7 +29,7 @@ use world::World;
 /// Every n-th seed runs the [`maintenance`] scenario.
 const MAINTENANCE_EVERY: u64 = 5;
 
-/// Counters of a run, to verify that runs exercise what they should.
+/// Coverage counters of a run, which show that the simulation reaches the interesting cases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Summary {
     pub nodes: u64,
@@ -39,7 +39,7 @@ pub struct Summary {
     pub partitions: u64,
     pub stalls: u64,
     pub clock_jumps: u64,
-    /// Messages between nodes, and those that were lost or came late.
+    /// Messages between nodes: all, lost, and delivered late.
     pub messages: u64,
     pub lost: u64,
     pub late: u64,
@@ -82,7 +82,7 @@ pub fn run(seed: u64, bug: Option<PlantedBug>, verbose: bool) -> Result<Summary,
     let is_maintenance = seed % MAINTENANCE_EVERY == MAINTENANCE_EVERY - 1;
     let generate = if is_maintenance { Faults::generate_maintenance } else { Faults::generate };
     let mut faults = generate(&mut random);
-    // These bugs affect the changes on the control connection.
+    // These bugs are in replication over the control connection, so disable core links.
     if let Some(
         PlantedBug::DeltaIsDropped | PlantedBug::RepairIsSkipped | PlantedBug::OldLinkCounts,
     ) = bug

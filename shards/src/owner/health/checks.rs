@@ -1,11 +1,10 @@
 //! Tracks which persistent instances need health checks.
 //!
-//! The checker starts with [`HealthChecks::track_check_changes`], then takes changes service by
-//! service ([`HealthChecks::take_checks`]). An instance is reported as a whole each time its
-//! address, its cluster's checker or its replicated health changed, and once more when it is
-//! removed. Health changes are proposed in batches (`Proposals::propose_health`). When the Raft log
-//! has accepted one, it comes back as a change. One that does not come back was lost (a full disk,
-//! a lost leader) and must be proposed again. Proposing the current state changes nothing.
+//! [`HealthChecks::track_check_changes`] starts the tracking, and
+//! [`HealthChecks::take_check_changes`] returns the changes per service. An instance is reported
+//! when its address, checker or replicated health changes, and when it is removed. A committed
+//! health proposal (`Proposals::propose_health`) is reported as such a change. A lost proposal
+//! (full disk, lost leader) is not, and must be repeated; proposals are idempotent.
 
 use crate::key::ServiceKey;
 use crate::naming::replicated::{CheckTarget, Entry, PersistentInstance};

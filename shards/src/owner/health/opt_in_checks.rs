@@ -44,7 +44,7 @@ fn is_opted_in(service: &Service, ip: &str, port: i32) -> bool {
 }
 
 impl HealthChecks {
-    /// The checked addresses of a client. Looks up its service only if any client has checks.
+    /// Returns a client's health-checked addresses. Skips the service lookup if there are none.
     pub fn checked_addresses<'a>(
         &self,
         publisher: ClientKey,

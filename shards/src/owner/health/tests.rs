@@ -18,7 +18,6 @@ use std::sync::Arc;
 
 const LOCAL_CORE: Core = Core(0);
 
-/// An owner core with replicated state and a simulated clock.
 struct Fixture {
     owner: OwnerState,
     log: ReplicatedState,
@@ -143,7 +142,7 @@ fn health_changes_are_batched() {
     }
     let (mut commands, start_ms) = (0, fixture.now.tick_ms);
     while fixture.health().contains(&true) {
-        assert!(fixture.now.tick_ms < start_ms + 20_000, "all are asked within 7 s");
+        assert!(fixture.now.tick_ms < start_ms + 20_000, "all are probed within 7 s");
         for check in fixture.next_probes(HEALTH_BATCH_MS) {
             fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
         }

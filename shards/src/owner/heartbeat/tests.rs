@@ -109,7 +109,7 @@ fn shorter_timeouts_apply_immediately_and_removal_cancels_timer() {
     assert_eq!(bench.advance_to(15_000), []);
     bench.heartbeats.remove(first);
     let second = bench.insert(service, 81, DEFAULT, 15_000);
-    assert_eq!(first, second, "the number is used again");
+    assert_eq!(first, second, "the index is reused");
     assert_eq!(bench.advance_to(30_000), []);
     assert_eq!(bench.advance_to(46_000).len(), 2);
 }
@@ -125,7 +125,6 @@ fn timeouts_are_clamped() {
 }
 
 proptest! {
-    /// The index finds exactly the instances in the table.
     #[test]
     fn table_matches_map_model(
         steps in proptest::collection::vec((0i32..8, any::<bool>()), 0..200)

@@ -57,7 +57,7 @@ impl Heartbeats {
         self.registration_at(cx, distro.clock_ms(cx.now).max(next_ms.unwrap_or(0)), key, ip, port)
     }
 
-    /// A registration that loses to any other one that has not been removed.
+    /// Creates the earliest registration after the tombstone, so that any live registration wins.
     pub(super) fn earliest_registration(
         &self,
         cx: &Context<'_>,
@@ -111,7 +111,8 @@ impl Heartbeats {
         Some((host.clone().into_ephemeral(), host.heartbeat_times(), registration))
     }
 
-    /// Replicates whether a client uses only this node, in case this node becomes unreachable.
+    /// Replicates whether a client sends heartbeats only to this node. Peers need that flag if this
+    /// node becomes unreachable.
     pub(super) fn publish_route(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
         let is_direct = self.table.route(at) == Route::DIRECT;
         let flags = if is_direct { Flags::DIRECT } else { Flags::NONE };
@@ -121,7 +122,7 @@ impl Heartbeats {
     }
 
     /// Returns true if a remote client's registration is the latest one known for its address. The
-    /// caller then removes earlier ones with [`Self::replace_earlier`].
+    /// caller then removes earlier ones with [`Self::remove_superseded`].
     pub fn is_latest(
         &mut self,
         cx: &mut Context<'_>,
@@ -144,7 +145,8 @@ impl Heartbeats {
         if let Some(at) = self.table.find(id, ip, port)
             && self.table.registered(at) > registration
         {
-            // The local registration is later, but was not replicated if unchanged.
+            // The local registration is later, but a repeated one was not replicated, so do that
+            // now.
             self.rekey(cx, id, at);
             return false;
         }
@@ -152,7 +154,7 @@ impl Heartbeats {
         if service.publishers.get(client).is_some() {
             return true;
         }
-        // A copy that no node owns will expire, so it must not block an equal instance.
+        // An ownerless copy will expire, so it must not block an identical registration.
         let is_copy =
             |other: ClientKey, other_host: &Host| other.is_from(Peer::MOVING) && other_host == host;
         let mut existing = registrations(service, ip, port);
@@ -181,7 +183,7 @@ impl Heartbeats {
         }
     }
 
-    /// Removes the registrations of an address that are earlier than `than`.
+    /// Removes the registrations of an address that precede `cutoff`.
     pub(super) fn remove_earlier(
         &mut self,
         cx: &mut Context<'_>,

@@ -27,7 +27,7 @@ fn names(page: &EventPage) -> Vec<String> {
 }
 
 fn read(journal: &mut Journal, read: EventRead) -> Option<EventPage> {
-    journal.read(0, (Core(0), READER), read).expect("few readers")
+    journal.read(0, (Core(0), READER), read).expect("below the reader limit")
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn reader_gets_events_after_its_position() {
     let begin = EventRead { after: None, filter: EventFilter::default() };
     let first = read(&mut journal, begin).expect("where the journal ends");
     assert_eq!((names(&first).len(), first.is_lost), (0, false));
-    assert_eq!(read(&mut journal, read_after(first.next)), None, "it waits");
+    assert_eq!(read(&mut journal, read_after(first.next)), None, "the read is pending");
     assert!(!journal.is_due());
     journal.write(event("a", 1));
     journal.write(event("b", 2));
@@ -47,7 +47,7 @@ fn reader_gets_events_after_its_position() {
     assert_eq!(names(page), ["1", "2"]);
     let only = EventFilter { namespaces: ["b".into()].into(), kinds: vec![] };
     let again = read(&mut journal, EventRead { after: Some(first.next), filter: only });
-    assert_eq!(names(&again.expect("one of b")), ["2"]);
+    assert_eq!(names(&again.expect("an event in namespace b")), ["2"]);
     assert_eq!(journal.take_replies(0), []);
 }
 
@@ -120,7 +120,7 @@ fn journal_without_readers_expires() {
     let mut journal = Journal::new(1);
     let end = journal.end();
     assert_eq!(read(&mut journal, read_after(end)), None);
-    assert!(journal.tick(10 * JOURNAL_RETENTION_MS), "somebody waits");
+    assert!(journal.tick(10 * JOURNAL_RETENTION_MS), "a read is pending");
     assert_eq!(journal.take_replies(JOURNAL_HOLD_MS).len(), 1);
     assert!(journal.tick(JOURNAL_RETENTION_MS - 1));
     assert!(!journal.tick(JOURNAL_RETENTION_MS));

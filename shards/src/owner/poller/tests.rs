@@ -91,7 +91,7 @@ fn poll_response_is_repeated_after_half_a_second() {
     fixture.notify(at);
     fixture.notify(at);
     let second = fixture.send();
-    assert!(second.len() == 1 && second[0] > first, "a change is told at once");
+    assert!(second.len() == 1 && second[0] > first, "a change is pushed immediately");
     fixture.ack(CLIENT_A, second[0]);
     assert_eq!(fixture.poll_clusters(CLIENT_A, "c"), AddOutcome::Existing);
     assert_eq!(fixture.send(), [0; 0]);
@@ -159,7 +159,7 @@ fn unacknowledged_datagram_is_retried_then_dropped() {
     assert_eq!(sent, usize::from(DATAGRAMS_UNACKNOWLEDGED_MAX));
     assert_eq!((fixture.ended.len(), fixture.pollers.dropped), (1, 1));
     assert!(fixture.pollers.is_empty() && fixture.pollers.by_address.is_empty());
-    assert!(matches!(fixture.poll(CLIENT_A), AddOutcome::New(_)), "asked again by HTTP");
+    assert!(matches!(fixture.poll(CLIENT_A), AddOutcome::New(_)), "a new poll resubscribes");
 }
 
 #[test]

@@ -1,8 +1,9 @@
-//! Attaches sources to the linked services that clients use, and keeps them current.
+//! Linked services, which list instances of source services in other namespaces. This module
+//! attaches the sources when a client uses a linked service, and keeps them current.
 //!
-//! The copies of all sources are readable on this core. So a change of the own instances and the
-//! fallback that it causes are one step, and no client sees an empty list between them. A linked
-//! name that no client uses has no state.
+//! Every core can read the copies of all sources, so a change of a service's own instances and the
+//! resulting fallback are atomic: no client sees an empty list in between. A linked service that no
+//! client uses has no state.
 
 use super::ServiceTable;
 use super::exports::needs_copy;
@@ -24,7 +25,7 @@ const IDLE_MS: u64 = 60_000;
 /// Services visited per loop iteration after a rule change, and the minimum visited per tick.
 const SERVICES_PER_TURN: usize = 4_096;
 
-/// Ticks within which every linked service is visited.
+/// The sweep visits every linked service within this many ticks.
 const SWEEP_TICKS_MAX: usize = 8;
 
 #[derive(Debug, Default)]
@@ -34,15 +35,15 @@ pub(super) struct Links {
     dependents: BTreeMap<ServiceKey, BTreeSet<ServiceId>>,
     /// The sweep queue, which holds exactly the services that have a [`LinkedPart`].
     sweep: VecDeque<ServiceId>,
-    /// The slots that the current pass has yet to compare with changed rules.
+    /// Service table slots that the current rescan has yet to check against changed rules.
     rescan: std::ops::Range<u32>,
     /// The rules have changed since the current pass began.
     needs_rescan: bool,
-    /// The tick time of the last change of the rules.
+    /// Monotonic time of the last rule change.
     pub rules_changed_ms: Option<u64>,
     /// A linked name may have appeared or vanished.
     names_changed: bool,
-    /// The services that were falling back at their last visit.
+    /// The number of services that were using a fallback at their last sweep.
     pub fallbacks: usize,
 }
 
@@ -142,7 +143,7 @@ impl ServiceTable {
         }
     }
 
-    /// Applies changed rules and copies. Costs one load if nothing has changed.
+    /// Applies changed sharing rules and source copies. Costs one atomic load if nothing changed.
     pub fn catch_up_sharing(&mut self, now: Now, env: &Environment) {
         let version = env.tables.sharing().version();
         if std::mem::replace(&mut self.links.version, version) == version {
@@ -179,7 +180,7 @@ impl ServiceTable {
         }
     }
 
-    /// Continues the work after changes of rules and exported services. Returns true if blocked.
+    /// Does a batch of the work caused by changed rules and exports. Returns true if blocked.
     pub(super) fn drain_sharing(
         &mut self,
         now: Now,

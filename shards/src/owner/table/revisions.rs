@@ -1,4 +1,4 @@
-//! Orders revisions across nodes, so that a client that moves ends up with the better list.
+//! Orders revisions across nodes, so that a client that switches nodes keeps the newer list.
 
 use super::ServiceTable;
 use crate::distro::limits::REVISION_LEAP_MS;
@@ -11,23 +11,23 @@ use crate::owner::environment::Environment;
 use crate::time::Now;
 use std::collections::BTreeMap;
 
-/// A floor that is ahead of the clock advances this many times slower than the clock. Revisions
-/// then still order the changes on different nodes, and the clock catches up.
+/// A revision floor that is ahead of the clock advances this many times slower than the clock.
+/// Revisions then still order the changes on different nodes, and the clock catches up.
 const FLOOR_SLOWDOWN: u64 = 2;
 
-/// Time after the end of an isolation in which the instances retained during it are removed.
+/// Time allowed, after this node stops being isolated, for removing retained instances.
 const CLEANUP_MS: u64 = DISTRO_COMPARE_MS + 1_000;
 
-/// How much later than this node another one may apply a change.
+/// The maximum expected delay with which a peer applies a change.
 const PEER_LAG_MS: u64 = 3_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Revisions {
-    /// The tick time up to which the floor has advanced.
+    /// Monotonic time up to which the revision floor has advanced.
     floor_tick_ms: Option<u64>,
-    /// The services whose new subscribers keep their own lists, by slot of the service table.
+    /// Services with a deferred revision bump, by slot. New subscribers keep their cached lists.
     deferred: BTreeMap<u32, ServiceId>,
-    /// The tick time from which the deferred revisions are assigned.
+    /// Monotonic time at which the deferred revisions are assigned.
     deferred_until_ms: u64,
 }
 
@@ -35,10 +35,10 @@ fn is_isolated(env: &Environment) -> bool {
     env.reachability.conditions.visibility == Visibility::Isolated
 }
 
-/// Whether adding or removing a publication keeps the revision, because another client publishes
-/// the same instances. A node that loses its peers takes over HTTP clients even before it counts as
-/// isolated, and then redirects its providers. Neither may push its unchanged list to subscribers
-/// that have a newer one. Other registrations are not compared, because that scans the service.
+/// Returns true if another client publishes identical instances, so that adding or removing this
+/// publication needs no new revision. A node that loses its peers takes over HTTP clients (even
+/// before it counts as isolated) and redirects its providers; neither may push an unchanged list
+/// over a subscriber's newer one. Other cases skip the scan, which is costly.
 pub(super) fn is_hidden_duplicate(
     env: &Environment,
     service: &Service,
@@ -76,9 +76,8 @@ impl ServiceTable {
             .max(self.services.revision_floor() + 1)
     }
 
-    /// Makes all further revisions higher than a peer's. If that is far ahead of the clock, a
-    /// starting node also raises the revisions of the services loaded from the log, which no change
-    /// would raise otherwise.
+    /// Makes all further revisions higher than a peer's. If the peer's revision is far ahead of the
+    /// clock, a starting node also bumps the services that it loaded from the log.
     pub fn adopt_revision(&mut self, now: Now, env: &Environment, revision: u64) {
         self.advance_floor(now);
         let is_leap = revision > self.changes.floor.max(now.unix_ms) + REVISION_LEAP_MS;
@@ -92,20 +91,20 @@ impl ServiceTable {
         }
     }
 
-    /// Raises a service's revision above that of any different list which a new subscriber may have
-    /// from another node; it would ignore a lower one. The subscriber connected `age_ms` ago. One
-    /// new revision covers all clients that have connected so far, so they share its view.
+    /// Raises a service's revision above any that a subscriber, connected `age_ms` ago, may have
+    /// received from another node, because clients ignore lower revisions. One bump covers all
+    /// clients connected so far, so they share the view.
     pub fn refresh_revision(&mut self, now: Now, env: &Environment, id: ServiceId, age_ms: u32) {
         let Some(until_ms) = self.may_differ_until_ms(now, env, id) else { return };
         let age_ms = u64::from(age_ms).max(now.tick_ms.saturating_sub(until_ms));
         self.advance_floor(now);
-        // The floor stands in for the clock of a peer that is ahead.
+        // The floor estimates the clock of a peer that is ahead.
         let left_ms = match self.changes.floor {
             floor if floor > now.unix_ms => floor.saturating_sub(age_ms / FLOOR_SLOWDOWN),
             _ => now.unix_ms.saturating_sub(age_ms),
         };
         if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
-            // The publishers are the same, so the cleanup of an empty service is not postponed.
+            // Only bump the revision: recording a change would postpone an empty service's cleanup.
             self.changes.bump_revision(now, id, service);
         }
     }
@@ -123,8 +122,8 @@ impl ServiceTable {
         removed_ms.max(self.links.rules_changed_ms).map(|at_ms| at_ms + PEER_LAG_MS)
     }
 
-    /// Returns true if a new subscriber may have a newer list, but no older one: this node is
-    /// isolated, and the service has not changed recently. Its new revision is then deferred.
+    /// Defers the revision bump and returns true if a new subscriber's list cannot be older than
+    /// this node's: the node is isolated, and the service has not changed recently.
     pub fn defer_revision(&mut self, now: Now, env: &Environment, id: ServiceId) -> bool {
         let Some(service) = self.services.get(id).filter(|_| is_isolated(env)) else {
             return false;

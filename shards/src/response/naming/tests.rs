@@ -13,7 +13,7 @@ fn key(name: &str) -> ServiceKey {
     ServiceKey::from_valid("public", "DEFAULT_GROUP", name)
 }
 
-/// Recorded Nacos messages to Java 3.1.1, 2.5.1 and Go 2.3.2, one per format, as (type, body).
+/// Loads messages that Nacos sent to the SDKs Java 3.1.1, 2.5.1 and Go 2.3.2, as (type, body).
 fn samples() -> Vec<(String, Value)> {
     let lines = include_str!("../../../testdata/answers.jsonl");
     let read = |line: &str| {

@@ -1,4 +1,4 @@
-//! Probes between nodes, from which each node assesses the cluster. They take no time.
+//! Simulates each node's assessment of the cluster. Probes between nodes are instantaneous.
 
 use crate::distro::assessment::{AssessmentInputs, ProbeResponse, Voter};
 use crate::limits::UNREACHABLE_RETENTION_MS;

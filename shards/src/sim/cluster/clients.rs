@@ -1,5 +1,5 @@
-//! Clients with a connection. Like SDKs they remember their registrations and subscriptions, and
-//! redo them on the next node when they lose theirs.
+//! Simulated gRPC clients. Like SDKs, they remember their registrations and subscriptions, and redo
+//! them after reconnecting to another node.
 
 use crate::key::{Core, ServiceKey};
 use crate::sim::client::{Instance, Op, Reaction, ServerMessage, Session};
@@ -43,7 +43,7 @@ impl Client {
         Self { watched_host: Some(host), subscriptions: services, ..Self::default() }
     }
 
-    /// Subscribes to a service. If it was subscribed just before, its list may still be cached.
+    /// Subscribes to a service, reusing the list that a recent subscription may have cached.
     fn subscribe(&mut self, service: ServiceKey) {
         let seen = self.online.as_ref().and_then(|online| online.lists.get(&service));
         if let Some(list) = seen.map(|seen| seen.list.clone()) {
@@ -134,7 +134,7 @@ impl World {
         }
     }
 
-    /// Makes a client publish a new instance of the service, replacing its previous one.
+    /// Gives a client a new instance of the service to register, replacing its previous one.
     pub(super) fn publish(&mut self, client: usize, service: &ServiceKey) {
         self.unpublish(client, service);
         self.ports += 1;

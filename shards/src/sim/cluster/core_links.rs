@@ -67,8 +67,8 @@ impl World {
         }
     }
 
-    /// Sends a packet, or loses it, which breaks the connection. A lost message may still arrive
-    /// late, when the next connection is in use.
+    /// Sends a packet. A simulated loss breaks the connection, and the lost message may still
+    /// arrive after the next connection has opened.
     fn transmit(&mut self, connection: Connection, packet: Packet) {
         let (now_ms, Connection { from, to, slots, .. }) = (self.clock.now_ms, connection);
         let (source, target) = if packet.is_for_receiver() { (from, to) } else { (to, from) };
@@ -95,7 +95,6 @@ impl World {
         self.clock.at(at_ms, Event::Packet { at, connection, packet });
     }
 
-    /// Handles a packet whose target process has exited.
     pub(super) fn reset_link(&mut self, connection: Connection, packet: &Packet) {
         match packet {
             Packet::Request => self.transmit(connection, Packet::Rejected),

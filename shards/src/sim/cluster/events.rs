@@ -1,5 +1,3 @@
-//! The events of a simulated cluster.
-
 use crate::distro::item::Run;
 use crate::distro::peers::{Caller, PeerIdentity};
 use crate::key::Core;

@@ -3,7 +3,7 @@
 use crate::key::SLOTS;
 use crate::sim::random::Random;
 
-/// The parameters of a run. Times in milliseconds.
+/// The randomly drawn parameters of a run. Times are in milliseconds.
 #[derive(Debug, Clone)]
 pub struct Faults {
     pub cores: Vec<u16>,
@@ -92,7 +92,7 @@ impl Faults {
     }
 
     pub fn pause_ms(&self, random: &mut Random) -> u64 {
-        // Longer than clients need to find another node.
+        // The minimum pause exceeds the time that clients need to reconnect to another node.
         let min_ms = if self.allows_reconnect_time { 18_000 } else { 100 };
         random.between(min_ms, self.fault_ms_max.max(min_ms))
     }
@@ -114,7 +114,7 @@ impl Faults {
         }
     }
 
-    /// Ends all faults. Delays stay as they are.
+    /// Stops message loss. Network delays remain.
     pub fn heal(&mut self) {
         self.losses_per_10k = 0;
     }

@@ -5,7 +5,7 @@ use crate::settings::PlantedBug;
 use crate::sim::cluster::node::Node;
 use crate::sim::random::Random;
 
-/// Revisions that a node skips after a crash, because its file reserves them ahead.
+/// Revisions that a node skips after a crash, because it reserves them on disk in advance.
 const RESERVED_REVISIONS: u64 = 240_000;
 
 pub struct Host {
@@ -37,7 +37,7 @@ impl Host {
         format!("host-{number}")
     }
 
-    /// Starts a node. `incarnation` differs each time.
+    /// Starts a node. `incarnation` must be unique to this start.
     pub fn start(&mut self, incarnation: u64, now_ms: u64, bug: Option<PlantedBug>) -> &mut Node {
         let run = Run { node: self.id, incarnation };
         let node = Node::new(run, self.cores, now_ms, self.ahead_ms, self.revision, bug);

@@ -39,7 +39,7 @@ pub struct HttpClient {
     changes: usize,
     /// The client does not change its instance before this time.
     next_change_ms: u64,
-    /// The time by which all nodes know the client's last registration.
+    /// The time by which the client's last registration has reached all nodes.
     pub replicated_ms: u64,
 }
 
@@ -129,8 +129,8 @@ impl World {
         state.call += 1;
         state.has_response = false;
         let number = state.call;
-        // Rotate through the nodes after healing: nodes cannot distinguish a client that has used
-        // only one of them so far from one that always will.
+        // After the faults end, send calls to different nodes. Otherwise a client that happened to
+        // use only one node would be treated as pinned to it.
         let rotating = (self.healed && number <= 3).then(|| number as usize % self.hosts.len());
         let preferred = state.preferred_host.or(rotating).filter(|host| serving.contains(host));
         let host = preferred.unwrap_or_else(|| self.random.pick(&serving));

@@ -1,5 +1,5 @@
-//! The links between nodes. As over TCP, what is sent on one connection keeps its order. A message
-//! that is lost ends its connection, and may still arrive when the next one is in use.
+//! Simulated control connections between nodes. As in TCP, each keeps its messages in order. A lost
+//! message breaks its connection, and may still arrive after the next one has opened.
 
 use crate::distro::link::SlotRange;
 use crate::sim::random::Random;

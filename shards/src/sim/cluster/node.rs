@@ -54,7 +54,7 @@ pub enum Requester {
     Redirect,
 }
 
-/// A sequence of requests to the cores.
+/// The core requests that load, save or purge the contents of the `instances` file.
 #[derive(Debug, Default)]
 pub struct FileTask {
     pub steps: VecDeque<(Core, Request)>,
@@ -126,7 +126,7 @@ impl Node {
         }
     }
 
-    /// The time by the node's own clocks.
+    /// Converts simulated time to the node's monotonic and wall clocks.
     pub fn now(&self, now_ms: u64) -> Now {
         Now { tick_ms: now_ms - self.began_ms, unix_ms: EPOCH_MS + now_ms + self.ahead_ms }
     }
@@ -157,7 +157,7 @@ impl Node {
         self.enqueue(core, Input::ApiCall { ticket, call }, now_ms);
     }
 
-    /// Begins to load the instances of the last run. False if there are none.
+    /// Starts loading the instances of the last run. Returns false if there are none.
     pub fn load(&mut self, pages: Vec<Items>, now_ms: u64) -> bool {
         let mut task = FileTask::default();
         let peer = Peer::PREVIOUS_RUN;
@@ -254,7 +254,7 @@ impl Node {
         None
     }
 
-    /// Runs one turn of a core, in the reactor's order. Returns the effects that leave the node.
+    /// Runs one event-loop iteration, in the reactor's order. Returns the effects leaving the node.
     pub fn turn(
         &mut self,
         core: Core,

@@ -73,7 +73,7 @@ impl Fixture {
         Vec::new()
     }
 
-    /// Completes the next check with this outcome. Returns the time until it started, ms.
+    /// Completes the next check with `outcome`. Returns the milliseconds until the check started.
     fn complete(&mut self, outcome: ProbeOutcome) -> u64 {
         let before_ms = self.now.tick_ms;
         let checks = self.next_checks(30_000);
@@ -161,12 +161,12 @@ fn checks_end_with_the_last_opted_in_client() {
     assert_eq!(fixture.visible(), []);
     // The client restarts, and connects before its old connection is known to be dead.
     fixture.publish(client(2), &opted_in);
-    assert_eq!(fixture.visible(), instances(&[("1", true)]), "a registration counts");
+    assert_eq!(fixture.visible(), instances(&[("1", true)]), "registering restores health");
     fixture.withdraw(client(1));
     fixture.complete(ProbeOutcome::Refused);
-    assert_eq!(fixture.visible(), instances(&[("1", false)]), "and begins anew");
+    assert_eq!(fixture.visible(), instances(&[("1", false)]), "the failure count was reset");
     fixture.publish(client(2), &[host("10.0.0.1", &[])]);
-    assert_eq!(fixture.next_checks(100_000), [], "it asks no more");
+    assert_eq!(fixture.next_checks(100_000), [], "the client has opted out");
     fixture.publish(client(2), &opted_in);
     fixture.withdraw(client(2));
     assert_eq!(fixture.next_checks(100_000), []);
@@ -198,6 +198,6 @@ fn grpc_checks_leave_capacity_for_other_checks() {
     for _ in 0..1_000 {
         started += fixture.next_checks(100).len();
     }
-    assert_eq!(started, GRPC_CHECKS_IN_FLIGHT_MAX, "none has been answered");
+    assert_eq!(started, GRPC_CHECKS_IN_FLIGHT_MAX, "no check has completed");
     assert!(fixture.owner.check_counters().postponed > 0);
 }

@@ -67,7 +67,6 @@ fn deregister(owner: &mut OwnerState, at_ms: u64) {
     assert_eq!(owner.execute(now(at_ms), call), CallResult::Done);
 }
 
-/// A node's changes since the last call.
 fn changes(owner: &mut OwnerState, at_ms: u64) -> Items {
     assert!(execute(owner, at_ms, Request::Compare).is_some());
     assert!(execute(owner, at_ms, Request::Changes).is_none());
@@ -94,7 +93,7 @@ fn labels(owner: &OwnerState) -> Vec<String> {
     hosts.map(|host| host.cluster().to_owned()).collect()
 }
 
-/// Three nodes that know the client's first registration, made at the first one.
+/// Creates three nodes, registers the client on the first, and replicates that to the others.
 fn three_nodes() -> [OwnerState; 3] {
     let mut nodes = [node(1), node(2), node(3)];
     register(&mut nodes[0], 0, "first");
@@ -103,7 +102,7 @@ fn three_nodes() -> [OwnerState; 3] {
     nodes
 }
 
-/// Each node sends its changes to all others, in this order, until none are left.
+/// Replicates all changes between the nodes until they converge. Nodes send in the given `order`.
 fn exchange(nodes: &mut [OwnerState; 3], at_ms: u64, order: [usize; 3]) {
     for _ in 0..4 {
         for from in order {
@@ -130,8 +129,8 @@ fn takeover_of_an_unchanged_instance_keeps_the_revision() {
     assert_eq!(revisions(&nodes), before);
 }
 
-/// The owner of an instance registers it again, while a late heartbeat reaches a node that has not
-/// seen this and takes the client over with stale data.
+/// A client re-registers on one node, while a late heartbeat makes another node take the client
+/// over with stale data.
 #[test]
 fn late_heartbeat_does_not_restore_stale_data() {
     for order in ORDERS {
@@ -200,14 +199,14 @@ fn moving_instance_stays_listed() {
     let mut unreported = three_nodes();
     apply(&mut nodes[2], 1_003, 2, &moved);
     nodes[2].tick(now(1_003 + HANDOVER_MS));
-    assert_eq!(labels(&nodes[2]), ["first"], "it is with the second one");
+    assert_eq!(labels(&nodes[2]), ["first"], "the second node owns the instance");
 
     let nothing = (service().slot() as u16, item::full_slot(0).into());
     apply(&mut unreported[2], 1_002, 1, &vec![nothing]);
     unreported[2].tick(now(1_001 + HANDOVER_MS));
     assert_eq!(labels(&unreported[2]), ["first"]);
     unreported[2].tick(now(1_002 + HANDOVER_MS));
-    assert!(labels(&unreported[2]).is_empty(), "it is nowhere");
+    assert!(labels(&unreported[2]).is_empty(), "no node has reported the instance");
 }
 
 #[test]
