@@ -104,7 +104,7 @@ impl HomeState {
         }
     }
 
-    /// Handles one input. `Shard` routes messages for other sides, such as `CoreRequest`, itself.
+    /// Handles a message for the home side. `Shard` routes the others, such as `CoreRequest`.
     pub fn handle(&mut self, message: Message<'_>, turn: &mut Turn<'_>) {
         match message {
             Message::Started => {
@@ -354,8 +354,8 @@ impl HomeState {
         self.subscriptions.has_work() || self.service_watches.has_work()
     }
 
-    /// Begins the shutdown: from now on nothing is pushed, and closed connections change no list.
-    /// All clients are redirected.
+    /// Begins the shutdown: stops all pushes and redirects all clients. From now on, closing a
+    /// connection does not change any instance list.
     pub(crate) fn stop(&mut self) {
         self.cx.env.phase = Phase::Stopping;
         self.cx.conns.rewind_reset_cursor();
@@ -383,8 +383,8 @@ impl HomeState {
         turn.effects.push(Effect::Close { conn, reason });
     }
 
-    /// Withdraws everything the connection publishes and subscribes to; the instances of a
-    /// redirected client are retained instead. Its record remains in state `Closing`.
+    /// Withdraws the connection's publications and subscriptions; a redirected client's instances
+    /// are retained instead. The connection record remains in state `Closing`.
     fn release(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
         let Some((links, is_redirected)) = self.cx.conns.detach(&mut self.cx.env, conn, turn)
         else {
@@ -402,7 +402,7 @@ impl HomeState {
         }
     }
 
-    /// Rechecks what is withheld or hidden if users, roles, permissions or scopes have changed.
+    /// Rechecks withheld pushes and hidden names if users, roles, permissions or scopes changed.
     pub(crate) fn permissions_changed(&mut self) {
         if !self.cx.conns.detect_permission_change(&mut self.cx.env) {
             return;
@@ -516,7 +516,6 @@ impl HomeState {
         }
     }
 
-    /// Closes the connection if a component returned [`Close`].
     fn close_on_error(&mut self, result: Result<(), Close>, turn: &mut Turn<'_>) {
         if let Err(close) = result {
             self.close(close, turn);

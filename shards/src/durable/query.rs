@@ -94,7 +94,6 @@ pub enum StateReply {
     Current,
     /// The memory budget is too low to load the row's content.
     NoMemory,
-    /// Reading the rows failed.
     Failed(String),
 }
 

@@ -569,7 +569,6 @@ fn to_settings(draft: &SettingsDraft<'_>) -> ServiceSettings {
     }
 }
 
-/// Returns the instance's override with `edit` applied.
 pub(super) fn apply_edit(
     before: Option<&Override>,
     instance: &InstanceRef<'_>,

@@ -188,7 +188,6 @@ impl ReplicatedState {
         protected.chain(self.kinds.sharing.rules.linking_namespaces()).collect()
     }
 
-    /// The number of state changes applied so far.
     pub fn revision(&self) -> u64 {
         self.cx.revision
     }

@@ -49,7 +49,7 @@ pub enum SkipReason {
     InvalidChecker,
 }
 
-/// Values for the metrics. The first four are gauges, the others are counters.
+/// Health check metrics. The first four fields are gauges, the others are counters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct CheckCounters {
     pub checked: usize,
@@ -58,7 +58,7 @@ pub struct CheckCounters {
     pub in_flight: usize,
     /// Due instances that are waiting for a free probe slot.
     pub waiting: usize,
-    /// This and the next three fields count the probes started: TCP, HTTP, gRPC, MySQL.
+    /// TCP probes started. The next three fields count HTTP, gRPC and MySQL probes.
     pub connects: u64,
     pub requests: u64,
     pub calls: u64,

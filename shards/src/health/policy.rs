@@ -1,5 +1,5 @@
 //! Decides which addresses health checks may probe. A client can register any address, so probes
-//! must not reach endpoints that are private to this host, as they did in Nacos.
+//! must not reach endpoints that are private to this host. Nacos has no such protection.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -67,7 +67,7 @@ impl Network {
 /// Settings that allow probes of loopback addresses, which are forbidden by default.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// Allows all loopback addresses. Set if the server itself listens on one.
+    /// Allows all loopback addresses. Set if the server itself listens on a loopback address.
     pub loopback: bool,
     /// Allowed ranges, from `nacre.health.allow-targets`.
     pub targets: Box<[Network]>,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 /// are rejected when set, and skipped if already stored.
 pub const PROBE_TEXT_BYTES_MAX: usize = 4_096;
 
-/// Headers that only the probe itself sets.
+/// Headers that the probe controls. Configured values for them are ignored.
 const RESERVED_HEADERS: [&str; 4] =
     ["connection", "content-length", "transfer-encoding", "upgrade"];
 

@@ -1,4 +1,4 @@
-//! Calls of the HTTP API. The caller has no connection record here; a ticket identifies the call.
+//! Handles calls from the HTTP API. They have no connection record; a ticket identifies each call.
 
 use crate::home::HomeState;
 use crate::home::turn::{Phase, Turn};
@@ -164,7 +164,7 @@ mod tests {
     use crate::response;
     use crate::settings::Settings;
 
-    /// A call about a service that the other core owns.
+    /// Builds a `Delete` call for a service that the other core owns.
     fn delete_call() -> Call {
         let names = (0..).map(|number| format!("s{number}"));
         let others = |name: &String| {

@@ -22,7 +22,7 @@ use nacre_proto::request::{Kind, Module, Request};
 use std::borrow::Cow;
 
 impl Connections {
-    /// Responds to a `ServerCheckRequest`. It needs no setup and does not count as activity.
+    /// Responds to a `ServerCheckRequest`, which needs no setup and does not count as activity.
     pub(crate) fn server_check(&mut self, env: &mut Env, waiter: Waiter, turn: &mut Turn<'_>) {
         let body = match self.get(waiter.conn) {
             None => return,
@@ -93,7 +93,7 @@ impl Connections {
         self.respond_after(waiter, rejection.body(kind), delay_ms, turn);
     }
 
-    /// Only connections of certain modules may publish and subscribe (`naming.md` 2.1).
+    /// Rejects the call unless the client's module may publish and subscribe (`naming.md` 2.1).
     pub(crate) fn check_naming_client(
         &mut self,
         env: &mut Env,

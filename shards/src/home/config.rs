@@ -44,7 +44,6 @@ impl ConfigListeners {
         }
     }
 
-    /// The config subscriptions of gRPC connections, with their pending notifications.
     pub(crate) fn notifications(&self) -> &Subscriptions<Configs> {
         &self.listeners
     }

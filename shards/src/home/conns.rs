@@ -3,9 +3,9 @@
 //!
 //! [`Connections`] also detects dead clients and stores each connection's user. Invariants:
 //!
-//! * A record holds one reference to its interned setup and user until it becomes `Closing`.
-//! * No component closes a connection. It returns `Close`, and `HomeState` removes the connection
-//!   from every component before it handles anything else.
+//! - A record holds one reference to its interned setup and user until it becomes `Closing`.
+//! - No component closes a connection itself. It returns a `CloseRequest`, and `HomeState` removes
+//!   the connection from every component before it handles anything else.
 
 pub mod ability;
 pub mod connection;
@@ -41,14 +41,13 @@ pub struct Connections {
     setup_rate: SetupRate,
     /// During shutdown, the first slot whose connection has not been sent a reset request.
     reset_cursor: u32,
-    /// Until this running time (ms), disconnects are blamed on a stall of this process.
+    /// Until this process run time (ms), disconnects are attributed to a stall of this process.
     stall_window_until_ms: u64,
     /// Closed connections whose publications take several event loop iterations to withdraw.
     withdrawals: VecDeque<setup::Withdrawal>,
 }
 
-/// A component's request to close a connection. The caller must close it before anything else,
-/// because that changes the state of every component.
+/// The caller must close the connection before anything else, since that affects every component.
 #[derive(Debug)]
 pub(crate) struct Close(pub ConnKey, pub CloseReason);
 

@@ -14,7 +14,7 @@ pub struct Env {
     pub(crate) map: CoreMap,
     pub(crate) settings: Settings,
     pub(crate) phase: Phase,
-    /// Read by every core, written by the Raft core.
+    /// The replicated state that every core reads and the Raft core writes.
     pub(crate) config_tables: Arc<Tables>,
     pub(crate) wheel: Wheel,
     pub(crate) queues: CoreQueues,

@@ -1,4 +1,4 @@
-//! Test fixture: the `HomeState` of core 0 of two. Core 1 owns all services; the test simulates it.
+//! Test fixture: the `HomeState` of core 0. The test simulates core 1, which owns all services.
 
 use crate::home::HomeState;
 use crate::home::push::subscription::Stage;
@@ -28,7 +28,7 @@ pub struct Fixture {
 }
 
 impl Fixture {
-    /// A node that has finished starting.
+    /// Creates a core that has finished starting.
     pub fn new(settings: Settings) -> Self {
         let mut bench = Self::starting(settings);
         assert_eq!(bench.handle(Message::Started), []);
@@ -86,7 +86,6 @@ impl Fixture {
         self.handle(Message::Setup { conn, client_ip: "192.0.2.2", setup })
     }
 
-    /// Connects a naming client and completes its setup.
     pub fn client(&mut self, slot: u32) -> ConnKey {
         let conn = self.connect(slot);
         assert_eq!(self.set_up(conn, "naming", false), []);
@@ -136,7 +135,7 @@ impl Fixture {
         self.owner_reply(CoreReply::Changed { service: key.clone(), view: view(key, revision) })
     }
 
-    /// A naming client that is subscribed, has received revision 1 and acknowledged the first push.
+    /// Connects a naming client that subscribes, receives revision 1 and acks the first push.
     pub fn subscriber(&mut self, slot: u32, service: &ServiceKey) -> ConnKey {
         let conn = self.client(slot);
         self.subscribe(conn, service, true);
@@ -216,7 +215,7 @@ pub fn text(body: &Body) -> String {
     String::from_utf8(body.json.chunks().concat()).unwrap()
 }
 
-/// The pushes among the effects: id, connection, `lastRefTime` (0 if it has none).
+/// Returns the request id, connection and `lastRefTime` (0 if absent) of each push in `effects`.
 pub fn pushes(effects: &[Effect]) -> Vec<(u64, ConnKey, u64)> {
     let push = |effect: &Effect| match effect {
         Effect::Push { conn, body } => {
@@ -250,7 +249,7 @@ pub fn requests(effects: &[Effect]) -> Vec<&CoreRequest> {
     effects.iter().filter_map(core_request).collect()
 }
 
-/// The only response among the effects: its type, text and delay.
+/// Returns the type, text and delay of the single response in `effects`.
 pub fn only_reply(effects: &[Effect]) -> (&'static str, String, u32) {
     match effects {
         [Effect::Reply { body, delay_ms, .. }] => (body.kind, text(body), *delay_ms),

@@ -230,7 +230,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Resends the pending name changes, each with the state that `current` returns.
+    /// Resends each pending name change with the state that `current` returns for it.
     pub(crate) fn refresh(
         &mut self,
         cx: &mut Context,
@@ -249,7 +249,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Sends at most `left` of the messages that are due.
+    /// Sends at most `left` due messages.
     pub(crate) fn send_due_messages(
         &mut self,
         cx: &mut Context,
@@ -333,7 +333,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         Ok(())
     }
 
-    /// Handles the timer of a connection's pending messages: queues the connection for sending.
+    /// Queues a connection for sending when the timer of its pending messages fires.
     pub(crate) fn on_timer(&mut self, cx: &mut Context, slot: u32, tick: Tick) {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         if fuzzy.timer == tick {
@@ -353,7 +353,6 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Handles a client's ack of a fuzzy watch message.
     pub(crate) fn on_ack(
         &mut self,
         cx: &mut Context,
@@ -393,7 +392,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         Ok(())
     }
 
-    /// Ends the fuzzy watches of a connection for which its user has no permission any more.
+    /// Ends the fuzzy watches that the connection's user is no longer permitted to have.
     pub(crate) fn end_forbidden_watches(
         &mut self,
         cx: &mut Context,

@@ -1,7 +1,7 @@
 //! Measures the time from a change to each client's acknowledgement of its push.
 //!
-//! A subscription has no space for a timestamp, so the times of recent changes are in one
-//! direct-mapped table, by topic and revision. Nothing here affects what is pushed.
+//! A subscription has no space for a timestamp, so the times of recent changes are kept in a
+//! direct-mapped table keyed by topic and revision. Nothing here affects what is pushed.
 
 use crate::config::function_mode::Module;
 use crate::key::splitmix64;

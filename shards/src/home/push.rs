@@ -3,9 +3,9 @@
 //! [`Subscriptions`] decides when each subscriber of a service or listener of a config is sent a
 //! change. Invariants:
 //!
-//! * A subscription is in its topic's list and in its connection's list, and is removed before the
+//! - A subscription is in its topic's list and in its connection's list, and is removed before the
 //!   connection is. A topic exists only while it has subscribers.
-//! * Queues and timers may refer to removed or reused records; the record decides what is due.
+//! - Queue entries and timers may be stale, so what is due is always read from the record itself.
 
 pub mod ack;
 pub mod fan_out;

@@ -56,8 +56,7 @@ pub struct Acquire<'a> {
     pub lease_ms: u32,
     /// How long the owner stays queued without another command. 0: it is not queued.
     pub queue_ms: u32,
-    /// True if an earlier command queued the owner. With [`Api::Typed`], a retry only refreshes an
-    /// existing claim.
+    /// An earlier command queued the owner. With [`LockApi::Typed`], it is not queued again.
     pub is_retry: bool,
     /// Part of the proposer's cluster id, which changes with a restore.
     pub cluster: u64,

@@ -128,7 +128,7 @@ fn full_queue_rejects_with_delay_until_a_reply_arrives() {
     let share = limits.requests_max - limits.requests_reserved;
     for n in 0..2 * share {
         let effects = bench.register(conn, &service(0), "registerInstance");
-        assert_eq!(requests(&effects).len(), usize::from(n < share), "as many more are queued");
+        assert_eq!(requests(&effects).len(), usize::from(n < share), "the second half is queued");
     }
     let (kind, text, delay) = only_reply(&bench.register(conn, &service(1), "registerInstance"));
     assert_eq!((kind, delay), ("InstanceResponse", 1_000));

@@ -1,4 +1,5 @@
-//! HTTP config writes, long polls and listener queries (`http-api.md` 2, 5, 6), with gRPC's rules.
+//! HTTP config writes, long polls and listener queries (`http-api.md` 2, 5, 6), validated as in
+//! gRPC.
 
 use crate::config::md5::md5_string;
 use crate::durable::admission;
@@ -26,7 +27,6 @@ fn caller<'a>(source: &'a WriteSource, turn: &Turn<'_>) -> Caller<'a> {
 }
 
 impl HomeState {
-    /// Handles one config call. The reply may be deferred.
     pub(crate) fn config_api_call(
         &mut self,
         ticket: u32,

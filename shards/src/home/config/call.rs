@@ -79,7 +79,7 @@ impl Connections {
         self.respond_after(waiter, body, delay_ms, turn);
     }
 
-    /// The labels of a request's client. `tag` is the request's, and overrides the connection's.
+    /// Returns the labels of a request's client. The request's `tag` overrides the connection's.
     pub(crate) fn client_labels<'a>(
         &'a self,
         waiter: Waiter,

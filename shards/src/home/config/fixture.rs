@@ -1,5 +1,5 @@
-//! A test node with configs: the connection state of core 0 of two. The fixture also holds the
-//! state machine of core 1, the Raft core, so tests apply commands themselves.
+//! A test node with two cores: the home side of core 0, and the replicated state of core 1, the
+//! Raft core. Tests apply commands to that state themselves.
 
 use crate::config::table::Tables;
 use crate::durable::answer::CommandReply;
@@ -21,7 +21,7 @@ pub struct ConfigFixture {
 }
 
 impl ConfigFixture {
-    /// A node that has replayed its (empty) log.
+    /// Creates a node that has replayed its (empty) log.
     pub fn new(settings: Settings) -> Self {
         let mut centre = Self::starting(settings);
         centre.finish_replay();

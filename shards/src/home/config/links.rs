@@ -1,8 +1,8 @@
 //! Notifies the clients of linked configs when a source, an export or a link changes.
 //!
-//! Listeners stay registered under the name that they requested. Each home core translates changes
-//! into those names, in order and in bounded slices. A needless notification is harmless, because
-//! the client compares MD5s.
+//! Listeners stay registered under the name that they requested. Each home core maps changes of
+//! source configs to those names, in order and in bounded slices. A spurious notification is
+//! harmless, because the client compares MD5s.
 
 use crate::config::sharing::record::Kind;
 use crate::config::sharing::rules::Rules;
@@ -34,7 +34,7 @@ enum Job {
 
 #[derive(Debug, Default)]
 pub(crate) struct LinkNotifier {
-    /// The rules as of the last [`Job::Rules`].
+    /// The sharing rules as of the last [`NotifyJob::Rules`].
     rules: Arc<Rules>,
     has_queued_rules: bool,
     jobs: VecDeque<Job>,

@@ -1,11 +1,10 @@
 //! Long polls of 1.x clients (`http-api.md` 2.3), held on the core that received them.
 //!
 //! A poll is compared with the tables and registered in the same turn, and cores are notified of a
-//! change only after the tables were swapped. So no change is missed between the two steps. When a
-//! config changes, its polls are checked in bounded slices, one per turn. A poll completes, with
-//! that one config, only if the variant its client would receive differs from the client's copy. A
-//! held poll costs one record, one more for each config, and an entry in the timer wheel: no task
-//! and no timer of its own.
+//! change only after the tables were swapped, so no change is missed. When a config changes, its
+//! polls are checked in bounded slices, one per turn. A poll completes, with that one config, only
+//! if the variant its client would receive differs from the client's copy. A held poll costs one
+//! record, one more per config, and a timer wheel entry; it needs no task.
 
 mod receipts;
 pub mod respond;
@@ -47,13 +46,13 @@ impl HeldPoll {
     }
 }
 
-/// The entry that connects a held poll with one of its configs.
+/// One config of a held poll, with the MD5 of the client's copy.
 #[derive(Debug)]
 struct PollLink {
     md5: Option<Md5>,
     poll: u32,
     config: u32,
-    /// Index in [`PolledConfig::links`].
+    /// Index in [`PolledConfig::entries`].
     position: u32,
     next: u32,
     with_tenant: bool,
@@ -74,7 +73,7 @@ struct PolledConfig {
     is_queued: bool,
     /// True if the config changed again while its polls were being checked.
     needs_recheck: bool,
-    /// The entries of `links` below this index have not been checked since the last change.
+    /// The `entries` below this index have not been checked since the last change.
     cursor: u32,
 }
 
@@ -121,7 +120,7 @@ impl Polls {
         self.held.len() < POLLS_PER_CORE_MAX && self.links.len() + keys <= POLL_KEYS_PER_CORE_MAX
     }
 
-    /// Holds a poll. Returns its index.
+    /// Stores a poll that waits for changes, and returns its index.
     fn insert(&mut self, ticket: u32, poll: Poll, deadline: u64) -> u32 {
         let Poll { items, client_ip, tag, hold_ms: _ } = poll;
         let held = HeldPoll {
@@ -206,7 +205,7 @@ impl Polls {
         Some(held.ticket)
     }
 
-    /// The HTTP client disconnected: removes its poll without a response.
+    /// Removes a poll without a response, because its HTTP client has disconnected.
     pub(crate) fn cancel(&mut self, ticket: u32, tables: &Tables) {
         let is_match = |at| self.held[at].ticket == ticket;
         if let Some(poll) = self.by_ticket.find(&ticket, is_match) {
@@ -240,7 +239,7 @@ impl Polls {
         self.find_config(key).map_or(0, |config| self.configs[config].links.len())
     }
 
-    /// For each recent change of a config, how many clients were notified and polled again.
+    /// Counts, per recent change of a config, the clients that were notified and polled again.
     pub(crate) fn read_receipts(
         &self,
         key: &ConfigKey,
@@ -296,7 +295,7 @@ impl Polls {
         Some(polled.links[polled.cursor as usize])
     }
 
-    /// The change to respond with, if the client's variant differs from its copy.
+    /// Returns the changed config if the variant served to the client differs from its copy.
     fn change_for(&self, link: u32, candidates: &[Arc<Entry>]) -> Option<ChangedConfig> {
         let link = &self.links[link];
         let labels = self.held[link.poll].labels();

@@ -1,8 +1,9 @@
 //! Prevents a lagging node from rolling clients back to older content.
 //!
 //! A client whose copy of a config differs from this node's may be behind or ahead; an MD5 does not
-//! tell which. Its copy is *unverified*, and it is not notified, until a verification round that
-//! began after its request confirms that this node is current. A client without a copy needs none.
+//! show which. The copy is *unverified*, and the client is not notified, until a verification round
+//! that began after its request confirms that this node is current. A client without a copy needs
+//! no verification.
 //!
 //! Each core has at most one round in flight. A round normally takes a few milliseconds, so
 //! responses wait for it. If it fails or is late, they are sent without the unverified configs, and
@@ -16,7 +17,7 @@ use nacre_proto::config::ListenContext;
 use std::collections::{BTreeSet, VecDeque};
 
 /// A listener, poll or watch whose client may have newer configs than this node. A stale index is
-/// harmless: the record stores which configs are unverified, and a reused one is queued again.
+/// harmless: the record itself stores which configs are unverified, and is queued again on reuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum UnverifiedRecord {
     Listener(u32),
@@ -38,11 +39,11 @@ struct DeferredResponse {
 
 #[derive(Debug, Default)]
 pub(crate) struct Verifier {
-    /// Listeners, polls and watches that were queued after the latest verification round began.
+    /// Records queued after the latest verification round began.
     next_round: BTreeSet<UnverifiedRecord>,
-    /// Listeners, polls and watches that the latest verification round covers.
+    /// Records that the latest verification round covers.
     in_round: BTreeSet<UnverifiedRecord>,
-    /// Listeners, polls and watches that a successful round covered, and that are not notified yet.
+    /// Records that a successful round covered, whose clients have not been notified yet.
     verified: BTreeSet<UnverifiedRecord>,
     /// The configs of the records in `next_round` and in `in_round`. A set that exceeds
     /// [`crate::limits::CONFIGS_PER_ROUND_MAX`] stops growing and stands for all configs.

@@ -20,8 +20,8 @@ use std::collections::{BTreeSet, VecDeque};
 #[derive(Debug, Default)]
 pub(crate) struct Scans {
     queue: VecDeque<Scan>,
-    /// The config names that watchers may know only through a link. They are rechecked when the
-    /// sharing rules change.
+    /// The config names that watchers may have received only through a sharing link. They are
+    /// rechecked when the sharing rules change.
     pub(super) linked: BTreeSet<ConfigKey>,
 }
 
@@ -40,11 +40,11 @@ pub struct Scan {
     waiter: Waiter,
     watch: Box<Watch>,
     pattern: Pattern,
-    /// True if the response to an earlier watch request made the client restart its
-    /// synchronisation. Its list of known names is then ignored.
+    /// True if the response to an earlier watch request restarted the client's synchronization. The
+    /// names that the client reports to have are then ignored.
     is_resync: bool,
     next_slot: u32,
-    /// The epoch of the exports and links that the scan has used so far.
+    /// The epoch of the sharing rules that the scan has used so far.
     rules_epoch: u64,
     /// The matching configs. The scan stops once they exceed the limit.
     matches: BTreeSet<ConfigKey>,
@@ -90,7 +90,7 @@ fn exists(tables: &Tables, key: &ConfigKey) -> bool {
     tables.for_default_client(key.name()).is_some()
 }
 
-/// Parses `dataId+group+tenant`, the format in which clients list the names they know.
+/// Parses `dataId+group+tenant`, the format in which clients report the names they have.
 pub fn parse_group_key(text: &str) -> Option<ConfigKey> {
     let unescape = |part: &str| part.replace("%2B", "+").replace("%25", "%");
     let mut parts = text.split('+').map(unescape);

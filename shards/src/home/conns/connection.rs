@@ -15,7 +15,7 @@ use std::num::NonZeroU64;
 pub enum Stage {
     /// The transport is connected. Only ServerCheck is served.
     Accepted,
-    /// The connection may stay open without a setup: it uses a service such as gRPC health.
+    /// The client uses a service such as gRPC health, so it may stay connected without a setup.
     WithoutSetup,
     /// ConnectionSetup was accepted.
     Registered,
@@ -42,7 +42,6 @@ pub struct Connection {
     pub id_ms: u64,
     /// Time of the last activity (`grpc-protocol.md` 8), or the accept time before the setup.
     pub last_active_ms: u64,
-    /// Number of requests sent to the client on its stream.
     pub requests: u64,
     /// The peer's address. IPv4 is stored as IPv4-mapped IPv6.
     peer_ip: Ipv6Addr,
@@ -50,9 +49,9 @@ pub struct Connection {
     pub links: Option<Box<ConnectionResources>>,
     /// `clientIp` from the setup request, if it differs from the peer's address.
     pub client_ip: Option<Box<str>>,
-    /// The accept time. Wraps around.
+    /// When the connection was accepted, in milliseconds. Wraps around.
     pub accepted_ms: u32,
-    /// Deadline of the response in [`Connection::waiting`], in milliseconds. Wraps around.
+    /// Deadline for [`Connection::expected`], in milliseconds. Wraps around.
     pub waiting_until: u32,
     /// Low bits of the number of the request whose response is expected.
     pub waiting_number: u32,
@@ -63,7 +62,7 @@ pub struct Connection {
     pub profile: u32,
     /// Index of the interned user; [`END`] if authentication is off.
     pub user: u32,
-    /// The epoch of the exports and links when the connection was accepted.
+    /// The epoch of the sharing rules when the connection was accepted.
     pub sharing_epoch: u32,
     pub subscriptions: SubscriptionList,
     /// Tick of the connection's current entry in the timer wheel.

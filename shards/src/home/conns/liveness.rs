@@ -24,12 +24,11 @@ use crate::wheel::{NO_TICK, Tick, Timer};
 const DEADLINE_STEP_MS: u64 = 256;
 
 impl Connection {
-    /// Returns true if closing the connection would cost the client its instances or locks.
+    /// Returns true if the client would lose its instances or locks if the connection closed.
     fn loses_state_on_close(&self) -> bool {
         self.is_naming || self.links.as_ref().is_some_and(|links| links.first_lock_token.is_some())
     }
 
-    /// The next deadline of a connection, computed from its record.
     fn deadline(&self, settings: &Settings, now_ms: u64) -> Option<u64> {
         let waiting_until = expand_deadline(self.waiting_until, now_ms);
         let alive = match (self.stage, self.waiting) {
@@ -60,7 +59,7 @@ impl Phase {
 }
 
 impl ConnectionTable {
-    /// The next eligible registered connections, starting at `cursor`, which is advanced.
+    /// Returns up to `count` eligible registered connections from `cursor` on, and advances it.
     fn next_clients(
         &self,
         cursor: &mut u32,
@@ -169,7 +168,7 @@ impl Connections {
         self.arm_connection_timer(env, conn.slot, now_ms);
     }
 
-    /// Handles a client's ack of a detection or reset request; false if it acks something else.
+    /// Handles the ack of a detection or reset request. Returns false for any other ack.
     pub(crate) fn on_ack(
         &mut self,
         env: &mut Env,
@@ -270,8 +269,8 @@ impl Connections {
         }
     }
 
-    /// Sends a redirect that the client may ignore, since it may know no other node. Its instances
-    /// are retained only if it disconnects.
+    /// Sends a redirect that the client may ignore, because it may have no other server address.
+    /// The client's instances are retained only if it disconnects.
     fn send_optional_reset(
         &mut self,
         env: &mut Env,

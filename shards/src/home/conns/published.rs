@@ -11,7 +11,7 @@ use std::collections::HashMap;
 /// publish one service, gateways thousands.
 const LINEAR_SEARCH_MAX: usize = 16;
 
-/// A set of services in insertion order, except that a removal moves the last one.
+/// A set of services in insertion order, except that a removal swaps in the last element.
 #[derive(Debug, Default)]
 pub struct PublishedServices {
     list: Vec<ServiceKey>,
@@ -21,12 +21,12 @@ pub struct PublishedServices {
 #[derive(Debug)]
 struct IndexEntry {
     position: u32,
-    /// The [`request_id`] of the latest request. Storing that request's key instead would cost a
-    /// cache miss on each registration, to free the previous key.
+    /// The [`request_id`] of the latest request. Storing the request's key instead would cost each
+    /// registration a cache miss to free the previous key.
     latest_request: usize,
 }
 
-/// Identifies an in-flight request by the address of its key, which each request allocates anew.
+/// Identifies an in-flight request by the memory address of its key, which is unique per request.
 fn request_id(service: &ServiceKey) -> usize {
     service.text().as_ptr().addr()
 }
@@ -82,7 +82,7 @@ impl PublishedServices {
         }
     }
 
-    /// Undoes the insertion of a rejected request, unless a later one for the service is in flight.
+    /// Undoes `insert` for a rejected request, unless a later request for the service is in flight.
     pub fn undo_insert(&mut self, service: &ServiceKey) {
         let latest = match &self.index {
             Some(index) => index.get(service).map(|indexed| indexed.latest_request),

@@ -1,4 +1,4 @@
-//! Setup and end of connections (`grpc-protocol.md` 6.2, 6.4).
+//! Connection setup and teardown (`grpc-protocol.md` 6.2, 6.4).
 
 use crate::containers::slab::END;
 use crate::home::conns::ability::abilities;
@@ -158,7 +158,7 @@ impl Connections {
         conn: ConnKey,
         turn: &mut Turn<'_>,
     ) {
-        // A client that disconnects because of this server keeps its locks to use elsewhere.
+        // If this server caused the disconnect, the client keeps its locks to use on another node.
         let is_undisturbed =
             env.phase == Phase::Serving && turn.run_time_ms >= self.stall_window_until_ms;
         let release_locks = self.table.get(conn).is_some_and(|connection| {
@@ -169,7 +169,7 @@ impl Connections {
         self.end_lock_session(env, conn, is_undisturbed && release_locks, turn);
     }
 
-    /// Counts a close and ends the lock session. Returns false if the connection is already closed.
+    /// Counts the close reason and ends the lock session. Returns false if already closed.
     pub(crate) fn begin_close(
         &mut self,
         env: &mut Env,

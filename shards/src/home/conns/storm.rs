@@ -1,10 +1,10 @@
 //! Detects a reconnect storm: many clients reconnecting for several seconds after a restart.
 //!
 //! The clients of a service reconnect one by one, and Java clients register again with the next run
-//! of a redo task (every 3 s). Each registration changes the list, and normally all clients that
-//! are already connected would be notified at once. That takes five pushes a client instead of one,
-//! and each list but the last is incomplete, while the clients still have the complete one from
-//! before. So during a storm, changes of services that have just reappeared are delayed by
+//! of their redo task (every 3 s). Each registration changes the instance list and would normally
+//! be pushed immediately. That costs five pushes per client instead of one, and replaces the
+//! complete list that clients still have with incomplete ones. So during a storm, changes of
+//! services that have just reappeared are delayed by
 //! [`STORM_HOLD_MS`](crate::limits::STORM_HOLD_MS) and sent together.
 
 use crate::limits::{STORM_AFTER_START_MS, STORM_WINDOW_MS, STORM_WINDOWS};
@@ -93,13 +93,13 @@ mod tests {
         let start = START_MS;
         assert_eq!(run_windows(&mut storm, start, 1_000, THRESHOLD - 1), 0, "too few");
         let start = start + 1_000 * STORM_WINDOW_MS;
-        assert_eq!(run_windows(&mut storm, start, STORM_WINDOWS, THRESHOLD), 0, "not for long yet");
+        assert_eq!(run_windows(&mut storm, start, STORM_WINDOWS, THRESHOLD), 0, "too short");
         let start = start + STORM_WINDOWS * STORM_WINDOW_MS;
         assert_eq!(run_windows(&mut storm, start, 100, THRESHOLD), 100);
         let start = start + 100 * STORM_WINDOW_MS;
         assert!(storm.is_storm(start));
         let start = start + STORM_WINDOW_MS;
-        assert!(!storm.is_storm(start), "nobody came any more");
+        assert!(!storm.is_storm(start), "no setups in the last window");
         assert_eq!(run_windows(&mut storm, start, STORM_WINDOWS, THRESHOLD), 0);
     }
 

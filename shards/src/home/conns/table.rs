@@ -1,8 +1,7 @@
-//! Connections by slot.
+//! The table of one core's connections, indexed by slot.
 //!
-//! The engine assigns the slots (they are those of its sockets) and reuses them. The generation in
-//! each [`ConnKey`] distinguishes successive connections in one slot. Records are stored in pages,
-//! which are allocated and freed as needed.
+//! The socket engine assigns and reuses the slots. The generation in each [`ConnKey`] distinguishes
+//! successive connections in one slot. Records are stored in pages, allocated and freed as needed.
 
 use crate::home::conns::connection::Connection;
 use crate::key::{ConnKey, Home};

@@ -4,12 +4,12 @@
 //! connection stores the user of these requests, and the current permissions are checked before
 //! each push. Once a permission change is acknowledged, no push that it forbids is sent.
 //!
-//! A push without permission is withheld and checked again when permissions change. So replacing a
-//! role in two calls costs no client its subscription. Fuzzy watches are ended instead, because
-//! they would have to synchronise from the start; SDKs request them again on their own.
+//! A push without permission is withheld and rechecked when permissions change, so a client keeps
+//! its subscriptions while its role is replaced in two calls. Fuzzy watches are ended instead,
+//! because they would need a full resync; SDKs request them again on their own.
 //!
-//! A connection has one user: that of the latest such request, or else of its first registration.
-//! The connection is closed when that user is revoked.
+//! A connection has one user: that of its latest subscribe, listen or watch request, or else of its
+//! first registration. The connection is closed when that user is revoked.
 
 pub mod permissions;
 mod revocation;

@@ -42,7 +42,7 @@ pub struct ConnWatches<N> {
     /// Users or AI resource visibility have changed since `disclosed_by_name` was checked.
     pub(super) needs_recheck: bool,
     pub(super) timer: Tick,
-    /// True while the connection is queued in [`Patterns`](crate::home::fuzzy::patterns::Patterns).
+    /// True while the connection is in the ready queue of `WatchedPatterns`.
     pub(super) queued: bool,
 }
 
@@ -65,7 +65,7 @@ impl<N> Default for ConnWatches<N> {
 #[derive(Debug)]
 pub(super) struct PatternWatch {
     pub pattern: Box<str>,
-    /// True once the watch request has its response. Only then are added and removed names sent.
+    /// True once the watch request's response was sent. Name changes are sent only after that.
     pub active: bool,
 }
 
@@ -124,9 +124,9 @@ impl<N: Name + Ord> ConnWatches<N> {
         self.watches.iter().position(|watch| *watch.pattern == *pattern)
     }
 
-    /// Removes a watch with its batches, and pending changes that no other watch of the connection
-    /// matches: later changes of these names are not sent, so a retry could leave the client with
-    /// an outdated state. Returns true if the watch was active.
+    /// Removes a watch, its batches, and the pending changes that no other watch of the connection
+    /// matches. Later changes of those names are not sent, so retrying them could leave the client
+    /// with an outdated state. Returns true if the watch was active.
     pub(super) fn remove(&mut self, at: usize) -> bool {
         let removed = self.watches.swap_remove(at);
         let remaining: Vec<_> = self
@@ -218,7 +218,7 @@ impl<N: Name + Ord> ConnWatches<N> {
         }
     }
 
-    /// Replaces a pattern's deletions that await verification. False if some exceed the limit.
+    /// Replaces a pattern's deletions that await verification. Returns false if not all fit.
     pub(crate) fn withhold_deletions(&mut self, pattern: &Pattern, names: Vec<N>) -> bool {
         self.unverified.retain(|name| !pattern.matches(name));
         let capacity = UNVERIFIED_NAMES_PER_CONNECTION_MAX - self.unverified.len();

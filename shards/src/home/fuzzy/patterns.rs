@@ -32,7 +32,7 @@ struct NameFanOut {
     /// The remaining patterns, as (pattern index, number of watchers still to notify). A pattern
     /// index may have been reused, so the pattern is matched again.
     remaining: Vec<(u32, u32)>,
-    /// The name changed again after some watchers were notified, so another round follows.
+    /// The name changed again after some watchers were notified, so the fan-out must be repeated.
     needs_rerun: bool,
 }
 
@@ -69,7 +69,6 @@ impl<N: Name> Patterns<N> {
         self.records.iter().map(|(_, record)| record.pattern.namespace())
     }
 
-    /// The connection slot of every watch.
     pub fn watchers(&self) -> Vec<u32> {
         self.records.iter().flat_map(|(_, record)| &record.watchers).copied().collect()
     }

@@ -132,7 +132,7 @@ fn a_batch_is_repeated_until_it_is_acknowledged() {
     bench.ack(conn, pushes(&first)[0].0, true);
     bench.ack(conn, pushes(&second)[0].0, false);
     let third = bench.advance(150);
-    assert_eq!(third.len(), 1, "a negative ack is answered soon");
+    assert_eq!(third.len(), 1, "retried soon after a negative ack");
     bench.ack(conn, pushes(&third)[0].0, true);
     assert_eq!(bench.advance(9_000), []);
 }
@@ -156,7 +156,7 @@ fn added_and_deleted_names_are_pushed_once() {
     assert!(push_bodies(&newer)[0].contains("DELETE_SERVICE"), "does not wait for the first ack");
     bench.ack(conn, pushes(&pushed)[0].0, true);
     assert_eq!(bench.advance(4_900), []);
-    assert_eq!(bench.advance(200).len(), 1, "the ack was for the former one");
+    assert_eq!(bench.advance(200).len(), 1, "the ack was for the earlier message");
 }
 
 #[test]

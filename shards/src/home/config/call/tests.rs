@@ -74,7 +74,7 @@ fn publish_response_waits_for_the_raft_core() {
     let conn = centre.client(1);
     let json = r#"{"dataId":"a","group":"g","content":"1"}"#;
     let sent = centre.call(conn, Kind::ConfigPublish, json);
-    assert_eq!((sent.len(), requests(&sent).len()), (1, 1), "no answer before it is done");
+    assert_eq!((sent.len(), requests(&sent).len()), (1, 1), "no response before the commit");
     let answer = one_reply(&centre.execute(&sent));
     assert_eq!(answer, json!({"resultCode": 200, "errorCode": 0, "success": true}));
     assert_eq!(query(&mut centre, conn, "")["content"], "1");
@@ -87,7 +87,7 @@ fn publish_response_waits_for_the_raft_core() {
     assert_eq!(query(&mut centre, conn, "")["errorCode"], 300);
 }
 
-/// SDKs delete their copy when a `ConfigQueryResponse` has error code 300.
+/// An early `ConfigQueryResponse` with error code 300 would make SDKs delete their cached copy.
 #[test]
 fn config_requests_are_rejected_until_log_is_replayed() {
     let mut centre = ConfigFixture::starting(Settings::default());
@@ -117,7 +117,7 @@ fn full_queue_rejects_publish_after_one_second() {
     let conn = centre.client(1);
     let json = r#"{"dataId":"a","group":"g","content":"1"}"#;
     assert_eq!(requests(&centre.call(conn, Kind::ConfigPublish, json)).len(), 1);
-    assert!(centre.call(conn, Kind::ConfigPublish, json).is_empty(), "it waits");
+    assert!(centre.call(conn, Kind::ConfigPublish, json).is_empty(), "the request is queued");
     let effects = centre.call(conn, Kind::ConfigPublish, json);
     let [Effect::Reply { body, delay_ms, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!((body.kind, body.error_code, *delay_ms), ("ConfigPublishResponse", 503, 1_000));
@@ -178,7 +178,7 @@ fn listen_returns_configs_whose_md5_differs() {
     assert_eq!(changed(centre.request(conn, Kind::ConfigBatchListen, "{}")), json!([]));
 }
 
-/// Some SDKs send their next listen request only minutes after reading a change.
+/// A query must update the MD5, because some SDKs listen again only minutes after reading a change.
 #[test]
 fn query_updates_listener_md5() {
     let mut centre = fixture();
@@ -210,7 +210,7 @@ fn listen_compares_md5_with_the_gray_variant_of_the_client() {
     let is_changed = |answer: Value| answer["changedConfigs"] != json!([]);
     assert!(is_changed(centre.listen(listed, "a", "null", MD5_OF_1)));
     assert!(!is_changed(centre.listen(other, "a", "null", MD5_OF_1)));
-    // The header selects the tag's variant, like the `tag` of a query.
+    // The tag header of a listen request selects a variant, like the `tag` of a query.
     let md5 = String::from_utf8(Md5::digest("tagged").hex().to_vec()).unwrap();
     let body =
         format!(r#"{{"configListenContexts":[{{"dataId":"a","group":"g","md5":"{md5}"}}]}}"#);

@@ -20,8 +20,8 @@ use crate::wheel::Timer;
 use bytes::Bytes;
 
 impl ClientQueries {
-    /// Queries the config clients at an address. The result is sent as `ApiReply` when all have
-    /// responded, or on timeout. Scans all connections, about 20 ns each.
+    /// Queries the config clients at an address. The result is sent as an `ApiReply` when all have
+    /// responded, or on timeout. Scans all connections, which takes about 20 ns each.
     pub(crate) fn query_clients(
         &mut self,
         cx: &mut Context,

@@ -31,8 +31,8 @@ struct PollCounts {
     version: u64,
     notified: u32,
     has_outdated_poll: bool,
-    /// `held` counts the waiting polls that have the current content, and `returned` is its maximum
-    /// so far. Consecutive polls of one client therefore count once.
+    /// `held` counts the waiting polls that have the current content, and `returned` is the peak of
+    /// `held`, so that consecutive polls of one client count once.
     held: u32,
     returned: u32,
 }
@@ -57,7 +57,7 @@ pub struct Receipts {
     /// The sequence number of each config's latest change.
     latest: HashMap<ConfigKey, usize, RandomState>,
     entries: usize,
-    /// Entries that a limit evicted before they expired.
+    /// The number of entries evicted by a limit before they expired.
     pub evicted: u64,
 }
 
@@ -113,7 +113,6 @@ impl Receipts {
         }
     }
 
-    /// Returns the number of entries removed.
     fn remove_oldest(&mut self) -> usize {
         let Some(oldest) = self.changes.pop_front() else { return 0 };
         if self.latest.get(&oldest.key) == Some(&self.first_sequence) {

@@ -114,7 +114,6 @@ impl Polls {
         self.complete(poll, changed, tables, turn);
     }
 
-    /// The entries that connect a poll with its configs, in request order.
     fn links(&self, poll: u32) -> Vec<u32> {
         let (mut links, mut next) = (Vec::new(), self.held[poll].first_link);
         while let Some(link) = self.links.get(next) {
@@ -144,7 +143,7 @@ impl Polls {
         }
     }
 
-    /// Marks a poll as verified once this node is current, and responds if an MD5 still differs.
+    /// Called once this node's configs are verified as current. Responds if an MD5 still differs.
     pub(crate) fn release(&mut self, poll: u32, tables: &Tables, turn: &mut Turn<'_>) {
         let Some(is_urgent) = self.held.get(poll).map(|held| held.is_urgent) else { return };
         for link in self.links(poll) {

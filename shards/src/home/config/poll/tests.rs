@@ -109,7 +109,7 @@ fn poll_times_out_half_a_second_before_the_client() {
     assert_eq!(most, [10_000, POLL_MS_MAX]);
     let mut centre = fixture();
     assert_eq!(poll(&mut centre, 1, poll_request(vec![item("a", "")])), []);
-    // Longer than the span of the timer wheel.
+    // This hold time exceeds the span of the timer wheel.
     let long = Poll { hold_ms: Some(100_000), ..poll_request(vec![item("a", "")]) };
     assert_eq!(poll(&mut centre, 2, long), []);
     assert_eq!(completions(&centre.bench.advance(29_499)), []);
@@ -127,7 +127,7 @@ fn cancelled_long_poll_is_not_notified() {
     assert_eq!(send_call(&mut centre, 1, ConfigCall::CancelPoll), []);
     assert_eq!(send_call(&mut centre, 1, ConfigCall::CancelPoll), []);
     assert_eq!(completions(&centre.publish("a", "one")), one_completion(2, "a"));
-    assert_eq!(completions(&centre.bench.advance(40_000)), [], "its time is nobody's");
+    assert_eq!(completions(&centre.bench.advance(40_000)), [], "the cancelled timer is ignored");
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn poll_completions_are_limited_per_turn_and_none_is_missed() {
     }
     let mut seen = completions(&centre.publish("a", "one"));
     assert_eq!(seen.len(), POLLS_PER_TURN_MAX);
-    // Another change during the round, a new poll and a cancelled one: no poll may be missed.
+    // A second change, a new poll and a cancellation arrive mid-check: no poll may be missed.
     centre.bench.home.listeners.polls.config_changed(&key("a"));
     poll(&mut centre, count, poll_request(vec![item("a", MD5_OF_ONE)]));
     send_call(&mut centre, 0, ConfigCall::CancelPoll);
@@ -172,7 +172,7 @@ fn poll_completions_are_limited_per_turn_and_none_is_missed() {
     seen.sort();
     seen.dedup();
     assert_eq!(seen.len() as u32, count - 1);
-    assert_eq!(centre.bench.home.listeners.polls.len(), 1, "the newcomer has the news");
+    assert_eq!(centre.bench.home.listeners.polls.len(), 1, "the new poll is up to date");
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn polls_beyond_the_core_limit_are_rejected() {
     assert_eq!(status(&send_call(&mut centre, u32::MAX, call())), ErrorKind::Busy);
     assert_eq!(centre.bench.home.cx.env.counters.configs.polls_rejected, 1);
     send_call(&mut centre, 7, ConfigCall::CancelPoll);
-    assert_eq!(send_call(&mut centre, u32::MAX, call()), [], "a place came free");
+    assert_eq!(send_call(&mut centre, u32::MAX, call()), [], "a slot was freed");
     let full = &centre.bench.home.listeners.polls;
     assert!(!full.has_capacity(0));
     assert!(!Polls::new(RandomState::with_seed(7)).has_capacity(POLL_KEYS_PER_CORE_MAX + 1));

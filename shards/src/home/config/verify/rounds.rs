@@ -38,7 +38,7 @@ impl ConfigListeners {
         cx.env.counters.configs.withheld += u64::from(verifier.is_stalled);
     }
 
-    /// Defers a listen response until the next verification round ends. False if it cannot.
+    /// Defers a listen response until the next verification round ends. Returns whether it did.
     pub(crate) fn defer_response(
         &mut self,
         cx: &mut Context,
@@ -62,9 +62,9 @@ impl ConfigListeners {
         true
     }
 
-    /// Sends due responses, releases some verified records, and starts a round if one is due.
-    /// `left` starts at [`TIMERS_PER_TURN_MAX`](crate::limits::TIMERS_PER_TURN_MAX). If it returns
-    /// a slot, the caller must release that connection's fuzzy watches and call again.
+    /// Sends due responses, notifies verified clients, and starts a round if one is due. `left` is
+    /// the remaining work budget of this turn. If a connection slot is returned, the caller must
+    /// release that connection's withheld fuzzy watch deletions and call again.
     pub(crate) fn advance_verification(
         &mut self,
         cx: &mut Context,
@@ -94,14 +94,13 @@ impl ConfigListeners {
         None
     }
 
-    /// At shutdown, sends all deferred responses.
     pub(crate) fn send_deferred_responses(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         while !self.verifier.responses.is_empty() {
             self.send_deferred_response(cx, turn);
         }
     }
 
-    /// Sends the oldest deferred response. Returns the number of its contexts.
+    /// Sends the oldest deferred response. Returns its number of listen entries.
     fn send_deferred_response(&mut self, cx: &mut Context, turn: &mut Turn<'_>) -> usize {
         let Some(response) = self.verifier.responses.pop_front() else { return 0 };
         let DeferredResponse { waiter, tag, mut differences, .. } = response;
@@ -189,7 +188,7 @@ fn move_all(from: &mut BTreeSet<UnverifiedRecord>, to: &mut BTreeSet<UnverifiedR
     if to.is_empty() { std::mem::swap(from, to) } else { to.extend(std::mem::take(from)) }
 }
 
-/// An owned copy of a context's names, as the client spelled them.
+/// Copies the names of a listen entry exactly as the client sent them.
 fn to_owned_context(context: &ListenContext<'_>) -> ListenContext<'static> {
     let copy = |text: &Option<Text<'_>>| text.as_deref().map(|text| text.to_owned().into());
     let ListenContext { group, data_id, tenant, .. } = context;

@@ -141,8 +141,8 @@ impl Scans {
     }
 
     /// Ends unfinished scans for a pattern that is cancelled or watched again. Their responses are
-    /// sent first, or the client would mistake a late one for that of the new watch. Returns true
-    /// if one of them was an initial watch.
+    /// sent first, or the client would mistake a late response for that of the new watch. Returns
+    /// true if any ended scan belonged to an initial watch.
     fn end_scans(
         &mut self,
         cx: &mut Context,

@@ -89,7 +89,7 @@ fn created_and_deleted_names_are_pushed() {
     };
     let created = centre.publish("w1", "1");
     assert_eq!(change(&created), ["CONFIG_CHANGED \"w1+g+public\""]);
-    assert_eq!(change(&centre.publish("w1", "2")), [] as [String; 0], "content is no name");
+    assert_eq!(change(&centre.publish("w1", "2")), [] as [String; 0], "a content change is not pushed");
     assert_eq!(change(&centre.publish("x1", "1")), [] as [String; 0]);
     // The first message was not acknowledged: the newer change replaces it.
     assert_eq!(change(&centre.remove("w1")), ["DELETE_CONFIG \"w1+g+public\""]);
@@ -136,7 +136,7 @@ fn exceeded_limits_return_error_codes_and_keep_the_watch() {
         centre.request(conn, Kind::ConfigFuzzyWatch, &watch_request("public>>g>>y*", "", true));
     assert_eq!(refused["errorCode"], 50_310);
     let again = watch_and_ack(&mut centre, conn, &watch_request("public>>g>>x*", "", true));
-    assert_eq!(again.0["resultCode"], 200, "a known pattern is none too many");
+    assert_eq!(again.0["resultCode"], 200, "an existing pattern does not count again");
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn cancelled_watch_receives_no_pushes() {
     let cancel = r#"{"groupKeyPattern":"public>>g>>*","watchType":"CANCEL_WATCH"}"#;
     assert_eq!(centre.request(conn, Kind::ConfigFuzzyWatch, cancel)["resultCode"], 200);
     assert_eq!(pushes(&centre.publish("w1", "1")), []);
-    // If cancelled before its response, both requests get a response in order, and nothing else.
+    // A watch cancelled before its response: both requests get a response, and nothing is pushed.
     let sent = centre.call(conn, Kind::ConfigFuzzyWatch, &watch_request("public>>g>>*", "", true));
     assert_eq!(sent, []);
     let answers = centre.call(conn, Kind::ConfigFuzzyWatch, cancel);

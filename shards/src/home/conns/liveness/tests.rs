@@ -25,7 +25,7 @@ fn connection_without_setup_is_closed_on_timeout() {
     assert_eq!(bench.advance(19_999), []);
     let effects = bench.advance(300);
     assert_eq!(effects, [Effect::Close { conn, reason: CloseReason::NeverSetUp }]);
-    assert_eq!(bench.advance(60_000), [], "once");
+    assert_eq!(bench.advance(60_000), [], "closed only once");
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn idle_client_is_probed_and_then_ejected() {
     assert_eq!(bench.advance(4_600), []);
     let effects = bench.advance(600);
     assert_eq!(close_reasons(&effects), [CloseReason::Ejected]);
-    assert_eq!(requests(&effects).len(), 1, "what it published goes at once: {effects:?}");
+    assert_eq!(requests(&effects).len(), 1, "its instance is withdrawn: {effects:?}");
     assert_eq!(bench.home.cx.env.counters.closes.ejected, 1);
     assert_eq!(bench.handle(Message::Disconnected { conn }), []);
 }
@@ -123,7 +123,7 @@ fn congested_client_gets_no_pushes_and_is_closed_on_timeout() {
     let conn = bench.client(1);
     bench.handle(Message::Congested { conn, congested: true });
     let effects = bench.advance(26_000);
-    assert_eq!(effects, [Effect::Close { conn, reason: CloseReason::Ejected }], "silent as well");
+    assert_eq!(effects, [Effect::Close { conn, reason: CloseReason::Ejected }], "also idle");
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn shutdown_redirects_all_clients() {
     assert_eq!(bench.ack(first, id, true), [close(first)]);
     assert_eq!(bench.advance(1_300), [close(second)]);
     let late = bench.connect(4);
-    assert_eq!(bench.set_up(late, "naming", false).len(), 1, "told at its setup");
+    assert_eq!(bench.set_up(late, "naming", false).len(), 1, "redirected at setup");
 }
 
 #[test]

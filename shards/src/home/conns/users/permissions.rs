@@ -1,4 +1,4 @@
-//! Withholds pushes from users who lost the permission, and resumes them.
+//! Checks whether a connection's user may still receive pushes, and detects permission changes.
 
 use super::ConnectionUsers;
 use crate::auth::private::HiddenItems;
@@ -51,8 +51,8 @@ impl ConnectionUsers {
 }
 
 impl Connections {
-    /// Whether a change of the resource may be pushed. Schedules a reconnect if it may have gained
-    /// a source that needs external authorization, which is applied only to requests.
+    /// Whether a change of the resource may be pushed. If a new sharing link may need external
+    /// authorization, which only runs on requests, schedules a reconnect and returns false.
     pub(crate) fn authorize_push(&mut self, env: &Env, slot: u32, resource: &Resource<'_>) -> bool {
         let (connection, tables) = (self.table.at(slot), &env.config_tables);
         if let (Some(connection), Resource::Item { namespace, .. }) = (connection, resource)

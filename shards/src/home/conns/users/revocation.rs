@@ -59,7 +59,7 @@ impl Connections {
         Ok(())
     }
 
-    /// Checks a bounded number of connections. Returns those to close.
+    /// Checks a bounded number of connections, and returns those whose user is revoked.
     pub(crate) fn next_revoked_connections(&mut self, env: &mut Env) -> Vec<ConnKey> {
         let mut revoked = Vec::new();
         if !self.connection_users.is_sweeping() {

@@ -112,7 +112,7 @@ fn latest_user_determines_connection_permissions() {
     let md5 = md5("two");
     centre.listen(conn, "d", "null", &md5);
     centre.bench.drain();
-    assert_eq!(pushes(&centre.publish("d", "three")).len(), 0, "the withheld one is in flight");
+    assert_eq!(pushes(&centre.publish("d", "three")).len(), 0, "the withheld push is in flight");
     centre.bench.handle(Message::Disconnected { conn });
     assert!(
         centre.bench.home.cx.conns.connection_users.users.is_empty(),
