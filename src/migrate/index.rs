@@ -9,7 +9,6 @@ use std::collections::HashMap;
 /// Maximum configs per namespace: 400 MB of memory.
 const CONFIGS_MAX: usize = 10_000_000;
 
-/// The fingerprints of the configs of a namespace.
 #[derive(Debug, Default)]
 pub struct ConfigIndex(HashMap<[u8; 16], [u8; 16]>);
 

@@ -20,7 +20,6 @@ impl Progress {
         Self { clock, label, total, done: 0, started_ms: now, reported_ms: now }
     }
 
-    /// Adds completed items, and prints a line if one is due.
     pub fn add(&mut self, count: u64) {
         self.done += count;
         let now = self.clock.elapsed_ms();

@@ -147,7 +147,6 @@ impl Cluster {
     }
 }
 
-/// A service with its settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Service {
     pub name: ServiceName,

@@ -158,8 +158,8 @@ impl Server {
         if response.as_ref().is_err_and(HttpError::is_retryable) {
             return response;
         }
-        // Also check readiness: `requireComplete` has no effect in release 0.1, or while the node
-        // has no better node to redirect to.
+        // Also check readiness: `requireComplete` has no effect in release 0.1, or while no other
+        // node has complete lists.
         match self.http.json(Method::Get, READINESS, &[], &[]) {
             Ok(_) => response,
             Err(error) if error.is_retryable() => Err(error),

@@ -53,7 +53,6 @@ impl fmt::Display for Conflict {
     }
 }
 
-/// The conflicts that the bridge last found.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConflictList {
     pub mode: Mode,

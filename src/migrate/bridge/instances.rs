@@ -48,7 +48,6 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often each server's connection count is read.
 const CONNECTIONS_POLL_MS: u64 = 5_000;
 
-/// An instance with the time at which it was last seen.
 #[derive(Debug, Clone)]
 struct ListedInstance {
     instance: Instance,
@@ -81,7 +80,6 @@ struct ServerState<'a> {
     has_adopted: bool,
 }
 
-/// The result of one sync round.
 #[derive(Debug, Clone, Default)]
 pub struct RoundReport {
     /// Instances that clients have registered on the old and the new server.

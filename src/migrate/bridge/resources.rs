@@ -33,13 +33,11 @@ const BASELINES_FILE: &str = "ai-resources.json";
 /// How often the AI records are listed and failed resources are retried.
 const POLL_INTERVAL_MS: u64 = 3_000;
 
-/// The content of [`BASELINES_FILE`].
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Baselines {
     namespaces: BTreeMap<String, BTreeMap<ResourceId, Baseline>>,
 }
 
-/// Why a resource is not in sync.
 #[derive(Debug, Clone)]
 enum Problem {
     Conflict(Conflict),

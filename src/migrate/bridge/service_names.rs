@@ -5,7 +5,6 @@ use crate::services::ServiceName;
 use crate::side::Server;
 use std::collections::BTreeSet;
 
-/// Maximum number of services per server.
 const SERVICES_MAX: usize = 50_000;
 
 /// The services of all namespaces of a server.

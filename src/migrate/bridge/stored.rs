@@ -94,7 +94,6 @@ pub struct StoredReport {
     pub is_same_server: bool,
 }
 
-/// Why an item is not in sync.
 enum ProblemCause {
     Conflict(Conflict),
     Failure(String),

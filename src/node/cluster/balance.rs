@@ -7,10 +7,10 @@ const PERCENT_PER_SECOND: u64 = 1;
 /// Maximum redirects per second, so that a large node cannot overwhelm the receiving one.
 const PER_SECOND_MAX: u64 = 500;
 
-/// A node keeps its clients while it exceeds the average by at most this percentage.
+/// A node redirects only if its client count exceeds the average by more than this percentage.
 const TOLERATED_PERCENT: u64 = 10;
 
-/// A node keeps its clients while it exceeds the average by at most this count.
+/// A node redirects only if its client count exceeds the average by more than this number.
 const TOLERATED_CLIENTS: u64 = 10;
 
 /// Returns how many clients to redirect and to which node, `seconds` after the previous round.
@@ -26,7 +26,7 @@ pub fn surplus(local: u64, others: &[(String, u64)], seconds: u64) -> Option<(u6
     Some((limit.min(local - average), emptiest))
 }
 
-/// Rounds before the first optional redirect. Longer than an election takes.
+/// Rounds to wait before the first optional redirect, so that an election can finish first.
 const FIRST_PAUSE_ROUNDS: u32 = 4;
 
 const PAUSE_ROUNDS_MAX: u32 = 64;

@@ -19,8 +19,8 @@ pub enum Policy {
 }
 
 impl Policy {
-    /// Voters that a new cluster with this many listed nodes needs before it serves. `Never`
-    /// applies only to a restored or recovered cluster.
+    /// The number of voters that a new cluster of `listed` nodes needs before it serves. With
+    /// `Never`, this matters only for a restored or recovered cluster.
     pub fn initial_voters(self, listed: usize) -> usize {
         match self {
             Self::All => listed,
@@ -46,8 +46,8 @@ pub enum Decision {
     Join {
         cluster: u128,
     },
-    /// This node bootstraps: immediately if all listed nodes have nominated it, else when the
-    /// decision has held long enough for the remaining ones to start.
+    /// This node bootstraps: immediately if all listed nodes have nominated it, otherwise after
+    /// `BOOTSTRAP_DELAY`, which lets the remaining nodes start.
     Bootstrap {
         is_unanimous: bool,
     },
@@ -143,7 +143,8 @@ impl<'a> Candidate<'a> {
         self.hellos.iter().copied().filter(takes_part)
     }
 
-    /// A cluster that has formed takes precedence over a single node that waits for others.
+    /// Chooses the cluster to join. One with several voters is preferred to one with a single
+    /// voter.
     fn choose_cluster(&self) -> Decision {
         let clusters = |is_eligible: fn(&Hello) -> bool| -> BTreeSet<u128> {
             let eligible = self.hellos.iter().filter(|hello| is_eligible(hello));
@@ -159,7 +160,7 @@ impl<'a> Candidate<'a> {
     }
 }
 
-/// Identifies a sorted member list. It differs from the checksum of version 1, whose nodes
+/// The checksum of a sorted member list. It differs from that of cluster version 1, whose nodes
 /// bootstrap by other rules and must not count this node.
 pub fn list_checksum(listed: &[String]) -> u64 {
     let digest = Sha256::digest(format!("2:{}", listed.join(",")));

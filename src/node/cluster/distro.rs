@@ -32,7 +32,7 @@ pub struct Distro {
     links: Rc<Links>,
     core_links: CoreLinks,
     peers: RefCell<Peers>,
-    /// Requested core links that wait for their admission, by connection.
+    /// Incoming core link requests that [`Peers`] has not admitted yet, by connection ID.
     upgrades: RefCell<HashMap<u64, Upgrade>>,
     /// Reply channels for in-flight messages and calls from other nodes, by request number.
     pending_replies: RefCell<HashMap<u64, LocalOneshotSender<Bytes>>>,
@@ -44,7 +44,7 @@ pub struct Distro {
 }
 
 impl Distro {
-    /// Creates the state. An unreachable member's instances are retained for `retention_ms`.
+    /// An unreachable member's instances are retained for `retention_ms`.
     pub fn new(
         shard_client: ShardClient,
         map: CoreMap,
@@ -110,7 +110,7 @@ impl Distro {
         self.run_actions();
     }
 
-    /// Whether startup may finish after `waited` of initial sync, and how complete the sync is.
+    /// How complete the initial sync is after `waited`, or `None` if startup must keep waiting.
     pub fn initial_sync_result(&self, waited: Duration) -> Option<InstanceSync> {
         self.peers.borrow().initial_sync_status(waited.as_millis() as u64)
     }
@@ -133,7 +133,7 @@ impl Distro {
         self.peers.borrow().mismatched_slots()
     }
 
-    /// Whether many clients of a departed node have yet to return.
+    /// Whether many clients of a departed node have not reconnected yet.
     pub fn awaits_clients(&self) -> bool {
         self.peers.borrow().awaits_clients()
     }
@@ -142,7 +142,7 @@ impl Distro {
         self.peers.borrow().links_down()
     }
 
-    /// Applies a peer's message and returns the slots that differ. Newer `connection`s are higher.
+    /// Applies a peer's message and returns the slots that differ. `connection` IDs only increase.
     pub async fn receive(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
         let Some(run) = from.run() else { return Bytes::new() };
         self.core_links.metrics.count_control_bytes(Direction::Received, message.len());
@@ -153,7 +153,8 @@ impl Distro {
         reply.await.unwrap_or_default()
     }
 
-    /// Handles a request for a core link, even if only the peer has applied the required version.
+    /// Handles a peer's request for a core link, even if this node has not yet applied the cluster
+    /// version that enables core links.
     pub fn upgrade(self: &Rc<Self>, from: &Hello, connection: u64, upgrade: Upgrade) {
         let Some((run, slots)) = from.run().zip(upgrade.slots()) else {
             let error = LinkError::Protocol("invalid request for a core link");
@@ -172,7 +173,6 @@ impl Distro {
         reply.await.unwrap_or_default()
     }
 
-    /// Handles a closed peer connection. The peer may reconnect soon.
     pub fn on_disconnect(self: &Rc<Self>, from: &Hello, connection: u64) {
         let Some(run) = from.run() else { return };
         self.peers.borrow_mut().on_disconnect(run, connection);

@@ -32,7 +32,7 @@ pub struct LocalNode {
     pub identity: Cell<Option<Identity>>,
     /// When the grace period for clients of the previous run to reconnect ends.
     pub grace_ends_at: Instant,
-    /// Connected clients, when last counted.
+    /// The most recent count of connected clients.
     pub clients: Cell<u64>,
     pub is_serving: Cell<bool>,
     /// The replicated cluster version. Peers that do not support it are rejected.
@@ -45,7 +45,7 @@ pub struct LocalNode {
 pub struct ClusterView {
     /// The address of the leader, if the node is in contact with one.
     pub leader: Option<String>,
-    /// The node is a leader that no quorum responds to.
+    /// The node is the leader but has lost contact with a quorum.
     pub is_quorum_lost: bool,
     pub is_ready: bool,
     pub applied: u64,
@@ -157,7 +157,7 @@ impl Hello {
         Some(Run { node: self.identity?.node, incarnation: self.incarnation })
     }
 
-    /// Whether the node's cluster has a leader. Version 1 only reports that the node serves.
+    /// Whether the node's cluster has a leader. For a version 1 node, `is_serving` implies that.
     pub fn has_quorum(&self) -> bool {
         if self.version == 1 { self.is_serving } else { self.view.leader.is_some() }
     }
@@ -189,7 +189,7 @@ impl Hello {
         let identity = self.identity.unwrap_or(Identity { node: 0, cluster: 0 });
         bytes.put_u64_le(identity.node);
         bytes.put_u128_le(identity.cluster);
-        // An empty founder list, which only version 1 uses.
+        // An empty list of bootstrap members, which only version 1 uses.
         bytes.put_u16_le(0);
         bytes.put_u8(u8::from(self.is_settled));
         bytes.put_u64_le(self.clients);

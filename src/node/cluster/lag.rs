@@ -12,7 +12,8 @@ pub struct Lag {
 }
 
 impl Lag {
-    /// Records progress. `committed` is the leader's commit index, else any member's highest.
+    /// Records progress. `committed` is the leader's commit index or, without a leader, the highest
+    /// index that any member reports.
     pub fn observe(&mut self, now: Instant, applied: u64, committed: u64, has_leader: bool) {
         if let Some((index, since)) = self.target {
             let is_late = now - since >= LAG_MAX;

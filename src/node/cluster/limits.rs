@@ -11,7 +11,7 @@ pub const SECRET_BYTES_MIN: usize = 16;
 /// Maximum members in a member list. Every node connects to all others.
 pub const MEMBERS_MAX: usize = 32;
 
-/// The largest command plus its envelope. A longer message closes the connection.
+/// Maximum message size: the largest command plus its envelope. A longer one closes the connection.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
 /// Bytes queued for sending on one connection. Further messages are rejected.
@@ -36,7 +36,7 @@ pub const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
-/// A peer that acknowledges nothing for this long is dead. Shorter than an election.
+/// A connection is closed if sent data stays unacknowledged this long. Shorter than an election.
 pub const TCP_USER_TIMEOUT: Duration = Duration::from_millis(3_000);
 
 /// Bytes read from a connection at a time: a whole TLS record.
@@ -44,7 +44,7 @@ pub const READ_BYTES: usize = 16 << 10;
 
 pub const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Interval of probing while either node is starting, and after a probe has failed.
+/// The probe interval while either node is starting, and after a probe has failed.
 pub const PROBE_RETRY: Duration = Duration::from_millis(100);
 
 /// How long a majority of empty nodes waits for the remaining listed nodes, which may have data,
@@ -70,10 +70,10 @@ pub const BUSY_RETRY_DELAY: Duration = Duration::from_millis(2);
 /// Timeout of a forwarded call. Short enough for the client to retry on another node.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Interval of checking which nodes are reachable and which have timed out.
+/// How often Distro checks which nodes are reachable and which have timed out.
 pub const MEMBER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Time to connect a core link and have it admitted. Then the attempt is repeated.
+/// Timeout for connecting a core link and having it admitted, after which it is retried.
 pub const LINK_SETUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The receiver closes a core link after this long without data. Digests arrive every 3 s. Must be
@@ -84,9 +84,8 @@ pub const LINK_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// links to a peer may share a slow network; the control connection detects dead peers earlier.
 pub const LINK_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The flow-control window of a core link: one message of changes. The sender waits when it is
-/// full.
+/// The HTTP/2 flow-control window of a core link, sized for one message of changes.
 pub const LINK_WINDOW_BYTES: u32 = 1 << 20;
 
-/// Connections that wait for one core to take them over. Further ones are closed, and retried.
+/// Maximum connections queued for one core. Further ones are closed, and retried.
 pub const LINK_INBOX_MAX: usize = 128;

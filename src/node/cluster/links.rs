@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 pub enum Service {
     Hello = 0,
     Raft = 1,
-    /// Publications of the sender's clients.
+    /// Distro replication of the instances that the sender's clients have published.
     Distro = 2,
     /// A forwarded HTTP client call for which the receiving node is responsible.
     Call = 3,
@@ -129,7 +129,8 @@ impl Transport for Links {
         timeout: Duration,
     ) -> ResponseFuture {
         let link = self.link(address, channel);
-        // Include the expected member ID: the node there may have lost its disk and identity.
+        // Include the expected member ID: the node at this address may have a new one after a disk
+        // loss.
         let mut message = Vec::with_capacity(8 + request.len());
         message.put_u64_le(to);
         message.put_slice(&request);
@@ -268,7 +269,7 @@ async fn handshake(
     Ok((stream, reader, hello))
 }
 
-/// The peer address of a node: its member address with the peer port.
+/// Converts a member address (host and HTTP port) to the address of its peer port.
 pub fn peer_address(address: &str) -> io::Result<String> {
     let port = address.rsplit_once(':').and_then(|(host, port)| {
         let port = port.parse::<u16>().ok()?.checked_add(PORT_OFFSET)?;

@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub struct InboundPeer {
     pub hello: Hello,
-    /// Increases with each accepted connection.
+    /// The connection ID, which increases with each accepted connection.
     pub connection: u64,
 }
 
@@ -92,7 +92,6 @@ impl PeerPort {
         }
     }
 
-    /// Counts a rejected connection and logs the reason, rate-limited.
     fn reject(&self, peer: SocketAddr, reason: &str) {
         self.rejected.set(self.rejected.get() + 1);
         let is_due = self.last_warning.get().is_none_or(|last| now() >= last + WARN_INTERVAL);
@@ -208,7 +207,7 @@ struct Responses {
 }
 
 impl Responses {
-    /// Waits while too many requests are being handled.
+    /// Counts a request as in flight, first waiting until fewer than [`REQUESTS_MAX`] are.
     async fn begin_request(&self) {
         poll_fn(|cx| {
             if self.in_flight.get() < REQUESTS_MAX {

@@ -16,7 +16,7 @@ use std::time::Instant;
 pub struct Observation {
     pub outcome: Outcome,
     pub probed_at: Instant,
-    /// When the current process first responded, or the current kind of failure began.
+    /// When the peer's current incarnation first responded, or the current kind of failure began.
     pub since: Instant,
 }
 

@@ -86,7 +86,8 @@ pub enum SecretError {
 }
 
 impl Secret {
-    /// Parses one line, or two during rotation. This node presents the first and accepts both.
+    /// Parses one secret per line, two during rotation. This node presents the first and accepts
+    /// all.
     pub fn read(text: &str) -> Result<Self, SecretError> {
         let lines: Vec<&str> =
             text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();

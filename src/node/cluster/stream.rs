@@ -25,8 +25,7 @@ impl Stream {
     /// Connects to a node's peer port, at the first address of `host` that completes a handshake.
     ///
     /// # Errors
-    /// The name does not resolve (`NotFound`), the connection fails, or the other node has another
-    /// secret.
+    /// Fails if `host` does not resolve (`NotFound`), connecting fails, or the secrets differ.
     pub async fn connect(host: &str, secret: &Secret) -> io::Result<Self> {
         let unresolved = |error| io::Error::new(ErrorKind::NotFound, error);
         let addresses = match host.parse() {

@@ -9,7 +9,7 @@ use nacre_storage::raft::Status;
 use std::fmt;
 use std::time::Instant;
 
-/// A point-in-time view of the cluster.
+/// This node's Raft status together with the latest probe results of the other nodes.
 pub struct ClusterSurvey<'a> {
     pub status: &'a Status,
     pub observations: &'a Observations,
@@ -82,7 +82,8 @@ impl<'a> ClusterSurvey<'a> {
             .collect()
     }
 
-    /// The members that do not respond, as address and id. A replacement may be using the address.
+    /// The members that do not respond, as address and id, because another node may use the
+    /// address.
     pub fn unreachable(&self) -> Vec<String> {
         let is_missing = |node: u64, address: &String| {
             node != self.status.node
@@ -108,7 +109,7 @@ impl<'a> ClusterSurvey<'a> {
         unready.map(|hello| hello.address.as_str()).collect()
     }
 
-    /// Whether a member's address times out, which suggests a quorum behind a partition.
+    /// Whether a member's address times out, so that a quorum may exist across a network partition.
     pub fn may_be_partitioned(&self) -> bool {
         self.status
             .members
@@ -148,7 +149,7 @@ impl<'a> ClusterSurvey<'a> {
     }
 
     /// The cluster's commit index: the leader's, or without a leader the highest that a responding
-    /// member has applied. A member that contradicts the leader must not make others unready.
+    /// member has applied. Followers are otherwise ignored, so that none can make others unready.
     pub fn committed(&self) -> u64 {
         let is_source = |hello: &&Hello| {
             self.status

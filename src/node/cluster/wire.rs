@@ -53,7 +53,7 @@ impl Outbox {
         self.is_closed.get()
     }
 
-    /// Waits until there is a message, or the connection must end.
+    /// Waits until a message is queued or the outbox is closed.
     pub async fn ready(&self) {
         poll_fn(|cx| {
             if self.is_closed.get() || !self.queue.borrow().is_empty() {
@@ -98,10 +98,8 @@ impl Reader {
         self.0
     }
 
-    /// The next message, and the number of its call.
-    ///
-    /// # Errors
-    /// The connection is closed or broken, or the message is too long.
+    /// Returns the call number and payload of the next message. Fails if the connection is closed
+    /// or broken, or the message is too long.
     pub async fn next(&mut self, stream: &Stream) -> io::Result<(u32, Bytes)> {
         while self.0.len() < HEADER_BYTES {
             stream.read(&mut self.0).await?;

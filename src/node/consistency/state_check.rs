@@ -29,7 +29,7 @@ const DIVERGED_ALERT: &str = "diverged";
 const DIVERGED_MESSAGE: &str = "this node's state differs from that of a quorum, so it is out of service; \
                         back it up, then start it with an empty data directory";
 
-/// While this node is the leader, proposes a check at each interval.
+/// While this node is the leader, proposes a state check at each interval.
 pub async fn propose_checks(replica: Rc<ReplicaHandle>, group: Group<Replica>, interval: Duration) {
     let command = Command::CheckState;
     loop {

@@ -55,7 +55,8 @@ fn describe_request(
             (request.kind(), Some(request), author.as_deref().unwrap_or_default().to_owned(), None)
         }
         Message::Denied { kind, denial, .. } => {
-            // A large body is parsed only for a known user, and only if there is memory.
+            // A large body is parsed only for an authenticated user, and only if memory can be
+            // reserved.
             let is_small = view.body.len() <= heap::UNCHECKED_BYTES;
             let bytes = if is_small { 0 } else { kind.parsed_bytes_max(view.body) };
             let may_parse = is_small || *denial == Denial::Forbidden;

@@ -8,7 +8,7 @@ pub const UNARY: Method = Method { id: 0, kind: CallKind::Unary };
 /// `/BiRequestStream/requestBiStream`: receives the setup and acknowledgements, and sends pushes.
 pub const STREAM: Method = Method { id: 1, kind: CallKind::Bidi };
 
-/// The method of a path; `None` results in `UNIMPLEMENTED`.
+/// Maps a request path to its method. `None` results in `UNIMPLEMENTED`.
 pub fn method_for_path(path: &[u8]) -> Option<Method> {
     match path {
         b"/Request/request" => Some(UNARY),

@@ -18,7 +18,7 @@ const CHECK: Method = Method { id: 2, kind: CallKind::Unary };
 /// `grpc.health.v1.Health/List`.
 const LIST: Method = Method { id: 3, kind: CallKind::Unary };
 
-/// `grpc.health.v1.Health/Watch`: one request, then the status now and each change.
+/// `grpc.health.v1.Health/Watch`: streams the current status and then each change.
 pub const WATCH: Method = Method { id: 4, kind: CallKind::Bidi };
 
 /// `ServerReflection/ServerReflectionInfo`, both versions.
@@ -32,7 +32,7 @@ pub enum StandardResponse {
     Fail(Status, String),
 }
 
-/// The method of a path; `None` if it is none of these services.
+/// Maps a request path to a health or reflection method.
 pub fn method_for_path(path: &[u8], reflection: bool) -> Option<Method> {
     match path {
         b"/grpc.health.v1.Health/Check" => Some(CHECK),
@@ -119,7 +119,7 @@ fn malformed_response(error: &DecodeError) -> StandardResponse {
     StandardResponse::Fail(Status::Internal, format!("the request is malformed: {error}"))
 }
 
-/// The empty name stands for the server itself.
+/// Whether the server has this gRPC service. The empty name stands for the whole server.
 fn is_known_service(schema: &Schema, service: &str) -> bool {
     service.is_empty() || schema.services().iter().any(|name| name == service)
 }

@@ -67,7 +67,8 @@ mod tests {
         }
     }
 
-    /// As recorded: the Go SDK sends `success:false` on success; the Python SDK uses a wrong type.
+    /// In recorded traffic, the Go SDK sends `success:false` on success, and the Python SDK a wrong
+    /// type.
     #[test]
     fn ack_parsing_uses_only_request_id_and_result_code() {
         let go = r#"{"resultCode":200,"success":false,"requestId":"17"}"#;

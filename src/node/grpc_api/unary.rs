@@ -184,7 +184,7 @@ fn is_registration(kind: Kind) -> bool {
     matches!(kind, Kind::Instance | Kind::BatchInstance)
 }
 
-/// Reports the connection's user to the shard before a [`UnaryOutcome::MessageWithUser`].
+/// Builds the message that reports the user to the shard for [`UnaryOutcome::MessageWithUser`].
 pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
     let user = &claims.user;
     if is_registration(kind) {
@@ -248,21 +248,20 @@ mod tests {
     /// (`grpc-protocol.md` 4).
     #[test]
     fn connection_independent_rejections_apply_in_order() {
-        let (code, text) = rejection_for("DistroDataRequest", false).expect("row 0 comes first");
+        let (code, text) = rejection_for("DistroDataRequest", false).expect("a cluster-only rejection");
         assert_eq!(code, 502);
         assert!(text.contains(" invoke DistroDataRequest from sdk is forbidden"), "{text}");
         for kind in ["NoSuchRequest", "", "LockNotificationRequest", "HealthCheckResponse"] {
-            let (code, text) = rejection_for(kind, true).expect("row 3");
+            let (code, text) = rejection_for(kind, true).expect("a no-handler rejection");
             assert_eq!(code, 302, "{kind}");
             assert!(text.contains("RequestHandler Not Found"), "{text}");
         }
     }
 
-    /// A starting server rejects everything, including ServerCheck and unknown types.
     #[test]
     fn starting_server_rejects_all_client_requests() {
         for kind in ["ServerCheckRequest", "HealthCheckRequest", "InstanceRequest", "NoSuch"] {
-            let (code, text) = rejection_for(kind, false).expect("row 1");
+            let (code, text) = rejection_for(kind, false).expect("a rejection during startup");
             assert_eq!(code, 300, "{kind}");
             assert!(text.contains("Server is starting,please try later."), "{text}");
         }

@@ -21,7 +21,7 @@ pub struct EncryptedContent {
     pub key: String,
 }
 
-/// Whether the dataId selects the supported algorithm.
+/// Whether the dataId selects AES encryption, the only supported algorithm.
 pub fn uses_encryption(data_id: &str) -> bool {
     data_id.strip_prefix(PREFIX).is_some_and(|rest| rest.split('-').next() == Some(aes::NAME))
 }
@@ -88,7 +88,7 @@ pub fn is_opaque(data_id: &str, key: &str, content: &str) -> bool {
 
 pub fn is_opaque_variant(data_id: &str, variant: &Variant) -> bool {
     let key = variant.details().encrypted_data_key;
-    // Most configs have no key, and their content need not be unescaped.
+    // Check the key first, to avoid unescaping the content of unencrypted configs.
     !key.is_empty() && is_opaque(data_id, key, &variant.content())
 }
 

@@ -47,10 +47,8 @@ impl fmt::Display for Problem {
 #[error("content of publish content is not consistent with type: {0}")]
 pub struct FormatError(pub Problem);
 
-/// Checks a content against its type. Types that are free text, and unknown ones, always pass.
-///
-/// # Errors
-/// The content is malformed, or the check did not finish by the deadline.
+/// Checks that `content` is valid for its config type. Free-text and unknown types always pass.
+/// Fails if the content is malformed or the check does not finish by the deadline.
 pub fn check(config_type: &str, content: &str, deadline: Deadline) -> Result<(), FormatError> {
     let checked = match config_type.trim() {
         "json" => json::check(content),
@@ -63,8 +61,8 @@ pub fn check(config_type: &str, content: &str, deadline: Deadline) -> Result<(),
     checked.map_err(FormatError)
 }
 
-/// Lists problems for the author of a content. Stricter than [`check`]: it also reports duplicate
-/// keys, and checks TOML, which Nacos treats as free text.
+/// Lists format problems to show to a config's author. Stricter than [`check`]: it also reports
+/// duplicate keys, and checks TOML, which Nacos treats as free text.
 pub fn problems(config_type: &str, content: &str, deadline: Deadline) -> Vec<Problem> {
     let first = |checked: Result<(), Problem>| checked.err().into_iter().collect();
     match config_type.trim() {
@@ -228,13 +226,13 @@ mod tests {
         assert!(check("xml", &"<a>".repeat(1_000_000)).is_err());
     }
 
-    /// Comparing each attribute with all others would take hours.
+    /// A quadratic search for duplicate attributes would take hours on this input.
     #[test]
     fn many_xml_attributes_are_checked_quickly() {
         let attributes: String = (0..200_000).map(|number| format!(" a{number}=''")).collect();
         assert_eq!(check("xml", &format!("<a{attributes}/>")), Ok(()));
         let error =
-            check("xml", &format!("<a{attributes} a7=''/>")).expect_err("a7 is there twice");
+            check("xml", &format!("<a{attributes} a7=''/>")).expect_err("duplicate attribute a7");
         assert!(error.contains("line 1"), "{error}");
     }
 }

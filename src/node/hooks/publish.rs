@@ -25,7 +25,7 @@ type Request = ConfigPublishRequest<'static>;
 
 /// Sets `content_md5`, yielding between chunks. The content must not change afterwards.
 pub async fn hash_content(request: &mut Request) {
-    /// Bytes that are hashed in about 0.1 ms.
+    /// The chunk size between yields. Hashing one chunk takes about 0.1 ms.
     const STEP_BYTES: usize = 64 << 10;
     let mut hasher = Md5Hasher::default();
     for step in request.content.as_deref().unwrap_or_default().as_bytes().chunks(STEP_BYTES) {
@@ -51,8 +51,8 @@ impl Plugins {
         Ok(())
     }
 
-    /// Runs [`Plugins::prepare`] on each publish of a batch. As for a single write, the expected
-    /// MD5 of an encrypted config may be that of its plaintext.
+    /// Runs [`Self::prepare_publish`] on each publish of a batch. As for a single write, the
+    /// expected MD5 of an encrypted config may be that of its plaintext.
     pub async fn prepare_batch(
         &self,
         tables: &Tables,
@@ -95,11 +95,10 @@ impl Plugins {
     }
 }
 
-/// Encrypts the content if the dataId selects encryption: in a job, if it or a content that it is
-/// compared with is large.
+/// Encrypts the content if the dataId selects encryption. Uses a background job if the new or the
+/// stored content is large.
 async fn encrypt(tables: &Tables, request: &mut Request) -> Result<(), CallError> {
-    /// Memory for encryption in content sizes: the ciphertext, and its hex encoding of twice the
-    /// size.
+    /// Memory needed, in multiples of the content size: 1 for the ciphertext, 2 for its hex form.
     const CIPHERTEXT_COPIES: usize = 3;
     if !encryption::uses_encryption(request.data_id.as_deref().unwrap_or_default()) {
         return Ok(());
@@ -114,7 +113,7 @@ async fn encrypt(tables: &Tables, request: &mut Request) -> Result<(), CallError
     if bytes <= heap::UNCHECKED_BYTES {
         return encrypt_content(entry.as_deref(), request);
     }
-    // The request keeps its name, which the error of a batch reports.
+    // Move only the content into the job: a batch's error message needs the request's name.
     let content = request.content.take();
     let mut owned = Request { content, ..request.clone() };
     let job = move || {

@@ -18,7 +18,6 @@ pub struct ObservedItem {
     pub id: String,
     pub states: [ItemState; 2],
     pub seen: Observation<Digest>,
-    /// The result of [`lineage::find_history_conflict`].
     pub lineage_conflict: Option<nacre_reconcile::Conflict>,
     /// The item's valid baseline, completed by [`journal::with_attributes`].
     pub baseline: Option<Baseline<Digest>>,

@@ -29,7 +29,6 @@ pub struct Evidence<'a> {
     pub request: Option<Replica>,
 }
 
-/// Why a write is allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteReason {
     /// The baseline shows that the write loses no change.

@@ -33,7 +33,7 @@ pub async fn send_all(
             let call = async {
                 future::poll_fn(|cx| client.poll_ready(cx)).await?;
                 let (response, mut body) = client.send_request(request, false)?;
-                // `h2` holds the message, and sends it as the peer's window allows.
+                // `h2` buffers the message, and sends it as the peer's flow-control window allows.
                 body.send_data(message, true)?;
                 let response = response.await?;
                 if response.status() != StatusCode::OK {

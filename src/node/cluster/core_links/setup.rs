@@ -44,7 +44,6 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
-    /// Returns the requested slots, or `None` if the request is invalid.
     pub(in crate::cluster) fn slots(&self) -> Option<SlotRange> {
         SlotRange::decode(&self.request)
     }

@@ -31,14 +31,14 @@ impl DetachedStream {
     /// Attaches the connection to the current thread's executor.
     ///
     /// # Errors
-    /// The per-user limit of epoll watches is reached.
+    /// Fails if the per-user limit of epoll watches is reached.
     pub fn attach(self) -> io::Result<TokioStream> {
         let stream = Stream { socket: Pollable::new(self.socket)?, tls: RefCell::new(*self.tls) };
         Ok(TokioStream { stream, unread: self.unread })
     }
 }
 
-/// A [`Stream`] that implements tokio's I/O traits. Each poll creates a new `Stream` future, which
+/// A [`PeerStream`] with tokio's I/O traits. Each poll creates a new read or write future, which
 /// works because these futures are stateless and their waker stays registered after a drop.
 pub struct TokioStream {
     stream: Stream,

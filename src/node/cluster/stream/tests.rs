@@ -41,7 +41,6 @@ fn nodes_with_the_same_secret_connect() {
     assert_eq!(transfer("sixteen letters!", "sixteen letters!\n").unwrap(), vec![7; 100_000]);
 }
 
-/// During rotation, old and new nodes can connect because each accepts both secrets.
 #[test]
 fn a_secret_can_be_changed_node_by_node() {
     let (old, both, new) =

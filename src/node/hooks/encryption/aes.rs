@@ -16,10 +16,10 @@ pub const NAME: &str = "aes";
 
 const KEY_BYTES: usize = 16;
 
-/// Bytes of the initialization vector: the first characters of the key in hex.
+/// Length of the initialization vector, which is the start of the hex-encoded key.
 const IV_BYTES: usize = 16;
 
-/// Bytes of the longest key in hex.
+/// Length of the longest key when hex-encoded.
 const KEY_TEXT_BYTES_MAX: usize = 64;
 
 /// Generates a data key: random bytes, hex-encoded and then Base64-encoded.
@@ -84,7 +84,7 @@ mod tests {
     const LONG_KEY: &str =
         "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmYwMDExMjIzMzQ0NTU2Njc3ODg5OWFhYmJjY2RkZWVmZg==";
 
-    /// Generated with OpenSSL; the Java SDK tests compare with Java's own ciphers.
+    /// The expected ciphertexts come from OpenSSL. The Java SDK tests cover Java's own ciphers.
     #[test]
     fn ciphertexts_match_the_official_plugin() {
         for (key, content, text) in [

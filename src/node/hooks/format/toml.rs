@@ -5,8 +5,8 @@ use toml::de::DeTable;
 /// allocates for each problem.
 const ALL_PROBLEMS_BYTES_MAX: usize = 64 * 1024;
 
-/// The parser's time and memory grow with the number of tokens and, much faster, of tables. This
-/// limit allows about 400 KiB of ordinary TOML.
+/// The maximum estimated parsing cost, about 400 KiB of ordinary TOML. The parser's time and memory
+/// grow with the number of tokens and, much faster, of tables.
 const COST_MAX: usize = 200_000;
 
 /// An upper bound of the parsing cost: characters in strings and comments count too.

@@ -5,7 +5,7 @@ use quick_xml::Reader;
 use quick_xml::events::attributes::AttrError;
 use quick_xml::events::{BytesStart, Event};
 
-/// Checks a content. External entities are never loaded.
+/// Checks that `content` is well-formed XML. External entities are never loaded.
 pub fn check(content: &str) -> Result<(), Problem> {
     let mut reader = Reader::from_str(content);
     // `open` holds the start offsets of the unclosed elements.

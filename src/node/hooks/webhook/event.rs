@@ -15,7 +15,7 @@ use nacre_shards::message::waiter::Purpose;
 use nacre_transport::http1::date::{iso_date, plain_date};
 use serde_json::json;
 
-/// Characters of a date without its milliseconds: `2026-11-21 12:44:16`.
+/// Length of a timestamp without milliseconds, such as `2026-11-21 12:44:16`.
 const DATE_CHARS: usize = 19;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -123,7 +123,7 @@ fn from_command(
     Some(Event { id, body: body.to_string() })
 }
 
-/// Builds the event for a transition of a config change. It has no contents.
+/// Builds the event for a state transition of a config change. It includes no config contents.
 pub fn from_transition(review: &Review<'_>, event: &ChangeEvent, settings: &Settings) -> Event {
     let (change, kind) = (review.change, event.kind.name());
     let configs = change.names().map(|it| json!({ "group": it.group, "dataId": it.data_id }));
@@ -183,7 +183,7 @@ fn config_change<'a>(command: &Command<'a>) -> Option<ConfigChange<'a>> {
     })
 }
 
-/// Nacos' name for the action.
+/// The `action` field of the event, as Nacos' webhook plugin names it.
 fn action_name(is_removal: bool, purpose: Purpose) -> &'static str {
     match (is_removal, purpose) {
         (false, Purpose::Http) => "publishOrUpdateByHttp",

@@ -85,7 +85,8 @@ impl Client {
             Ok(result) => result,
             Err(panicked) => {
                 *self = Self::new(&self.address);
-                // An event that always causes a panic must eventually be dropped.
+                // `Failed` limits the retries, so that an event that always panics is eventually
+                // dropped.
                 return Outcome::Failed(panicked.to_string());
             }
         };
@@ -107,7 +108,7 @@ impl Client {
         }
         let response = request.header("connection", "close").send(event.body.as_bytes())?;
         let status = response.status().as_u16();
-        // The body does not change the outcome.
+        // Ignore errors in the body: the status alone decides the outcome.
         let _ = http::read_body(response, RESPONSE_BYTES_MAX);
         Ok(status)
     }

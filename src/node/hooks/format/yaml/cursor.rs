@@ -98,7 +98,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Whether `marker`, which is `---` or `...`, stands alone at the start of a line here.
+    /// Whether the cursor is at a document marker (`---` or `...`) that starts a line.
     pub fn is_at_marker(&self, marker: &str) -> bool {
         self.column == 0 && self.rest().starts_with(marker) && is_separator(self.peek_at(3))
     }

@@ -297,7 +297,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// Handles an indicator that starts an entry of a `block`.
+    /// Handles a `-`, `?` or `:` that starts an entry, opening a `block` if needed.
     fn start_entry(&mut self, block: Kind, reason: &str) -> Result<()> {
         if self.flow_level == 0 && !self.may_start_key {
             return Err(self.cursor.error(reason));

@@ -45,7 +45,7 @@ impl NodeKind {
     pub const EMPTY_LIST: Self = Self::List { has_mappings: true, has_pairs: true };
 }
 
-/// Summary of a node, as needed by the checks.
+/// What validation needs to know about a parsed YAML node. No tree is built.
 #[derive(Debug, Clone, Copy)]
 pub struct Node {
     pub kind: NodeKind,
@@ -95,7 +95,6 @@ impl Node {
         })
     }
 
-    /// Checks a collection against its tag.
     pub fn with_type(self, tag: Option<&str>) -> Result<Self, &'static str> {
         match (tag, self.kind) {
             (None | Some("!"), _)
@@ -147,7 +146,7 @@ fn resolve_number(text: &str) -> &'static str {
     let is_number = |text: &str, radix| has_only(text, radix) && text.contains(|it| it != '_');
     let is_decimal = |text: &str| has_only(text, 10) && text.starts_with(|it| it != '_');
     let is_digits = |text: &str| is_decimal(text) && !text.contains('_');
-    // Decimal, or in base 60 like 1:30.
+    // The integer part is decimal, or in base 60 like 1:30.
     let is_integer_part = |text: &str| {
         let mut parts = text.split(':');
         parts.next().is_some_and(is_decimal)
