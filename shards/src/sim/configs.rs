@@ -1,9 +1,9 @@
 //! Configs in the simulation: a log that replaces Raft, the expected content of each config, and
 //! what clients know of the configs they listen to.
 //!
-//! A listening client does what SDKs do. It sends a listen request with the md5 it has, queries
-//! configs that are reported as changed, and listens again. A notification makes it listen again,
-//! too. Nothing else does, so a missed notification leaves an old content, which the oracle finds.
+//! A listening client behaves like an SDK: it sends a listen request with its md5, queries the
+//! configs reported as changed, and listens again. After that only a notification triggers a listen
+//! request, so a missed one leaves stale content for the oracle to find.
 
 use crate::config::md5::Md5;
 use crate::config::table::Tables;
@@ -211,7 +211,7 @@ fn tenant(op: &Op) -> Option<&'static str> {
     }
 }
 
-/// The request as the server receives it; `None` for other modules.
+/// Builds the request for a config operation; `None` for other operations.
 pub fn request(op: &Op) -> Option<Request<'static>> {
     let text = |text: &str| Some(text.to_owned().into());
     let tenant = tenant(op).and_then(text);

@@ -1,10 +1,10 @@
-//! The parameters of a run, drawn from the seed, so runs also differ in cores, delays and faults.
+//! The parameters of a run (cores, delays, faults), drawn at random from the seed.
 
 use crate::limits::{PushWindowLimits, QueueLimits};
 use crate::settings::{PlantedBug, Settings};
 use crate::sim::random::Random;
 
-/// The parameters of a run. Times in milliseconds, probabilities in percent.
+/// Times are in milliseconds, probabilities in percent.
 #[derive(Debug, Clone)]
 pub struct Faults {
     pub cores: u16,
@@ -33,7 +33,7 @@ pub struct Faults {
     pub reject_percent: u64,
     /// Probability that the store is reopened after a batch.
     pub reopen_percent: u64,
-    /// Number of unread messages from which a connection is congested.
+    /// A connection with more unread messages than this is congested.
     pub unread_max: usize,
     pub settings: Settings,
 }

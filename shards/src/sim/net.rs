@@ -27,7 +27,7 @@ impl CoreMessage {
         }
     }
 
-    /// Whether this is a change notification. Those share the reply queue, with their own limit.
+    /// Change notifications share the reply queue with responses, but have their own limit.
     fn is_change(&self) -> bool {
         matches!(self, CoreMessage::CoreReply(core_reply) if !core_reply.is_response())
     }

@@ -47,7 +47,7 @@ pub enum Input {
     Disconnected {
         conn: ConnKey,
     },
-    /// A call of the HTTP API, or of the links between nodes.
+    /// A call from the HTTP API, or from the code that replicates between nodes.
     ApiCall {
         ticket: u32,
         call: Call,

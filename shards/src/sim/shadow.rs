@@ -1,7 +1,7 @@
 //! The expected state, derived from successful responses in the order of their requests.
 //!
-//! One connection's requests about a service are handled in order, and connections change separate
-//! entries. So no timestamps are needed: a service must list the union over all open connections.
+//! A connection's requests for a service are handled in order, and each connection has its own
+//! publication. So a service must list the union over all open connections, whatever the timing.
 
 use crate::key::ServiceKey;
 use crate::sim::client::{Instance, Op};

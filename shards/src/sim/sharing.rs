@@ -1,5 +1,5 @@
-//! Simulation of exports and links. Each round changes rules, instances and configs while earlier
-//! changes are still in flight, and then compares every client with the [`model`].
+//! Simulation of cross-namespace sharing (exports and links). Each round changes rules, instances
+//! and configs while earlier changes are in flight, then compares every client with the [`model`].
 //!
 //! | Invariant | Statement |
 //! |---|---|
@@ -36,7 +36,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const STABLE_SECONDS: u32 = 2;
 const CLIENT_IP: &str = "10.1.0.1";
 
-/// Subscribes and listens to one name, watches it by pattern, and may register one instance of it.
+/// A client that subscribes to, listens to and fuzzy-watches one name, and may register one
+/// instance of it.
 #[derive(Debug, Default)]
 struct Client {
     name: usize,
@@ -115,7 +116,7 @@ pub fn run_failover(seed: u64) {
     }
 }
 
-/// The name under which this config content was published.
+/// Returns the index of the name under which this config content was published.
 fn source_name(content: &str) -> usize {
     content.split(':').next().and_then(|name| name.parse().ok()).expect("a published content")
 }

@@ -12,10 +12,10 @@ use crate::sim::cluster::world::World;
 use crate::sim::server::Input;
 use std::collections::BTreeSet;
 
-/// Time after healing by which nodes no longer list instances retained from their last runs.
+/// Time after the faults end by which nodes stop listing instances from their last runs.
 const SETTLE_MS: u64 = 16_000;
 
-/// Time after healing by which all nodes must be up, stale instances dropped, and digests compared.
+/// Time after the faults end by which all nodes must be up and have converged.
 const SETTLE_MS_MAX: u64 = 80_000;
 const RECHECK_MS: u64 = 5_000;
 
@@ -34,7 +34,7 @@ const DETECTION_MS_MAX: u64 = 6_000;
 /// Time after a fault within which nodes compare digests and repair differences.
 const REPAIR_MS: u64 = 10_000;
 
-/// Changes that a node received within this time may not be in its file yet, ms.
+/// A node's `instances` file may lack the changes of this many milliseconds.
 const UNSAVED_MS: u64 = 1_500;
 
 impl World {
@@ -83,7 +83,7 @@ impl World {
         }
     }
 
-    /// Like [`Self::propagation_ms`], but without faults.
+    /// How long the other nodes may need to learn of a registration when there are no faults.
     pub(super) fn lag_ms(&self) -> u64 {
         200 + 4 * self.faults.link_ms_max
     }
@@ -164,7 +164,7 @@ impl World {
         self.summary.crashes += 1;
         self.hosts[host].stalled_until_ms = now_ms;
         let (run, at) = (node.run, NodeRun { host, incarnation: node.run.incarnation });
-        // Unreplicated registrations are lost. Redo them, or heartbeats keep older ones alive.
+        // Unreplicated registrations are lost. Repeat them, or heartbeats keep older ones alive.
         let lost =
             self.http_clients.iter_mut().filter(|http_client| now_ms < http_client.replicated_ms);
         lost.for_each(|http_client| http_client.is_registered = false);

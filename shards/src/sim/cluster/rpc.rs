@@ -15,7 +15,7 @@ use bytes::Bytes;
 const TIMEOUT_MS: u64 = 5_000;
 const FORWARD_TIMEOUT_MS: u64 = 2_000;
 
-/// Time after a start from which a node knows the instances of all its clients, ms.
+/// Time after its start by which a node knows the instances of all its clients.
 const SETTLED_MS: u64 = 15_000;
 
 impl World {
@@ -64,7 +64,7 @@ impl World {
         }
     }
 
-    /// Fails a call at this time: it will get no response.
+    /// Schedules the failure of a call that gets no response by `at_ms`.
     pub(super) fn fail_call(&mut self, call: u64, at_ms: u64) {
         if let Some(pending) = self.calls.get(&call) {
             self.clock.at(at_ms, Event::CallFailed { at: pending.from, call });
@@ -150,7 +150,7 @@ impl World {
     }
 }
 
-/// The changes of a message, for the trace of a replay.
+/// Formats a message's changes for the replay trace.
 pub(super) fn describe(message: &Bytes) -> String {
     let Some((items, digests)) = message::decode(message.clone()) else {
         return "what it cannot read".to_owned();

@@ -15,10 +15,10 @@ pub enum Sdk {
     #[default]
     FastReconnect,
     /// Acknowledges a redirect, opens a new connection, and closes the old one. If the server
-    /// closes the old one first, it reconnects twice. A task registers again every 3 s.
+    /// closes the old one first, the client reconnects twice. Its redo task runs every 3 s.
     Java,
-    /// Ignores a redirect. A task registers again every 30 s. Another task may replace the
-    /// connection just after that.
+    /// Ignores a redirect. Its redo task runs every 30 s, and the client may replace its connection
+    /// just afterwards.
     Python,
 }
 
@@ -74,7 +74,6 @@ impl World {
         self.clock.at(at_ms, Event::Switch(client));
     }
 
-    /// Replaces a client's connection by its new one.
     pub(super) fn switch(&mut self, client: usize) {
         self.clients[client].is_switching = false;
         let was_closed = self.clients[client].online.is_none();

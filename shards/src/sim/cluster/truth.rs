@@ -1,4 +1,4 @@
-//! The expected state of each instance, and what nodes have listed.
+//! The cluster's oracle: tracks each instance's expected state and checks the served lists.
 
 use crate::key::{ConnKey, ServiceKey};
 use crate::sim::reading::List;
@@ -42,7 +42,7 @@ pub struct Oracle {
     delisted: BTreeSet<(ConnectionId, String)>,
 }
 
-/// A node incarnation and a connection to it. Lists are ordered only per connection.
+/// A node incarnation and one of its connections. Lists are ordered only per connection.
 type ConnectionId = (u64, ConnKey);
 
 impl Oracle {

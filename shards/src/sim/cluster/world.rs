@@ -1,4 +1,4 @@
-//! The event loop of a cluster run: the nodes' turns and their effects.
+//! The event loop of a cluster simulation: runs the nodes' cores and applies their effects.
 
 use crate::distro::peers::{InstanceSync, PeerAction};
 use crate::distro::{PurgeScope, Reply};
@@ -46,7 +46,7 @@ pub struct World {
     pub faults: Faults,
     pub clock: Clock<Event>,
     pub hosts: Vec<Host>,
-    /// The links, indexed by sender and then by receiver.
+    /// The control connections, indexed by sender and then by receiver.
     pub links: Vec<Vec<Link>>,
     pub connections: u64,
     pub calls: BTreeMap<u64, PendingCall>,
@@ -192,7 +192,6 @@ impl World {
         Ok(())
     }
 
-    /// Handles an event that is addressed to a node process that has exited.
     fn reject(&mut self, event: Event) {
         match event {
             Event::MessageArrival { call, .. } => self.fail_call(call, self.clock.now_ms + 1),
@@ -219,7 +218,7 @@ impl World {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[at.host].node else { return Ok(()) };
         let server = &mut node.servers[usize::from(core.0)];
-        // Skip this event if an earlier turn has superseded it.
+        // Skip this event if an earlier wake-up has superseded it.
         if server.turn_ms.is_none_or(|planned| planned > now_ms) {
             return Ok(());
         }
@@ -265,7 +264,7 @@ impl World {
         let service = self.services.iter().find(|name| name.grouped() == list.grouped);
         let Some(service) = service else { return Ok(()) };
         self.summary.lists += 1;
-        // The server sheds the subscribers of a node that is not ready.
+        // An unready node redirects its subscribers, so its lists may be incomplete.
         let is_ready = self.hosts[at.host]
             .node
             .as_ref()
@@ -439,7 +438,8 @@ impl World {
         self.run_peer_actions(host);
     }
 
-    /// Enables core links once the node applies the cluster version; each node lags the last.
+    /// Enables core links once the node applies the new cluster version. Each node does so later
+    /// than the previous one.
     fn check_version(&mut self, host: usize) {
         let applied_ms = self.faults.links_from_ms.saturating_add(host as u64 * VERSION_LAG_MS);
         let Some(node) = self.hosts[host].node.as_mut() else { return };

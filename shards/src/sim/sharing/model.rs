@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const NAMESPACES: [&str; 3] = ["a", "b", "c"];
 pub const GROUPS: [&str; 2] = ["G", "H"];
 
-/// The number of names. An instance belongs to the name whose index is its port divided by 10.
+/// Number of distinct service and config names. An instance's port / 10 is the index of its name.
 pub const NAMES: usize = 12;
 
 pub fn parts(name: usize) -> Parts<'static> {
@@ -44,7 +44,7 @@ impl Model {
         links.max_by_key(|link| (link.header.pattern != "*", link.header.group != "*"))
     }
 
-    /// The name itself, then its sources.
+    /// Returns the index of the name, followed by those of the sources that are exported to it.
     pub fn name_and_sources(&self, kind: Kind, name: usize) -> Vec<usize> {
         let ([consumer, group, item], mut layers) = (parts(name), vec![name]);
         for source in self.link(kind, name).iter().flat_map(|link| &link.sources) {
