@@ -1,8 +1,8 @@
 //! Expensive jobs on users' data: searches, exports, imports, format checks and reviews.
 //!
-//! Each core runs one job at a time on a low-priority thread. Tenants take turns, so a tenant's
-//! first job waits for at most one job of each other tenant. Every job bounds its own run time. A
-//! panic fails only the job.
+//! Each core runs one job at a time on a low-priority thread. Tenants are served round-robin, so a
+//! tenant's first job waits for at most one job of each other tenant. Every job bounds its own run
+//! time. A panic fails only the job.
 
 use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_proto::code::Code;
@@ -90,7 +90,7 @@ impl Deadline {
     }
 }
 
-/// Runs a job whose input bounds its run time. `component` names it in the report of a panic.
+/// Runs a job that needs no deadline, as its input is bounded. `component` labels panic reports.
 pub async fn run<T: Send + 'static>(
     component: &'static str,
     job: impl FnOnce() -> T + Send + 'static,

@@ -153,7 +153,7 @@ impl Kms {
     }
 }
 
-/// Opens an existing directory, with the key service that its envelope names if it is encrypted.
+/// Opens an existing data directory. If it is encrypted, its key envelope names the KMS to use.
 pub fn open_files(directory: Directory) -> io::Result<Arc<dyn Files>> {
     let open = |envelope: Envelope| Kms::new(envelope.kms.clone()).open_key(envelope);
     let key = Envelope::read(directory.path())?.map(open).transpose()?;

@@ -9,7 +9,7 @@
 //! `CoreReply::Changed` to each core with subscribers → `Shard::drain` → `Effect::Push` →
 //! `reactor/effects.rs` → socket.
 //!
-//! **A config publish:** the same up to `Shard::handle` → `CoreRequest::Propose` to the Raft core →
+//! **A config publish:** socket → … → `Shard::handle` → `CoreRequest::Propose` to the Raft core →
 //! [`reactor::replica::ReplicaHandle`] → the Raft log → [`reactor::replica::Replica`] applies it
 //! and swaps the shared tables → `Message::Applied` → `CoreReply::ConfigsChanged` to every core →
 //! `Shard::drain` → `Effect::Push` to each listener, which then queries the content.

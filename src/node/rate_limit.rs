@@ -121,7 +121,7 @@ impl RateLimits {
         limiter.period_ms.store(period_ms, Ordering::Relaxed);
     }
 
-    /// Replaces the rule for connections; negative: no limit.
+    /// Sets the connection limit. A negative value disables it.
     pub fn set_connections(&self, max: i64) {
         self.connections_max.store(max, Ordering::Relaxed);
     }
@@ -291,7 +291,7 @@ mod tests {
         assert_eq!(all, 10_000);
     }
 
-    /// Prints the time per check. Also usable in an unoptimized build.
+    /// Prints the time per rate limit check.
     #[test]
     #[ignore = "a measurement"]
     fn measure_check_cost() {

@@ -22,7 +22,7 @@ impl DeletionWindow {
         self.count(now_ms) + count <= limit
     }
 
-    /// Records the deletions and returns true if they are allowed.
+    /// If `count` more deletions stay within `limit`, records them and returns true.
     pub fn admit(&mut self, count: usize, limit: usize, now_ms: u64) -> bool {
         let is_allowed = self.allows(count, limit, now_ms);
         self.record(if is_allowed { count } else { 0 }, now_ms);

@@ -8,8 +8,8 @@ use similar::udiff::UnifiedHunkHeader;
 use similar::{DiffOp, DiffableStr};
 use std::ops::Range;
 
-/// Lines that one round of the search may add or remove. The next round continues from the
-/// furthest point, so the result may not be minimal. Memory grows with the square of this number.
+/// Maximum edits per search round. The next round continues from the furthest point, so the diff
+/// may not be minimal. Memory grows with the square of this number.
 const ROUND_EDITS_MAX: usize = 1_024;
 
 /// Maximum line comparisons per diff. At the limit, all remaining lines become one edit.
@@ -32,7 +32,7 @@ pub struct LineDiff {
     pub is_coarse: bool,
 }
 
-/// The lines of a text, with their line ends.
+/// Splits a text into lines, keeping the line endings.
 pub fn lines(text: &str) -> Vec<&str> {
     text.tokenize_lines()
 }
@@ -67,7 +67,7 @@ pub fn diff(old: &[&str], new: &[&str]) -> LineDiff {
     LineDiff { edits: edits.collect(), is_coarse }
 }
 
-/// The edits with the unchanged lines around them, for display.
+/// Groups the edits into hunks with context lines, for display.
 pub fn hunks(edits: &[Edit], old_lines: usize) -> Vec<Vec<DiffOp>> {
     let (mut ops, mut at) = (Vec::new(), (0, 0));
     let equal = |(old_index, new_index): (usize, usize), end: usize| {
@@ -87,7 +87,7 @@ pub fn hunks(edits: &[Edit], old_lines: usize) -> Vec<Vec<DiffOp>> {
     similar::group_diff_ops(ops, CONTEXT_LINES)
 }
 
-/// The hunks in the unified format, without a file header.
+/// Returns the diff in the unified format, without a file header.
 pub fn unified(old: &str, new: &str) -> String {
     let (old, new, mut text) = (lines(old), lines(new), String::new());
     for hunk in hunks(&diff(&old, &new).edits, old.len()) {
@@ -164,12 +164,11 @@ impl Search<'_> {
         true
     }
 
-    /// Runs one search round: records the matches of the furthest-reaching path, and returns its
-    /// end.
+    /// Records the matches of the furthest-reaching path from `from`, and returns the path's end.
     fn round(&mut self, from: (usize, usize)) -> (usize, usize) {
         let goal = (self.old.len() as u32, self.new.len() as u32);
         let progress = |path: &Path| path.end.0 + path.end.1;
-        // `rows[edits][deletions]`; `None` is outside the texts.
+        // Indexed as `rows[edits][deletions]`; `None` marks a path that leaves the texts.
         let mut rows = vec![vec![self.extend((from.0 as u32, from.1 as u32), 0)]];
         while let Some(last) = rows.last()
             && rows.len() <= ROUND_EDITS_MAX

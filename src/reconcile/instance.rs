@@ -5,7 +5,7 @@
 //! is unchanged: a client that moves to the server with the copy simply registers there.
 //!
 //! The caller follows the protocol of the crate with this module's [`decide`]. With each baseline
-//! it stores [`Registrations::in_sync`] or [`Registrations::after_write`].
+//! it stores [`Registrations::after_in_sync`] or [`Registrations::after_write`].
 
 use crate::{Baseline, Decision, Observation, Replica};
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
     pub value: u64,
-    /// The stamp changes only on registration, not on a health check or a restart.
+    /// True if only a registration changes the stamp, and not a health check or a restart.
     pub is_exact: bool,
 }
 
@@ -35,7 +35,7 @@ pub struct Registration {
     pub is_claimed: bool,
 }
 
-/// The part of the baseline that only instances have.
+/// The instance-specific part of a baseline: the last registration on each side.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registrations {
     pub local: Registration,
@@ -53,7 +53,7 @@ pub enum Ambiguity {
     Unreported(Replica),
 }
 
-/// Decides as [`crate::decide`] does, unless the write is ambiguous.
+/// Like [`crate::decide`], but fails if the resulting write might undo a user's change.
 ///
 /// # Errors
 /// Returns the [`Ambiguity`], which the caller treats as a conflict.
@@ -67,7 +67,7 @@ pub fn decide<D: Clone + Eq>(
     let (Decision::Copy { to: target } | Decision::Delete { from: target }) = decision else {
         return Ok(decision);
     };
-    // Without a valid baseline the decision only creates what one side lacks.
+    // Without a valid baseline, the write can only create a missing instance, which is safe.
     if baseline.is_none_or(|it| it.cluster != observed.cluster) {
         return Ok(decision);
     }
@@ -104,8 +104,7 @@ impl Registrations {
         Self { local: registration(Replica::Local), remote: registration(Replica::Remote) }
     }
 
-    /// The registrations to store after [`Decision::InSync`]. `pending` is a pending write's
-    /// target.
+    /// The state to store after [`Decision::InSync`]. `pending` is the target of a pending write.
     #[must_use]
     pub fn in_sync(
         &self,

@@ -3,7 +3,7 @@
 //! The caller reads both sides into an [`Observation`], calls [`decide`] with the [`Baseline`] it
 //! stored for the item, and acts on the [`Decision`]:
 //!
-//! - `InSync`: store [`Observation::in_sync`].
+//! - `InSync`: store [`Observation::synced_baseline`].
 //! - `Copy` or `Delete`: store [`Observation::before_write`], write on the condition that the
 //!   target is still as observed, then store [`Observation::after_write`]. If the target rejects
 //!   the write, store the previous baseline again. If the outcome is unknown, change nothing.
@@ -95,7 +95,7 @@ pub struct Baseline<D> {
     pub pending: Option<Box<PendingWrite<D>>>,
 }
 
-/// A write of `source` over `replaced`.
+/// A write with an unknown outcome that overwrites `replaced` with `source` on the `target` side.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingWrite<D> {
     pub target: Replica,
@@ -103,7 +103,7 @@ pub struct PendingWrite<D> {
     pub replaced: Version<D>,
 }
 
-/// Both sides of an item, as read.
+/// The versions of an item that were read from both sides.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observation<D> {
     pub cluster: ClusterId,
@@ -244,9 +244,10 @@ impl<D: Clone + Eq> Observation<D> {
         }
     }
 
-    /// The baseline after [`Decision::InSync`]. Revisions never decrease here: after a stale read,
-    /// the current content would otherwise look like a new change. Without a valid `previous`
-    /// nothing exposes a stale read, so a first baseline needs current reads of both sides.
+    /// The baseline to store after [`Decision::InSync`]. Its revisions never decrease, or the
+    /// current content would look like a new change after a stale read. A stale read can be
+    /// detected only with a valid `previous`, so a first baseline needs current reads of both
+    /// sides.
     pub fn in_sync(&self, previous: Option<&Baseline<D>>) -> Baseline<D> {
         let highest = |side| {
             let valid = previous.filter(|it| side == Replica::Remote || it.cluster == self.cluster);
@@ -254,8 +255,8 @@ impl<D: Clone + Eq> Observation<D> {
             let recorded = valid.and_then(|it| it.revision(side));
             self.version(side).revision.max(recorded).max(pending.and_then(|it| it.source.revision))
         };
-        // A write that is not visible may still have been applied. If its target changes next, that
-        // may be the write itself and not a user's change.
+        // Keep a pending write that is not visible yet: it may have been applied, so the target's
+        // next change may be that write and not a user's.
         let invisible = previous
             .filter(|it| it.cluster == self.cluster)
             .and_then(|it| it.pending.as_ref())

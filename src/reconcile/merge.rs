@@ -17,7 +17,6 @@ pub enum MergeChunk {
     },
 }
 
-/// One side of a merge.
 struct Side<'a> {
     lines: Vec<&'a str>,
     /// The edits that were not merged yet, last first.
@@ -42,13 +41,13 @@ impl<'a> Side<'a> {
         Some(Self { lines, edits, merged: (0, 0) })
     }
 
-    /// Maps a base line index to this side. The line must not precede the last merged edit's end.
+    /// Maps a line index of the base to this side. It must not precede the last merged edit's end.
     fn position(&self, base: usize) -> usize {
         base - self.merged.0 + self.merged.1
     }
 
-    /// Adds the next edit to a region if it overlaps or touches it. Lines that were edited in place
-    /// are independent of each other, so a conflict does not extend to neighbouring settings.
+    /// Adds this side's next edit to `region` if they overlap or touch. Lines edited in place are
+    /// independent of each other, so a conflict does not extend to neighbouring settings.
     fn extend(&mut self, region: &mut Region) -> bool {
         let Some(next) = self.edits.last() else { return false };
         let is_in_place = region.is_in_place && next.old.len() == next.new.len();
@@ -171,7 +170,7 @@ mod tests {
             base in "([abc]\n){0,9}", mine in "([abm]\n){0,9}", theirs in "([act]\n){0,9}",
         ) {
             let parts = chunks(&base, &mine, &theirs);
-            let texts = parts.iter().flat_map(|it| it.as_object().expect("a piece").values());
+            let texts = parts.iter().flat_map(|it| it.as_object().expect("a chunk is an object").values());
             let all: String = texts.filter_map(Value::as_str).collect();
             prop_assert_eq!(all.matches('m').count(), mine.matches('m').count());
             prop_assert_eq!(all.matches('t').count(), theirs.matches('t').count());

@@ -34,7 +34,7 @@ impl Store {
     }
 
     fn push(&mut self, state: State, random: &mut StdRng) {
-        // Other items use revisions too.
+        // Skip some revisions, as if other items had been written in between.
         let revision = self.current().revision + random.random_range(1..4);
         self.0.push(State { revision, ..state });
     }
@@ -100,7 +100,7 @@ impl Simulation {
         states[(states.len() - 1).saturating_sub(lag)].clone()
     }
 
-    /// One pass of the protocol. With `winner`, a user resolves a conflict of current versions.
+    /// Runs one reconciliation pass. With `winner`, reads are current and a user picks that side.
     fn reconcile(&mut self, winner: Option<Replica>) -> Decision {
         let states = [0, 1].map(|at| self.read(at, winner.is_none()));
         let [local, remote] =
@@ -115,7 +115,7 @@ impl Simulation {
             Decision::Conflict(_) => (3, None),
         };
         self.decisions[kind] += 1;
-        // See `Observation::in_sync` for why a first baseline needs current reads.
+        // See `Observation::synced_baseline` for why a first baseline needs current reads.
         let is_valid = self.baseline.as_ref().is_some_and(|it| it.cluster == seen.cluster);
         let is_current = [0, 1].map(|at| states[at].revision == self.stores[at].current().revision);
         if decision == Decision::InSync

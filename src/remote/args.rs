@@ -455,7 +455,7 @@ fn parse_revision(text: &str) -> Result<String, String> {
 }
 
 fn parse_comment(text: &str) -> Result<String, String> {
-    /// The server's limit, in UTF-16 units.
+    /// The server's limit on the length of a comment, in UTF-16 units.
     const UNITS_MAX: usize = 512;
     match text.trim().encode_utf16().count() {
         1..=UNITS_MAX => Ok(text.trim().to_owned()),

@@ -160,7 +160,8 @@ fn diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result<Stri
     Ok(text)
 }
 
-/// Creates a draft, or finds the identical one of an earlier run, and publishes it if requested.
+/// Creates a draft change, or reuses an identical one from an earlier run. Publishes it unless
+/// `--propose` is set.
 pub fn submit(
     session: &Session,
     source: &str,

@@ -30,7 +30,7 @@ const DEFAULT_PORT: u16 = 8848;
 const DEFAULT_TIMEOUT_SECONDS: u64 = 30;
 const CA_FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// The codes of a failed compare-and-set, and of a namespace that already exists.
+/// Nacos' error codes for a failed compare-and-set and for a namespace that already exists.
 const CONFLICT_CODES: [i64; 2] = [20_005, 22_002];
 
 /// Message fragments for errors about a server that is not nacre.
@@ -54,7 +54,7 @@ impl Session {
     }
 }
 
-/// The nodes of one cluster. Requests go to one node until it fails.
+/// A client for the nodes of one cluster. Requests go to one node until it fails.
 pub struct Client {
     nodes: Vec<Node>,
     current: AtomicUsize,
@@ -70,7 +70,7 @@ struct Node {
 }
 
 impl Client {
-    /// Validates the options without connecting. `hold`, the long-poll time, extends the timeout.
+    /// Validates the options without connecting. The long-poll time `hold` extends the timeout.
     pub fn new(
         options: &Connection,
         environment: &Environment,
@@ -233,7 +233,7 @@ impl Client {
         value.map(|value| parse(path, value)).transpose()
     }
 
-    /// The first `limit` items of a paged list.
+    /// Fetches the first `limit` items of a paged list.
     pub fn get_paged<T: DeserializeOwned>(
         &self,
         path: &str,

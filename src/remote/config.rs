@@ -1,4 +1,4 @@
-//! The commands on single configs.
+//! The `nacre config` commands that act on a single config.
 
 pub mod api;
 pub mod content;
@@ -67,7 +67,7 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
         }
         None => {
             if !session.has_namespace()? {
-                // Listing fails for an unknown namespace, unless it already has configs.
+                // Reject a mistyped namespace: listing fails if it is unknown and has no configs.
                 api::list(session, Some(&key.group))?;
             }
             new_metadata(&key)
@@ -168,7 +168,7 @@ pub fn rollback(
     check_decrypted(&key, data_key, entry.is_ciphertext)?;
     let stored = entry.ext_info.and_then(|json| serde_json::from_str::<Metadata>(&json).ok());
     let stored = Metadata { app: entry.app_name, ..stored.unwrap_or_default() };
-    // The type describes the content, so it is restored along with it.
+    // Restore the config type too, because it describes the content.
     let metadata = match &current {
         Some(config) if stored.config_type.is_empty() => config.metadata.clone(),
         Some(config) => Metadata { config_type: stored.config_type, ..config.metadata.clone() },
@@ -227,7 +227,7 @@ fn apply_change(
         note(&format!("{key} is unchanged, so the comment is not stored"));
     }
     if key.is_encrypted() && new.is_some() && !mode.dry_run {
-        // Listeners compare the MD5 of the ciphertext.
+        // Read the config back, because listeners report the MD5 of the ciphertext.
         md5 = api::read(session, &key)?.map(|stored| stored.md5);
     }
     let pending = pollers.map_or_else(Vec::new, |pollers| {
@@ -248,7 +248,6 @@ fn apply_change(
     delivery::check_delivered(&pending)
 }
 
-/// Reads a config and checks `--if-md5`.
 fn read_and_check_md5(
     session: &Session,
     key: &Key,

@@ -62,7 +62,7 @@ impl Error {
     }
 }
 
-/// A heading, followed by one indented line per item.
+/// Formats a heading followed by one indented line per item.
 pub fn format_list(heading: &str, items: &[String]) -> String {
     let mut text = format!("{heading}:");
     for item in items.iter().take(LISTED_MAX) {

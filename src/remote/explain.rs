@@ -15,11 +15,11 @@ pub enum DenialReason {
     UnknownUser,
     TokenExpired,
     TokenRevoked,
-    /// The signature cannot be verified.
+    /// The token's signature cannot be verified.
     TokenInvalid,
 }
 
-/// Lowercase parts of the denial texts of Nacos and nacre. The first match applies.
+/// Lowercase substrings of the denial messages of Nacos and nacre. The first match applies.
 const DENIAL_TEXTS: [(&str, DenialReason); 9] = [
     ("policy service denied", DenialReason::Policy),
     ("too many failed logins", DenialReason::Throttled),

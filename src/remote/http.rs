@@ -49,7 +49,7 @@ pub enum Login {
 pub struct HttpError {
     /// HTTP status; 0 if there was no response.
     pub status: u16,
-    /// The code in the body of a newer Nacos; 0 if there is none.
+    /// The Nacos error code in the response body; 0 if there is none.
     pub code: i64,
     pub text: String,
     pub(crate) denial: Option<DenialReason>,
@@ -91,7 +91,7 @@ impl HttpError {
         matches!(self.status, 404 | 405 | 410 | 500 | 501)
     }
 
-    /// The server cannot verify the signature of the token.
+    /// Whether the server could not verify the token's signature.
     pub fn is_invalid_token(&self) -> bool {
         self.denial == Some(DenialReason::TokenInvalid)
     }
@@ -152,7 +152,7 @@ pub enum Method {
 impl HttpClient {
     pub fn new(address: &str, login: Login, limits: Limits, clock: Epoch) -> Self {
         let base = base_url(address);
-        // Without trust roots, each HTTPS request reports the unknown issuer.
+        // If the system trust store fails to load, each HTTPS request reports an unknown issuer.
         let trust = base.starts_with("https:").then(Trust::system).and_then(Result::ok);
         // Nacos sends UDP pushes only to certain user agents; this is not one of them.
         Self::with_base(base, trust.as_ref(), "nacre-moving", login, limits, clock)
@@ -443,7 +443,7 @@ fn parse_error(status: u16, body: &[u8], login: &Login) -> HttpError {
     HttpError { status, code: json["code"].as_i64().unwrap_or(0), text, denial, exceeded }
 }
 
-/// The data in `Result` (code 0) or `RestResult` (code 200), or the value itself.
+/// Unwraps Nacos' `Result` (code 0) or `RestResult` (code 200) envelope, if there is one.
 fn unwrap_envelope(mut value: Value) -> Result<Value, HttpError> {
     let Some(code) = value.get("code").and_then(Value::as_i64) else { return Ok(value) };
     if value.get("data").is_none() && value.get("message").is_none() {
@@ -512,7 +512,7 @@ mod tests {
         assert_eq!(
             unwrap_envelope(heartbeat.clone()),
             Ok(heartbeat),
-            "a beat has a code and no envelope"
+            "a heartbeat reply has no envelope"
         );
         let bad =
             unwrap_envelope(json!({"code": 20004, "message": "resource not found", "data": null}));

@@ -142,7 +142,7 @@ fn in_namespace<T>(
     };
     namespace::check_session(&session)?;
     if is_watch {
-        // Connects first, so that a wrong password is tried only once.
+        // Connect first, so that a wrong password is tried only once.
         session.client.cluster_id()?;
         namespace::warn_if_unknown(&session);
     }

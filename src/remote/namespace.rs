@@ -1,4 +1,4 @@
-//! The commands on namespaces, and the diagnosis of a wrong `--namespace`.
+//! `nacre namespace`, and the error hints for a wrong `--namespace`.
 
 use crate::args::NamespaceCommand;
 use crate::client::{Client, Session};
@@ -162,7 +162,8 @@ fn describe_contents(session: &Session) -> Result<Option<String>, Error> {
     let ai_records = in_group(AI_RECORD_GROUP, "true");
     let configs = find(session)?.map_or(0, |it| it.configs).max(listed.len());
     let configs = configs.saturating_sub(internal);
-    // Nacos ignores this parameter, and lists the published configs.
+    // Count orphaned gray releases. Nacos ignores the parameter and lists published configs
+    // instead.
     let grays = get("/v3/console/cs/config/list", &[("orphanedGrays", "true")])?;
     let has_grays = grays["pageItems"][0]["grayNames"].is_array();
     let configs =
@@ -222,9 +223,8 @@ pub fn warn_if_unknown(session: &Session) {
     }
 }
 
-/// Adds a hint to an error that may be caused by an unknown namespace.
 pub fn diagnose(session: &Session, error: Error) -> Error {
-    // Without a connection, each further request would be another failed login.
+    // Query only if connected: otherwise each request would be another failed login.
     let is_unknown =
         || session.client.is_connected() && matches!(session.has_namespace(), Ok(false));
     match error {

@@ -12,7 +12,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// Prints `value` as one line of JSON, or the text.
+    /// Prints `value` as one line of JSON with `--json`, and the result of `text` otherwise.
     pub fn print(self, value: &Value, text: impl FnOnce() -> String) -> Result<(), Error> {
         write(&escape::output(&if self.json { format!("{value}\n") } else { text() }))
     }
@@ -38,7 +38,7 @@ pub fn note(text: &str) {
     let _ = writeln!(io::stderr(), "nacre: {}", escape::line(text));
 }
 
-/// Like [`note`], for several lines. The caller must have escaped them.
+/// Like [`note`], but prints several lines to standard error. The caller must have escaped them.
 pub fn note_lines(text: &str) {
     let _ = writeln!(io::stderr(), "nacre: {text}");
 }
@@ -60,7 +60,7 @@ pub fn pluralize(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-/// Unix milliseconds as a date and time in UTC.
+/// Formats Unix milliseconds as a date and time in UTC.
 pub fn format_time(unix_ms: u64) -> String {
     plain_date(unix_ms).split('.').next().unwrap_or_default().to_owned()
 }

@@ -1,4 +1,4 @@
-//! The addresses of a server, pinned at the first lookup.
+//! A DNS resolver that pins a server's addresses at the first lookup.
 //!
 //! Operators move clients by repointing the old server's DNS name. A bridge that followed the name
 //! would lose the clients that are still connected to the old server.

@@ -1,4 +1,4 @@
-//! The commands on services and instances.
+//! `nacre service` and `nacre instance`.
 
 use crate::args::{Filter, InstanceCommand, Instances, ServiceName};
 use crate::client::Session;
@@ -11,7 +11,7 @@ use nacre_transport::outbound::authority;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// Makes a node with incomplete lists reject the request, so that it fails over to the next node.
+/// Makes a node with incomplete instance lists reject the request, so that the client fails over.
 pub const REQUIRE_COMPLETE: Pair<'static> = ("requireComplete", "true");
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -78,7 +78,7 @@ pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
     })
 }
 
-/// All instances of a service, sorted by address.
+/// Fetches all instances of a service, sorted by address.
 pub fn instances(session: &Session, name: &ServiceName) -> Result<Vec<Instance>, Error> {
     let pairs = [&query_params(session, name)[..], &[REQUIRE_COMPLETE]].concat();
     let all = session.client.get_paged("/v3/console/ns/instance/list", &pairs, usize::MAX);
@@ -116,7 +116,7 @@ pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), E
         InstanceCommand::Disable { instances, force } => (instances, false, !force),
     };
     let all = instances(session, &targets.name)?;
-    // The server accepts unknown addresses without an error.
+    // Validate the addresses here, because the server silently accepts unknown ones.
     let selected = select(&all, targets)?;
     let serving: Vec<_> = all.iter().filter(|it| it.enabled && it.healthy).collect();
     if is_guarded && !serving.is_empty() && serving.iter().all(|it| selected.contains(it)) {

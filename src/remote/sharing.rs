@@ -1,4 +1,4 @@
-//! The commands on exports and links.
+//! `nacre sharing`: manages the exports and links that share resources between namespaces.
 
 use crate::args::sharing::{Link, Record, Selector, SharingCommand};
 use crate::client::Session;
@@ -69,7 +69,7 @@ fn qualified_name(record: &Value) -> String {
     format!("{}/{}", cell(&record["namespaceId"]), cell(&record["name"]))
 }
 
-/// Fails if `new` could break links to an export, by changing its patterns or its consumers.
+/// Fails if replacing the export `name` with `new` could break the links that use it.
 fn check_dependents(session: &Session, name: &str, new: &Value) -> Result<(), Error> {
     let all = fetch_records(session)?;
     let Some(old) = items(&all["exports"]).find(|it| it["name"] == name) else {
@@ -90,7 +90,7 @@ fn check_dependents(session: &Session, name: &str, new: &Value) -> Result<(), Er
     )))
 }
 
-/// Saves a record, or deletes it if there is no body.
+/// Saves an export or link, or deletes it if `body` is `None`.
 fn write(session: &Session, side: &str, name: &str, body: Option<Value>) -> Result<(), Error> {
     let (path, pairs) =
         (format!("{PATH}/{side}"), [("namespaceId", &*session.namespace), ("name", name)]);

@@ -1,4 +1,4 @@
-//! Configs in a directory: `nacre config pull`, `diff` and `apply`.
+//! Synchronizes configs with a directory: `nacre config pull`, `diff` and `apply`.
 
 mod batch;
 mod directory;
@@ -60,9 +60,9 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
         }
     };
     workspace.items.iter_mut().for_each(|item| item.versions.record.diffed = None);
-    // Only the first pull records baselines on the server. After a later pull, until its files are
-    // committed, a baseline would let another checkout revert or prune them. `is_first` also
-    // considers the groups outside `--group`.
+    // Only the first pull records baselines on the server. After a later pull, a baseline would let
+    // another checkout revert or prune the files until they are committed. `is_first` ignores
+    // `--group`.
     let is_first = !workspace.sources.contains(&workspace.source)
         && directory.scan(None).is_ok_and(|files| files.is_empty());
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();

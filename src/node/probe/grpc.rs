@@ -1,4 +1,4 @@
-//! One `grpc.health.v1.Health/Check` on a new connection.
+//! The gRPC health check: calls `grpc.health.v1.Health/Check` on a new connection.
 
 use super::limits::{GRPC_MS, GRPC_RESPONSE_BYTES_MAX};
 use super::peer::{Peer, classify_error, close};

@@ -1,10 +1,10 @@
-//! Limits of health checks, with their units and reasons.
+//! Timeouts and size limits of health checks.
 
 /// Milliseconds to establish a connection, as in Nacos.
 pub const CONNECT_MS: u64 = 500;
 
-/// Milliseconds from the connection until the response to a GET must be complete, as in Nacos.
-/// Slowly arriving bytes do not extend it.
+/// Timeout for the response to a GET, measured from the connect, as in Nacos. Slowly arriving bytes
+/// do not extend it.
 pub const RESPONSE_MS: u64 = 500;
 
 /// Timeout of a gRPC check in milliseconds, including the connection.

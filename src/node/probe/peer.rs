@@ -1,4 +1,4 @@
-//! One health check of one address.
+//! Runs a single health check: connects, speaks the probe's protocol and classifies the result.
 
 use super::limits::{CONNECT_MS, QUERY_MS, READ_CHUNK_BYTES, RESPONSE_MS};
 use super::{PREFER_MINIMAL, get, grpc, query};
@@ -43,7 +43,7 @@ pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
     let Probe::Get(get) = probe else { return ProbeOutcome::Passed };
     match with_timeout(timeout, get::fetch_status(&peer, to, get)).await {
         Some(Ok((status, read))) => {
-            // The status counts even if the rest of the response does not arrive in time.
+            // The status decides the outcome even if the rest of the response times out.
             let _ = with_timeout(timeout, get::drain(&peer, read)).await;
             classify_status(status, get)
         }
@@ -52,7 +52,7 @@ pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
     }
 }
 
-/// Exchanges bytes until there is an outcome.
+/// Passes bytes between the socket and `protocol` until the protocol returns an outcome.
 async fn drive(peer: Peer, protocol: &mut impl Protocol) -> io::Result<(ProbeOutcome, Peer)> {
     let (mut chunk, mut out) = ([0; READ_CHUNK_BYTES], Vec::new());
     loop {
@@ -82,7 +82,7 @@ async fn close_and_classify(result: Option<io::Result<(ProbeOutcome, Peer)>>) ->
     }
 }
 
-/// Closes gracefully: shuts down the write side and drains, so that the connection is not reset.
+/// Shuts down the write side and drains the input, so that the connection is not reset.
 pub(super) async fn close(peer: &Peer) {
     let timeout = Duration::from_millis(RESPONSE_MS);
     if peer.get_ref().shutdown(Shutdown::Write).is_ok() {
@@ -101,8 +101,8 @@ fn classify_status(status: u16, get: &HttpProbe) -> ProbeOutcome {
     }
 }
 
-/// Separates the instance's errors from local ones: an instance must not become unhealthy because
-/// this node lacks descriptors or ports.
+/// Maps an I/O error to an outcome. Local errors become `NotSent`: an instance must not become
+/// unhealthy because this node lacks descriptors or ports.
 pub(super) fn classify_error(error: io::Error) -> ProbeOutcome {
     match error.raw_os_error().map(Errno::from_raw_os_error) {
         Some(Errno::CONNREFUSED) => ProbeOutcome::Refused,

@@ -88,7 +88,7 @@ impl<'a> MySqlSession<'a> {
                 return Some(outcome);
             }
             if output.plaintext_len > 0 && !rest.is_empty() {
-                // Plaintext before the TLS handshake could have been injected.
+                // Reject data that follows the greeting before TLS starts: it may be injected.
                 return Some(ProbeOutcome::Failed);
             }
         }
@@ -202,7 +202,7 @@ impl<'a> MySqlSession<'a> {
                 output.write_packet(&[&[QUERY], self.query.command.as_bytes()].concat());
                 self.stage = Stage::Response;
             }
-            // Auth switch request: another plugin and nonce.
+            // Auth switch request: authenticate again with a new plugin and nonce.
             END => {
                 let mut fields = packet[1..].splitn(2, |byte| *byte == 0);
                 let plugin = fields.next().unwrap_or_default();
@@ -265,7 +265,7 @@ impl Protocol for MySqlSession<'_> {
             return outcome;
         };
         out.extend_from_slice(&output.bytes[..output.plaintext_len]);
-        // rustls buffers this until the handshake completes.
+        // rustls buffers these packets until the handshake completes.
         let encrypted = tls.writer().write_all(&output.bytes[output.plaintext_len..]);
         while tls.wants_write() {
             if tls.write_tls(out).is_err() {

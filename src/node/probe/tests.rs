@@ -24,7 +24,7 @@ fn http_probe() -> Probe {
     Probe::get("/up", "").unwrap()
 }
 
-/// A peer that reads the request of one connection and then runs the script.
+/// Starts a server that accepts one connection, reads the request and then runs `script`.
 #[allow(clippy::disallowed_methods)]
 fn scripted_peer(script: impl FnOnce(TcpStream) + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -56,7 +56,7 @@ fn stream_socket() -> rustix::fd::OwnedFd {
     socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None).unwrap()
 }
 
-/// An address where nothing listens. The returned socket keeps the port bound.
+/// Returns an address where nothing listens, and the socket that keeps its port reserved.
 fn bind_closed_port() -> (SocketAddr, rustix::fd::OwnedFd) {
     use rustix::net::{bind, getsockname};
     let held = stream_socket();
@@ -122,17 +122,16 @@ fn a_redirect_is_not_followed() {
     });
     assert_eq!(run_probe(moved, http_probe()), ProbeOutcome::Busy);
     target.set_nonblocking(true).unwrap();
-    assert!(target.accept().is_err(), "somebody came");
+    assert!(target.accept().is_err(), "the redirect was followed");
 }
 
 #[test]
 fn hanging_or_slow_peer_times_out() {
-    // Waits until the check has closed the connection.
     let hangs = scripted_peer(|mut stream| {
         let _ = stream.read(&mut [0]);
     });
     assert_eq!(run_probe(hangs, http_probe()), ProbeOutcome::TimedOut);
-    // Sends one byte at a time and never the whole line, while the check reads.
+    // Sends one byte every 60 ms, so the status line is incomplete at the timeout.
     let drips = scripted_peer(|mut stream| {
         let (sender, receiver) = sync_channel::<()>(1);
         let step = std::time::Duration::from_millis(60);

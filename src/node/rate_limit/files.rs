@@ -140,7 +140,7 @@ fn no_limit() -> i64 {
 }
 
 /// Reads an integer as Jackson does: also from a string, and from a float, which is truncated.
-/// `null` and `""` are errors, because Jackson's 0 would reject all traffic.
+/// `null` and `""` are errors; Jackson reads them as 0, which would reject all traffic.
 fn deserialize_integer<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
     let value = Value::deserialize(deserializer)?;
     let number = match &value {
@@ -221,7 +221,7 @@ impl RuleFiles {
     }
 }
 
-/// The text of a file; blank if there is none.
+/// Returns the file's trimmed text, or an empty string if the file does not exist.
 fn read_rule_file(path: &Path) -> io::Result<String> {
     let file = match File::open(path) {
         Ok(file) => file,

@@ -15,7 +15,7 @@ const LINES_PER_SECOND_MAX: u32 = 500;
 
 #[derive(Debug)]
 pub struct MonitoredClients {
-    /// Whether the list is non-empty. While it is empty, requests read only this flag.
+    /// Whether any address is monitored. If none is, requests read only this flag.
     is_enabled: AtomicBool,
     /// The monitored addresses, sorted.
     addresses: ArcSwap<Vec<IpAddr>>,
@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn only_listed_clients_are_monitored() {
         let watched = MonitoredClients::default();
-        assert!(!watched.contains(|| unreachable!("nobody is asked for while the list is empty")));
+        assert!(!watched.contains(|| unreachable!("an empty list needs no address lookup")));
         let [one, other] = ["10.0.0.2", "::1"].map(|text| text.parse::<IpAddr>().unwrap());
         watched.set(vec![other, one, one]);
         assert!(

@@ -41,7 +41,7 @@ impl AuditTrail {
         }
     }
 
-    /// Attributes an SDK's call to `request`, which is finished with the response.
+    /// Associates an SDK call with its audit record `request`, which completes with the response.
     pub fn begin_sdk_call(&self, conn: ConnKey, stream: u32, request: Rc<Request>, now_ms: u64) {
         let mut calls = self.sdk_calls.borrow_mut();
         if now_ms >= self.next_expiry_ms.get() {
@@ -87,7 +87,7 @@ impl AuditTrail {
     }
 
     fn submit(&self, waiter: Waiter, purpose: Purpose, command: &[u8]) {
-        // Maintenance commands share one waiter, so the Raft core records them instead.
+        // Maintenance commands share one `Waiter` key, so the Raft core audits them instead.
         if purpose == Purpose::Maintenance {
             return;
         }

@@ -1,4 +1,4 @@
-//! Queries the cores one by one, in steps of one event-loop iteration, so as not to block them.
+//! Queries the cores one by one. Each query takes one event-loop iteration, so no core is blocked.
 
 use super::shard_client::ShardClient;
 use futures_lite::future;
@@ -20,7 +20,6 @@ pub struct CoreQuery {
 }
 
 impl CoreQuery {
-    /// `shard_client` belongs to the caller's core; `cores` is the node's core count.
     pub fn new(shard_client: ShardClient, cores: u16) -> Self {
         Self { shard_client, map: CoreMap { cores } }
     }

@@ -201,8 +201,7 @@ impl CoreState {
                     }
                     Message::Denied { conn, stream, kind, denial: Denial::PolicyBusy }
                 }
-                // The password check's result left the cache before this retry. Clients retry on
-                // 503.
+                // The cached password check is gone by now. Clients retry on 503.
                 (kind, _) => Message::Denied { conn, stream, kind, denial: Denial::Busy },
             };
             let peer = || self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
@@ -223,7 +222,7 @@ impl CoreState {
         self.run_effects(sends);
     }
 
-    /// True if more timers are due than [`CoreState::tick`] has run.
+    /// Whether [`CoreState::run_shard_timers`] left timers that are already due.
     pub fn has_overdue_timers(&self) -> bool {
         self.shard.has_overdue_timers(self.now)
     }
@@ -245,7 +244,6 @@ impl CoreState {
         self.run_effects(sends);
     }
 
-    /// The next deadline of this core, in `tick_ms`.
     pub fn next_due(&self) -> Option<u64> {
         [self.shard.next_wake(), self.delayed.next_due(), self.checks.next_due()]
             .into_iter()
@@ -325,7 +323,6 @@ impl CoreState {
         }
     }
 
-    /// Handles decrypted bytes from a client.
     pub(super) fn receive(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
         let now_ms = self.now.tick_ms;
         let progress = self.drive_connection(sends, socket, |grpc, codec, out, incoming| {
@@ -340,7 +337,7 @@ impl CoreState {
         }
     }
 
-    /// Handles the client ending its bidirectional stream: a disconnect. Like Nacos, ends ours too.
+    /// Disconnects a client that ended its bidirectional stream. Like Nacos, ends our side first.
     fn end_stream(&mut self, sends: &mut Sends, socket: Socket) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         link.closed_by_client |= !link.closing;
@@ -433,7 +430,7 @@ impl Handler for CoreState {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
         if grpc.pending_bytes() > 0 || link.has_backlog {
-            // The reported backlog is outdated if more was queued since the send.
+            // Query the backlog again: more may have been queued since this send.
             let (backlog, has_backlog) = (sends.backlog(socket), &mut link.has_backlog);
             secured::send_encrypted_with(sends, socket, &mut link.tls, |out| {
                 let flushed = backlog - out.len();
@@ -495,6 +492,6 @@ mod tests {
         outgoing.replies.clear();
         outgoing.shrink();
         outgoing.replies.push((Core(1), CoreReply::Confirmed));
-        assert_eq!(outgoing.replies.as_ptr(), buffer, "a usual turn allocates nothing");
+        assert_eq!(outgoing.replies.as_ptr(), buffer, "a typical iteration allocates nothing");
     }
 }

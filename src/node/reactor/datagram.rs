@@ -18,7 +18,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, OwnedFd};
 use std::rc::Rc;
 
-/// Size from which datagrams are compressed, as in Nacos.
+/// Datagrams of at least this size are compressed, as in Nacos.
 const PLAIN_BYTES_MAX: usize = 1_024;
 
 /// Maximum size of an acknowledgement (typically 70 bytes). Longer ones are dropped.
@@ -27,19 +27,17 @@ const ACK_BYTES_MAX: usize = 512;
 /// Acknowledgements read before the executor's other tasks may run.
 const ACK_BATCH_MAX: usize = 64;
 
-/// One core's socket, on an ephemeral port: clients acknowledge to the datagram's source.
+/// One core's UDP socket. An ephemeral port suffices, as clients acknowledge to the source address.
 #[derive(Debug)]
 pub struct DatagramSocket {
     socket: UdpSocket,
     is_v4: bool,
-    /// The sequence number and encoding of the last instance list sent, reused for its other
-    /// subscribers.
+    /// The last list's sequence number and datagram, reused for the list's other subscribers.
     last: (u64, Bytes),
     dropped: Rc<Cell<u64>>,
 }
 
 impl DatagramSocket {
-    /// Binds to an address of this node.
     pub fn open(ip: IpAddr) -> io::Result<Self> {
         let socket = UdpSocket::bind(SocketAddr::new(ip, 0))?;
         socket.set_nonblocking(true)?;
@@ -52,7 +50,7 @@ impl DatagramSocket {
         self.dropped.get()
     }
 
-    /// Sends a list, or drops it on error, as UDP may do anyway: the client polls again.
+    /// Sends an instance list. On error it is dropped: UDP is lossy anyway, and the client polls.
     pub fn send(&mut self, to: SocketAddr, number: u64, list: &Bytes) {
         if self.last.0 != number {
             self.last = (number, encode_datagram(number, list));
@@ -91,8 +89,7 @@ fn receive_acks(socket: &UdpSocket, shard_client: &ShardClient) {
     }
 }
 
-/// Encodes `{"type":"dom","data":"<list as text>","lastRefTime":<number>}`, and compresses it if
-/// long.
+/// Encodes `{"type":"dom","data":"<list as text>","lastRefTime":<number>}`, gzipped if long.
 fn encode_datagram(number: u64, list: &Bytes) -> Bytes {
     let mut out = Vec::with_capacity(list.len() + list.len() / 4 + 64);
     out.extend_from_slice(b"{\"type\":\"dom\",\"data\":");

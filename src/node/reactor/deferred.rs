@@ -50,7 +50,7 @@ enum WaitKind {
 }
 
 impl WaitKind {
-    /// Maximum number of deferred calls, and their total bytes.
+    /// Returns the limits on the number of deferred calls and on their total bytes.
     const fn limits(self) -> (usize, usize) {
         match self {
             WaitKind::Passwords => (PASSWORD_CALLS_MAX, PASSWORD_CALL_BYTES_MAX),
@@ -89,7 +89,6 @@ impl DeferredCalls {
         Self(Rc::new(DeferredState { core_waker, read_barrier, inner: RefCell::default() }))
     }
 
-    /// The core's read barrier; `None` on a standalone node.
     pub fn read_barrier(&self) -> Option<ReadBarrier> {
         self.0.read_barrier.clone()
     }

@@ -50,7 +50,7 @@ impl CoreState {
                     Some(kind) => typed_error(*kind, code, &text),
                     None => failure_with_type(body.kind, code, &text),
                 };
-                // The delay slows down SDKs, which query a changed config until they have it.
+                // The delay throttles SDKs, which retry a config query until it succeeds.
                 let delay_ms = REJECTION_DELAY_MS;
                 self.run_effect(sends, Effect::Reply { conn, stream, body, delay_ms });
             }
@@ -177,7 +177,7 @@ impl CoreState {
         self.after_send(sends, conn, backlog, outcome);
     }
 
-    /// Notifies the shard when a client becomes congested, which coalesces its pushes, or recovers.
+    /// Notifies the shard when a client's congestion, which pauses its pushes, starts or ends.
     pub(super) fn update_congestion(&mut self, conn: ConnKey, backlog: Option<usize>) {
         let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
         let pending = backlog.unwrap_or(0) + link.grpc.pending_bytes();
@@ -247,7 +247,7 @@ fn with_message<T>(
     }
 }
 
-/// The counter for a rejection that is made before the shard, which therefore cannot count it.
+/// The counter for a request rejected before it reached the shard, which counts the other ones.
 fn rejection_counter(kind: Kind, error_code: i32) -> Option<Counter> {
     let is = |code: Code| error_code == code.number();
     match kind {

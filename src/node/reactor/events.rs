@@ -83,7 +83,7 @@ impl EventReader {
         Ok(Self { shard_client, filter, cursors, first: 0, is_lost })
     }
 
-    /// The next changes of any core. Cancel-safe.
+    /// Waits for the next batch of changes from any core. Cancel-safe.
     ///
     /// # Errors
     /// There are too many readers.

@@ -16,7 +16,6 @@ enum ReadError {
     NoMemory,
 }
 
-/// Executes a history query over the selected rows.
 pub async fn read(group: &Group<Replica>, query: &StateQuery, selection: RowsToRead) -> StateReply {
     let reply = match query {
         StateQuery::Row { .. } => match selection.numbers.last() {
@@ -55,7 +54,7 @@ async fn read_rows(group: &Group<Replica>, numbers: &[u64]) -> Result<Vec<Histor
     Ok(all)
 }
 
-/// A row with its content; `None` if it was deleted in the meantime.
+/// Reads a history row with its content; `None` if it was deleted in the meantime.
 async fn row_with_content(
     group: &Group<Replica>,
     number: u64,
@@ -93,7 +92,7 @@ enum SuccessorRow {
     Dropped,
 }
 
-/// The next row of the same variant.
+/// Reads the next newer history row of the same config variant.
 async fn read_successor(
     group: &Group<Replica>,
     row: &HistoryRow,
@@ -134,7 +133,7 @@ async fn read_content(
     group.records(table, vec![HistoryRow::key(number)], read).await?.pop().unwrap_or(Ok(None))
 }
 
-/// Copies a content of `bytes` if the memory budget allows it.
+/// Runs `copy` if the memory budget has capacity for a content of `bytes` bytes.
 fn copy_within_budget<T>(bytes: usize, copy: impl FnOnce() -> T) -> Result<T, ReadError> {
     let reservation = heap::reserve_copies(bytes, HistoryRow::CONTENT_COPIES);
     reservation.map(|_reservation| copy()).ok_or(ReadError::NoMemory)

@@ -38,12 +38,12 @@ pub struct PendingUnaryCall {
     pub at_ns: u64,
 }
 
-/// Work that is postponed until the protocol code has returned.
+/// Work that is postponed until the gRPC state machine has returned, to avoid re-entering it.
 #[derive(Debug, Default)]
 pub struct PostponedActions {
     /// Responses that need no shard, by stream and in order.
     pub responses: Vec<(u32, standard::StandardResponse)>,
-    /// The client ended its bidirectional stream: it disconnects.
+    /// Whether the client ended its bidirectional stream, which counts as a disconnect.
     pub stream_ended: bool,
     /// Total number of dropped stream messages.
     pub dropped: u64,
@@ -224,8 +224,7 @@ impl IncomingHandler<'_> {
         let Some(response_kind) = ai_response_kind(payload.kind) else { return };
         let conn = self.conn;
         if !self.shard.is_registered(conn) {
-            // Before connection setup, send an empty call so that the shard returns its usual
-            // error.
+            // Before setup, dispatch an empty call so that the shard returns its usual error.
             let (app, tag, author, request) = (None, None, None, Ok(None));
             return self.dispatch(Message::Call { conn, stream, app, tag, author, request });
         }

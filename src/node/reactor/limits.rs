@@ -33,7 +33,7 @@ pub const TASK_MESSAGES_MAX: usize = 1_024;
 pub const TASK_MESSAGE_BYTES_MAX: usize = 4 << 20;
 pub const TASK_MESSAGE_BYTES_PER_CORE_MAX: usize = 64 << 20;
 
-/// Bytes kept for decrypted input: one full record.
+/// Capacity retained by the buffer for decrypted input: one full TLS record.
 pub const PLAINTEXT_BYTES_KEPT: usize = 16 * 1024;
 
 /// Maximum pushes per event loop iteration while [`OUTSTANDING_BYTES_MAX`] is exceeded.
@@ -61,17 +61,17 @@ pub const CORE_MESSAGES_PER_TURN_MAX: usize = 4_096;
 
 pub const METRICS_INTERVAL_MS: u64 = 100;
 
-/// Extra milliseconds between metric updates while the core is idle.
+/// Added to [`METRICS_INTERVAL_MS`] while the core is idle.
 pub const IDLE_METRICS_DELAY_MS: u64 = 900;
 
 /// Number of accepted plus closed connections after which freed memory is returned to the system.
 /// Trimming takes milliseconds, so it does not pay off for fewer.
 pub const TRIM_CHURN_MIN: u64 = 4_096;
 
-/// Delay before a second trim: the allocator retains freshly freed memory for a second.
+/// Delay before memory is trimmed again, because the allocator retains freed memory for a second.
 pub const TRIM_AGAIN_MS: u64 = 3_000;
 
-/// Services watched by xDS proxies on one core; each occupies a shard call.
+/// Maximum services watched by xDS proxies on one core; each occupies a shard call.
 pub const PROXIED_SERVICES_MAX: usize = 32_768;
 
 /// Services watched by typed API subscribers on one core; each occupies a shard call. Further ones
@@ -88,15 +88,14 @@ pub const CALLS_PER_TURN_MAX: usize = 1_024;
 /// Maximum queued datagram acknowledgements. Further ones are dropped, which causes a resend.
 pub const DATAGRAMS_RECEIVED_MAX: usize = 1_024;
 
-/// Bytes of one UDP payload over IPv4.
+/// Maximum size of a UDP payload over IPv4.
 pub const DATAGRAM_BYTES_MAX: usize = 65_507;
 
 /// Maximum history queries waiting for the storage thread, which also writes checkpoints. Further
 /// ones are rejected with 503.
 pub const HISTORY_READS_MAX: usize = 64;
 
-/// Rows of history read in one job of the storage thread, whatever their size: at most 160 MiB are
-/// read before the thread can do other work.
+/// History rows read per job of the storage thread. Bounds one job's reads to 160 MiB.
 pub const HISTORY_ROWS_PER_JOB: usize = 16;
 
 /// Calls of one core that wait for a password check, and their total bytes. Calls with the same
@@ -120,5 +119,5 @@ const _: () = assert!(CONGESTED_BYTES <= PUSH_WINDOW.large_bytes, "relief confir
 /// How long a stopping core without clients waits for the last write of the `instances` file.
 pub const STOP_HOLD_MS_MAX: u64 = 5_000;
 
-/// Interval at which a stopping core checks whether it may end.
+/// Interval at which a stopping core checks whether it may exit.
 pub const STOP_POLL_MS: u64 = 5;

@@ -92,13 +92,12 @@ impl GrpcConnections {
         self.open
     }
 
-    /// Every open connection, in slot order.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut GrpcConnection> {
         self.slots.iter_mut().filter_map(Option::as_deref_mut)
     }
 }
 
-/// The key by which the shard knows a connection.
+/// Returns the key that identifies a socket's connection in the shard.
 pub fn conn_key(home: Home, socket: Socket) -> ConnKey {
     ConnKey { home, slot: socket.slot, generation: socket.generation }
 }

@@ -73,7 +73,7 @@ impl LockService {
         service
     }
 
-    /// Handles a call, which gets exactly one reply.
+    /// Handles a lock call and sends exactly one reply to `waiter`.
     pub fn handle(self: &Rc<Self>, waiter: Waiter, call: LockCall) {
         let (ended, release) = match call {
             LockCall::Request(request) => return self.handle_request(waiter, request),
@@ -139,7 +139,7 @@ impl LockService {
         executor::spawn(task).detach();
     }
 
-    /// Checks a request before it is proposed. Returns [`Acquire::cluster`].
+    /// Validates a request before it is proposed. Returns the id for [`Acquire::cluster`].
     fn admit(&self, request: &LockRequest) -> Result<u64, LockError> {
         if request.key.name.trim().is_empty() || request.key.name.len() > LOCK_NAME_BYTES_MAX {
             return Err(LockError::Name);
@@ -220,7 +220,7 @@ impl LockService {
         executor::spawn(task).detach();
     }
 
-    /// Keeps a waiter queued. Also finds a grant that this node received in a snapshot.
+    /// Extends a waiter's time in the queue. Also detects a grant that arrived in a snapshot.
     async fn refresh(
         &self,
         request: &LockRequest,
@@ -301,7 +301,7 @@ impl LockService {
         });
     }
 
-    /// Proposes immediately, not when the result is first polled.
+    /// Proposes `operation` to Raft immediately, not when the returned future is first polled.
     fn propose(
         &self,
         operation: LockOperation<'_>,
@@ -324,7 +324,8 @@ impl LockService {
     }
 }
 
-/// Builds the lock operation for a request. With a `predecessor`, it applies to that grant only.
+/// Builds the lock operation for a request. With a `predecessor` (the claim of the client's earlier
+/// connection), the operation uses that claim's owner and token.
 fn to_lock_operation<'a>(
     request: &'a LockRequest,
     predecessor: Option<&'a Claim>,

@@ -12,7 +12,7 @@ pub struct Node {
     pub cores: u16,
     /// This node's address, sent in pushes (`Metadata.clientIp`).
     pub own_ip: Box<str>,
-    /// The limit of client connections of the whole node. Further ones are closed.
+    /// Maximum client connections over all cores. Further ones are closed.
     pub connections_max: u64,
     pub reflection: bool,
     pub tls: Option<Arc<tls::Port>>,
@@ -42,7 +42,7 @@ impl Node {
         Self { limits, ..self }
     }
 
-    /// Counts a new connection. Returns false if the node is full.
+    /// Counts a new connection. Returns false if the connection limit is reached.
     pub fn admit(&self) -> bool {
         if self.connections.fetch_add(1, Ordering::Relaxed) < self.connections_max {
             return true;

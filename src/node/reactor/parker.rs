@@ -15,15 +15,14 @@ pub struct Parker {
 }
 
 impl Parker {
-    /// Creates the parker. Must be called on the core's executor, so that its I/O wakes the engine
-    /// too.
+    /// Must be called on the core's executor, whose I/O events then also wake `engine`.
     pub fn new(core_waker: Arc<CoreWaker>, epoch: Epoch, engine: &mut Engine) -> io::Result<Self> {
         engine.watch_tasks(executor::descriptor()?)?;
         Ok(Self { core_waker, epoch })
     }
 
-    /// Runs the ready tasks. If there are none and `turn` left no work, sleeps until an event or
-    /// `wake_at_ms`. Returns true if it slept.
+    /// Runs the ready tasks. If there are none and `progress` shows no remaining work, sleeps until
+    /// an event or `wake_at_ms`. Returns true if the core slept.
     ///
     /// `is_idle` checks the channels from other cores. It runs after the [`CoreWaker`] has marked
     /// this core as asleep, so that no message is missed. Before this call, wake the cores to which

@@ -28,11 +28,10 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Contents up to this size are hashed inline, which takes half a millisecond.
 const INLINE_HASH_BYTES_MAX: usize = 256 << 10;
 
-/// Starts a task for a request. The handler must limit its tasks, which also bounds this module's
-/// queues.
+/// Spawns a task for a request. Must limit its tasks, because nothing else bounds the queues here.
 pub type Handler = Box<dyn Fn(PayloadCall<'_>)>;
 
-/// A request of a connection that has completed its setup. It is not authenticated yet.
+/// An unauthenticated request from a connection that has completed its setup.
 pub struct PayloadCall<'a> {
     pub payload: &'a PayloadView<'a>,
     pub response_kind: &'static str,
@@ -46,7 +45,7 @@ pub(super) enum PayloadOutput {
     Call { publisher: Option<Subject>, author: Option<Box<str>>, request: Box<Request<'static>> },
 }
 
-/// The calls of one core; cheap to clone.
+/// One core's Nacos gRPC requests that tasks handle; cheap to clone.
 #[derive(Clone)]
 pub struct PayloadCalls(Rc<PayloadCallsInner>);
 
@@ -70,7 +69,7 @@ impl PayloadCalls {
         Self(Rc::new(PayloadCallsInner { core_waker, handler, output, pending, last_stream }))
     }
 
-    /// Sets the handler. Later calls have no effect.
+    /// Sets the handler, unless one is already set.
     pub fn set_handler(&self, handler: Handler) {
         self.0.handler.get_or_init(|| handler);
     }
@@ -146,7 +145,7 @@ impl Connection {
         self.calls.0.core_waker.wake_if_asleep();
     }
 
-    /// Responds to the request on `stream`. An `errorCode` of 503 is delayed, as elsewhere.
+    /// Responds to the request on `stream`. A 503 is delayed, to slow down retries.
     pub fn respond(&self, stream: u32, body: Body) {
         self.send(stream, PayloadOutput::Response(body));
     }

@@ -9,10 +9,10 @@ use std::collections::BinaryHeap;
 /// Minimum number of stale entries before the heap is compacted.
 const STALE_MIN: usize = 1_024;
 
-/// A min-heap of (due tick, slot, generation) for one core's connections. An entry is valid if its
-/// time equals the connection's `Link::check_due`. Entries of closed connections, or replaced by an
-/// earlier check, are stale and may not be due for hours. They are removed once they are the
-/// majority, so the heap holds at most about two entries per connection.
+/// A min-heap of (deadline, slot, generation) for one core's connections. An entry is valid if it
+/// matches `GrpcConnection::deadline_ms`. Other entries are stale and may not be due for hours.
+/// They are removed once they are the majority, so the heap holds about two entries per connection
+/// at most.
 #[derive(Debug, Default)]
 pub struct DeadlineQueue {
     heap: BinaryHeap<Reverse<(u64, u32, u32)>>,
@@ -33,7 +33,7 @@ impl DeadlineQueue {
         }
     }
 
-    /// Returns the next connection whose check is due, and clears its `check_due`.
+    /// Returns the next connection whose deadline has passed, and clears its `deadline_ms`.
     pub fn take_due(&mut self, links: &mut GrpcConnections, now_ms: u64) -> Option<Socket> {
         while self.next_due()? <= now_ms {
             let Reverse((due_ms, slot, generation)) = self.heap.pop()?;
@@ -47,12 +47,11 @@ impl DeadlineQueue {
         None
     }
 
-    /// When the next check is due, in `tick_ms`.
     pub fn next_due(&self) -> Option<u64> {
         self.heap.peek().map(|Reverse((due, ..))| *due)
     }
 
-    /// Counts one more stale entry: its connection is closed or has an earlier check.
+    /// Counts one more stale entry, and compacts the heap if most entries are stale.
     pub fn mark_stale(&mut self, links: &mut GrpcConnections) {
         self.stale += 1;
         if self.stale < STALE_MIN || self.stale < self.heap.len() / 2 {
@@ -103,7 +102,7 @@ mod tests {
         assert_eq!(checks.take_due(&mut links, 50), Some(socket));
         checks.schedule(&mut links, socket, 90);
         assert_eq!(checks.take_due(&mut links, 95), Some(socket));
-        assert_eq!(checks.take_due(&mut links, 200), None, "the first one is void");
+        assert_eq!(checks.take_due(&mut links, 200), None, "the replaced deadline is stale");
     }
 
     #[test]
@@ -122,8 +121,8 @@ mod tests {
         assert_eq!(checks.take_due(&mut links, TWO_HOURS_MS), Some(stays));
     }
 
-    /// The Go SDK sends a HealthCheck every five seconds with a deadline of three, on a connection
-    /// that would otherwise be checked after two idle hours.
+    /// The Go SDK sends a HealthCheck with a 3 s deadline every 5 s. Each one replaces the
+    /// connection's idle deadline of two hours.
     #[test]
     fn call_deadlines_keep_heap_bounded() {
         let (mut checks, mut links) = (DeadlineQueue::default(), GrpcConnections::default());

@@ -49,7 +49,7 @@ impl From<ReadError> for CallError {
     }
 }
 
-/// The barrier of one core; cheap to clone.
+/// The read barrier of one core; cheap to clone.
 #[derive(Clone)]
 pub struct ReadBarrier(Rc<BarrierInner>);
 
@@ -107,7 +107,7 @@ impl ReadBarrier {
         })
     }
 
-    /// Waits until the tables are current.
+    /// Waits until this node's tables contain every write that was acknowledged before this call.
     pub async fn wait(&self) -> Result<(), ReadError> {
         if self.0.readiness.has(Impairment::Diverged) {
             return Err(self.count_rejection(ReadError::Diverged));
@@ -146,7 +146,7 @@ impl BarrierInner {
             let is_confirmed =
                 matches!(result, CallResult::StateReply(reply) if *reply == StateReply::Current);
             if !is_confirmed {
-                // Fail the queued reads too: clients would not wait for two timeouts.
+                // Fail the queued reads too: clients would give up before a second timeout.
                 reads.append(&mut self.queue.take());
             }
             for read in reads {

@@ -2,7 +2,7 @@
 //! shard.
 //!
 //! The group and the reactor are tasks of one executor. The group's results wait in an outbox until
-//! the next event-loop iteration. The changes of a batch precede its replies.
+//! the next event-loop iteration. A batch's change notifications are queued before its replies.
 
 use super::history;
 use super::limits::HISTORY_READS_MAX;
@@ -181,7 +181,7 @@ impl Replica {
 
 #[derive(Debug, thiserror::Error)]
 pub enum SubmitError {
-    /// The cluster version is too low, or the external database did not commit it.
+    /// The cluster version is too low, or the external database did not commit the command.
     #[error("{}", .0.message())]
     Uncommitted(CommitError),
     #[error(transparent)]
@@ -231,7 +231,7 @@ impl ReplicaHandle {
         let _ = self.webhook.set(webhook);
     }
 
-    /// The cluster version, as far as this node has applied the log.
+    /// The cluster version as of the last log entry that this node applied.
     pub fn cluster_version(&self) -> u16 {
         self.version.current.get()
     }
@@ -241,8 +241,8 @@ impl ReplicaHandle {
         let _ = self.version.listener.set(Box::new(listener));
     }
 
-    /// Calls `listener` after each batch of commands and after a load. The group's state is
-    /// borrowed during the call. Call it once, before the group is opened.
+    /// Calls `listener` after each applied batch and after the state is loaded. The group's state
+    /// is borrowed during the call. Set it once, before the group is opened.
     pub(super) fn on_locks(&self, listener: impl Fn(&Locks, Vec<locks::LockEvent>) + 'static) {
         let _ = self.lock_listener.set(Box::new(listener));
     }
@@ -326,7 +326,7 @@ impl ReplicaHandle {
         self.group.borrow().clone()
     }
 
-    /// Proposes a command. The reply arrives through [`ReplicaHandle::take`].
+    /// Proposes a command. The reply arrives through [`ReplicaHandle::pop_message`].
     pub fn propose(&self, proposal: Proposal) {
         nacre_runtime::panic::failpoint("state");
         let Proposal { from, waiter, purpose, command } = proposal;
@@ -334,7 +334,7 @@ impl ReplicaHandle {
         proposals.set(proposals.get() + 1);
         let webhook = self.webhook.get().filter(|_| !event::is_concealed(&command, &self.tables));
         let (webhook, tables, proposed) = (webhook.cloned(), self.tables.clone(), command.clone());
-        // Other commands are recorded by their home core, which knows the request.
+        // Audit only maintenance commands here; the home core audits the others with their request.
         let submission =
             (purpose == Purpose::Maintenance).then(|| CommandSubmission::new(None, &command));
         let respond = move |outcome: Result<Decision, CommitError>| {
@@ -430,7 +430,7 @@ impl ReplicaHandle {
         );
     }
 
-    /// Executes a query from memory or disk. The reply arrives through [`ReplicaHandle::take`].
+    /// Queries the replicated state. The reply arrives through [`ReplicaHandle::pop_message`].
     pub fn query(&self, read: ReadState) {
         let ReadState { from, waiter, query } = read;
         let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
@@ -532,7 +532,6 @@ fn notify_webhook(
     webhook.record(&WriteResult { command, purpose, outcome });
 }
 
-/// Converts the error for shards and clients.
 fn to_commit_error(error: ProposeError) -> CommitError {
     match error {
         ProposeError::Full => CommitError::Full,

@@ -15,7 +15,7 @@ use nacre_transport::http2::Reason;
 #[derive(Debug, Default)]
 pub struct MetricsReporter {
     pub next_ms: u64,
-    /// Working time since the last update.
+    /// Time spent in the event loop, excluding sleep, since the last update.
     pub busy_ns: u64,
     /// True if other cores or HTTP tasks sent anything since the last update.
     pub is_stale: bool,

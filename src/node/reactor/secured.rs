@@ -16,7 +16,7 @@ const TLS_HANDSHAKE_BYTE: u8 = 22;
 /// Queues of TLS handshakes that have input to process.
 #[derive(Debug, Default)]
 pub struct HandshakeQueues {
-    /// Handshakes without any server response yet.
+    /// Handshakes to which the server has not responded yet.
     new: VecDeque<Socket>,
     in_progress: VecDeque<Socket>,
     prefers_in_progress: bool,
@@ -82,7 +82,6 @@ pub(super) fn close(
 }
 
 impl CoreState {
-    /// Handles received bytes on a TLS-enabled port.
     pub(super) fn receive_secured(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
         let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
         if std::mem::take(&mut link.is_detecting) && !self.detect_tls(sends, socket, bytes) {
@@ -214,7 +213,7 @@ mod tests {
         (0..1_000).for_each(|slot| handshakes.add(socket(slot), false));
         let mut started = Vec::new();
         for _ in 0..10 {
-            let next = handshakes.next().expect("a thousand wait");
+            let next = handshakes.next().expect("handshakes are queued");
             match started.contains(&next) {
                 true => started.retain(|other| *other != next),
                 false => {
@@ -223,7 +222,7 @@ mod tests {
                 }
             }
         }
-        assert!(started.len() <= 2, "{started:?} have only their first answer");
+        assert!(started.len() <= 2, "{started:?} were started but not finished");
     }
 
     #[test]

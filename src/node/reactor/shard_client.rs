@@ -64,7 +64,7 @@ impl ShardClient {
         Self(Rc::new(ClientState { core_waker, inner, audit }), None)
     }
 
-    /// A client whose writes the audit log attributes to this part of the server.
+    /// Returns a client whose writes the audit log attributes to the server component `api`.
     pub fn for_component(&self, api: &'static str) -> Self {
         Self(self.0.clone(), Some(Request::from_component(api)))
     }
@@ -122,7 +122,7 @@ impl ShardClient {
         Some(generation | index)
     }
 
-    /// Queues the acknowledgement of a datagram, or drops it if the queue is full, as UDP may.
+    /// Queues a datagram acknowledgement. Drops it if the queue is full, which UDP permits.
     pub fn queue_ack(&self, from: SocketAddr, number: u64) {
         let mut inner = self.0.inner.borrow_mut();
         if inner.acks.len() < DATAGRAMS_RECEIVED_MAX {
@@ -149,7 +149,6 @@ impl ShardClient {
         self.0.inner.borrow().pending.len()
     }
 
-    /// True if a reply has not been taken by its task yet.
     #[cfg(test)]
     fn has_replies(&self) -> bool {
         self.0.inner.borrow().pending.iter().any(|(_, call)| call.reply.is_some())
@@ -277,7 +276,7 @@ mod tests {
         assert!(block_on(poll_once(&mut future)).is_none());
         drop(future);
         assert_eq!(shard_client.in_flight(), 0);
-        let (ticket, _) = shard_client.take_call().expect("it is carried out");
+        let (ticket, _) = shard_client.take_call().expect("the call is still executed");
         shard_client.complete(ticket, CallResult::Done);
     }
 
@@ -288,7 +287,7 @@ mod tests {
         assert!(block_on(poll_once(&mut future)).is_none());
         let (ticket, _) = shard_client.take_call().expect("handed in");
         drop(future);
-        assert_eq!(shard_client.take_call(), Some((ticket, call())), "nobody waits any more");
+        assert_eq!(shard_client.take_call(), Some((ticket, call())), "the cancellation is queued");
         // After a reply, read or not, dropping the future sends nothing.
         for read in [false, true] {
             let mut future = Box::pin(shard_client.call_cancellable(call(), call()));

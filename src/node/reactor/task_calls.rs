@@ -33,7 +33,7 @@ use std::task::{Poll, Waker};
 pub trait Handler {
     fn method(&self, path: &[u8]) -> Option<Method>;
 
-    /// Handles a unary call without spawning a task, which costs as much as a shard call. Returns
+    /// Handles a unary call inline, because spawning a task costs as much as a shard call. Returns
     /// `reply` if the call needs a task.
     fn handle_inline(
         self: Rc<Self>,
@@ -66,7 +66,7 @@ pub struct Call {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct EncodedMessage {
     pub head: Vec<u8>,
-    /// The part that is shared by many clients, and not copied while it is queued.
+    /// The part that many clients share. It is not copied while it is queued.
     pub shared: Bytes,
 }
 
@@ -96,7 +96,6 @@ impl From<Bytes> for EncodedMessage {
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum CallOutput {
-    /// The response of a unary call.
     Reply(EncodedMessage),
     /// A message on a stream that stays open.
     Push(EncodedMessage),
@@ -109,14 +108,14 @@ pub enum CallOutput {
     Redirect { text: String },
 }
 
-/// Above this much pending output, a connection's tasks wait for the client to read. The gap to the
-/// limit that closes the connection fits one loop iteration's messages plus the largest config.
+/// Above this much pending output, a connection's tasks wait for the client to read. It is below
+/// the limit that closes the connection by one iteration's messages plus the largest config.
 const PENDING_BYTES_MAX: usize = 4 << 20;
 
 /// Messages up to this size do not wait for larger ones of other connections.
 const SMALL_BYTES_MAX: usize = PUSH_WINDOW.large_bytes;
 
-/// The calls of one core; cheap to clone.
+/// One core's gRPC calls that tasks handle; cheap to clone.
 #[derive(Clone)]
 pub struct TaskCalls(Rc<TaskCallsInner>);
 
@@ -275,7 +274,7 @@ impl TaskCalls {
         &self.0.payloads
     }
 
-    /// Adds a handler whose methods have ids from `first` on. Call it in ascending order.
+    /// Adds a handler whose method ids start at `first`. Handlers must be added in ascending order.
     pub fn add_handler(&self, first: u8, handler: Rc<dyn Handler>) {
         self.0.handlers.borrow_mut().push((first, handler));
     }
@@ -351,7 +350,7 @@ impl TaskCalls {
         let call = Call { method, message, inbox, metadata, peer, client };
         let _task = executor::spawn(handler.handle(call));
         if calls.capacity() == 0 {
-            // Most connections have one stream, and many may be idle.
+            // Save memory: most connections have only one stream, and many are idle.
             calls.reserve_exact(1);
         }
         calls.push(RunningCall { stream, flow, inbox: queue, _task });

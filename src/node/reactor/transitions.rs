@@ -1,7 +1,7 @@
-//! Reports the transitions of config changes to the audit log and the webhook.
+//! Reports the state transitions of reviewed config changes to the audit log and the webhook.
 //!
-//! A command does not show all its effects: a publish can end a rollout, and a completion writes
-//! the stored items. So the proposing node reads the transitions from the applied state.
+//! A command can have side effects: a publish can end a rollout, and a completion writes the stored
+//! items. The proposing node therefore reads the transitions from the applied state.
 
 use crate::audit::{CommandSubmission, Request};
 use crate::hooks::webhook::Queue;

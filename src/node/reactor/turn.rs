@@ -45,11 +45,11 @@ pub struct Reactor {
     pub replica: Option<Rc<ReplicaHandle>>,
     /// The lock service; only on the Raft core.
     pub locks: Option<Rc<LockService>>,
-    /// The channel on which the core reports, once, whether it has started to serve clients.
+    /// Used once, to report whether the core has started to serve clients.
     pub started: Option<StartupSender>,
 }
 
-/// Reports whether a core has started.
+/// The channel on which a core reports that it has started, or why it failed to.
 pub type StartupSender = SyncSender<Result<(), FatalError>>;
 
 impl Reactor {
@@ -81,7 +81,7 @@ impl Reactor {
             let wake_at_ms = self.core_state.next_due().unwrap_or(u64::MAX);
             let wake_at_ms = wake_at_ms.min(self.report.wake_at_ms(self.engine.sends()));
             let stopping = self.stopping_since_ms.is_some();
-            // Poll, because the core is not woken when a task releases its hold on shutdown.
+            // Poll during shutdown: the core is not woken when a task stops delaying the shutdown.
             let wake_at_ms =
                 if stopping { wake_at_ms.min(now_ms + STOP_POLL_MS) } else { wake_at_ms };
             let (port, stop, shard_client) =
@@ -105,7 +105,7 @@ impl Reactor {
         }
     }
 
-    /// Runs one event loop iteration. Returns what the sockets did, and whether work remains.
+    /// Runs one event-loop iteration. The result says whether work remains.
     fn turn(&mut self) -> Progress {
         self.read_clock();
         self.check_start();
@@ -186,12 +186,12 @@ impl Reactor {
             core_state.dispatch(sends, Message::ApiCall { ticket, call });
             count += 1;
         }
-        // Some task calls complete as soon as the shard has replied.
+        // Send task output last, because some task calls complete as soon as the shard replies.
         count + core_state.take_task_output(sends)
     }
 
-    /// Opens the gRPC port only after the log is replayed: SDKs take longer to retry a server that
-    /// rejected them than one that was unreachable.
+    /// Opens the gRPC port once the log is replayed. Opening it earlier would delay SDKs: they
+    /// retry a server that rejected them later than one that was unreachable.
     fn check_start(&mut self) {
         if self.core_state.shard.is_started() || !self.tables.is_ready() {
             return;
@@ -220,12 +220,10 @@ impl Reactor {
 
     /// Sends pushes, changes and requests that waited for capacity.
     ///
-    /// Only a few pushes are sent per turn while
-    /// * too many bytes wait for the kernel: they occupy our memory, but clients that read must not
-    ///   wait for those that do not;
-    /// * input waits: each push causes an acknowledgement, and other requests would wait behind
-    ///   them all;
-    /// * more than a thousand pushes wait, for the same reason.
+    /// Only a few pushes are sent per iteration while:
+    /// - too many bytes are queued for the kernel (pushes continue for the clients that do read);
+    /// - input is pending or a large fan-out is under way: each push causes an acknowledgement,
+    ///   which other requests would queue behind.
     ///
     /// Pushes are submitted in batches, so the first is in flight while the last is written.
     fn send_outgoing(&mut self, all_input_seen: bool) {
@@ -304,6 +302,7 @@ impl Reactor {
         self.core_state.dispatch(self.engine.sends(), Message::Stopping);
     }
 
+    /// Closes the remaining connections after the drain period. Returns true when the loop may end.
     fn has_stopped(&mut self) -> bool {
         let Some(since_ms) = self.stopping_since_ms else { return false };
         let waited_ms = self.core_state.now.tick_ms - since_ms;

@@ -2,8 +2,8 @@
 
 use nacre_runtime::process::cpu_time::thread_cpu_us;
 
-/// Reading the CPU clock is a system call, so it happens at most this often. A measurement may
-/// therefore include this much of the preceding turns.
+/// Minimum interval between readings of the CPU clock, which need a system call. A measurement may
+/// therefore include up to this much time of earlier iterations.
 const SAMPLE_INTERVAL_NS: u64 = 1_000_000;
 
 #[derive(Debug)]

@@ -58,8 +58,7 @@ macro_rules! entries {
                 Self::ENTRIES[self as usize]
             }
 
-            /// The metric's current value, if it is copied from a component and that component is
-            /// present.
+            /// Reads the metric from its source component; `None` if it has none on this core.
             pub(crate) fn read(self, $sources: Sources<'_>) -> Option<u64> {
                 $(let $alias = &$part;)*
                 match self {
@@ -553,7 +552,7 @@ mod tests {
         let mut families = HashSet::new();
         let mut last = "";
         for entry in entries {
-            assert!(series.insert((entry.family, entry.labels)), "{entry:?} twice");
+            assert!(series.insert((entry.family, entry.labels)), "{entry:?} is a duplicate");
             assert!(entry.family == last || families.insert(entry.family), "{entry:?} apart");
             assert!(!counters || !entry.family.ends_with("_total"), "{entry:?}");
             last = entry.family;

@@ -50,10 +50,10 @@ impl Format {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Page {
-    /// Only metrics that pass `promtool check metrics`: `/metrics`.
+    /// For `/metrics`: only metrics that pass `promtool check metrics`.
     Conformant,
-    /// Also the metrics that published dashboards use although their names break Prometheus' rules:
-    /// `/actuator/prometheus`. Their values are also available under other names.
+    /// For `/actuator/prometheus`: adds the metrics that Nacos' dashboards use although their names
+    /// break Prometheus' rules. The same values are also exported under valid names.
     Full,
 }
 
@@ -71,8 +71,8 @@ pub fn write(metrics: &Arc<Metrics>, format: Format, page: Page) -> String {
     }
 }
 
-/// Converts OpenMetrics to the older format, in which the comments of a counter include the
-/// `_total` suffix, and units and the end mark do not exist.
+/// Converts OpenMetrics to the classic text format, which has no `# UNIT` or `# EOF` lines, and
+/// includes the `_total` suffix in a counter's `# HELP` and `# TYPE` lines.
 fn to_classic_format(open: &str) -> String {
     let mut out = String::with_capacity(open.len());
     let mut lines = open.lines().peekable();
@@ -176,7 +176,7 @@ impl Scrape {
         Ok(())
     }
 
-    /// Writes the request latency histograms, omitting a hundred series of unused request types.
+    /// Writes the request latency histograms. Omitting unused types saves about a hundred series.
     fn write_requests(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "nacre_request_duration_seconds";
         let help = "Latency from a request's last byte to its response, by type";
@@ -196,7 +196,7 @@ impl Scrape {
         Ok(())
     }
 
-    /// The requests of the HTTP port, under Nacos' name. Paths without requests are left out.
+    /// Writes the HTTP request timer under Nacos' metric name, omitting unused paths.
     fn write_paths(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "http_server_requests_seconds";
         let help = "HTTP requests, by path, method and status";

@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Interval at which streams of instance lists are ended while the lists are incomplete.
+/// Interval at which subscription streams are closed while the instance lists are incomplete.
 const SHED_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The state of the node. Rarely written, read only by health endpoints.
+/// Whether this node can serve clients, and if not, why. Shared by all cores; rarely written.
 #[derive(Debug, Clone, Default)]
 pub struct Readiness(Arc<ReadinessFlags>);
 
@@ -105,7 +105,7 @@ impl Readiness {
         self.0.stream_redirects.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// The number of calls of [`Self::redirect_streams`].
+    /// A counter that [`Self::redirect_streams`] increments. Streams end when it changes.
     pub fn stream_redirects(&self) -> u64 {
         self.0.stream_redirects.load(Ordering::Acquire)
     }
@@ -119,7 +119,7 @@ impl Readiness {
         self.0.is_isolated.load(Ordering::Acquire)
     }
 
-    /// Calls `shed` periodically while [`Self::check_lists`] fails. Never returns.
+    /// Calls `shed` periodically while [`Self::check_lists_complete`] fails. Never returns.
     pub async fn shed_streams(self, shed: impl Fn(CallError)) {
         loop {
             sleep(SHED_INTERVAL).await;
@@ -159,7 +159,7 @@ pub enum ResponseFormat {
     Actuator,
 }
 
-/// The failure text of Nacos.
+/// The message that Nacos returns when it is not ready.
 const NOT_READY: &str = "naming not in readiness";
 
 pub fn respond(probe: Probe, shape: ResponseFormat, state: State) -> Reply {
@@ -238,7 +238,7 @@ mod tests {
         for impairment in [Behind, Diverged, Foreign, Forked, IncompleteView] {
             let readiness = Readiness::new();
             readiness.set_impairment(impairment, true);
-            assert!(readiness.check_lists().is_ok(), "no node is better: {impairment:?}");
+            assert!(readiness.check_lists().is_ok(), "no replacement node: {impairment:?}");
             readiness.set_replacement(ServerAddr::from_member("127.0.0.1:8848"));
             assert!(readiness.check_lists().is_err(), "{impairment:?}");
             readiness.set_impairment(impairment, false);

@@ -1,4 +1,4 @@
-//! The latency histograms: which ones exist, and their buckets.
+//! Defines the latency histograms and their buckets.
 //!
 //! The buckets are those of an HdrHistogram with two significant digits: 32 ns wide up to 8 µs,
 //! then 128 for each power of two.
@@ -62,7 +62,7 @@ impl Series {
     pub(super) const PUSHES: [Self; 2] = [Self::Push(Module::Naming), Self::Push(Module::Config)];
     pub(super) const COUNT: usize = KIND_COUNT + HTTP_NAMES.len() + Self::PUSHES.len();
 
-    /// All series, with their tags in an export.
+    /// All series, each with its tag in an exported histogram log.
     pub(super) fn all() -> impl Iterator<Item = (Self, String)> {
         let grpc = |kind| (Self::Grpc(kind), format!("grpc.{}", request::kind_labels(kind).class));
         let http = |(request, name)| (Self::Http(request), format!("http.{name}"));
@@ -81,7 +81,7 @@ impl Series {
     }
 }
 
-/// A reading of a histogram's buckets; empty if it has no values.
+/// A snapshot of a histogram's bucket counts; empty if it has no values.
 #[derive(Debug, Default)]
 pub(super) struct BucketCounts(Vec<u64>);
 
@@ -91,7 +91,7 @@ impl BucketCounts {
         self.0.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
     }
 
-    /// The values that were recorded after an earlier reading; `None` if there are none.
+    /// The values recorded since the `earlier` snapshot; `None` if there are none.
     pub fn since(&self, earlier: &Self) -> Option<Histogram<u64>> {
         let mut histogram =
             Histogram::new_with_bounds(1 << UNIT_BITS, LATENCY_NS_MAX, 2).expect("constant bounds");

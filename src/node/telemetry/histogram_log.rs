@@ -1,7 +1,7 @@
 //! Exports the latency histograms as a result file of `nacre-loadgen`: an HdrHistogram log of
 //! nanoseconds, with a description in one comment line.
 //!
-//! Both functions read the histograms of all cores, so they should not run on a core.
+//! [`reset`] and [`export`] read the histograms of all cores, so call them off the core threads.
 
 use crate::telemetry::histogram::{BucketCounts, Series};
 use crate::telemetry::metrics::Metrics;
@@ -23,7 +23,7 @@ pub(super) struct HistogramBaseline(ArcSwap<HistogramSnapshot>);
 
 #[derive(Debug, Default)]
 struct HistogramSnapshot {
-    /// The time of the reading, in ms since the process started.
+    /// When the snapshot was taken, in ms since the process started.
     at_ms: u64,
     /// The bucket counts, in the order of [`Series::all`]; empty before the first reset.
     counts: Vec<BucketCounts>,
@@ -40,7 +40,7 @@ pub fn export(metrics: &Metrics, epoch: Epoch) -> io::Result<Vec<u8>> {
     let baseline = metrics.baseline.0.load_full();
     let length = Duration::from_millis(epoch.elapsed_ms().saturating_sub(baseline.at_ms));
     let start = Duration::from_millis(epoch.unix_ms()).saturating_sub(length);
-    // `compare` pairs the files that have the same scenario and workload.
+    // `nacre-loadgen compare` pairs the files that have the same scenario and workload.
     let description = json!({
         "target": "nacre", "scenario": "server", "workload": "live traffic",
         "context": {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 const INTERVAL_MS: u64 = 10_000;
 
-/// Samples kept; the oldest is dropped for a new one.
+/// Capacity of the history: one hour of samples.
 const SAMPLES_MAX: usize = 360;
 
 #[derive(Debug, Clone, Copy)]

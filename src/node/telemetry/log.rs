@@ -10,14 +10,14 @@ use std::sync::OnceLock;
 use tracing_subscriber::filter::{Directive, ParseError};
 use tracing_subscriber::{EnvFilter, reload};
 
-/// All warnings, the startup lines, and the Kubernetes sync's writes. Only errors for openraft,
-/// which warns ten times a second about an unreachable member that this node logs once.
+/// Logs all warnings, the startup lines and the Kubernetes sync's writes. openraft is limited to
+/// errors, because it warns ten times a second about an unreachable member.
 const DEFAULT_FILTER: &str = "warn,openraft=error,nacre::start=info,nacre::kubernetes=info";
 
 /// Monitored clients are logged unless the filter disables them.
 const WATCHED_FILTER: &str = "nacre::watched=info";
 
-/// The Kubernetes client logs each failed attempt, and responses that may contain Secrets.
+/// Silences the Kubernetes client, which logs every retry, and responses that may contain Secrets.
 const KUBE_FILTER: &str = "kube_client=off,kube_runtime=off";
 
 #[derive(Debug, thiserror::Error)]
@@ -36,10 +36,9 @@ pub enum LogError {
     Name,
 }
 
-/// Sets up the log of the process. Only the first call succeeds.
+/// Installs the global log subscriber.
 ///
-/// # Errors
-/// The filter is malformed, or a log is set up already.
+/// The filter is malformed, or a subscriber is already installed.
 pub fn init(filter: Option<&str>, json: bool) -> Result<(), LogError> {
     init_with(filter, json, io::stderr)
 }
@@ -85,7 +84,7 @@ fn store_reload_handle<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
     let _ = FILTER.set(Box::new(change));
 }
 
-/// Targets of the log, by the names of Nacos' loggers (`ops.md` 11) and by their own names.
+/// Maps the names of Nacos' loggers (`ops.md` 11) and of nacre's own to log targets.
 const TARGETS: &[(&str, &str)] = &[
     ("naming-check", "nacre::health"),
     ("naming-raft", "nacre::raft"),

@@ -17,8 +17,8 @@ impl<'writer> FormatFields<'writer> for TextFields {
     }
 }
 
-/// Standard error for the JSON format, which by itself escapes only ASCII control characters. The
-/// subscriber writes each event with one call.
+/// Writes JSON log events to standard error with extra escaping, because JSON escapes only ASCII
+/// control characters. Relies on the subscriber writing each event with one call.
 pub struct JsonStderr;
 
 impl Write for JsonStderr {

@@ -34,8 +34,7 @@ pub enum MemberStatus {
 pub struct ClusterHealth {
     pub has_quorum: bool,
     pub has_complete_lists: bool,
-    /// Whether a quorum may be running behind a partition, and so miss the heartbeats received
-    /// here.
+    /// Whether a quorum may exist across a partition and miss the heartbeats this node receives.
     pub hides_heartbeats: bool,
     pub is_behind: bool,
     /// The leader's log contradicts entries that this node has applied.
@@ -53,7 +52,7 @@ pub struct Members(Arc<MembersInner>);
 struct MembersInner {
     members: ArcSwap<Vec<Member>>,
     alerts: ArcSwap<BTreeMap<&'static str, String>>,
-    /// `None` if the node runs alone.
+    /// `None` on a standalone node.
     health: ArcSwapOption<ClusterHealth>,
     rejected: AtomicU64,
     sudden_losses: AtomicU64,

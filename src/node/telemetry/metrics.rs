@@ -1,9 +1,8 @@
 //! The metrics of all cores: each core writes its own block, and a scrape on any core adds them up.
 //!
-//! This is an exception to "cores share nothing", at no cost: a block has one writer, so adding is
-//! a plain load and store, not a locked instruction, and the cache line leaves the writer's core
-//! only during a scrape. A reader may see two counters from slightly different moments, but never a
-//! torn number.
+//! Sharing the blocks is cheap: each has one writer, so adding is a plain load and store, and a
+//! cache line leaves the writer's core only during a scrape. A reader may see two counters from
+//! slightly different moments, but never a torn value.
 
 use crate::telemetry::counter::{CONNECTIONS, Counter, Gauge};
 use crate::telemetry::health::Readiness;
@@ -172,7 +171,7 @@ impl CoreMetrics {
         }
     }
 
-    /// Rotates the window of maximum latencies. Call it regularly, like [`Self::gauge`].
+    /// Rotates the window of maximum latencies when it has ended. Must be called regularly.
     pub fn rotate_window(&self, tick_ms: u64) {
         if tick_ms.saturating_sub(self.window_start_ms.get()) < MAX_WINDOW_MS {
             return;
@@ -295,7 +294,7 @@ impl Metrics {
         CONNECTIONS.iter().map(|gauge| self.gauge(*gauge)).sum()
     }
 
-    /// The highest value of any core. For limits that apply to each core.
+    /// A gauge's highest value on any core, for comparison with per-core limits.
     pub fn highest_gauge(&self, gauge: Gauge) -> u64 {
         self.max_over_cores(|core| core.gauges[gauge as usize].get())
     }
@@ -348,7 +347,7 @@ impl Metrics {
         std::array::from_fn(|at| self.sum(|core| core.kinds[row].buckets[at].get()))
     }
 
-    /// The sum of some latency histograms over all cores, since the start.
+    /// Merges the latency histograms of `series` over all cores, since the node started.
     pub(super) fn histogram(&self, series: &[Series]) -> BucketCounts {
         let mut sum = BucketCounts::default();
         for series in series {
@@ -364,7 +363,7 @@ impl Metrics {
         self.sum(|core| core.kinds.iter().flat_map(|kind| &kind.count).map(CounterCell::get).sum())
     }
 
-    /// The maximum latency of a type in the last one to two minutes.
+    /// The maximum latency of a request type in the last one to two minutes.
     pub fn max_us(&self, kind: Kind) -> u64 {
         let row = request::kind_labels(kind).index;
         let core_max = |core: &CoreMetrics| {

@@ -28,8 +28,8 @@ pub struct ProcessStats {
     pub uptime_seconds: f64,
     pub cpus: u64,
     pub load_average_1m: f64,
-    /// Share of all CPUs' time since the machine started that was not idle, 0 to 1. For shorter
-    /// periods use rates, such as that of `process_cpu_seconds_total`.
+    /// The non-idle fraction of all CPU time since boot, 0 to 1. For shorter periods, use the rate
+    /// of a counter such as `process_cpu_seconds_total`.
     pub system_cpu_usage: f64,
     /// Average use of CPUs since the process started; 1 is one full CPU.
     pub cpu_usage: f64,
@@ -82,7 +82,7 @@ fn parse(
     // The second field is the program's name in parentheses, which may contain any character.
     let after_name = stat.rsplit_once(") ").map_or("", |(_, rest)| rest);
     let fields: Vec<&str> = after_name.split(' ').collect();
-    // Numbered from 1 in proc(5); the state is field 3.
+    // proc(5) numbers the fields from 1; the first after the name is field 3.
     let field =
         |number: usize| fields.get(number - 3).and_then(|text| text.parse().ok()).unwrap_or(0);
     let cpu_seconds = (field(14) + field(15)) as f64 / TICKS_PER_SEC;
@@ -95,7 +95,7 @@ fn parse(
     let busy: Vec<f64> = rest_of_line_after(system, "cpu ")
         .map(|text| text.split_whitespace().filter_map(|number| number.parse().ok()).collect())
         .unwrap_or_default();
-    // user nice system idle iowait irq softirq steal; guest time is within user.
+    // The columns: user, nice, system, idle, iowait, irq, softirq, steal. User includes guest time.
     let all: f64 = busy.iter().take(8).sum();
     let idle: f64 = busy.iter().skip(3).take(2).sum();
     let per_cpu = |text: &&str| text.starts_with("cpu") && !text.starts_with("cpu ");

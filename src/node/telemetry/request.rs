@@ -53,7 +53,6 @@ pub fn outcome_index(error_code: i32) -> usize {
     CODES.iter().position(|(code, _)| *code == error_code).unwrap_or(CODES.len())
 }
 
-/// The `errorCode` label of a column.
 pub fn outcome_tag(column: usize) -> &'static str {
     CODES.get(column).map_or("other", |(_, text)| text)
 }
@@ -95,7 +94,7 @@ pub fn method_index(method: &str) -> usize {
     METHOD_TAGS.iter().position(|known| *known == method).unwrap_or(METHODS - 1)
 }
 
-/// Upper bounds of latency buckets, in microseconds: 1, 2 and 5 of each power of ten to 10 s.
+/// Upper bounds of the latency buckets, in microseconds: a 1-2-5 series up to 10 s.
 pub const BUCKET_BOUNDS_US: [u64; 22] = [
     1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000,
     200_000, 500_000, 1_000_000, 2_000_000, 5_000_000, 10_000_000,
@@ -104,7 +103,7 @@ pub const BUCKET_BOUNDS_US: [u64; 22] = [
 /// Number of buckets: one per bound, and one for higher latencies.
 pub const BUCKETS: usize = BUCKET_BOUNDS_US.len() + 1;
 
-/// The bucket of a latency: the first whose bound is not lower.
+/// The index of the first bucket whose upper bound is at least `latency_us`.
 pub fn bucket(latency_us: u64) -> usize {
     BUCKET_BOUNDS_US.partition_point(|bound| *bound < latency_us)
 }

@@ -67,7 +67,7 @@ impl SharedCounter {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Mirrors a counter that is maintained elsewhere.
+    /// Raises the counter to `count`, to mirror a total that is maintained elsewhere.
     pub fn raise_to(&self, count: u64) {
         self.count.fetch_max(count, Ordering::Relaxed);
     }

@@ -1,7 +1,7 @@
 //! `nacre tuning`: compares this host's settings with those recommended for a client count.
 //!
-//! [`HostInfo`] reads the host and [`evaluate`] only compares, so each row can be tested. The
-//! reasons and the measured effect of each setting are in `tuning/README.md`.
+//! [`HostInfo`] reads the host and [`evaluate_settings`] only compares, so each row can be tested.
+//! The reasons and the measured effect of each setting are in `tuning/README.md`.
 
 mod host;
 mod rows;
@@ -25,7 +25,7 @@ const BASE_BYTES: u64 = 64 << 20;
 #[derive(Debug, Clone, Copy)]
 pub struct TargetLoad {
     pub clients: u64,
-    /// Cores of the node; `None`: all that this process may use.
+    /// The node's core count. `None` means all CPUs that this process may use.
     pub cores: Option<u64>,
 }
 
@@ -52,7 +52,7 @@ pub fn evaluate(host: &HostInfo, load: &TargetLoad) -> Vec<SettingRow> {
     rows::all_rows(host, load.clients, load.cores.unwrap_or(host.cores).max(1))
 }
 
-/// The comparison as text. Also returns true if nothing needs to be changed.
+/// Renders the report. The flag is true if the host needs no changes.
 pub fn render_report(host: &HostInfo, load: &TargetLoad) -> (String, bool) {
     let rows = evaluate(host, load);
     let cores = load.cores.unwrap_or(host.cores).max(1);

@@ -10,7 +10,7 @@ use crate::{ClusterId, Version};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-/// The cause of a state. The reconciler under test cannot see it.
+/// What produced an instance's state. The reconciler under test cannot see this.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Origin {
     #[default]
@@ -195,7 +195,7 @@ impl Simulation {
     fn run(&mut self) {
         for _ in 0..EVENTS {
             let at = self.random.random_range(0..2);
-            // Few contents, so that equal registrations are frequent.
+            // Use only two contents, so that re-registrations with equal content are frequent.
             let content = Some(self.random.random_range(0..2));
             match self.random.random_range(0..40) {
                 0..6 => self.write(at, content, Origin::Client),

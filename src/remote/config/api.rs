@@ -113,7 +113,7 @@ pub fn warn_about_orphaned_gray_releases(session: &Session, key: &Key) {
     warn_about_grays(key, &names.unwrap_or_default());
 }
 
-/// Warns if deleting a config affects links. Servers without links have no such route.
+/// Warns if deleting a config affects sharing links. Older servers lack the route and are skipped.
 pub fn warn_about_links(session: &Session, key: &Key) {
     let path = format!("{CONFIG_PATH}/sources");
     let links: Value = match session.client.get_if_supported(&path, &key.query_params(session)) {
@@ -149,7 +149,7 @@ pub fn batch_item(
     item
 }
 
-/// Checks permissions, policies and quotas for a publish or deletion, if the server has batches.
+/// Checks permissions, policies and quotas for a write, if the server supports the batch API.
 pub fn dry_run(
     session: &Session,
     key: &Key,
@@ -178,7 +178,7 @@ pub struct Summary {
     pub app: String,
 }
 
-/// A history entry. The content and the fields after it are absent in lists.
+/// A config history entry. List responses omit `content` and the fields after it.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HistoryEntry {
@@ -233,7 +233,7 @@ pub fn publish_fields<'a>(content: &'a str, metadata: &'a Metadata) -> [Pair<'a>
     ]
 }
 
-/// Publishes with compare-and-set: the config must still have the MD5 `replaces`, or not exist.
+/// Publishes with compare-and-set: the config must have `expected_md5`, or be absent if `None`.
 pub fn publish(
     session: &Session,
     key: &Key,

@@ -1,4 +1,4 @@
-//! Reads and validates contents before they are published.
+//! Reads and validates config contents before they are published.
 
 use super::api::Key;
 use crate::error::{Error, format_list};
@@ -11,7 +11,7 @@ use std::io::Read;
 /// Maximum file size. Exceeds the server's default limit of 10 Mi UTF-16 units at 3 bytes each.
 const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
-/// Returns the syntax errors of a content (second argument) for a config type (first argument).
+/// A function from (config type, content) to the content's syntax errors.
 pub type FormatCheck = fn(&str, &str) -> Vec<String>;
 
 pub fn md5(content: &str) -> String {
@@ -49,7 +49,7 @@ pub fn type_by_extension(data_id: &str) -> &'static str {
     }
 }
 
-/// Collects the problems of contents, so that one run reports all of them.
+/// Collects validation errors of config contents, so that one run reports all of them.
 pub struct Validator {
     /// `None` with `--no-validate`.
     check_format: Option<FormatCheck>,

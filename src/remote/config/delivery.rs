@@ -1,4 +1,4 @@
-//! `--wait`: polls until the listeners on all nodes have a version.
+//! Implements `--wait`: polls until the listeners on all nodes have a config's new version.
 
 use super::api::Key;
 use crate::client::{JOBS, Session};
@@ -21,8 +21,8 @@ pub struct ExpectedVersion {
     pub pollers: LongPollSnapshot,
 }
 
-/// The long-polling clients before a change. Needed for nodes of earlier releases, which forget a
-/// client once they have responded to it: `--wait` then waits until as many clients poll again.
+/// A config's long-polling clients before a change. Older servers forget such a client once they
+/// have responded to it, so `--wait` waits until as many clients poll again.
 #[derive(Default)]
 pub struct LongPollSnapshot {
     /// True if the server does not report outdated long polls, so this command must count them.
@@ -108,7 +108,7 @@ fn listener_md5s(session: &Session, key: &Key) -> Result<BTreeMap<String, String
     Ok(session.client.get::<Response>(path, &key.query_params(session))?.listeners_status)
 }
 
-/// The nodes and listeners that are not known to have the version.
+/// Describes each node and listener in `report` that is not known to have the content `md5`.
 fn find_outdated(report: &Report, md5: &str) -> Vec<String> {
     let mut lagging = Vec::new();
     for node in &report.silent {

@@ -1,4 +1,4 @@
-//! The routes of the atomic batch and of baselines.
+//! Calls the server's API for atomic config batches and sync baselines.
 
 use super::order::ApplyLogEntry;
 use super::workspace::Item;
@@ -57,7 +57,7 @@ pub struct Baselines {
     pub applies: Vec<ApplyLogEntry>,
 }
 
-/// The baselines of all sources and groups, and the applies of `source` that overlap `group`.
+/// Fetches all baselines, and the entries of `source`'s apply log that overlap `group`.
 pub fn baselines(session: &Session, group: Option<&str>, source: &str) -> Result<Baselines, Error> {
     let group = group.unwrap_or_default();
     let pairs = [("namespaceId", &*session.namespace), ("groupName", group), ("source", source)];
@@ -117,7 +117,7 @@ pub fn send(
     }
 }
 
-/// Returns true if the config of every item equals its file.
+/// Whether every item's config on the server equals its file.
 pub fn is_applied(session: &Session, group: Option<&str>, items: &[&mut Item]) -> bool {
     api::list(session, group).is_ok_and(|all| {
         let all: BTreeMap<_, _> = all.into_iter().map(|config| (config.key, config.md5)).collect();

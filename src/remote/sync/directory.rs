@@ -112,7 +112,6 @@ impl Directory {
         write().map_err(|error| self.error(name, error))
     }
 
-    /// The names of the entries, without hidden ones.
     fn entries(&self) -> Result<Vec<String>, Error> {
         let failed = |error| Error::file(&self.path, error);
         let mut names = Vec::new();
@@ -129,7 +128,7 @@ impl Directory {
         names::decode(name).ok_or_else(|| self.error(name, reason))
     }
 
-    /// Reads the config files of one group or of all.
+    /// Reads the config files of `only_group`, or of all groups.
     pub fn scan(&self, only_group: Option<&str>) -> Result<BTreeMap<Key, String>, Error> {
         let (mut files, mut problems, mut bytes) = (BTreeMap::new(), Vec::new(), 0);
         let filter = only_group.map(names::encode);

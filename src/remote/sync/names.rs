@@ -10,8 +10,8 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'
 /// `NAME_MAX` of common file systems.
 const NAME_BYTES_MAX: usize = 255;
 
-/// The file name of a group or data ID. It has no slash and no leading dot, so it cannot be `..`,
-/// `.git` or the state directory.
+/// Encodes a group or data ID as a file name. The result has no slash and no leading dot, so it
+/// cannot be `..`, `.git` or the state directory.
 pub fn encode(name: &str) -> String {
     let encoded = utf8_percent_encode(name, ESCAPED).to_string();
     match encoded.strip_prefix('.') {

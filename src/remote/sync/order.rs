@@ -1,4 +1,4 @@
-//! Decides whether a directory is older than what its source has applied. No I/O.
+//! Decides whether a directory is older than the version that its source last applied. No I/O.
 
 use super::revision::{Checkout, Revision};
 use serde::Deserialize;
@@ -44,9 +44,9 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// Returns the reason why this version is outdated, if it is. `log` has the applies that
-    /// overlap the group, oldest first. `has_seen` returns true if this working copy had the result
-    /// of an apply, so that differences from it are deliberate edits.
+    /// Why this version is outdated, if it is. `log` lists the applies that overlap the group,
+    /// oldest first. `has_seen` says if this working copy had an apply's result, so that edits are
+    /// deliberate.
     pub fn check(
         &self,
         log: &[ApplyLogEntry],

@@ -1,4 +1,4 @@
-//! The open changes that a source has submitted, and that its files no longer match.
+//! Finds and cancels a source's drafts and rollouts that no longer match its files.
 
 use super::workspace::Workspace;
 use crate::change::{self, args::Target};
@@ -25,7 +25,7 @@ struct OpenItem {
     md5: String,
 }
 
-/// The source's open changes that would publish something other than its files.
+/// Fetches the source's open changes that would publish something other than its current files.
 pub fn superseded_changes(
     session: &Session,
     workspace: &Workspace,

@@ -9,7 +9,7 @@ pub const REASON_NO_FILE: &str = "has no file; --prune deletes the config";
 /// The reason for keeping a config that this directory does not manage.
 pub const UNMANAGED: &str = "not applied or pulled by this source";
 
-/// The MD5s of a config; `None` where it does not exist.
+/// A config's MD5 in its file, on the server and in the sync records; `None` where it is absent.
 #[derive(Debug, Clone, Default)]
 pub struct Versions {
     pub file: Option<String>,
@@ -61,7 +61,7 @@ impl Versions {
         }
     }
 
-    /// Whether the config has changed since this source or working copy last had it.
+    /// Whether the server's config has changed since this source or working copy last synced it.
     pub fn has_changed_on_server(&self) -> bool {
         let base = self.record.base.as_ref().or(self.baseline.as_ref());
         base.is_some() && base != self.server.as_ref()
@@ -116,7 +116,7 @@ impl Action {
     }
 }
 
-/// Reconciles the config (local) with its file (remote). Neither side has revisions.
+/// Reconciles the server's config (`Local`) with its file (`Remote`). Neither side has revisions.
 fn decide(versions: &Versions, base: Option<&str>) -> Decision {
     // A constant cluster ID suffices: baselines are restored along with the configs, and state
     // files are kept per cluster.

@@ -11,7 +11,7 @@ pub struct Report {
     dry_run: bool,
     changes: Vec<Value>,
     unchanged: usize,
-    /// The first output error. It does not interrupt the changes.
+    /// The first error from printing. It is reported at the end, so that the sync continues.
     error: Option<Error>,
 }
 

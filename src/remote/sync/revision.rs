@@ -37,7 +37,7 @@ impl fmt::Display for Revision {
 pub struct Checkout {
     pub revision: Revision,
     pub ancestors: HashSet<String>,
-    /// `ancestors` contains the whole history.
+    /// Whether `ancestors` contains the whole history.
     pub is_complete: bool,
 }
 
@@ -60,7 +60,7 @@ impl Checkout {
         let git = |arguments: &[&str]| {
             let mut command = Command::new("git");
             command.arg("-C").arg(directory).args(arguments).stdin(Stdio::null());
-            // Git's hooks set these, possibly to paths that are relative to another directory.
+            // Git hooks set these variables, possibly to paths relative to another directory.
             let output = command.env_remove("GIT_DIR").env_remove("GIT_WORK_TREE").output().ok()?;
             output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
         };

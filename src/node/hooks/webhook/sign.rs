@@ -21,14 +21,14 @@ impl fmt::Debug for Secret {
 }
 
 impl Secret {
-    /// Reads `whsec_` and Base64; the prefix may be absent.
+    /// Parses a Base64 secret, with an optional `whsec_` prefix.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         let bytes = STANDARD.decode(text.strip_prefix(SECRET_PREFIX).unwrap_or(text)).ok()?;
         (bytes.len() >= SECRET_BYTES_MIN).then_some(Self(bytes))
     }
 
-    /// The header `webhook-signature`. `at_s` is the time of sending, Unix seconds.
+    /// Returns the `webhook-signature` header value. `at_s` is the send time in Unix seconds.
     pub fn sign(&self, id: &str, at_s: u64, body: &str) -> String {
         let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).expect("any length will do");
         mac.update(format!("{id}.{at_s}.").as_bytes());

@@ -27,7 +27,7 @@ fn packet(number: u8, payload: &[u8]) -> Vec<u8> {
     output.bytes
 }
 
-/// A greeting as MariaDB 10.11 sends it, with this nonce.
+/// Builds a greeting as MariaDB 10.11 sends it, with a fixed nonce.
 fn greeting(capabilities: u32, plugin: &str) -> Vec<u8> {
     let [a, b, c, d] = capabilities.to_le_bytes();
     let payload = [
@@ -48,7 +48,7 @@ fn ok_packet(number: u8) -> Vec<u8> {
     packet(number, &[0, 0, 0, 2, 0, 0, 0])
 }
 
-/// A result set with two columns and these rows.
+/// Encodes `rows` as a result set with two columns.
 fn result_set(rows: &[[&str; 2]]) -> Vec<u8> {
     let end = [END, 0, 0, 2, 0];
     let mut packets = vec![vec![2], b"\x03def".to_vec(), b"\x03def".to_vec(), end.to_vec()];
@@ -152,7 +152,7 @@ fn auth_switch_never_sends_plaintext_password() {
         assert_eq!(outcome, Some(ProbeOutcome::DatabaseError), "{plugin}");
         assert!(!sent.windows(6).any(|bytes| bytes == b"secret"), "{plugin}");
     }
-    // Without TLS the password is never sent.
+    // Without TLS, the password is not sent even if the server requests full authentication.
     let hello = greeting(CAPABILITIES, "caching_sha2_password");
     let fast_auth = [hello.clone(), packet(2, &[1, 3]), ok_packet(3), ok_packet(1)];
     assert_eq!(run_session(&query("do 1"), &fast_auth, 99).0, Some(ProbeOutcome::Passed));
@@ -170,7 +170,7 @@ fn encryption_begins_before_the_login() {
     // A TLS handshake record follows, and the user name is not in plaintext.
     assert!(sent.starts_with(&ssl_request) && sent[ssl_request.len()..].starts_with(&[22, 3]));
     assert!(!sent.windows(3).any(|bytes| bytes == b"me\0"));
-    // Data directly after the greeting counts as injected.
+    // Plaintext that directly follows the greeting may be injected, so the check fails.
     let injected = [hello, ok_packet(3)].concat();
     assert_eq!(run_session(&query("select 1"), &[injected], 10_000).0, Some(ProbeOutcome::Failed));
 }

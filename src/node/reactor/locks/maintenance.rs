@@ -25,7 +25,7 @@ pub(super) struct Offer {
 }
 
 impl LockService {
-    /// Runs until there are no locks.
+    /// Repeats offers and, on the leader, expires leases. Returns when there are no locks.
     pub(super) async fn maintain(self: Rc<Self>) {
         let (mut timers, mut term, mut last_tick) = (LeaseTimers::default(), None, now());
         loop {
@@ -60,7 +60,7 @@ impl LockService {
         self.is_maintained.set(false);
     }
 
-    /// The term, if this node is the leader, has a quorum and accepts renewals.
+    /// The Raft term, if this node is the leader, has a quorum and accepts renewals.
     pub(super) fn leader_term(&self) -> Option<u64> {
         let status = self.replica.group()?.status();
         let accepts_writes = status.state == nacre_storage::raft::group::State::Ok;
@@ -68,7 +68,7 @@ impl LockService {
         (is_serving && status.leader == Some(status.node)).then_some(status.term)
     }
 
-    /// Notifies the waiter. False if the offer has ended or the waiter is not connected here.
+    /// Sends an offer to its waiter. False if the offer has ended or the waiter is not local.
     pub(super) fn push_offer(&self, offer: &Offer, locks: &Locks) -> bool {
         let waiter = self.sessions.borrow().connection(offer.session);
         let Some(waiter) = waiter.filter(|_| locks.table().key_by_version(offer.version).is_some())

@@ -1,8 +1,8 @@
 //! Blocks locks after `nacre restore` or `nacre cluster recover`. The state may lack the last
 //! grants of the previous cluster, whose holders may still be working.
 //!
-//! The lock header records the cluster that made the last acquisition. While that is another
-//! cluster, locks are blocked for at most its longest lease, counted from this node's start.
+//! The lock header records the cluster that made the last acquisition. If that was another cluster,
+//! locks are blocked for that cluster's longest lease, counted from this node's start.
 
 use super::{LockService, STARTING};
 use crate::telemetry::counter::Gauge;
@@ -23,8 +23,8 @@ impl LockService {
         Ok(self.replica.group().ok_or(STARTING)?.identity().cluster as u64 | 1)
     }
 
-    /// The seconds for which leases of the previous cluster may still be valid. `None` if it
-    /// granted none, or locks have been unblocked.
+    /// The seconds for which leases of the previous cluster may still be valid. `None` if that
+    /// cluster granted no lease, or locks have been unblocked.
     pub(super) fn blocked_seconds(&self) -> Result<Option<u64>, LockError> {
         let header = self.read(|locks| locks.header())?;
         let left_ms = u64::from(header.longest_lease_ms).saturating_sub(self.epoch.elapsed_ms());
@@ -45,7 +45,7 @@ impl LockService {
         Ok(true)
     }
 
-    /// Updates the alert and the metric.
+    /// Updates the `locks-blocked` alert and the gauge of remaining seconds.
     pub fn report_blocked(&self, members: &Members) {
         let seconds = self.blocked_seconds().ok().flatten().unwrap_or(0);
         self.metrics.gauge(Gauge::LocksBlockedSeconds, seconds);

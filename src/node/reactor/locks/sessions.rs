@@ -64,8 +64,8 @@ impl LockSessions {
         Some(session)
     }
 
-    /// Removes a call that has its response. False if it was cancelled before; its ticket may
-    /// belong to another call by now.
+    /// Removes a completed call. Returns false if the call was already cancelled, in which case its
+    /// ticket may belong to another call.
     pub fn finish_call(&mut self, waiter: Waiter, session: Session) -> bool {
         self.calls.get(&waiter) == Some(&session) && self.remove_call(waiter).is_some()
     }

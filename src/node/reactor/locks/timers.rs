@@ -24,7 +24,7 @@ pub struct LeaseTimers {
     now: Duration,
     /// Lease timers have been started for all claims with a lower version.
     next_version: u64,
-    /// Deadline and version. Entries of claims that have ended are removed lazily.
+    /// A min-heap of (deadline, claim version). Entries of ended claims are removed lazily.
     deadlines: BinaryHeap<Reverse<(Duration, u64)>>,
 }
 
@@ -100,7 +100,7 @@ mod tests {
             (ReplicatedState::new(Arc::default()), LeaseTimers::default());
         acquire_lease(&mut state);
         assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(20));
-        assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(9), "proposed again");
+        assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(9), "the expiry is retried");
         acquire_lease(&mut state);
         assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(20));
         acquire_lease(&mut state);

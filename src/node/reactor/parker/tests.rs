@@ -1,4 +1,4 @@
-//! Sleeping and waking of a core, on a real executor with a real engine.
+//! Tests how a core sleeps and wakes, with a real executor and socket engine.
 
 use super::*;
 use nacre_runtime::channels::{ChannelSizes, MeshMessage, Port, create_ports};
@@ -73,7 +73,7 @@ fn echo_core_sleeps_between_requests_and_replies_to_all() {
         assert_eq!(u32::from_be_bytes(back), i);
     }
     drop(stream);
-    assert!(core.join().unwrap() > 0, "it never slept");
+    assert!(core.join().unwrap() > 0, "the core never slept");
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn idle_core_sleeps_until_its_deadline() {
     })
     .unwrap();
     let turns = core.join().unwrap();
-    assert!(turns < 20, "{turns} turns in 600 ms of nothing");
+    assert!(turns < 20, "{turns} iterations in 600 idle ms");
 }
 
 /// Both cores sleep between messages, so each message needs a wake-up across cores.
@@ -137,7 +137,7 @@ fn messages_wake_a_sleeping_core() {
         spawn_core(1 % available_cpus(), play(second, Core(0))).unwrap(),
     ];
     let sleeps: u32 = cores.map(|core| core.join().unwrap()).iter().sum();
-    assert!(sleeps > 0, "nobody ever slept: the test tests nothing");
+    assert!(sleeps > 0, "no core slept, so no wake-up was tested");
 }
 
 fn available_cpus() -> usize {

@@ -15,8 +15,8 @@ const WAKES_PER_TURN: usize = 64;
 #[derive(Debug, Default)]
 pub struct SendGate {
     queued_bytes: Cell<usize>,
-    /// Whether the previous iteration reached the limit. The tasks that it woke have left
-    /// `waiting`, but must be admitted before new ones.
+    /// Whether the previous iteration reached the limit. The tasks woken at its end are no longer
+    /// in `waiting`, but must be admitted before new ones.
     was_full: Cell<bool>,
     last_ticket: Cell<u64>,
     waiting: RefCell<BTreeMap<u64, Waker>>,
@@ -73,7 +73,7 @@ mod tests {
                     passed.push(task);
                 }
             }
-            // The task that has just passed is polled first.
+            // Poll the task that was just admitted first; it must not overtake the others.
             order.sort_by_key(|task| tickets[*task]);
             gate.end_turn();
         }

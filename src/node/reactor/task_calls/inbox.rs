@@ -11,7 +11,7 @@ use std::task::{Poll, Waker};
 
 pub type InboxBytes = Rc<Cell<usize>>;
 
-/// An inbox limit is reached; the text names it.
+/// An inbox limit was reached. The message says which one.
 #[derive(Debug, PartialEq, Eq)]
 pub struct InboxFullError(pub String);
 
@@ -99,7 +99,7 @@ impl Inbox {
         Self { queue: Rc::clone(queue), total: Rc::clone(total) }
     }
 
-    /// The next message, as soon as there is one. `None`: the client has ended its side.
+    /// Waits for the next message. Returns `None` once the client has closed its side.
     pub async fn next(&mut self) -> Option<Vec<u8>> {
         poll_fn(|cx| {
             let mut messages = self.queue.0.borrow_mut();
@@ -137,7 +137,7 @@ mod tests {
         let mut inbox = Inbox::new(&queue, &total);
         assert!(block_on(poll_once(inbox.next())).is_none());
         for number in 0..3 {
-            queue.put(vec![number], &total).expect("there is room");
+            queue.put(vec![number], &total).expect("the inbox has capacity");
         }
         queue.end();
         let all: Vec<_> = std::iter::from_fn(|| block_on(inbox.next())).collect();
@@ -153,10 +153,10 @@ mod tests {
         assert!(error.expect("one too many").0.contains("1024 messages"));
         assert_eq!((queue.put(vec![0], &total), total.get()), (Ok(()), TASK_MESSAGES_MAX));
         drop(inbox);
-        assert_eq!(total.get(), 0, "what nobody takes is given back");
+        assert_eq!(total.get(), 0, "dropping the inbox frees its bytes");
         let queue = Rc::<InboxQueue>::default();
         let _inbox = Inbox::new(&queue, &total);
-        assert_eq!(queue.put(vec![0; TASK_MESSAGE_BYTES_MAX + 1], &total), Ok(()), "one fits");
+        assert_eq!(queue.put(vec![0; TASK_MESSAGE_BYTES_MAX + 1], &total), Ok(()), "one message fits");
         let error = queue.put(vec![0], &total).expect_err("it is full");
         assert!(error.0.contains(&format!("{TASK_MESSAGE_BYTES_MAX} bytes")), "{error:?}");
     }

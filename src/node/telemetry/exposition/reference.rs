@@ -123,8 +123,8 @@ impl Scrape {
         values
     }
 
-    /// The times of reading, writing, notifying and dumping configs. The dump time is that of
-    /// writing the log to disk. The time until listeners acknowledge is not measured.
+    /// Writes Nacos' config and lock timers. `dumpRt` reports the Raft log's fsync time; `notifyRt`
+    /// is not measured.
     fn write_timers(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Duration of config operations over gRPC";
         let mut metric =
@@ -156,7 +156,6 @@ impl Scrape {
         Ok(())
     }
 
-    /// The number of requests of a type, and the sum of their times.
     fn request_count_and_time(&self, kind: Kind) -> (u64, u64) {
         let outcomes = (0..OUTCOMES).map(|column| self.metrics.outcome_totals(kind, column));
         outcomes.fold((0, 0), |(count, sum), (more, us)| (count + more, sum + us))

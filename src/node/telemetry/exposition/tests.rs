@@ -114,7 +114,7 @@ fn exports_nacre_series() {
     }
 }
 
-/// As `promtool check metrics`: valid names, each type declared once before use, unique series.
+/// Checks, like `promtool`, that names are valid, types are declared once and series are unique.
 #[test]
 fn both_formats_are_well_formed() {
     let pages = [Page::Conformant, Page::Full];

@@ -31,7 +31,7 @@ pub struct HostInfo {
     pub nofile: u64,
     /// The hard limit of locked memory of this process; `u64::MAX` is no limit.
     pub memlock_bytes: u64,
-    /// The process has CAP_IPC_LOCK: no limit of locked memory applies.
+    /// Whether the process has CAP_IPC_LOCK, which lifts the limit on locked memory.
     pub ipc_lock: bool,
     /// Transparent huge pages: `always`, `madvise` or `never`.
     pub huge_pages: String,

@@ -1,4 +1,4 @@
-//! The settings with their recommended values.
+//! The rows of the `nacre tuning` report: each host setting with its recommended value.
 
 use super::{HostInfo, SettingRow, SettingStatus};
 use nacre_runtime::engine::limits::MEMLOCK_BYTES_PER_CORE;
@@ -200,7 +200,7 @@ fn tcp_mem_row(host: &HostInfo, clients: u64) -> SettingRow {
     }
 }
 
-/// Checks minimum and initial size. The maximum is irrelevant: idle connections have no buffer.
+/// Checks a buffer's minimum and initial size. Its maximum does not matter: idle sockets have none.
 fn socket_buffers_row(host: &HostInfo, name: &'static str) -> SettingRow {
     let current = host.sysctl_numbers(name);
     let [min, initial, max] = current[..] else { return unavailable_row(name) };
@@ -438,7 +438,7 @@ mod tests {
         assert_eq!(
             all_rows(&HostInfo::default(), 1, 1)[4].status,
             SettingStatus::Info,
-            "nothing is known"
+            "an unreadable sysctl is only informational"
         );
     }
 }
