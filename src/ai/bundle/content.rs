@@ -129,7 +129,6 @@ fn decode_text(path: &str, bytes: &[u8]) -> Result<String> {
     Ok(text.into_owned())
 }
 
-/// Parses the main file, which `files` must contain.
 pub fn read_manifest<T: BundleType>(files: &Files) -> Result<Manifest> {
     let bytes = files.get(T::MAIN_FILE).map_or(&[][..], |file| &file.bytes);
     if bytes.len() > MAIN_BYTES_MAX {

@@ -1,5 +1,3 @@
-//! Registers and removes the fixed addresses of versions, which are stored as service instances.
-
 use super::projection::ReconcilePass;
 use super::{ResourceType, Resources, yield_periodically};
 use crate::Result;

@@ -1,5 +1,3 @@
-//! Stores a version of an MCP server.
-
 use super::spec::{Content, Specification};
 use super::{Mcp, endpoints, layout, server_id};
 use crate::document::items;

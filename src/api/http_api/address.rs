@@ -86,7 +86,6 @@ enum ListLookup {
     NoCluster,
 }
 
-/// Whether the error means that the name does not exist or is invalid.
 fn is_not_found_or_invalid(error: &CallError) -> bool {
     matches!(error.reason, ErrorKind::Invalid | ErrorKind::NotFound)
 }

@@ -167,7 +167,6 @@ async fn list_by_health(
     Ok((count, page.into_iter().map(|(_, ServiceByName(service))| service).collect()))
 }
 
-/// Orders services of one namespace by group, then name.
 #[derive(PartialEq, Eq)]
 struct ServiceByName(ServiceKey);
 

@@ -266,7 +266,7 @@ async fn list_subscriptions(api: &Api, input: &Input<'_>) -> Result<Document, Ca
     Ok(Document::default().array(rows, move |row| Some(encode(&row))))
 }
 
-/// Reports this node as the responsible server for any client.
+/// Nacos' query for the Distro node that is responsible for a client. Always returns this node.
 pub(super) fn get_responsible_server(input: &Input<'_>) -> Outcome {
     input.required("ip")?;
     input.required_int("port")?;

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 /// Nacos reports its Raft port as the HTTP port minus this offset.
 const RAFT_PORT_OFFSET: u16 = 1_000;
 
-/// The names of Nacos' Raft groups, which are a single group here.
+/// The names of Nacos' Raft groups. nacre reports its single group under each of them.
 const RAFT_GROUPS: [&str; 4] = [
     "naming_persistent_service_v2",
     "naming_persistent_service",
@@ -218,7 +218,7 @@ fn get_leader(api: &Api, input: &Input<'_>) -> Reply {
     reply::json(StatusCode::OK, json!({ "leader": text }).to_string())
 }
 
-/// Validates and discards a member update: Nacos ignores unknown nodes, and known ones need none.
+/// Validates a member update but ignores it: Nacos cannot add members this way either.
 fn update_members(input: &Input<'_>) -> Outcome {
     let nodes: Vec<Value> = serde_json::from_slice(input.body).map_err(|_| {
         CallError::new(ErrorKind::Invalid, Code::ParameterMissing, "the body is not a member list")

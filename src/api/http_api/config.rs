@@ -75,7 +75,7 @@ impl IntoOutcome for HandlerResult {
     }
 }
 
-/// Handles a client's read. The other v1 GET operations are boxed, to keep the future small.
+/// Handles a client's config read. Other v1 GET operations are boxed, to keep the future small.
 pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outcome {
     let is_variant = read == ConfigRead::Get && selects_other_operation(input);
     let readiness = &api.info.readiness;
@@ -160,7 +160,8 @@ fn format_rejection(mut rejection: CallError, version: Version) -> CallError {
     rejection
 }
 
-/// Rejects the additional v1 operations if their compatibility switch is off.
+/// Rejects the v1 console operations (search, export and so on) if their compatibility switch is
+/// off.
 fn check_compat_switch(api: &Api, input: &Input<'_>) -> Result<(), HandlerError> {
     match api.gone_response(CompatibilityLabel::Console, input.path) {
         None => Ok(()),
@@ -176,7 +177,6 @@ struct NameParams<'a> {
 }
 
 impl<'a> NameParams<'a> {
-    /// Reads the name from the request. The dataId and group are required.
     fn from_input(input: &'a Input<'_>) -> Result<Self, HandlerError> {
         let group = if input.version == Version::V3 { "groupName" } else { "group" };
         Ok(Self {
@@ -210,7 +210,7 @@ impl<'a> NameParams<'a> {
     }
 }
 
-/// A required parameter. In v1, blank values are accepted here and validated by the handler.
+/// Returns a required parameter. In v1, blank values pass here and are validated by the handler.
 fn required_param<'a>(
     input: &'a Input<'_>,
     name: &str,

@@ -1,5 +1,4 @@
-//! The leader's loop that observes each staged rollout and proposes the step that its health gate
-//! selects.
+//! On the leader, observes each staged rollout and proposes the step that its health gate selects.
 
 use super::survey;
 use crate::changes::propose;
@@ -53,7 +52,7 @@ async fn evaluate_rollout(api: &Api, change: &Change, gate: Option<RolloutGate>)
     let mut gate = gate.unwrap_or_else(|| RolloutGate::new(change, now_ms));
     let Some((step, text)) = gate.decide(change, &observed, now_ms) else { return gate };
     let mut result = submit(api, change, step, text).await;
-    // A quota or the memory budget would also reject the next attempt.
+    // Pause the rollout if the write was rejected, since a quota or memory limit would recur.
     if let Err(error) = &result
         && (error.reason == ErrorKind::Invalid
             || matches!(error.cause, Some(Unavailable::Write(CommitError::Rejected(_)))))

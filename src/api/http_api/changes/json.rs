@@ -7,7 +7,7 @@ use nacre_shards::config::table::Tables;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// Maximum addresses listed; all are counted.
+/// Maximum client addresses listed in a response. The totals still count all of them.
 const CLIENT_ROWS_MAX: usize = 200;
 
 #[derive(Serialize, Deserialize)]

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// An address, the number of its listeners, and the number of those with the new content.
+/// A client address, its number of listeners, and how many of them have the new content.
 type AddressRow = (String, u32, u32);
 
 /// This node's listeners of a change's staged configs, as a list of [`AddressRow`]s.
@@ -64,7 +64,7 @@ pub async fn cluster_listeners(api: &Api, change: &Change) -> Observation {
     observed
 }
 
-/// The healthy and enabled instances of the plan's services, by address, in every namespace that
+/// Counts the healthy, enabled instances of the plan's services by address, in every namespace that
 /// reads the change's configs.
 pub async fn healthy_instances(
     api: &Api,

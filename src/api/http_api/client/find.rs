@@ -55,7 +55,7 @@ pub fn persistent_client_id(instance: &PersistentInstance) -> String {
     format!("{}:{}#false", instance.host.ip(), instance.host.port())
 }
 
-/// The address of a subscriber, without a port if that is 0.
+/// Formats a subscriber's address as `ip:port`, or as `ip` if the port is 0.
 pub fn format_address(row: &SubscriberRow) -> String {
     if row.port == 0 { row.ip.clone() } else { format!("{}:{}", row.ip, row.port) }
 }
@@ -83,7 +83,6 @@ pub async fn find_client(api: &Api, id: &str, version: Version) -> Result<Client
     data.ok_or_else(|| unknown_client_error(id, version))
 }
 
-/// Finds a connection by its id, whether it is a naming client or not.
 pub async fn find_connection(api: &Api, id: &str) -> Result<Option<ConnectionRow>, CallError> {
     let mut result = None;
     for_each_connection(api, Some(id), |row| {
@@ -148,7 +147,7 @@ impl AddressScan {
     }
 }
 
-/// Calls `each` for every persistent instance, with pauses for other tasks of the core.
+/// Calls `each` for every persistent instance, pausing regularly so that other tasks can run.
 pub async fn for_each_persistent(
     api: &Api,
     mut each: impl FnMut(&ServiceKey, &PersistentInstance) -> Result<(), CallError>,
@@ -293,7 +292,7 @@ mod tests {
             ("[::1]:9#false", "[::1]", 9, false),
             ("host.example:8080#true", "host.example", 8080, true),
         ] {
-            let (address, is_ephemeral) = parse_id(id).expect("an address");
+            let (address, is_ephemeral) = parse_id(id).expect("a valid client ID");
             assert_eq!((&*address.ip, address.port, is_ephemeral), (ip, port, ephemeral));
             assert_eq!(address_client_id(&address, is_ephemeral), id);
         }

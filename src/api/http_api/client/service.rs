@@ -144,7 +144,7 @@ pub async fn list_service_names(api: &Api, input: &Input<'_>) -> Outcome {
 pub struct ServiceNames(BTreeMap<String, BTreeSet<String>>);
 
 impl ServiceNames {
-    /// Adds the linked services that the user may read, without their groups.
+    /// Adds the readable services that are linked from other namespaces, by name without group.
     pub async fn with_linked(mut self, api: &Api, input: &Input<'_>) -> Result<Self, CallError> {
         let (sharing, only) = (api.tables.sharing().load_full(), input.get("namespaceId"));
         let mut count = 0;
@@ -211,7 +211,7 @@ pub async fn readable_services(
     Ok(ServiceNames(by_namespace))
 }
 
-/// Whether the user may read a service; a blank part stands for all.
+/// Whether the user may read a service. An empty group or name is a wildcard.
 pub(super) fn may_read(
     api: &Api,
     input: &Input<'_>,
@@ -224,8 +224,8 @@ pub(super) fn may_read(
     )
 }
 
-/// Whether a name contains the parts of an expression, separated by `.*`, in order. Nacos compiles
-/// a regular expression here, which lets a client cause unbounded work.
+/// Whether `name` contains the `.*`-separated parts of `expression` in order. Unlike Nacos, this
+/// does not compile a regular expression, which would let a client cause unbounded work.
 fn matches_expression(expression: &str, name: &str) -> bool {
     let mut rest = name;
     for part in expression.split(".*").filter(|part| !part.is_empty()) {

@@ -1,4 +1,4 @@
-//! The paginated subscribers of a service: `service/subscribers`. Each node tracks only its own.
+//! Lists a service's subscribers by page (`service/subscribers`). Each node knows only its own.
 
 use super::find::format_address;
 use super::service::{may_read, query_subscribers, service_key};
@@ -135,7 +135,7 @@ pub async fn list_subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(reply::json(StatusCode::OK, body.to_string()))
 }
 
-/// The subscribers of all responding nodes, in node address order so any node can serve any page.
+/// One page of all responding nodes' subscribers. Nodes are ordered by address for stable paging.
 async fn cluster_page(
     api: &Api,
     search: &SubscriberQuery,

@@ -61,7 +61,7 @@ pub enum MetadataFormat {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct UnpackedArchive {
     pub items: Vec<Item>,
-    /// Other entries, and configs that the metadata lists but the file does not contain.
+    /// Entries that are not configs, and configs that the metadata lists but the archive lacks.
     pub unrecognized: Vec<UnrecognizedEntry>,
 }
 
@@ -268,7 +268,7 @@ fn join_with_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchiv
     unpacked
 }
 
-/// Group and dataId in an entry's path, which must have exactly one slash.
+/// Splits an entry's path into group and dataId. The path must have exactly one slash.
 fn split_path(path: &str) -> Option<(&str, &str)> {
     let (group, data_id) = path.split_once('/')?;
     (!group.is_empty() && !data_id.is_empty() && !data_id.contains('/')).then_some((group, data_id))
@@ -302,7 +302,7 @@ fn invalid_zip_error(error: ZipError) -> ArchiveError {
 /// Opens an archive, if the sizes that it declares are within the limits.
 fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
     let reject = |reason| Err(ArchiveError::Zip(reason));
-    // The library loads the whole central directory, and retries for each end record.
+    // Count signatures first: `zip` loads the whole central directory again for each end record.
     let count = |signature: &[u8; 4]| bytes.windows(4).filter(|part| *part == signature).count();
     let too_many = || format!("the archive has more than {ENTRIES_MAX} entries");
     if count(b"PK\x01\x02") > 2 * ENTRIES_MAX {
@@ -331,7 +331,6 @@ fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, Archi
     Ok(archive)
 }
 
-/// Reads all files of the zip, up to a total size.
 fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
     let mut archive = open(bytes, bytes_max)?;
     let mut entries = Entries::new();

@@ -139,7 +139,7 @@ async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
         Some("true") => true,
         Some(_) => return Err(CallError::invalid("invalid dryRun: expected true or false").into()),
     };
-    // Counts the items without allocating them.
+    // Check the number of items before allocating them.
     validate::batch::check_count(input.json_body::<BatchBody<IgnoredAny>>()?.items.len())?;
     let BatchBody { items, apply } = input.json_body::<BatchBody<Item>>()?;
     for item in &items {

@@ -26,7 +26,7 @@ struct Document {
     metadata: Option<Vec<MetadataEntry>>,
 }
 
-/// One config. Strings that look like numbers or booleans are kept as written.
+/// The metadata of one config. Strings that look like numbers or booleans are kept as written.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct MetadataEntry {
@@ -178,7 +178,7 @@ pub fn type_from_extension(data_id: &str) -> &'static str {
     data_id.rsplit_once('.').map_or("text", |(_, extension)| canonical_type(extension))
 }
 
-/// The config type for a type name in any case, or a file extension.
+/// Maps a type name or file extension to a config type, ignoring case.
 fn canonical_type(word: &str) -> &'static str {
     match &*word.trim().to_ascii_lowercase() {
         "yaml" | "yml" => "yaml",
