@@ -36,7 +36,8 @@ impl Token {
         serde_json::from_slice(&body).map_err(|_| failed(&"the response has no accessToken"))
     }
 
-    /// Returns a gRPC message with the token added, or `None` if SDKs send it without one.
+    /// Returns a copy of the gRPC request with the token in its headers, or `None` if SDKs send
+    /// that request without a token.
     pub(crate) fn attach(&self, message: &[u8]) -> Option<Vec<u8>> {
         let mut request = envelope::decode(message.get(envelope::PREFIX_BYTES..)?).ok()?;
         if request.kind == "HealthCheckRequest" {

@@ -9,7 +9,7 @@ use nacre_proto::client::response::Response;
 /// Maximum number of cached valid responses: one for each service or page that is requested.
 const CACHED_MAX: usize = 64;
 
-/// Of the responses larger than this, only the latest is cached.
+/// Larger responses bypass the main cache; only the latest of them is kept.
 const CACHED_BYTES_MAX: usize = 16 << 10;
 
 /// An additional check of the body of a successful response.
@@ -31,7 +31,7 @@ impl ResponseChecker {
         Self { kind: Some(kind), ..Self::raw(test) }
     }
 
-    /// Accepts the messages of another protocol that pass `test`.
+    /// Accepts any message that passes `test`, without decoding it as a Nacos `Payload`.
     pub fn raw(test: BodyCheck) -> Self {
         Self {
             kind: None,

@@ -19,7 +19,7 @@ use std::time::Duration;
 /// A node's gRPC port is its HTTP port plus this offset.
 const GRPC_OFFSET: u16 = 1_000;
 
-/// Secrets are not options, because result files record the command line.
+/// Secrets come from environment variables, because result files record the command line.
 const PASSWORD_VARIABLE: &str = "NACRE_LOADGEN_PASSWORD";
 const TOKEN_VARIABLE: &str = "NACRE_LOADGEN_TOKEN";
 
@@ -147,7 +147,7 @@ fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 impl Arguments {
-    /// Runs the command; true when no check failed.
+    /// Runs the command. Returns true if all checks passed.
     pub fn run(self) -> io::Result<bool> {
         interrupt::install_handler()?;
         match self.task {
@@ -238,7 +238,7 @@ impl CommonArgs {
     }
 }
 
-/// A prefix for the names of services, unique to this run.
+/// Returns a service name prefix that is unique to this run.
 fn run_name(scenario: &str, round: usize) -> String {
     format!("{scenario}-{}-{round}", std::process::id())
 }

@@ -20,8 +20,8 @@ use std::time::{Duration, Instant};
 /// Maximum concurrent connection setups, kept below any listen backlog.
 pub(crate) const CONNECTING_MAX: usize = 256;
 
-/// Maximum concurrent first setups with TLS. Handshakes that run concurrently all finish late,
-/// and servers limit their duration.
+/// Maximum concurrent initial TLS connections. With more, all handshakes finish late and may exceed
+/// the server's handshake timeout.
 const HANDSHAKES_MAX: usize = 32;
 
 /// The run is aborted if no client completes its setup for this long.
@@ -55,7 +55,7 @@ impl EventContext<'_> {
 pub trait Scenario {
     fn on_event(&mut self, cx: EventContext<'_>, event: Event<'_>);
 
-    /// Called when a connection closes or fails. Call [`EventLoop::reopen`] only after it returns.
+    /// Called when a connection closes or fails. Call [`EventLoop::reopen`] only afterwards.
     fn on_lost(&mut self, client: u32, now_ns: u64) {
         let _ = (client, now_ns);
     }
@@ -106,7 +106,7 @@ pub struct EventLoop {
 impl EventLoop {
     /// Allocates capacity for `clients` clients of one module, without connecting them.
     pub fn new(target: &Target, module: &str, clients: usize) -> io::Result<Self> {
-        // The threads' clients are interleaved over the source addresses.
+        // All threads share the source addresses, so size the pool for the clients of all threads.
         let all_clients = clients * target.team.size();
         Ok(Self {
             engine: Engine::new(clients)?,
@@ -162,7 +162,7 @@ impl EventLoop {
         (self.lost_count, &self.loss_reasons)
     }
 
-    /// Returns the losses so far and resets their count, for scenarios that expect them.
+    /// Returns and resets the lost-connection counts, for scenarios that expect disconnects.
     pub fn take_losses(&mut self) -> (u64, BTreeMap<String, u64>) {
         (std::mem::take(&mut self.lost_count), std::mem::take(&mut self.loss_reasons))
     }
@@ -245,9 +245,8 @@ impl EventLoop {
         self.opened
     }
 
-    /// Reopens a lost connection with a new session. As in the SDKs, it connects to the target's
-    /// next node, or to the node that a redirect named (an IP address and, if known, a gRPC port)
-    /// if that belongs to the target.
+    /// Reopens a lost connection with a new session. Like the SDKs, it connects to `redirect` (IP
+    /// address and optional gRPC port) if that is a target node, else to the next node.
     pub fn reopen(&mut self, client: u32, redirect: Option<(IpAddr, Option<u16>)>) {
         let at = client as usize;
         let count = self.target.node_count();
@@ -277,7 +276,7 @@ impl EventLoop {
         self.engine.connect(at as u32, address.into(), source);
     }
 
-    /// Serves the clients until the other threads have reached the same point.
+    /// Waits until all threads reach the barrier, and keeps running the event loop meanwhile.
     pub fn barrier(&mut self, scenario: &mut impl Scenario) -> io::Result<()> {
         self.target.team.clone().barrier(|| self.run_once(team::POLL_INTERVAL, scenario))
     }

@@ -20,8 +20,8 @@ use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::time::Duration;
 
-/// Sockets per ring if one ring does not suffice: below the usual nofile limit of 20,000, with room
-/// for the process's own files.
+/// Sockets per ring if several rings are needed. Leaves headroom below the usual nofile limit of
+/// 20,000 for the process's other files.
 const RING_SOCKETS: usize = 19_000;
 
 /// Maximum size of a table of direct descriptors (kernel: IORING_MAX_FIXED_FILES).
@@ -77,28 +77,27 @@ impl Engine {
         self.rings.len()
     }
 
-    /// Starts to connect a free or closed socket, from a given source address if any. After a close
-    /// the connect is delayed until the kernel has released the previous use. Ends in
-    /// [`Event::Connected`] or [`Event::Lost`]. The engine keeps its own copy of the addresses.
+    /// Starts connecting an unused or closed socket, bound to `from` if given, once the socket's
+    /// earlier operations have completed. Ends in [`SocketEvent::Connected`] or `Lost`.
     pub fn connect(&mut self, socket: u32, to: Address, from: Option<Address>) {
         let (ring, slot) = self.locate(socket);
         self.rings[ring].connect(slot, to, from);
     }
 
-    /// Sends a whole buffer. A socket may have only one send in progress: wait for [`Event::Sent`].
+    /// Sends a whole buffer. Wait for [`SocketEvent::Sent`] before the socket's next send.
     pub fn send(&mut self, socket: u32, bytes: Vec<u8>) {
         let (ring, slot) = self.locate(socket);
         self.rings[ring].send(slot, bytes);
     }
 
-    /// Closes a socket (FIN). Only a late [`Event::Lost`] may still follow for it.
+    /// Closes a socket (FIN). Only a late [`SocketEvent::Lost`] may still follow for it.
     pub fn close(&mut self, socket: u32) {
         let (ring, slot) = self.locate(socket);
         self.rings[ring].close(slot);
     }
 
-    /// Submits what is queued and waits for completions, at most `timeout`; zero does not wait.
-    /// [`Engine::reap`] then returns the events.
+    /// Submits the queued operations and waits up to `timeout` for completions.
+    /// [`Engine::drain_events`] then returns the events.
     pub fn wait(&mut self, timeout: Duration) -> io::Result<()> {
         let (first, rest) = self.rings.split_first_mut().expect("an engine has a ring");
         let mut busy = first.must_rearm();
@@ -115,7 +114,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Calls `on_event` for each pending event, then reuses the buffers of [`Event::Received`].
+    /// Calls `on_event` for each pending event, then recycles the receive buffers.
     pub fn reap(&mut self, mut on_event: impl FnMut(u32, Event<'_>)) {
         for (at, ring) in self.rings.iter_mut().enumerate() {
             let base = (at * self.ring_sockets) as u32;
@@ -176,11 +175,11 @@ mod tests {
     use nacre_client::clock;
     use std::net::TcpListener;
 
-    /// Much longer than a few connects take.
+    /// A wait that lasts this long counts as a stall; the connects need far less.
     const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
-    /// A connect has five steps. The kernel runs only some of them per call and gives no wake-up
-    /// for the rest, so the engine must not sleep while any are pending.
+    /// A connect is five linked operations. The kernel runs only some per system call and gives no
+    /// wake-up for the rest, so the engine must not sleep while any are pending.
     #[test]
     fn connects_on_several_rings_do_not_stall() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();

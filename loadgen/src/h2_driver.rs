@@ -39,9 +39,9 @@ const MESSAGE_BYTES_MAX: usize = 10 << 20;
 
 const RING_DEPTH: usize = 1_024;
 
-/// glommio 0.9 parks with runnable tasks if its preemption timer expires just before it would run
-/// them, as when the thread is descheduled. A long timer makes that rare, and a periodic wake-up
-/// ends such a stall. Our tasks wait for I/O often enough to need no preemption.
+/// Works around a glommio 0.9 bug: it can park with runnable tasks if its preemption timer expires
+/// just before it runs them. A long timer makes that rare, and a periodic wake-up ends the stall.
+/// Our tasks wait for I/O often enough to need no preemption.
 const PREEMPT_TIMER: Duration = Duration::from_secs(2);
 const WAKE_UP_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -70,7 +70,7 @@ pub fn block_on<T>(target: &Target, work: impl Future<Output = io::Result<T>>) -
     executor.run(future::or(work, wake_ups))
 }
 
-/// Waits for the other threads while this one's tasks run.
+/// Waits until all threads reach the barrier, without blocking this thread's other tasks.
 pub async fn barrier(team: &Team) -> io::Result<()> {
     team.arrive();
     while !team.all_arrived()? {
@@ -156,7 +156,7 @@ impl Connection {
         }
     }
 
-    /// Sends a Nacos request, and returns its `errorCode` unless it succeeds.
+    /// Sends a Nacos request. Returns its `errorCode` on failure, or `None` on success.
     async fn error_code(&self, message: Vec<u8>) -> io::Result<Option<i32>> {
         let response = self.call(message.into()).await?;
         let payload = envelope::decode(&response).map_err(io::Error::other)?;
@@ -164,7 +164,7 @@ impl Connection {
         Ok((outcome.result_code != 200).then_some(outcome.error_code))
     }
 
-    /// Starts a task that runs as long as the connection is usable.
+    /// Spawns a task of this connection. When the task ends, the connection counts as lost.
     fn spawn(&self, work: impl Future<Output = io::Result<()>> + 'static) {
         let lost = self.lost.clone();
         self.tasks.borrow_mut().push(spawn_local(async move {
@@ -188,7 +188,7 @@ impl Connection {
         self.call_uri(self.uri.clone(), message).await
     }
 
-    /// Like [`Connection::call`], but calls the gRPC method at `path`.
+    /// Like [`Self::call`], but calls the gRPC method at `path`.
     pub async fn call_method(&self, path: &str, message: Bytes) -> io::Result<Bytes> {
         self.call_uri(uri(self.address, path)?, message).await
     }

@@ -12,9 +12,9 @@ enum Source {
     ProcDir(String),
     /// A file with the current process id, read at each measurement.
     PidFile(PathBuf),
-    /// The nodes of a cluster, whose values are added.
+    /// The processes of a cluster; their measurements are summed.
     Cluster(Vec<Probe>),
-    /// The calling thread, and the memory of its process.
+    /// CPU time of the calling thread, and memory of the whole process.
     Thread,
 }
 
@@ -145,7 +145,7 @@ mod tests {
         let own = Probe::current_process();
         for _ in 0..2_000 {
             let short = std::thread::spawn(|| {});
-            own.cpu_ns().expect("an ending thread is passed over");
+            own.cpu_ns().expect("an exiting thread is skipped");
             short.join().unwrap();
         }
     }

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal, Write};
 
 const REDRAW_INTERVAL_NS: u64 = 200_000_000;
 
-/// Interval between plain lines, and the time before the first.
+/// Interval between progress lines when standard error is not a terminal.
 const LOG_INTERVAL_NS: u64 = 5_000_000_000;
 
 const BAR_COLUMNS: u64 = 30;

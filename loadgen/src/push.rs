@@ -3,7 +3,7 @@
 use crate::drive::EventContext;
 use nacre_client::envelope::Envelope;
 
-/// Bytes at each end of the body that are searched first for `requestId`; servers write it there.
+/// Servers write `requestId` near the start or end of the body, so those bytes are searched first.
 const ID_SEARCH_BYTES: usize = 96;
 
 /// The `requestId` of a push, found by text search instead of JSON parsing. That is safe because
@@ -13,7 +13,7 @@ pub fn request_id(body: &[u8]) -> Option<&str> {
     std::str::from_utf8(&body[start..end]).ok()
 }
 
-/// The bytes before and after the id, which are equal for all subscribers of one list.
+/// Returns the bytes before and after the request id, which are the same for all subscribers.
 pub fn split_around_id(body: &[u8]) -> (&[u8], &[u8]) {
     match id_range(body) {
         Some((start, end)) => (&body[..start], &body[end..]),
@@ -21,7 +21,7 @@ pub fn split_around_id(body: &[u8]) -> (&[u8], &[u8]) {
     }
 }
 
-/// The position of the id's characters. Ids have no escapes.
+/// Returns the byte range of the `requestId` value. Assumes that the id has no JSON escapes.
 fn id_range(body: &[u8]) -> Option<(usize, usize)> {
     const KEY: &[u8] = br#""requestId":"#;
     let head = &body[..body.len().min(ID_SEARCH_BYTES)];
@@ -35,7 +35,7 @@ fn id_range(body: &[u8]) -> Option<(usize, usize)> {
     Some((start, end))
 }
 
-/// The number after a key, with or without quotes.
+/// Parses the number, quoted or not, that follows the first occurrence of the JSON key `key`.
 pub fn number_after(body: &[u8], key: &[u8]) -> Option<u64> {
     let mut rest = &body[find(body, key)? + key.len()..];
     while let Some((b'"' | b':' | b' ', tail)) = rest.split_first().map(|(b, tail)| (*b, tail)) {

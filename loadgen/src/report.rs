@@ -10,11 +10,11 @@ use hdrhistogram::Histogram;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
-/// The percentiles in every table.
+/// The latency percentiles that every report shows.
 pub const QUANTILES: [(&str, f64); 5] =
     [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("max", 1.0)];
 
-/// The figures of one run against one target.
+/// The results of one run against one target. A "figure" is a named numeric measurement.
 #[derive(Debug)]
 pub struct Report {
     target: String,
@@ -34,7 +34,7 @@ struct TableRow {
     source: RowSource,
 }
 
-/// The figure or series that a line shows.
+/// The figure or series that a table row displays.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum RowSource {
     Text,
@@ -92,7 +92,7 @@ impl Report {
         self.add_slices(name, label, series.total(), series.slices());
     }
 
-    /// Adds a histogram of nanoseconds over one interval.
+    /// Adds a histogram of nanoseconds as a series with a single interval of length `time`.
     pub fn histogram(
         &mut self,
         name: &'static str,
@@ -140,12 +140,11 @@ impl Report {
         self.failures.is_empty()
     }
 
-    /// A figure by its JSON name.
+    /// Returns the value of the figure with this JSON name.
     pub fn get(&self, name: &str) -> Option<f64> {
         self.figures.get(name)?.as_f64()
     }
 
-    /// The name of the server under test.
     pub fn target(&self) -> &str {
         &self.target
     }

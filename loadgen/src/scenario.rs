@@ -100,12 +100,12 @@ impl Target {
         usize::from(node).checked_sub(1).map_or(self.address, |other| self.other_nodes[other])
     }
 
-    /// The node to which one of this thread's clients connects first.
+    /// Returns the index of the node that a client of this thread connects to first.
     pub(crate) fn first_node(&self, client: usize) -> u8 {
         ((client + self.team.index()) % self.node_count()) as u8
     }
 
-    /// Fails unless `count` items give each thread at least one.
+    /// Returns an error if there are too few items (`count`) to give each thread at least one.
     fn check_divisible(&self, count: usize, what: &str) -> io::Result<()> {
         match self.threads {
             threads if threads <= count.max(1) => Ok(()),
@@ -125,7 +125,7 @@ impl Target {
         self.run_on_n_threads(self.threads, scenario, workload, work)
     }
 
-    /// [`Target::run_on_threads`] with an explicit number of threads.
+    /// Like [`Target::run_on_threads`], but with `size` threads.
     fn run_on_n_threads(
         &self,
         size: usize,
@@ -150,7 +150,7 @@ impl Target {
     }
 }
 
-/// Reports lost connections, which fail every scenario.
+/// Marks the run as failed if any connection was lost.
 fn report_lost_connections(drive: &EventLoop, report: &mut Report) {
     let (lost, reasons) = drive.lost_connections();
     report_losses(lost, reasons, report);

@@ -9,7 +9,7 @@ const LATENCY_NS_MAX: u64 = 60_000_000_000;
 
 const SIGNIFICANT_DIGITS: u8 = 3;
 
-/// Approximate maximum number of intervals of a long run.
+/// Approximate maximum number of time slices; longer runs get longer slices.
 const SLICES_MAX: u64 = 120;
 
 const SLICE_NS_MIN: u64 = 1_000_000_000;
@@ -37,7 +37,7 @@ impl TimeSlice {
     pub fn new(start: Duration, length: Duration, histogram: &Histogram<u64>) -> Self {
         let mut bytes = Vec::new();
         let done = V2Serializer::new().serialize(histogram, &mut bytes);
-        done.expect("memory takes what is written");
+        done.expect("writing to a Vec cannot fail");
         Self { start, length, bytes }
     }
 

@@ -1,9 +1,9 @@
 //! One Nacos client as a state machine without I/O or clock: bytes in, events and bytes out.
 //!
-//! The sequence is that of Java 3.1.1: preface, SETTINGS, WINDOW_UPDATE and ServerCheck together;
-//! then the stream with ConnectionSetup; then SetupAck if both sides negotiate abilities, otherwise
-//! HealthCheck until the server has registered the connection. Header blocks are Java's too:
-//! literals in the first call, later one byte per field.
+//! Connection setup follows the Java 3.1.1 SDK: preface, SETTINGS, WINDOW_UPDATE and ServerCheck
+//! together; then the stream with ConnectionSetup; then SetupAck if both sides negotiate abilities,
+//! otherwise HealthCheck until the server has registered the connection. As in that SDK, the first
+//! call sends its headers as HPACK literals, and later calls send one index byte per field.
 //!
 //! Invariants: at most one message per call is buffered, nothing is sent beyond the peer's windows,
 //! and an idle session holds no buffer.
@@ -28,7 +28,7 @@ const WINDOW_BYTES: u32 = 1 << 20;
 /// The initial window of every connection (RFC 9113, 6.9.2).
 const WINDOW_BYTES_INITIAL: u32 = 65_535;
 
-/// Maximum of unsent bytes per connection; beyond it no call can start.
+/// Maximum unsent bytes per connection; above it, no new call starts.
 const OUT_BYTES_MAX: usize = 256 << 10;
 
 /// Tags from this value on are reserved for the session's internal calls.
@@ -112,7 +112,7 @@ pub struct Session {
     sent_literals: bool,
     /// Whether header blocks avoid the dynamic table, because the peer has none.
     no_dynamic_table: bool,
-    /// A table size to announce in the next header block.
+    /// The HPACK dynamic table size to announce in the next header block.
     table_update: Option<u32>,
     next_stream: u32,
     push_stream: u32,
@@ -269,8 +269,8 @@ impl Session {
         }
     }
 
-    /// Acknowledges a push as Java does: with the `Response` of its type and its `requestId`. False
-    /// if the stream's window is exhausted, which a correct server never causes.
+    /// Acknowledges a push with the matching `…Response` type and its `requestId`. Returns false if
+    /// the send window or the output buffer is full, which a correct server never causes.
     pub fn acknowledge(&mut self, script: &mut Script, push_kind: &str, request_id: &str) -> bool {
         self.reserve_output(script);
         let message = script.ack(push_kind, request_id);

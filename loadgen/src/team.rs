@@ -25,7 +25,7 @@ struct TeamState {
     failed: AtomicBool,
 }
 
-/// Releases the other threads when one ends, even by a panic.
+/// Marks a thread as ended on drop, even on a panic, so that no barrier waits for it.
 struct ExitGuard<'a> {
     team: &'a Team,
     succeeded: bool,
@@ -39,7 +39,7 @@ impl Drop for ExitGuard<'_> {
 }
 
 impl Team {
-    /// Creates a team of `size` threads and returns the first thread's handle.
+    /// Creates a group of `size` threads and returns the first thread's handle.
     pub fn new(size: usize) -> Self {
         let reached = (0..size.max(1)).map(|_| AtomicUsize::new(0)).collect();
         let shared = TeamState { epoch: clock::now(), reached, failed: AtomicBool::new(false) };
@@ -110,7 +110,7 @@ impl Team {
         self.shared.reached[self.index].fetch_add(1, Ordering::SeqCst);
     }
 
-    /// Whether all threads have reached this thread's barrier. An error if one has failed.
+    /// Whether all threads have reached this thread's barrier. Fails if another thread has failed.
     pub fn all_arrived(&self) -> io::Result<bool> {
         let reached = |count: &AtomicUsize| count.load(Ordering::SeqCst);
         let own = reached(&self.shared.reached[self.index]);
@@ -121,8 +121,8 @@ impl Team {
         Ok(arrived)
     }
 
-    /// Waits for the other threads. Meanwhile `poll` serves this thread's clients, for at most
-    /// [`POLL_INTERVAL`] at a time.
+    /// Waits until all threads reach the barrier. Meanwhile calls `poll` repeatedly to run this
+    /// thread's event loop; each call should block for at most [`POLL_INTERVAL`].
     pub fn barrier(&self, mut poll: impl FnMut() -> io::Result<()>) -> io::Result<()> {
         self.arrive();
         while !self.all_arrived()? {

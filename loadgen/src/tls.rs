@@ -1,4 +1,4 @@
-//! TLS between the sockets and sessions of a target.
+//! The TLS layer between the generator's sockets and its sessions.
 //!
 //! Session resumption is disabled, so that each connection costs the server a full handshake.
 
@@ -68,8 +68,8 @@ impl TlsLayer {
         Self { tls, connections: Vec::with_capacity(clients), plaintext: Vec::new() }
     }
 
-    /// Starts a TLS connection for a new or reconnecting client. `other_node` is the address that
-    /// the certificate must have, if not that of the first node.
+    /// Starts a TLS connection for a new or reconnecting client. The server's certificate must be
+    /// valid for `other_node` if given, else for the target's first node.
     pub(crate) fn begin(&mut self, client: usize, other_node: Option<IpAddr>) {
         let Some(tls) = &self.tls else { return };
         match self.connections.get_mut(client) {
@@ -85,7 +85,7 @@ impl TlsLayer {
     /// Encrypts a session's output. The result may be empty during the handshake.
     pub(crate) fn encrypt(&mut self, client: u32, mut output: Vec<u8>) -> Vec<u8> {
         let Some(connection) = self.connections.get_mut(client as usize) else { return output };
-        connection.writer().write_all(&output).expect("it has no limit");
+        connection.writer().write_all(&output).expect("the buffer is unlimited");
         output.clear();
         while connection.wants_write() {
             connection.write_tls(&mut output).expect("memory takes everything");

@@ -46,7 +46,6 @@ impl Client {
         self.call::<HealthCheckResponse, _>(&HealthCheckRequest::default()).map(drop)
     }
 
-    /// Registers one ephemeral instance for this connection.
     pub fn register(&self, service: &ServiceName, instance: &Instance) -> Result<(), ClientError> {
         self.call_instance(service, instance, "registerInstance")
     }

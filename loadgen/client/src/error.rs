@@ -11,7 +11,6 @@ pub enum ClientError {
         waiting_for: &'static str,
         after: Duration,
     },
-    /// The connection is closed; the text gives the reason.
     Closed(String),
     /// A gRPC status other than 0, or an HTTP status other than 200 (`status` -1).
     Grpc {

@@ -36,15 +36,14 @@ pub const PUSHES_MAX: usize = 2_048;
 /// Timeout of a call. SDKs wait 3 s; the margin is for busy test machines.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Timeout of the setup and of an orderly close. Java waits 5 s for a `SetupAckRequest`.
+/// Timeout of the connection setup and of a graceful close. The Java SDK waits 5 s for the setup.
 pub const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The identity and setup behaviour of a client (`grpc-protocol.md` 7).
+/// The SDK identity and connection setup behaviour of a client (`grpc-protocol.md` 7).
 #[derive(Debug, Clone)]
 pub struct Profile {
-    /// `clientVersion`.
     pub version: String,
-    /// `tenant`; `None` leaves it out, as Java's naming client does.
+    /// The `tenant` of the setup request. `None` omits it, as Java's naming client does.
     pub tenant: Option<String>,
     /// Labels, including `source` and `module`.
     pub labels: Map,
@@ -56,12 +55,12 @@ pub struct Profile {
     pub headers: Vec<(String, String)>,
     /// Whether to send a `ServerCheckRequest` first. Without it the connection id is unknown.
     pub server_check: bool,
-    /// Whether to open and set up the stream. Without it only unary calls work.
+    /// Whether to open the push stream and send the setup request. If not, only unary calls work.
     pub setup: bool,
 }
 
 impl Default for Profile {
-    /// The naming client of Java 3.1.1.
+    /// Returns the profile of the Java 3.1.1 naming client.
     fn default() -> Self {
         Self::module("naming")
     }
@@ -106,7 +105,7 @@ impl Profile {
     }
 }
 
-/// How pushes other than detection ([`Client::set_responds_to_detection`]) are acknowledged.
+/// How pushes are acknowledged. For liveness probes, see [`Client::set_responds_to_detection`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum AckMode {
     /// Acknowledge each push as soon as it is read.
@@ -273,7 +272,7 @@ impl Client {
         self.call_bytes("/Request/request", message)
     }
 
-    /// Makes one unary call with any bytes, gRPC prefix included, to any path.
+    /// Sends `message`, which includes its gRPC prefix, unchanged as a unary call to `path`.
     pub fn call_bytes(&self, path: &str, message: Vec<u8>) -> Result<CallResponse, ClientError> {
         let (reply, response) = mpsc::sync_channel(1);
         self.session.command(Command::Call { path: path.into(), message, reply })?;
@@ -284,7 +283,7 @@ impl Client {
         }
     }
 
-    /// Starts a unary call and returns at once; the receiver gets the response.
+    /// Starts a unary call without blocking. The response arrives on the returned channel.
     pub fn start_call(
         &self,
         kind: &str,

@@ -8,9 +8,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 const STREAM_ID: u32 = 1;
-/// The flow-control window offered to the server. No test reads more.
+/// The flow-control window offered to the server. Never refilled, because no test reads this much.
 const WINDOW_BYTES: u32 = 1 << 30;
-/// The compression flag and the length before each message.
+/// Size of the gRPC message prefix: a compression flag and a length.
 const PREFIX_BYTES: usize = 5;
 
 /// An open stream whose responses are of type `R`.
@@ -50,7 +50,7 @@ impl<R: Message + Default> GrpcStream<R> {
         self.peer.send(&frames)
     }
 
-    /// The next message. Fails at once if the server ends the stream instead.
+    /// Reads the next message. Fails immediately if the server ends the stream instead.
     pub fn next(&mut self, timeout: Duration) -> Result<R, RawError> {
         loop {
             if let Some(prefix) = self.bytes.first_chunk::<PREFIX_BYTES>() {
@@ -81,7 +81,7 @@ impl<R: Message + Default> GrpcStream<R> {
         self.peer.send_frame(kind::DATA, flag::END_STREAM, STREAM_ID, &[])
     }
 
-    /// The response of a unary call, or the status and its text if the call fails.
+    /// Reads the response of a unary call, or `"<grpc-status> <grpc-message>"` if the call fails.
     pub fn response(&mut self, timeout: Duration) -> Result<Result<R, String>, RawError> {
         let response = self.peer.read_response(STREAM_ID, timeout)?;
         Ok(match response.header("grpc-status").unwrap_or_default() {

@@ -79,13 +79,13 @@ pub struct RawResponse {
 }
 
 impl RawResponse {
-    /// The last value of a field.
+    /// Returns the last value of the header or trailer `name`.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().rev().find(|(key, _)| key == name).map(|(_, v)| v.as_str())
     }
 }
 
-/// A socket, with the bytes that were read beyond the last frame.
+/// An HTTP/2 connection on which a test writes and reads individual frames.
 #[derive(Debug)]
 pub struct RawPeer {
     stream: TcpStream,
@@ -214,7 +214,7 @@ impl RawPeer {
         match self.expect(timeout, |_| false) {
             Err(RawError::Closed | RawError::Reset) => Ok(()),
             Err(error) => Err(error),
-            Ok(_) => unreachable!("no frame is wanted"),
+            Ok(_) => unreachable!("the predicate matches no frame"),
         }
     }
 
@@ -276,7 +276,6 @@ impl RawPeer {
 
     /// Closes with RST and drops everything unsent.
     pub fn reset(self) -> Result<(), RawError> {
-        // The socket closes when it is dropped, right after this call.
         Ok(tokio::net::TcpSocket::from_std_stream(self.stream).set_zero_linger()?)
     }
 
@@ -286,7 +285,7 @@ impl RawPeer {
     }
 }
 
-/// The header block of a gRPC request: literals only, nothing for the dynamic table.
+/// Encodes the header block of a gRPC request without using the HPACK dynamic table.
 pub fn header_block(path: &str) -> Vec<u8> {
     header_block_with(path, &[])
 }
@@ -308,7 +307,7 @@ pub fn header_block_with(path: &str, extra_fields: &[(&str, &str)]) -> Vec<u8> {
     block
 }
 
-/// HEADERS and DATA of one unary request.
+/// Encodes one unary request as HEADERS and DATA frames.
 pub fn unary_frames(stream: u32, kind: &str, body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
     let block = header_block("/Request/request");

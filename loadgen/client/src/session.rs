@@ -150,7 +150,7 @@ impl Session {
     }
 
     pub(super) fn kill(self) {
-        // If the socket is closed already, a reset is not needed.
+        // Ignore the error: a socket that is already closed needs no reset.
         let _ = self.socket.reset_on_close();
         self.connection.abort();
         let _ = self.close_signal.recv_timeout(CONNECT_TIMEOUT);
@@ -303,7 +303,7 @@ async fn call(
     }
 }
 
-/// The error for a `grpc-status` other than 0.
+/// Returns an error if the headers contain a non-zero `grpc-status`.
 fn grpc_status(headers: &HeaderMap) -> Option<ClientError> {
     let status = headers.get("grpc-status")?.to_str().ok()?.parse().unwrap_or(-1);
     let message = headers.get("grpc-message").and_then(|text| text.to_str().ok());

@@ -25,7 +25,6 @@ pub(super) struct AckPolicy {
 }
 
 impl Default for AckPolicy {
-    /// Acknowledges all pushes immediately.
     fn default() -> Self {
         Self {
             ack_after_ms: AtomicU64::new(0),
@@ -121,7 +120,7 @@ impl StreamReader {
     }
 }
 
-/// The type that acknowledges a push: `…Request` becomes `…Response`.
+/// Returns the message type of a push's acknowledgement: `…Request` becomes `…Response`.
 pub(super) fn ack_kind(push_kind: &str) -> String {
     format!("{}Response", push_kind.strip_suffix("Request").unwrap_or(push_kind))
 }

@@ -9,7 +9,7 @@ use nacre_loadgen::report::{Report, human_bytes, human_ns};
 use std::path::PathBuf;
 use std::{fs, io};
 
-/// Separates the two sides of a comparison.
+/// The argument that separates the old result files from the new ones.
 const VERSUS: &str = "vs";
 
 #[derive(Args)]
@@ -68,7 +68,7 @@ impl CompareFiles {
     }
 }
 
-/// Splits the arguments at `vs`. Without it there must be exactly two.
+/// Splits the paths into old and new at `vs`. Without `vs`, there must be exactly two paths.
 fn split_sides(files: &[PathBuf]) -> io::Result<(&[PathBuf], &[PathBuf])> {
     let halves = match files.iter().position(|file| file.as_os_str() == VERSUS) {
         Some(at) => (&files[..at], &files[at + 1..]),

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 /// The kernel's default port range, used when the actual one cannot be read.
 const DEFAULT_PORT_RANGE: (usize, usize) = (32_768, 60_999);
 
-/// Source addresses. On loopback every address in 127/8 is available.
+/// The local addresses that clients connect from. On loopback, all of 127/8 can be used.
 #[derive(Default)]
 pub(crate) struct SourceAddresses {
     addresses: Vec<Address>,
@@ -37,8 +37,7 @@ impl SourceAddresses {
 }
 
 /// Returns the number of clients per source address: a third of the ephemeral port range. The
-/// kernel first scans every second port linearly, so once that half is full, each connect tries
-/// thousands of ports.
+/// kernel searches the even ports first, so connects become slow once half the range is in use.
 fn clients_per_source() -> usize {
     let text = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");
     let text = text.unwrap_or_default();

@@ -54,12 +54,12 @@ impl Buffers {
     /// The bytes that the kernel wrote into a buffer.
     pub(super) fn get(&self, id: u16, len: usize) -> &[u8] {
         assert!(id < COUNT && len <= BUFFER_BYTES, "the kernel names only buffers it was given");
-        // SAFETY: in bounds by the assertion; the kernel has handed this buffer back and does
-        // not write to it until `put` and `publish`, which need `&mut self`.
+        // SAFETY: in bounds by the assertion; the kernel has handed this buffer back and does not
+        // write to it until `recycle`, which needs `&mut self`.
         unsafe { std::slice::from_raw_parts(self.memory.add(usize::from(id) * BUFFER_BYTES), len) }
     }
 
-    /// Returns a buffer to the ring; the kernel sees it after [`Buffers::publish`].
+    /// Returns a buffer to the ring; the kernel sees it after [`Self::publish`].
     pub(super) fn put(&mut self, id: u16) {
         debug_assert!(id < COUNT);
         let at = usize::from(self.tail % COUNT);

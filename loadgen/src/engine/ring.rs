@@ -20,7 +20,7 @@ const CQ_ENTRIES: u32 = 16_384;
 /// Value that enables a socket option. Static, because the kernel reads it asynchronously.
 static SOCKOPT_ON: i32 = 1;
 
-/// The purpose of an entry, stored in the top byte of its user data.
+/// The kind of a submission queue entry, stored in the top byte of its user data.
 #[repr(u8)]
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operation {
@@ -36,22 +36,22 @@ enum Operation {
 /// The state of one direct descriptor.
 #[derive(Default)]
 struct Slot {
-    /// The addresses during a connect, because the kernel reads them asynchronously.
+    /// Destination and source of a pending connect. Boxed, because the kernel reads them later.
     addresses: Option<Box<(Address, Option<Address>)>>,
     /// The buffer of the current send, and how many of its bytes were sent.
     sending: Option<Vec<u8>>,
     sent: u32,
-    /// Incremented with each use, so that a late completion of a previous use is recognized.
+    /// Incremented on each connect, to recognize late completions of the slot's previous socket.
     generation: u16,
-    /// Outstanding operations: connect, receive, send, close. A slot is reused only when this is
-    /// zero, so that no address, buffer or close of the previous use affects the next one.
+    /// Number of outstanding connects, receives, sends and closes. A slot is reused only at zero,
+    /// so that no operation of its previous socket affects the next one.
     in_flight: u8,
     open: bool,
     /// A connect to `addresses` is waiting for `in_flight` to reach zero.
     connect_pending: bool,
 }
 
-/// Keep `Slot` small: a run may have a million of them.
+/// Keep `SocketSlot` small: a run may have a million of them.
 const _: () = assert!(size_of::<Slot>() <= 48);
 
 pub(super) struct Ring {
@@ -61,7 +61,7 @@ pub(super) struct Ring {
     buffers: Buffers,
     queued: Vec<Entry>,
     completed: Vec<cqueue::Entry>,
-    /// Sockets whose receive has ended and is to be started again, with their generation.
+    /// Slots, with their generation, whose multishot receive has ended and must be resubmitted.
     rearm: VecDeque<(u32, u16)>,
     /// Addresses of abandoned connects. Kept alive because unsubmitted entries may point to them.
     #[allow(clippy::vec_box, reason = "what the kernel may point to must not move")]
@@ -108,7 +108,7 @@ impl Ring {
         self.uring.as_raw_fd()
     }
 
-    /// Ends the next wait when `others`, the epoll descriptor of all other rings, is readable.
+    /// Arms a poll on `others`, the epoll descriptor of the other rings, so they can wake this one.
     pub(super) fn poll_others(&mut self, others: RawFd) {
         if !std::mem::replace(&mut self.polls_others, true) {
             let poll = opcode::PollAdd::new(Fd(others), libc::POLLIN as u32).build();
@@ -126,7 +126,7 @@ impl Ring {
         self.begin_connect(at);
     }
 
-    /// Starts a requested connect once all completions of the previous use have arrived.
+    /// Starts a pending connect if all operations of the slot's previous socket have completed.
     fn begin_connect(&mut self, at: u32) {
         let slot = &mut self.slots[at as usize];
         let Some(addresses) =
@@ -163,7 +163,7 @@ impl Ring {
         self.queue_linked(at, option.build());
     }
 
-    /// Queues a step before a connect, linked to the next step. Only a failure has a completion.
+    /// Queues a socket setup operation, linked to the next entry. It yields a CQE only on failure.
     fn queue_linked(&mut self, at: u32, entry: Entry) {
         self.queue(at, Operation::Prepare, entry.flags(Flags::IO_LINK | Flags::SKIP_SUCCESS));
     }
@@ -222,9 +222,8 @@ impl Ring {
         self.queued.push(entry.user_data(data));
     }
 
-    /// Submits what is queued and runs the kernel's deferred work. True when there are completions
-    /// or more deferred work: the kernel does only part of it per call, and gives no wake-up for
-    /// the rest, such as the later steps of a connect.
+    /// Submits queued entries and runs deferred task work. Returns true if completions or more work
+    /// are pending: the kernel does only part per call and gives no wake-up for the rest.
     pub(super) fn submit(&mut self) -> io::Result<bool> {
         self.push_queued()?;
         let idle = {
@@ -309,7 +308,7 @@ impl Ring {
         }
     }
 
-    /// Whether receives await re-arming by [`Self::reap`]; no completion wakes the thread for them.
+    /// Whether receives are waiting to be re-armed. No completion will wake the thread for them.
     pub(super) fn must_rearm(&self) -> bool {
         !self.rearm.is_empty()
     }
@@ -421,6 +420,6 @@ impl Ring {
 }
 
 fn is_linked(entry: &Entry) -> bool {
-    // All steps of a chain except the last are `Prepare`.
+    // Every entry of a linked chain except the last is an `Operation::Prepare`.
     entry.get_user_data() >> 56 == Operation::Prepare as u64
 }

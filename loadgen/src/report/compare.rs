@@ -1,23 +1,23 @@
-//! Compares old runs with new ones: ratios, and whether they exceed the spread of the runs.
+//! Compares old benchmark runs with new ones, and tests whether the differences exceed the noise.
 //!
-//! Runs of one scenario and workload are repeats of each other. A ratio is that of the geometric
-//! means. Its spread is a 99 % Student's t confidence interval on the logarithms of the repeats; 99
-//! % because a table makes many comparisons at once. If a side has a single run, its time intervals
-//! replace the repeats, and the spread is at least the observed difference between repeats.
+//! Runs with the same scenario and workload are repetitions. A figure's ratio compares the
+//! geometric means of the old and new runs. Its spread is a Student's t confidence interval on the
+//! logarithms, at 99 % because a table makes many comparisons. If a side has only one run, time
+//! intervals serve as repetitions, and a larger minimum spread applies.
 
 use super::file::Run;
 use super::{QUANTILES, human_ns, merge_histograms};
 use crate::series::TimeSlice;
 use std::io;
 
-/// Minimum number of values above a quantile for it to be compared.
+/// A quantile is compared only if at least this many samples lie above it.
 const TAIL_VALUES_MIN: f64 = 10.0;
 
-/// Minimum spread of a comparison: covers histogram precision, clock resolution and scheduling.
+/// Minimum relative noise assumed, for histogram precision, clock resolution and scheduling.
 const SPREAD_MIN: f64 = 0.01;
 
-/// Minimum spread when a side has one run: the variation between repeats when server and
-/// generator share two cores.
+/// Minimum relative noise if a side has only one run: the observed run-to-run variation when server
+/// and generator share two cores.
 const SPREAD_MIN_SINGLE_RUN: f64 = 0.15;
 
 /// Two-sided 99 % quantiles of Student's distribution, by degrees of freedom from 1.
@@ -27,7 +27,7 @@ const STUDENT_T: [f64; 30] = [
     2.771, 2.763, 2.756, 2.750,
 ];
 
-/// Quantile for degrees of freedom beyond the table, where it hardly changes.
+/// The t quantile for more than 30 degrees of freedom, where it hardly changes.
 const STUDENT_T_LARGE: f64 = 2.704;
 
 /// Name suffixes of the figures that are compared, and whether higher is better.
@@ -43,7 +43,7 @@ pub struct Comparison {
     pub text: String,
     /// The number of figures that regressed by more than the threshold.
     pub regressions: usize,
-    /// Number of figures present on both sides.
+    /// Number of figures present in both the old and the new runs.
     compared: usize,
 }
 
@@ -54,12 +54,12 @@ struct FigureDiff {
     new: f64,
     /// Regression factor: 1.1 means the new side is 10 % worse, whichever direction is better.
     ratio: f64,
-    /// The ratio is between `ratio / spread` and `ratio * spread`.
+    /// The confidence interval of the ratio is `ratio / spread` to `ratio * spread`.
     spread: f64,
 }
 
 impl FigureDiff {
-    /// Compares the samples of both sides; `None` if they cannot be compared.
+    /// Compares old and new samples. Returns `None` if either is empty or has a non-positive value.
     fn new(
         label: String,
         old: &[f64],
@@ -88,7 +88,7 @@ impl FigureDiff {
         })
     }
 
-    /// Whether the spread includes a ratio of 1, which means no change.
+    /// Whether the confidence interval includes a ratio of 1, which means no change.
     fn is_within_noise(&self) -> bool {
         (1.0 / self.spread..=self.spread).contains(&self.ratio)
     }
@@ -194,7 +194,7 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Com
     }
 }
 
-/// The repeats of one series on one side: a histogram per run, or per interval for a single run.
+/// The old or new samples of one series: a histogram per run, or per interval for a single run.
 struct Samples(Vec<hdrhistogram::Histogram<u64>>);
 
 impl Samples {
@@ -233,7 +233,7 @@ mod tests {
     use crate::series::Series;
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    /// A run of 10 s whose latencies are `ns` with some scatter; one in `every` is much longer.
+    /// Builds a 10 s run with latencies of about `ns`, in which every `every`th request stalls.
     fn run(seed: u64, ns: u64, every: u64) -> Run {
         let mut series = Series::default();
         let mut random = seed;

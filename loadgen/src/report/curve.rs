@@ -18,7 +18,7 @@ const LEGEND_COLUMNS: usize = 115;
 /// The percentile axis ends at five nines: 99.999 %.
 const NINES_MAX: f64 = 5.0;
 
-/// Points of a percentile curve, evenly distributed over the axis.
+/// Number of points on a percentile curve, evenly spaced along the axis.
 const CURVE_POINTS: usize = 200;
 
 /// Maximum number of curves; more would be indistinguishable.
@@ -54,14 +54,14 @@ impl LogAxis {
         Self { low, high: high.max(low + 1.0) }
     }
 
-    /// Distance from the panel's top in pixels.
+    /// Returns the distance in pixels from the top of the panel to the latency `ns`.
     fn y(&self, ns: u64) -> f64 {
         let log = (ns.max(1) as f64).log10();
         PANEL * (1.0 - (log - self.low) / (self.high - self.low))
     }
 }
 
-/// Draws the series of the runs, and notes in the picture if there were too many.
+/// Draws up to `CURVES_MAX` latency series, and notes in the image how many were omitted.
 pub fn svg(runs: &[Run]) -> String {
     let mut curves: Vec<Curve<'_>> = Vec::new();
     for run in runs {
@@ -134,7 +134,7 @@ fn draw_percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
     }
 }
 
-/// The lower panel: median and 99th percentile of each interval.
+/// Draws the lower panel: the median and 99th percentile of each time interval.
 fn draw_over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
     let mut seconds: f64 = 0.0;
     let mut drawn = Vec::new();

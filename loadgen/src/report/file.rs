@@ -181,7 +181,7 @@ impl Run {
     }
 }
 
-/// Recurses at most `depth` levels; the files are added in sorted order.
+/// Appends the result files under `dir` to `files` in sorted order, at most `depth` levels deep.
 fn collect_result_files(dir: &Path, depth: usize, files: &mut Vec<PathBuf>) -> io::Result<()> {
     let entries = fs::read_dir(dir)?.map(|entry| Ok(entry?.path()));
     let mut paths = entries.collect::<io::Result<Vec<PathBuf>>>()?;
@@ -217,7 +217,7 @@ fn parse_slice(entry: &IntervalLogHistogram<'_>) -> Result<TimeSlice, String> {
     let read: Histogram<u64> = Deserializer::new()
         .deserialize(&mut bytes.as_slice())
         .map_err(|error| format!("{error:?}"))?;
-    // Converts the histogram to our own range, whatever the file's is.
+    // Copy into a histogram with our standard bounds, so that it can be merged with others.
     let mut histogram = crate::series::latency_histogram();
     match histogram.add(&read) {
         Ok(()) => Ok(TimeSlice::new(entry.start_timestamp(), entry.duration(), &histogram)),

@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MergeRule {
-    /// Counts and rates.
+    /// For counts and rates, which add up across threads.
     Sum,
-    /// A process-wide cost per event, where each thread divided by only its own event count.
+    /// For a process-wide cost that each thread divided by only its own event count. The merged
+    /// value is the cost divided by the total count.
     SharedCost,
-    /// A thread's own cost per event.
+    /// For a cost per event that each thread measures for itself.
     Mean,
     /// For durations, the busiest thread's load, and process-wide values.
     Max,

@@ -1,11 +1,10 @@
 //! A group of naming clients, shared by `fleet` and the scenarios that build on it.
 //!
 //! Each client sets up its connection, registers its instances, subscribes to its services, sends
-//! keep-alives and acknowledges pushes. It is complete when all its registrations and subscriptions
-//! have been confirmed. Then individual clients change metadata on a fixed schedule. Latency counts
-//! from the time when a change was due until every subscriber has received it. At the end every
-//! client must have the correct lists. With [`Redo`], clients that lose their connection reconnect
-//! as the SDKs do.
+//! keep-alives and acknowledges pushes. A client is *complete* once all its registrations and
+//! subscriptions are confirmed. Clients then change their metadata on a fixed schedule. Latency
+//! runs from a change's scheduled time until every subscriber has received it. At the end, every
+//! client must have the correct instance lists. An optional [`Reconnector`] handles disconnects.
 
 pub(super) mod mix;
 pub(super) mod oracle;
@@ -39,7 +38,7 @@ const STARTS_PER_ITERATION: usize = 4_096;
 /// Maximum wait per event-loop iteration while clients connect.
 const CONNECT_WAIT_NS: u64 = 10_000_000;
 
-/// Clients to try per change; one is skipped while its service's last change is still propagating.
+/// Clients to try per scheduled change. Those whose service has a change in flight are skipped.
 const CHANGE_ATTEMPTS: u64 = 8;
 
 /// An event-loop iteration longer than this delays acks so much that the server may push again.
@@ -76,7 +75,7 @@ pub(super) struct ClientGroup {
     topology: Topology,
     pub(super) oracle: Oracle,
     lists: ListCache,
-    /// Completed registrations and subscriptions of each client.
+    /// Per client, the number of confirmed setup steps (registrations and subscriptions).
     steps: Vec<u8>,
     /// Completed steps of all clients, to detect progress.
     pub(super) steps_done: u64,
@@ -146,7 +145,7 @@ impl ClientGroup {
         }
     }
 
-    /// Connects clients until `until` have finished setup, or until Ctrl-C. Keep-alives run
+    /// Connects clients until `until` are complete or Ctrl-C is pressed. Sends keep-alives
     /// meanwhile.
     pub(super) fn connect_up_to(&mut self, until: usize, drive: &mut EventLoop) -> io::Result<()> {
         self.requested = until;
@@ -183,8 +182,8 @@ impl ClientGroup {
         Ok(())
     }
 
-    /// Starts the measurement: latencies are recorded, changes begin, and a client's list must not
-    /// regress once it is correct.
+    /// Starts recording latencies and changing metadata. If all clients have the correct instance
+    /// lists at this point, any wrong list from now on counts as stale.
     pub(super) fn start_measurement(&mut self, time: Duration, drive: &mut EventLoop) {
         let now_ns = drive.now_ns();
         for series in [
@@ -311,8 +310,7 @@ impl ClientGroup {
         self.changes.due_ns()
     }
 
-    /// Changes the metadata of one client's instance. Returns false if that client cannot do so
-    /// now.
+    /// Changes the metadata of one instance. Returns false if its client or service is busy.
     fn change_metadata(&mut self, number: u64, intended_ns: u64, drive: &mut EventLoop) -> bool {
         // The stride spreads changes over the services and visits each changer once per round.
         let changers = self.settings.changers.max(1) as u64;
@@ -340,7 +338,7 @@ impl ClientGroup {
         Script::message(&feed::register_request(&self.settings.run, service, instance))
     }
 
-    /// The next registration or subscription of a client that is not complete yet, and its tag.
+    /// Returns the client's next registration or subscription and its tag, or `None` if complete.
     fn next_step(&self, client: u32) -> Option<(Vec<u8>, u32)> {
         let (client, step) = (client as usize, usize::from(self.steps[client as usize]));
         let each = self.topology.per_client;
@@ -407,7 +405,7 @@ impl ClientGroup {
         Ok(left)
     }
 
-    /// Handles a list that a client received by push or response.
+    /// Checks an instance list received by push or response, and records the change's latency.
     fn on_list(&mut self, client: u32, now_ns: u64, body: &[u8], source: ListSource) {
         let Some(list) = self.lists.read(body) else {
             self.unreadable += 1;
@@ -476,7 +474,7 @@ impl ClientGroup {
     }
 }
 
-/// A stride that is coprime to `count`, so that it reaches every index once per round.
+/// Returns a stride coprime to `count`, so that stepping by it modulo `count` visits every index.
 pub(super) fn coprime_stride(count: u64) -> u64 {
     let gcd = |mut a: u64, mut b: u64| {
         while b > 0 {

@@ -21,7 +21,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Connections open concurrently besides the idle ones; fits the usual limit of 1,024 open files.
+/// Connections opened per batch. With the idle ones, they fit the usual limit of 1,024 open files.
 const BATCH_SIZE: usize = 64;
 
 /// Once the server has failed to close this many connections, the client closes the rest itself,
@@ -49,7 +49,7 @@ pub struct Plan {
     pub connections: usize,
     /// How long the server may take to close a connection, and the kernel to release the last one.
     pub timeout: Duration,
-    /// Nothing else runs on this machine: open files and memory are checked, too.
+    /// Whether nothing else runs on the host, so that its open files and memory can be checked too.
     pub is_dedicated_host: bool,
 }
 
@@ -158,7 +158,7 @@ fn has_usage_grown(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage) -
         || (plan.is_dedicated_host && after.files > before.files + FILES_TOLERANCE)
 }
 
-/// Compares the resource usage after the last connection with that before the first.
+/// Reports sockets, files and memory that were not released after the last connection closed.
 fn report_leaks(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage, report: &mut Report) {
     let leaked = after.sockets().saturating_sub(before.sockets());
     report.count("sockets_kept", leaked, "server's sockets kept");

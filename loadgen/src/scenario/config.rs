@@ -1,10 +1,9 @@
 //! `config`: publishes and queries configs, listens to them and receives notifications.
 //!
-//! Each client listens to several configs like a Java client: after a notification it sends the md5
-//! that it has, queries the changed content, and sends the new md5, until the server reports no
-//! difference. Publishes and queries run on fixed schedules, and latency counts from the time when
-//! each was due. Every content is compared byte by byte. At the end each listener must have the
-//! last one.
+//! Each client listens to several configs like a Java client: after a notification it sends its
+//! MD5, queries the changed content and sends the new MD5, until the server reports no change.
+//! Publishes and queries run on fixed schedules, and latency counts from the scheduled time.
+//! Contents are compared byte by byte. At the end, each listener must have the latest content.
 
 mod content;
 mod listener;
@@ -40,17 +39,17 @@ const UNREAD_SHARE_MAX: f64 = 0.1;
 /// Maximum publishes, queries or keep-alives to start per event-loop iteration.
 const STARTS_PER_ITERATION: usize = 1_024;
 
-/// Calls in progress while configs are created and removed.
+/// Maximum calls in flight while the configs are created or removed.
 const IN_FLIGHT: usize = 64;
 
-/// Clients that connect, or read their configs, together. Nacos queues only 16,384 requests.
+/// Clients per batch while connecting and fetching configs. Nacos queues only 16,384 requests.
 const SETUP_BATCH: usize = 256;
 
-/// Factor by which the keep-alive interval grows during setup, so that they do not slow it down.
-/// Without any keep-alives, a busy Nacos disconnects the waiting clients.
+/// Multiplies the keep-alive interval during setup, so that keep-alives do not slow the setup down.
+/// They cannot be disabled, because a busy Nacos would disconnect the waiting clients.
 pub(super) const SETUP_KEEPALIVE_FACTOR: u32 = 2;
 
-/// Limited by the 24 bits for the config index in a call's tag.
+/// Maximum number of configs, limited by the 24 bits for the config index in a call's tag.
 pub const CONFIGS_MAX: usize = 1 << 24;
 
 /// Maximum configs per client, limited by the 8 bits for their index in a call's tag.
@@ -144,8 +143,8 @@ pub(super) struct ConfigClients<'a> {
     queries: Schedule,
     keepalives: Schedule,
     pub(super) deployments: Deployments,
-    /// Finished calls of [`ConfigClients::run_for_all_configs`], and the tag that identifies them:
-    /// responses to earlier publishes may arrive during the removal.
+    /// Number of finished calls of [`ConfigClients::run_for_all_configs`]. Only calls with
+    /// `counted_tag` count, because responses to earlier publishes may arrive during the removal.
     completed: usize,
     counted_tag: u32,
     published: u64,
@@ -292,7 +291,7 @@ impl<'a> ConfigClients<'a> {
         Ok(())
     }
 
-    /// Lets every client listen to its configs, and waits until each has all contents.
+    /// Sends every client's initial listen request, and waits until all have fetched their configs.
     fn listen(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         for client in 0..self.plan.clients {
             let message = self.initial_listen_request(client);
@@ -407,7 +406,7 @@ impl<'a> ConfigClients<'a> {
         self.buffer_full += u64::from(!started && drive.is_ready(client));
     }
 
-    /// Publishes a new content of a config, unless some listeners still lack the last one.
+    /// Publishes a config's next version, unless a listener has not fetched the previous one yet.
     fn publish_next_content(&mut self, config: usize, intended_ns: u64, drive: &mut EventLoop) {
         let Some(sequence) = self.listeners.next_sequence(config) else {
             self.skipped += 1;
@@ -431,7 +430,8 @@ impl<'a> ConfigClients<'a> {
         self.wait_for_contents(self.plan.clients, drive)
     }
 
-    /// Waits for the listeners of the first `clients`. Returns how many are still stale.
+    /// Waits until the first `clients` clients have the latest contents. Returns the number of
+    /// listeners that are still stale at the timeout.
     fn wait_for_contents(&mut self, clients: usize, drive: &mut EventLoop) -> io::Result<usize> {
         let (mut left, mut progress_ns) = (usize::MAX, drive.now_ns());
         loop {
@@ -498,8 +498,8 @@ impl<'a> ConfigClients<'a> {
                 }
             }
             _ => {
-                // For a scheduled query the tag has the version that the client had when it was
-                // sent; the client may have received a newer one since.
+                // A scheduled query's tag holds the client's version at send time. Compare with
+                // that, because the client may have received a newer version since.
                 let seen = if kind == TAG_SCHEDULED_QUERY {
                     (at >> 8) as u16
                 } else {
@@ -524,7 +524,7 @@ impl<'a> ConfigClients<'a> {
         }
     }
 
-    /// Checks a queried content completely and returns its sequence number.
+    /// Verifies a queried config byte by byte, and returns its sequence number if it is correct.
     fn verify_content(&mut self, config: usize, is_valid: bool, body: &[u8]) -> Option<u64> {
         if !is_valid {
             return None;

@@ -9,7 +9,7 @@ use std::io;
 /// Above this CPU utilization, including run-queue wait, the generator is the bottleneck.
 const GENERATOR_CPU_MAX: f64 = 0.9;
 
-/// If a process spends more than this fraction in the run queue, others have disturbed the run.
+/// Run-queue wait above this fraction of the time is reported, as a sign of CPU contention.
 const RUN_QUEUE_SHARE_MAX: f64 = 0.05;
 
 /// CPU time and memory that the server and one of the generator's threads have used so far.
@@ -31,7 +31,8 @@ impl CostSnapshot {
         Self::at(server, drive.now_ns())
     }
 
-    /// An exited server counts as zero usage; its failure is reported through the lost connections.
+    /// Takes a snapshot with the timestamp `at_ns`. A server that has exited counts as zero usage;
+    /// the run fails through its lost connections instead.
     pub(super) fn at(server: Option<&Probe>, at_ns: u64) -> io::Result<Self> {
         let all = |probe: &Probe| {
             Ok::<_, io::Error>((
@@ -194,7 +195,7 @@ impl CostSnapshot {
     }
 }
 
-/// Describes how long a process waited for its core.
+/// Formats the share of time spent waiting for a CPU, or returns an empty string if it is small.
 fn describe_cpu_wait(share: f64) -> String {
     if share <= RUN_QUEUE_SHARE_MAX {
         return String::new();

@@ -1,4 +1,4 @@
-//! Restarts clients at a fixed rate: each closes its connection and opens a new one.
+//! Simulates deployments by restarting clients at a fixed rate: each disconnects and reconnects.
 
 use super::clients::coprime_stride;
 use super::schedule::Schedule;

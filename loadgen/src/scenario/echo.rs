@@ -1,9 +1,8 @@
 //! `echo`: requests and responses of fixed sizes without a protocol.
 //!
-//! The baseline for `unary`: the same engine, the same batches (all output of a connection is one
-//! send per turn) and the same closed or open loop. What a server needs per call beyond this
-//! baseline is the cost of its protocol layers. The bytes are counted, not parsed. A server must
-//! not respond with more than was requested.
+//! This is the baseline for `unary`, with the same socket engine, batching (one send per connection
+//! and iteration) and closed or open loop. A server's time per call above this baseline is the cost
+//! of its protocol layers. Response bytes are only counted; surplus bytes are an error.
 
 use super::schedule::Schedule;
 use super::{CostSnapshot, Target, report_losses};
@@ -24,7 +23,7 @@ pub const REQUEST_BYTES: usize = 102;
 /// Size of nacre's HealthCheck response (HEADERS, DATA, trailers), as measured by `unary`.
 pub const RESPONSE_BYTES: usize = 111;
 
-/// The content of requests, which is ignored.
+/// The filler byte of requests; the server ignores their content.
 const PADDING: u8 = 7;
 
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,7 +52,7 @@ struct Connection {
     queued: usize,
     /// Received bytes of an incomplete response.
     partial: usize,
-    /// The intended start of each request in progress.
+    /// The scheduled start time of each request in flight.
     started_ns: VecDeque<u64>,
 }
 
@@ -85,7 +84,7 @@ struct Load {
 struct Echo {
     engine: Engine,
     load: Load,
-    /// The requests of the open loop.
+    /// Start times of the requests in open-loop mode.
     schedule: Schedule,
     request_bytes: usize,
     epoch: Instant,

@@ -3,7 +3,7 @@
 //! Optional bystanders (clients of other services) change their instances on a schedule at the same
 //! time. Their latencies show how a broadcast affects unrelated clients.
 //!
-//! Subscribers are spread over the threads; the first also runs the publisher and the bystanders.
+//! Subscribers are spread over the threads. Thread 0 also runs the publisher and the bystanders.
 
 mod h2;
 mod subscribers;
@@ -108,7 +108,7 @@ fn run_native(
     clients.barrier(drive)
 }
 
-/// Reports the latencies of the bystanders' changes without and with the main load.
+/// Reports the bystanders' push latencies, without (`quiet`) and with (`loaded`) the main load.
 pub(super) fn report_bystanders(quiet: &Series, loaded: &Series, report: &mut Report) {
     report.series("beside_quiet", "bystanders, before", quiet);
     report.series("beside", "bystanders, meanwhile", loaded);
@@ -191,7 +191,7 @@ impl<'a> AllClients<'a> {
         Ok(())
     }
 
-    /// Registers the instance for the first time and subscribes all subscribers.
+    /// Registers the publisher's instance, then subscribes all subscribers to its service.
     fn subscribe(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         if self.team.is_leader() {
             self.publish(0, drive)?;
@@ -254,7 +254,7 @@ impl<'a> AllClients<'a> {
         while !drive.is_flushed() && self.audience.remaining() == 0 && !drive.is_interrupted() {
             self.run_once(drive.now_ns(), drive)?;
         }
-        // Record this only in single-threaded runs: other threads' acks are not visible here.
+        // Record the ack latency only in single-threaded runs: other threads' acks are not visible.
         if self.team.size() == 1 {
             self.audience.record_acked(drive.now_ns());
         }
@@ -267,7 +267,7 @@ impl<'a> AllClients<'a> {
         Ok(())
     }
 
-    /// Switches the series that records the latencies of the bystanders.
+    /// Swaps the bystanders' latency series, so that samples during a broadcast go to `loaded`.
     fn swap_bystander_series(&mut self) {
         if let Some(group) = &mut self.bystanders {
             std::mem::swap(&mut group.change_each, &mut self.loaded);

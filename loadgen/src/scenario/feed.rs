@@ -1,4 +1,4 @@
-//! The requests of a run: serialized once, then modified in place where they differ.
+//! Request templates: each is serialized once, and its variable fields are overwritten in place.
 
 use crate::scenario::config::wire;
 use crate::session::Script;
@@ -61,7 +61,7 @@ pub fn register_request(run: &str, service: usize, instance: Instance) -> Instan
     }
 }
 
-/// The source of requests: repeated messages, or registrations with new metadata.
+/// Supplies a run's requests: fixed messages in rotation, or writes that differ each time.
 pub enum RequestSource {
     /// The same messages in rotation, independent of the client.
     Cycle(Vec<Vec<u8>>),
@@ -81,13 +81,13 @@ pub struct WriteRequests {
 }
 
 impl WriteRequests {
-    /// Registrations of `services` services, distributed over `clients` clients.
+    /// Creates a generator of registrations, with the services divided among the clients.
     pub fn new(run: &str, services: usize, clients: usize) -> Self {
         let message = Script::message(&register_request(run, 0, instance(0, 0, 0)));
         Self::from_template(message, &service_name(run, 0), services, clients)
     }
 
-    /// Publishes of `configs` configs, distributed over `clients` clients.
+    /// Creates a generator of config publishes, with the configs divided among the clients.
     pub fn publishes(run: &str, configs: usize, clients: usize, content_bytes: usize) -> Self {
         let padding = "x".repeat(content_bytes.saturating_sub(SEQUENCE_DIGITS));
         let message = wire::publish(run, 0, sequence_text(0) + &padding);
@@ -120,7 +120,6 @@ impl WriteRequests {
         }
     }
 
-    /// The number of services that a client registers.
     fn owned_count(&self, client: usize) -> usize {
         (self.services.saturating_sub(client)).div_ceil(self.clients).max(1)
     }
@@ -147,8 +146,8 @@ impl RequestSource {
         }
     }
 
-    /// Whether each message was sent at least once. The total number of calls does not show this,
-    /// because connections progress at different speeds.
+    /// Whether every distinct message was sent at least once. For writes this is tracked per
+    /// client, because connections progress at different speeds.
     pub fn all_sent(&self, started: u64) -> bool {
         match self {
             Self::Cycle(messages) => started >= messages.len() as u64,

@@ -49,7 +49,7 @@ struct LastRelease {
     sent_ns: u64,
 }
 
-/// Runs the scenario. A request in the report is one acquisition with its release.
+/// Runs the scenario. The report counts each acquire-release pair as one request.
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let locks = if plan.is_contended { "one lock" } else { "separate locks" };
     let target = Target { driver: Driver::H2, ..target.clone() };

@@ -1,7 +1,7 @@
 //! `node-loss`: a cluster loses a node, and its clients fail over to the others.
 //!
-//! Every client stays alive and none changes its instance, so every list that a subscriber receives
-//! must be complete. The node is stopped from outside; the generator stops nothing.
+//! All clients stay alive and keep their instances, so every instance list that a subscriber
+//! receives must be complete. The node is stopped externally, not by the generator.
 
 use super::clients::ClientGroup;
 use super::clients::phases::{self, ConnectedGroup};
@@ -45,7 +45,8 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     })
 }
 
-/// Waits until all lists are complete, and counts any later incomplete list as an error.
+/// Waits until all instance lists are complete, then signals that a node may be stopped. Any later
+/// incomplete list counts as an error.
 fn prepare(
     ConnectedGroup { group, drive }: &mut ConnectedGroup,
     plan: &Plan,
@@ -89,7 +90,7 @@ fn await_failover(
         }
         group.run_once(drive.now_ns() + POLL_WAIT_NS, drive)?;
     }
-    // The generator's load counts only until the clients have recovered.
+    // Measure the generator's CPU usage only until the clients have recovered.
     let (before, mut after) = (CostSnapshot::now(None, drive)?, None);
     let mut progress = Progress::new("clients", 0, group.clients() as u64, before.at_ns);
     loop {

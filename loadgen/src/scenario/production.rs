@@ -1,8 +1,7 @@
 //! `production`: many mostly idle applications, with deployments and config changes.
 //!
 //! Each application has a naming and a config connection, which run on separate threads. All
-//! threads pass three barriers: the config clients are set up; the naming clients are set up; all
-//! have reported.
+//! threads pass three barriers: after config setup, after naming setup, and after reporting.
 
 use super::clients::{ClientGroup, GroupSettings};
 use super::config::{self, ConfigClients};
@@ -16,7 +15,7 @@ const REGISTRATIONS: usize = 5;
 const SUBSCRIPTIONS: usize = 20;
 const LISTENERS: usize = 10;
 
-/// Applications that provide the same services and listen to the same configs.
+/// Number of applications that provide the same services and listen to the same configs.
 const REPLICAS: usize = 10;
 
 const METADATA_BYTES: usize = 128;

@@ -1,7 +1,7 @@
 //! `reconnect`: the server restarts. Measures the time until the last client has recovered.
 //!
 //! The server is restarted by a configured command or externally. Clients reconnect like the Java
-//! SDK (`clients/redo.rs`). Incomplete lists are counted: an empty one would fail every caller.
+//! SDK (`clients/redo.rs`). Incomplete instance lists are counted, because they break callers.
 
 use super::clients::ClientGroup;
 use super::clients::phases::{self, ConnectedGroup};
@@ -60,8 +60,8 @@ fn report_command(command: &mut Child, report: &mut Report) -> io::Result<()> {
 }
 
 impl ConnectedGroup {
-    /// Holds all clients until the planned time or until the server stops, and checks that each has
-    /// the correct list.
+    /// Keeps the clients connected for the `hold` time or until the server stops. If the server is
+    /// still up, checks that every client has the correct instance list.
     fn hold_until_restart(&mut self, plan: &Plan, report: &mut Report) -> io::Result<()> {
         let Self { group, drive } = self;
         group.start_measurement(plan.fleet.hold, drive);

@@ -1,14 +1,12 @@
 //! `rolling`: a rolling deployment of one large service with many subscribers.
 //!
 //! Instances are replaced in batches: the new ones connect and register, then as many old ones
-//! disconnect. No list may lose a live instance, and every subscriber must end with exactly the new
-//! ones. Bystanders, the clients of small unrelated services, measure what the deployment costs
-//! them.
+//! disconnect. No instance list may lack a live instance, and every subscriber must end with
+//! exactly the new ones. Bystanders (clients of small unrelated services) measure the side effects.
 //!
-//! Providers and bystanders each have a thread besides those of the subscribers, so that they do
-//! not wait while large lists are read. All threads pass the same barriers, in this order: the old
-//! instances are registered; the subscribers have their list; the quiet time is over; all
-//! instances are replaced; the subscribers have the final list; all threads have reported.
+//! Providers and bystanders have their own threads, so that subscribers reading large lists do not
+//! delay them. All threads pass these barriers in order: old instances registered, initial list
+//! received, baseline measured, instances replaced, final list received, results reported.
 
 mod group;
 mod providers;
@@ -32,7 +30,7 @@ const SUBSCRIBER_THREAD: usize = 2;
 /// Number of instances, and of subscribers, of each bystander service.
 const CLIENTS_PER_SERVICE: usize = 10;
 
-/// Old and new instances together must have distinct addresses in 10/8.
+/// Maximum instance count, so that all old and new instances have distinct addresses in 10/8.
 pub const INSTANCES_MAX: usize = 1 << 23;
 
 #[derive(Debug, Clone)]
@@ -58,7 +56,7 @@ pub struct Plan {
 /// The progress of the deployment. Providers update it before they disconnect old instances.
 #[derive(Default)]
 struct Deployment {
-    /// The old instances below this number may have disconnected.
+    /// Old instances with a number below this value may already have disconnected.
     retired: AtomicUsize,
     /// Time at which the latest batch of old instances began to disconnect.
     retired_ns: AtomicU64,

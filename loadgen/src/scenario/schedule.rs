@@ -12,7 +12,7 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// `per_period` events in each `period`, from now on; zero for either means never.
+    /// Schedules `per_period` events per `period`, starting at `now_ns`; none if either is zero.
     pub(super) fn new(period: Duration, per_period: usize, now_ns: u64) -> Self {
         let period_ns = period.as_nanos() as u64;
         Self { from_ns: now_ns, period_ns, per_period: per_period as u64, started: 0 }

@@ -31,7 +31,7 @@ const CONTENT_BYTES: usize = 1_024;
 
 const PAGE_SIZE: usize = 10;
 
-/// Number of different list pages in rotation.
+/// Number of distinct service list pages that the requests cycle through.
 const PAGES: usize = 64;
 
 /// The request to measure.
@@ -199,7 +199,7 @@ fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     }
 }
 
-/// Returns the setup requests that create the measured requests' data, and their checker.
+/// Returns the requests that create the data for the measurement, and their response checker.
 fn setup_requests(plan: &Plan) -> Option<(RequestSource, ResponseChecker)> {
     match plan.request {
         Request::HealthCheck | Request::ServerCheck => None,

@@ -367,8 +367,8 @@ impl Session {
         Ok(())
     }
 
-    /// Handles responses to the session's internal calls: ServerCheck, and the HealthChecks that
-    /// probe a server that does not negotiate.
+    /// Handles the response to a setup call: ServerCheck, or a HealthCheck that tests whether a
+    /// server without ability negotiation has registered the connection.
     fn on_internal_response(
         &mut self,
         tag: u32,

@@ -51,7 +51,7 @@ pub struct Script {
 }
 
 impl Script {
-    /// Creates the script for clients with the label `module` that connect to `authority`.
+    /// Creates the shared state for clients with the label `module` that connect to `authority`.
     pub fn new(authority: &str, module: &str) -> Self {
         Self {
             first: first_block(authority),
@@ -78,8 +78,8 @@ impl Script {
     pub fn setup_message(module: &str) -> Vec<u8> {
         let labels = [("source", "sdk"), ("module", module), ("AppName", "nacre-loadgen")];
         Self::message(&ConnectionSetupRequest {
-            // Like the Go SDK, the generator needs no workaround. A Java client would get a
-            // repeated first push (`docs/clients.md`), which the scenarios report as a failure.
+            // Identify as the Go SDK. For Java clients the server repeats the first push as a
+            // workaround (`docs/clients.md`), which the scenarios would report as a failure.
             client_version: "Nacos-Go-Client:v2.2.7".into(),
             labels: labels.into_iter().map(|(k, v)| (k.into(), v.into())).collect(),
             ability_table: Some([("fuzzyWatch".into(), true)].into()),
@@ -151,8 +151,8 @@ fn first_block(authority: &str) -> Vec<u8> {
     block
 }
 
-/// Builds the stream's header block. It refers to the HPACK entries of [`first_block`] and adds its
-/// path as the newest entry.
+/// Builds the push stream's header block. It refers to the HPACK entries of [`first_header_block`]
+/// and adds the stream's path as the newest entry.
 fn stream_block() -> Vec<u8> {
     let mut block = Vec::new();
     hpack::put_dynamic(FIELDS.len() + 1, &mut block);
@@ -162,8 +162,8 @@ fn stream_block() -> Vec<u8> {
     block
 }
 
-/// Builds the header block of later calls. It refers to the HPACK entries of [`first_block`],
-/// shifted by the one that [`stream_block`] added.
+/// Builds the header block of later calls. It refers to the HPACK entries of
+/// [`first_header_block`], shifted by the one that [`stream_block`] added.
 fn repeated_block() -> Vec<u8> {
     let mut block = Vec::new();
     hpack::put_dynamic(FIELDS.len() + 2, &mut block);

@@ -7,7 +7,7 @@ use nacre_client::http2::hpack::{self, FieldPool, Indexing};
 use nacre_proto::client::request::HealthCheckRequest;
 use serde_json::{Value, json};
 
-/// The server's side of one connection: writes frames, and reads those of the session.
+/// A mock server that owns the session under test, sends frames to it and decodes its output.
 struct Peer {
     session: Session,
     script: Script,
@@ -33,7 +33,6 @@ impl Peer {
         Self { session, script, decoder, pool, events }
     }
 
-    /// A connection that was set up with SetupAck.
     fn ready() -> Self {
         let mut peer = Self::new();
         let check = peer.take_requests().remove(0);
@@ -75,7 +74,7 @@ impl Peer {
         self.session.call(&mut self.script, &message, tag, 0)
     }
 
-    /// Requests and messages that the session has written since the last call.
+    /// Decodes the requests that the session has written since the last call of this method.
     fn take_requests(&mut self) -> Vec<SentRequest> {
         let out = self.session.take_output();
         let mut rest = out.strip_prefix(frame::PREFACE).unwrap_or(&out);
@@ -230,7 +229,7 @@ fn calls_respect_flow_control_and_the_stream_limit() {
     frame::put_settings(&[(setting::MAX_CONCURRENT_STREAMS, 2)], &mut bytes);
     peer.feed(&bytes).unwrap();
     assert!(peer.call(0));
-    assert!(!peer.call(1), "one call beside the stream");
+    assert!(!peer.call(1), "the push stream counts towards the limit");
     peer.respond(5, "HealthCheckResponse", &json!({}));
     let mut started = 0;
     while peer.call(2) {
@@ -238,7 +237,7 @@ fn calls_respect_flow_control_and_the_stream_limit() {
         let stream = peer.session.next_stream - 2;
         peer.respond(stream, "HealthCheckResponse", &json!({}));
         peer.take_requests();
-        assert!(started < 10_000, "the connection's window ends");
+        assert!(started < 10_000, "the connection window must run out");
     }
     let mut bytes = Vec::new();
     frame::put_window_update(0, 1_000, &mut bytes);

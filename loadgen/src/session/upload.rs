@@ -1,4 +1,4 @@
-//! A request that is too long for a single write: it is sent as the peer's windows allow.
+//! Sends a request that is too long for a single write in chunks, as flow control allows.
 
 use super::{OUT_BYTES_MAX, Session};
 use nacre_client::http2::frame::flag;

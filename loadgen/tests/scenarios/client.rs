@@ -103,7 +103,7 @@ fn paused_client_receives_pushes_after_resuming() {
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     client.pause_reading();
     registry.broadcast("NotifySubscriberRequest", &json!({"requestId": "1", "serviceInfo": {}}));
-    // A pause takes effect with the next read at the latest; one read may already be in progress.
+    // A read may already be in progress when the client pauses, so the first push may still arrive.
     let early = client.next_push(Duration::from_millis(100)).is_ok();
     registry.broadcast("NotifySubscriberRequest", &json!({"requestId": "2", "serviceInfo": {}}));
     assert!(client.next_push(Duration::from_millis(100)).is_err());

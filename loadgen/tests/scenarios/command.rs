@@ -25,7 +25,7 @@ fn run_loadgen(arguments: &[&str]) -> Output {
     Command::new(LOADGEN).args(arguments).output().unwrap()
 }
 
-/// With 44 sockets per ring, 100 clients need three rings.
+/// `ulimit -n 300` leaves 44 sockets per io_uring, so 100 clients need three rings.
 #[test]
 fn fleet_runs_on_several_rings_and_writes_a_result_file() {
     let registry = Registry::start(true);
@@ -82,7 +82,6 @@ fn ctrl_c_prints_a_partial_report() {
 const PAUSE_EVERY: Duration = Duration::from_millis(20);
 const PAUSE_LENGTH: Duration = Duration::from_millis(60);
 
-/// A proxy that pauses repeatedly, to simulate a slow server.
 fn pausing_proxy(to: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -141,7 +140,7 @@ fn compare(root: &Path, registry: &Registry) {
     measure(registry.addr, &old);
     measure(registry.addr, &same);
     measure(pausing_proxy(registry.addr), &slow);
-    // Other processes may disturb the test's machine, so only twice as slow counts as worse here.
+    // Test machines are noisy, so only a 2x slowdown counts as a regression here.
     for (new, code, expected) in [(&same, 0, "no difference seen"), (&slow, 1, "WORSE")] {
         let paths = [old.to_str().unwrap(), new.to_str().unwrap()];
         let done = run_loadgen(&[&["compare"][..], &paths, &["--fail-over", "2"]].concat());

@@ -162,7 +162,7 @@ fn config_run_ends_with_every_listener_up_to_date() {
     {
         assert!(report.get(name).unwrap() > 0.0, "{name}: {}", report.text());
     }
-    assert_eq!(registry.config_count(), 0, "what was made is removed");
+    assert_eq!(registry.config_count(), 0, "the run removes its configs");
 }
 
 /// The content exceeds the flow-control windows of both sides.

@@ -74,8 +74,8 @@ fn responses_are_counted_by_bytes() {
     let report = run(&Plan { duration: Duration::from_secs(1), ..plan() }, address);
     assert!(report.is_success(), "{}", report.text());
     let measured = report.get("requests_per_s").unwrap();
-    // The warm-up and the requests at the end are not measured, so the figure is lower than the
-    // count. On a busy machine the measured part may be slightly shorter than configured.
+    // The measured rate excludes warm-up and draining, so it should be below the server's count.
+    // The factor 1.5 allows for a shortened measurement on a busy machine.
     let seen = requests.load(Ordering::Relaxed) as f64;
     assert!(measured >= 7.0 && measured <= seen * 1.5, "{measured} {seen}");
     assert!(report.get("server_cpu_us_per_request").unwrap() > 0.0, "{}", report.text());

@@ -46,7 +46,7 @@ fn run(plan: &Plan, registry: &Registry) -> Report {
             std::thread::yield_now();
         }
     }
-    panic!("nothing is answered");
+    panic!("no run measured a response");
 }
 
 #[test]

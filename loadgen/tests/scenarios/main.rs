@@ -1,4 +1,4 @@
-//! Tests of this crate's clients against a small registry on the `h2` crate.
+//! Tests of the load generator and the wire client against a mock Nacos server.
 
 #![allow(
     clippy::disallowed_types,

@@ -1,7 +1,6 @@
-//! A small registry on the `h2` crate, with enough of Nacos to test the clients.
+//! A mock Nacos server, built on the `h2` crate, for testing the clients.
 //!
-//! It behaves correctly where the tests check it (setup, lists, pushes to all subscribers,
-//! disconnects) and ignores everything else.
+//! It implements only what the tests need: setup, instance lists, pushes, configs and disconnects.
 
 use bytes::{Bytes, BytesMut};
 use h2::server::SendResponse;
@@ -24,7 +23,7 @@ const END_OF_STREAM: &str = "";
 
 type Outbox = mpsc::Sender<(String, Vec<u8>)>;
 
-/// A fault of the registry that the load generator must detect.
+/// An injectable server bug that the load generator must detect.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum RegistryFault {
     #[default]
@@ -96,7 +95,7 @@ impl Registry {
         Self::listen(Arc::new(Mutex::new(State { negotiates, ..State::default() })))
     }
 
-    /// Serves the same state on another port.
+    /// Adds a cluster node: another listener that serves the same state.
     pub fn add_node(&self) -> Self {
         Self::listen(self.state.clone())
     }
@@ -141,7 +140,7 @@ impl Registry {
         self.state.lock().unwrap().subscribers.values().map(BTreeMap::len).sum()
     }
 
-    /// Type and request id of every acknowledgement so far.
+    /// Returns `"<type> <request id>"` for every push acknowledgement received so far.
     pub fn acks(&self) -> Vec<String> {
         self.state.lock().unwrap().acks.clone()
     }
@@ -260,7 +259,7 @@ impl ClientConnection {
         let _ = stream.send_data(out.into(), false);
         let _ = stream.send_trailers(trailers());
         if guard.is_some() {
-            // The runtime has one thread: the connection's task writes before this one resumes.
+            // Yield so that the connection task writes the response before the guard is dropped.
             tokio::task::yield_now().await;
         }
     }
@@ -485,7 +484,7 @@ impl State {
             if is_faulty && self.fault == RegistryFault::DuplicatePush {
                 outbox.try_send(push.clone()).unwrap();
             }
-            // The subscriber may have disconnected.
+            // A closed queue (disconnected subscriber) is fine; a full one is not.
             assert!(!matches!(outbox.try_send(push), Err(mpsc::error::TrySendError::Full(_))));
         }
     }

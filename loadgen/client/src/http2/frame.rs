@@ -22,7 +22,7 @@ pub mod kind {
     pub const CONTINUATION: u8 = 9;
 }
 
-/// Frame flags. The RFC defines which frame types have them.
+/// Frame flags (RFC 9113, 6). The meaning of a bit depends on the frame type.
 pub mod flag {
     pub const ACK: u8 = 0x1;
     pub const END_STREAM: u8 = 0x1;
@@ -31,7 +31,7 @@ pub mod flag {
     pub const PRIORITY: u8 = 0x20;
 }
 
-/// Settings (RFC 9113, 6.5.2).
+/// Identifiers of SETTINGS parameters (RFC 9113, 6.5.2).
 pub mod setting {
     pub const HEADER_TABLE_SIZE: u16 = 1;
     pub const ENABLE_PUSH: u16 = 2;
@@ -105,7 +105,7 @@ pub fn strip_padding<'a>(head: &Head, payload: &'a [u8]) -> Option<&'a [u8]> {
     rest.get(..rest.len().checked_sub(padding)?)
 }
 
-/// The pairs of a SETTINGS payload.
+/// Parses a SETTINGS payload into (identifier, value) pairs.
 pub fn parse_settings(payload: &[u8]) -> impl Iterator<Item = (u16, u32)> {
     payload.chunks_exact(6).map(|pair| {
         let id = u16::from_be_bytes([pair[0], pair[1]]);
@@ -143,7 +143,7 @@ mod tests {
             ],
             &mut out,
         );
-        // wire-samples/http2/java-nacos-client-3.1.1.jsonl, first client frame
+        // The first client frame in wire-samples/http2/java-nacos-client-3.1.1.jsonl.
         let wire = "000018040000000000000200000000000300000000000400100000000600002000";
         let hex: String = out.iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, wire);

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
 
-/// The size of an entry besides its text (RFC 7541, 4.1).
+/// Overhead that each table entry adds to the length of its name and value (RFC 7541, 4.1).
 const ENTRY_OVERHEAD_BYTES: usize = 32;
 
 /// The initial table size of both sides (RFC 9113, 6.5.2), which is never changed here.

@@ -1,9 +1,8 @@
 //! Extra calls of a client group: queries, service list pages and short-lived registrations.
 //!
-//! Calls start on a fixed schedule, round-robin over the clients, and latency counts from the time
-//! when each was due. Of ten calls, seven query a service to which the client subscribes, one
-//! requests a page of the list, and two register an instance of another service, which is
-//! deregistered immediately.
+//! Calls start on a fixed schedule, round-robin over the clients; latency counts from the scheduled
+//! time. Of ten calls, seven query a subscribed service, one lists a page of services, and two
+//! register an instance of another service and then deregister it.
 
 use super::{ClientGroup, EventContext, EventLoop, STARTS_PER_ITERATION, TAG_MIX};
 use crate::check::ResponseChecker;
@@ -21,13 +20,13 @@ const PAGE_SIZE: usize = 10;
 /// Number of services for short-lived registrations. Few, so that load creates and removes them.
 const TRANSIENT_SERVICES: usize = 1_000;
 
-/// The kind of call, in the second byte of a tag.
+/// Call kinds, stored in the second byte of a call's tag.
 const QUERY: u32 = 0;
 const LIST: u32 = 1;
 const REGISTER: u32 = 2;
 const DEREGISTER: u32 = 3;
 
-/// Repeated for the whole run.
+/// The order of the call kinds, repeated for the whole run.
 const CALL_SEQUENCE: [u32; 10] =
     [QUERY, QUERY, REGISTER, QUERY, QUERY, LIST, QUERY, REGISTER, QUERY, QUERY];
 

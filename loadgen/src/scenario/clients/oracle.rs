@@ -1,5 +1,4 @@
-//! Checks the lists that clients receive against the expected ones. Takes 21 bytes per
-//! subscription, whatever the length of the list.
+//! Checks the instance lists that clients receive, using 21 bytes of memory per subscription.
 //!
 //! A list is stored as the sum of its hosts' fingerprints, so that the order does not matter and
 //! two lists are compared in one step.
@@ -15,7 +14,7 @@ use std::rc::Rc;
 /// Maximum number of lists in [`ListCache`]: enough for the changes in progress at the same time.
 const RECENT_LISTS_MAX: usize = 128;
 
-/// A received list, decoded as far as the checks need.
+/// A received instance list, with only the fields that the checks need.
 pub(in crate::scenario) struct InstanceList {
     /// The service's number, parsed from its name.
     service: usize,
@@ -70,7 +69,7 @@ pub(in crate::scenario) struct ListCache {
 }
 
 impl ListCache {
-    /// Returns the result of [`InstanceList::read`], from the cache if a list has the same bytes.
+    /// Decodes the instance list in `body`, or returns the cached one if the bytes are equal.
     pub(in crate::scenario) fn read(&mut self, body: &[u8]) -> Option<Rc<InstanceList>> {
         let (before, after) = push::split_around_id(body);
         let sample = sampled_hash(before, after);
@@ -106,7 +105,7 @@ fn sampled_hash(before: &[u8], after: &[u8]) -> u64 {
 }
 
 impl InstanceList {
-    /// Reads a push or the response to a subscription.
+    /// Parses the JSON body of a push or of a subscribe response.
     pub(super) fn read(body: &[u8]) -> Option<Self> {
         let body: Body<'_> = serde_json::from_slice(body).ok()?;
         let mut hosts = Vec::with_capacity(body.service_info.hosts.len());
@@ -128,7 +127,8 @@ impl InstanceList {
         self.last_ref_time
     }
 
-    /// Each host's number as passed to [`feed::instance`]; very large for any other address.
+    /// Returns each host's instance number, as passed to [`feed::instance`]. An address that the
+    /// generator did not register yields an out-of-range number.
     pub(in crate::scenario) fn instances(&self) -> impl Iterator<Item = usize> {
         self.hosts.iter().map(|(ip, _)| ip.wrapping_sub(address(0)) as usize)
     }
@@ -183,8 +183,8 @@ pub(in crate::scenario) struct ListErrors {
     pub(in crate::scenario) emptied: u64,
     /// Incomplete lists sent to clients whose previous list was complete.
     pub(in crate::scenario) shrunk: u64,
-    /// Counted after [`Oracle::expect_complete_lists`]: lists that lack an instance (`incomplete`)
-    /// and lists that are wrong in any other way (`surplus`).
+    /// Counted after [`ListOracle::expect_complete_lists`]: lists that lack an instance
+    /// (`incomplete`) and lists that are wrong in any other way (`surplus`).
     pub(in crate::scenario) incomplete: u64,
     pub(in crate::scenario) surplus: u64,
 }
@@ -197,7 +197,7 @@ pub(in crate::scenario) struct Oracle {
     topology: Topology,
     /// The last received list, per client and subscription.
     seen: Vec<SeenList>,
-    /// True where the entry in `seen` arrived by push.
+    /// For each entry of `seen`, whether that list arrived in a push.
     pushed: Vec<bool>,
     /// Per service, the sum of the fingerprints of its registered hosts.
     lists: Vec<u64>,
@@ -205,7 +205,7 @@ pub(in crate::scenario) struct Oracle {
     pending: HashMap<usize, PendingChange>,
     /// Set while only the generator's changes modify the lists, so an unexpected list is stale.
     steady: bool,
-    /// After [`Oracle::expect_complete_lists`]: the instances that some list has lacked.
+    /// The instances that were missing from any list since [`Self::expect_complete_lists`].
     missing: Option<HashSet<usize>>,
     errors: ListErrors,
 }
@@ -225,7 +225,7 @@ impl Oracle {
         }
     }
 
-    /// Records the first registration of an instance. Later registrations repeat the same data.
+    /// Adds an instance to its service's expected list, unless it was registered before.
     pub(super) fn on_registered(&mut self, instance: usize) {
         if self.sequences[instance] == UNREGISTERED {
             self.sequences[instance] = 0;
@@ -239,7 +239,6 @@ impl Oracle {
         self.pending.contains_key(&service)
     }
 
-    /// The last sequence number that an instance was registered with.
     pub(super) fn sequence(&self, instance: usize) -> u64 {
         match self.sequences[instance] {
             UNREGISTERED => 0,
@@ -264,8 +263,8 @@ impl Oracle {
         self.pending.insert(service, pending);
     }
 
-    /// Set to true only while all clients have the correct lists; any other list then counts as
-    /// stale.
+    /// Enables or disables steady mode, in which any unexpected list counts as stale. Enable it
+    /// only while all clients have the correct lists.
     pub(in crate::scenario) fn set_steady(&mut self, steady: bool) {
         self.steady = steady;
     }
@@ -275,12 +274,12 @@ impl Oracle {
         self.missing = Some(HashSet::new());
     }
 
-    /// The number of instances that some list has lacked since [`Oracle::expect_complete_lists`].
+    /// Counts the instances that were missing from any list since [`Self::expect_complete_lists`].
     pub(in crate::scenario) fn missing_instances(&self) -> u64 {
         self.missing.as_ref().map_or(0, |missing| missing.len() as u64)
     }
 
-    /// Records how a wrong list differs, if complete lists are expected.
+    /// Counts a wrong list as incomplete or surplus, if complete lists are expected.
     fn record_missing(&mut self, list: &InstanceList) {
         let Some(missing) = &mut self.missing else { return };
         let listed: HashSet<usize> = list.instances().collect();
@@ -292,7 +291,7 @@ impl Oracle {
         missing.extend(absent);
     }
 
-    /// Resets what was pushed to a client whose connection is closed.
+    /// Clears a disconnected client's push history, so that its next push is not a duplicate.
     pub(super) fn forget_pushes(&mut self, client: usize) {
         for at in 0..self.topology.subscriptions_per_client() {
             self.pushed[self.topology.instance(client, at)] = false;
@@ -384,7 +383,7 @@ impl Oracle {
     }
 }
 
-/// The address that [`feed::instance`] gives an instance.
+/// Returns the IPv4 address that [`feed::instance`] assigns to an instance number.
 fn address(instance: usize) -> u32 {
     10 << 24 | (instance as u32 & 0xff_ffff)
 }
@@ -443,8 +442,8 @@ mod tests {
     fn received_lists_are_compared_with_expected_ones() {
         let mut oracle = oracle_with_two_clients();
         assert!(oracle.check(0, &list(0, &[(1, 0), (0, 0)], 5), ListSource::Push).is_none());
-        assert_eq!(oracle.count_stale(|_| true), 1, "client 1 has heard nothing");
-        assert_eq!(oracle.count_stale(|client| client != 1), 0, "and is not asked when gone");
+        assert_eq!(oracle.count_stale(|_| true), 1, "client 1 has received no list");
+        assert_eq!(oracle.count_stale(|client| client != 1), 0, "a disconnected client is ignored");
         oracle.check(1, &list(0, &[(0, 0)], 4), ListSource::Push);
         assert_eq!(oracle.count_stale(|_| true), 1, "client 1 has a list without itself");
         oracle.check(1, &list(0, &[(0, 0), (1, 0)], 5), ListSource::Push);
@@ -459,12 +458,12 @@ mod tests {
         let mut oracle = oracle_with_two_clients();
         oracle.check(0, &list(0, &full, 5), ListSource::Response);
         oracle.check(0, &list(0, &full, 5), ListSource::Push);
-        assert_eq!(oracle.errors(), ListErrors::default(), "one push of what was answered is owed");
+        assert_eq!(oracle.errors(), ListErrors::default(), "the initial push is not a duplicate");
         oracle.check(0, &list(0, &full, 5), ListSource::Push);
         assert_eq!(oracle.errors().duplicate, 1);
         oracle.forget_pushes(0);
         oracle.check(0, &list(0, &full, 5), ListSource::Push);
-        assert_eq!(oracle.errors().duplicate, 1, "a new connection is told anew");
+        assert_eq!(oracle.errors().duplicate, 1, "a push after a reconnect is no duplicate");
         oracle.check(0, &list(0, &[(0, 0)], 6), ListSource::Push);
         oracle.check(0, &list(0, &[], 7), ListSource::Push);
         let errors = oracle.errors();
@@ -487,10 +486,10 @@ mod tests {
         assert_eq!((delivery.started_ns, delivery.was_last), (100, false));
         assert!(oracle.check(0, &new, ListSource::Push).is_none(), "once per subscriber");
         assert!(oracle.is_expected(&old), "it may not have been applied yet");
-        assert!(oracle.check(1, &old, ListSource::Push).is_none(), "old news");
+        assert!(oracle.check(1, &old, ListSource::Push).is_none(), "the list predates the change");
         assert_eq!(oracle.errors().stale, 0);
         oracle.check(0, &list(0, &[(0, 0), (1, 0)], 7), ListSource::Push);
-        assert_eq!(oracle.errors().stale, 1, "client 0 knew better");
+        assert_eq!(oracle.errors().stale, 1, "client 0 had received the change");
         assert!(oracle.check(1, &new, ListSource::Push).unwrap().was_last);
         assert!(!oracle.is_pending(0) && oracle.is_expected(&new) && !oracle.is_expected(&old));
     }

@@ -1,4 +1,4 @@
-//! Runs a client group through its phases (connect, hold, converge) and reports their cost.
+//! Runs a client group through its phases (connect, measure, converge) and reports their cost.
 
 use super::redo::{self, Redo};
 use super::{ClientGroup, EventLoop, GroupSettings};
@@ -21,8 +21,8 @@ pub(in crate::scenario) struct ConnectedGroup {
     pub(in crate::scenario) drive: EventLoop,
 }
 
-/// Connects this thread's share of the clients, and reports the cost of setting up and of holding a
-/// client. Each thread has its own services. In a cluster the clients fail over.
+/// Connects this thread's share of the clients, and reports the CPU time and memory per client.
+/// Each thread has its own services. With a cluster target, the clients fail over between nodes.
 pub(in crate::scenario) fn connect(
     settings: GroupSettings,
     phases: &Phases,
@@ -63,7 +63,7 @@ pub(in crate::scenario) fn connect(
 }
 
 impl ConnectedGroup {
-    /// Runs the measured part, then checks the lists and reports all results.
+    /// Runs the measurement phase, then checks the instance lists and reports all results.
     pub(in crate::scenario) fn hold(
         &mut self,
         phases: &Phases,

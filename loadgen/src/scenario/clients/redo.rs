@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BinaryHeap, HashMap};
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// The additional delay of each further attempt, and the maximum number of such steps.
+/// Linear reconnect backoff: the delay added per attempt, and the maximum number of increments.
 const BACKOFF_STEP_NS: u64 = 100_000_000;
 const BACKOFF_STEPS_MAX: u8 = 50;
 
@@ -22,7 +22,7 @@ const BACKOFF_STEPS_MAX: u8 = 50;
 /// connect, because real clients do not wait for each other.
 const CONNECTING_MAX: usize = 1_024;
 
-/// The value of `Redo::lost_ns` for a client that is not in an outage.
+/// The value of `Reconnector::lost_ns` for a client that is not in an outage.
 const NO_OUTAGE: u64 = u64::MAX;
 
 /// How often the Java SDK's redo task repeats lost registrations and subscriptions.
@@ -89,7 +89,7 @@ impl Redo {
         }
     }
 
-    /// Sets the period, and discards the results so far. Clients that are reconnecting continue.
+    /// Sets the redo period and resets the statistics. Reconnects in progress continue.
     pub(in crate::scenario) fn restart(&mut self, period: Duration) {
         self.period_ns = period.as_nanos() as u64;
         (self.first_lost_ns, self.lost, self.redirected) = (None, 0, 0);
@@ -164,7 +164,7 @@ impl Redo {
 
     pub(super) fn start_due(&mut self, group: &mut ClientGroup, drive: &mut EventLoop) -> u64 {
         let now_ns = drive.now_ns();
-        // A client disconnects once its acknowledgement has been sent.
+        // A redirected client disconnects only after sending its ack of the `ConnectResetRequest`.
         let (sending, sent): (Vec<_>, Vec<_>) =
             self.pending_disconnects.drain(..).partition(|client| drive.is_sending(*client));
         for client in sent {
@@ -231,14 +231,14 @@ mod tests {
             let waited = due_ns(&mut redo) - 2_000;
             assert_eq!(waited, attempt.min(50) * BACKOFF_STEP_NS);
         }
-        assert!(redo.schedule_redo(0, 5_000), "it was whole before");
-        assert!(!redo.schedule_redo(1, 5_000), "this one sets up for the first time");
+        assert!(redo.schedule_redo(0, 5_000), "client 0 was complete before");
+        assert!(!redo.schedule_redo(1, 5_000), "client 1 connects for the first time");
         let Reverse((redo_ns, client)) = redo.redos.pop().unwrap();
         assert!(client == 0 && (5_000..5_000 + 3_000_000_000).contains(&redo_ns));
         redo.on_complete(0, 9_000);
         let outage = redo.outage.total();
         assert!(outage.len() == 1 && (8_000..8_010).contains(&outage.max()));
         redo.schedule_reconnect(0, true, 10_000);
-        assert_eq!(due_ns(&mut redo), 10_000, "at once again");
+        assert_eq!(due_ns(&mut redo), 10_000, "the backoff was reset");
     }
 }

@@ -31,7 +31,6 @@ impl Topology {
         self.instances() * self.fan_out
     }
 
-    /// The number of registrations and subscriptions of a client.
     pub(super) fn steps(&self) -> usize {
         self.per_client + self.subscriptions_per_client()
     }
@@ -44,7 +43,7 @@ impl Topology {
         self.instances().div_ceil(self.per_service)
     }
 
-    /// The index of a client's instance among all instances, and likewise for a subscription.
+    /// Returns the global index of a client's instance (or subscription) number `at`.
     pub(super) fn instance(&self, client: usize, at: usize) -> usize {
         at * self.clients + client
     }
@@ -53,8 +52,8 @@ impl Topology {
         instance / self.per_service
     }
 
-    /// The instance that a subscription is paired with. A client with one service subscribes to
-    /// its own; a client with several subscribes to other clients' services, like a real consumer.
+    /// Returns an instance of the service that the client's subscription `at` is for. A client with
+    /// one instance subscribes to its own service; with several, to those of other clients.
     fn subscription(&self, client: usize, at: usize) -> usize {
         let shift = if self.per_client == 1 { 0 } else { self.instances() / 2 + self.per_service };
         let shift = shift + at / self.per_client * self.per_service;

@@ -27,7 +27,7 @@ const IGNORED_STATES: [&str; 2] = ["listening", "time wait"];
 #[derive(Debug, Default)]
 pub(super) struct ResourceUsage {
     states: BTreeMap<&'static str, u64>,
-    /// Open files of the machine.
+    /// Number of open files on the whole host.
     pub files: u64,
     /// Memory that the kernel has allocated for its own objects.
     pub kernel_bytes: u64,
@@ -49,7 +49,7 @@ impl ResourceUsage {
         })
     }
 
-    /// Connections of the server, including closed ones that still have a socket.
+    /// Counts the server's sockets, including those of closed connections that it has not released.
     pub fn sockets(&self) -> u64 {
         self.states.values().sum()
     }

@@ -1,11 +1,11 @@
-//! Contents of configs: text derived from the config's number and a sequence number, so that every
-//! byte of a response can be checked and its version is known.
+//! Generates config contents from a config number and a sequence number, so that a response's
+//! version can be read from its content and every byte can be verified.
 
 use crate::md5::Md5;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-/// Number of digits of the sequence number, which comes first.
+/// Number of digits of the sequence number at the start of each content.
 const SEQUENCE_DIGITS: usize = 12;
 
 const PADDING: &str = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-=";
@@ -47,7 +47,7 @@ impl Contents {
         self.with_content(config, sequence, |cached| cached.md5.clone())
     }
 
-    /// Calls `f` with a content, which is created unless it is cached.
+    /// Calls `f` with version `sequence` of a config, which is generated unless it is cached.
     fn with_content<T>(
         &self,
         config: usize,
@@ -67,7 +67,7 @@ impl Contents {
         f(&recent[0])
     }
 
-    /// The sequence number of a content, if every byte and the md5 are correct.
+    /// Verifies a received content and its MD5, and returns the content's sequence number.
     pub(super) fn verify(&self, config: usize, text: &str, md5: &str) -> Result<u64, String> {
         let digits = text.get(..SEQUENCE_DIGITS).and_then(|digits| digits.parse().ok());
         let sequence = digits.ok_or_else(|| "not a content of this run".to_owned())?;
@@ -98,7 +98,7 @@ mod tests {
             assert!(contents.verify(3, &text, &contents.md5_hex(3, 72)).is_err());
             assert!(contents.verify(3, &text[..text.len() - 1], &sum).is_err());
             assert!(contents.verify(3, "", "").is_err());
-            assert_eq!(contents.verify(3, &text, &sum), Ok(71), "whatever was looked at before");
+            assert_eq!(contents.verify(3, &text, &sum), Ok(71), "failures leave the cache intact");
         }
     }
 }

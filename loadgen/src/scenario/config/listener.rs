@@ -84,7 +84,7 @@ impl Listeners {
         (client * self.per_client + at) % self.configs
     }
 
-    /// The index of a config among those of a client.
+    /// Returns the index of the client's listener for `config`, if it has one.
     pub(super) fn find(&self, client: usize, config: usize) -> Option<usize> {
         (0..self.per_client).find(|at| self.config(client, *at) == config)
     }
@@ -135,7 +135,8 @@ impl Listeners {
         }
     }
 
-    /// Returns the next request, and a delivery if the listener did not yet know of the change.
+    /// Handles a change notification. Returns the listener's next request, and a delivery if the
+    /// listener did not know of the change yet.
     pub(super) fn on_notify(&mut self, client: usize, at: usize) -> (Step, Option<Delivery>) {
         let (config, rank) = (self.config(client, at), self.listener_index(client, at));
         let pending = self.pending.get_mut(&config);
@@ -167,7 +168,8 @@ impl Listeners {
         Step::Idle
     }
 
-    /// `sequence` is `None` if the content was wrong. Otherwise a listen request follows.
+    /// Handles a query response; `sequence` is `None` if its content was wrong. After a correct
+    /// content, the next step is a listen request.
     pub(super) fn on_query_response(
         &mut self,
         client: usize,
@@ -247,7 +249,7 @@ mod tests {
         assert_eq!((all.next_sequence(0), all.count_stale(|_| true)), (None, 1));
         let delivery = Some(Delivery { started_ns: 70, was_last: true });
         assert_eq!(all.on_notify(0, 0), (Step::Listen(Some(0)), delivery));
-        assert_eq!(all.on_notify(0, 0), (Step::Idle, None), "already asking");
+        assert_eq!(all.on_notify(0, 0), (Step::Idle, None), "a listen request is in flight");
         assert_eq!(all.on_listen_response(0, 0, true), Step::Query);
         let (step, delivery) = all.on_query_response(0, 0, Some(1));
         assert_eq!(delivery, Some(Delivery { started_ns: 70, was_last: true }));
@@ -258,7 +260,7 @@ mod tests {
             "notified meanwhile"
         );
         assert_eq!(all.on_listen_response(0, 0, false), Step::Idle);
-        assert_eq!(all.next_sequence(0), None, "the publish is not answered");
+        assert_eq!(all.next_sequence(0), None, "the publish has no response yet");
         all.on_published(0);
         assert_eq!(all.next_sequence(0), Some(2));
         assert_eq!(all.last_seen(0, 0), 1);
@@ -271,13 +273,13 @@ mod tests {
         all.begin_publish(0, 1, 70);
         let was_last = |delivery: Option<Delivery>| delivery.map(|delivery| delivery.was_last);
         assert_eq!(was_last(all.on_notify(2, 0).1), Some(false));
-        assert_eq!(was_last(all.on_notify(2, 0).1), None, "told twice");
+        assert_eq!(was_last(all.on_notify(2, 0).1), None, "duplicate notification");
         assert_eq!(
             was_last(all.on_query_response(0, 0, Some(1)).1),
             Some(false),
-            "found by asking"
+            "change found by a query"
         );
-        assert_eq!(was_last(all.on_notify(0, 0).1), None, "knows it already");
+        assert_eq!(was_last(all.on_notify(0, 0).1), None, "already has the content");
         assert_eq!(was_last(all.on_notify(1, 0).1), Some(true));
     }
 

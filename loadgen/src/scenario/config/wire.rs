@@ -1,4 +1,4 @@
-//! Config requests and responses of a client (`grpc-protocol.md` 11.3), as in Java.
+//! Config requests and responses, as the Java SDK encodes them (`grpc-protocol.md` 11.3).
 
 use crate::session::Script;
 use nacre_proto::client::{Map, NamedMessage};
@@ -87,7 +87,6 @@ fn module() -> String {
     "config".to_owned()
 }
 
-/// A publish request as a complete gRPC message.
 pub(in crate::scenario) fn publish(run: &str, config: usize, content: String) -> Vec<u8> {
     let pairs = [("encryptedDataKey", ""), ("type", "text")];
     Script::message(&ConfigPublishRequest {
@@ -148,7 +147,7 @@ mod tests {
         serde_json::from_slice(payload.body).unwrap()
     }
 
-    /// Compared with wire-samples/java-nacos-client-3.1.1.jsonl, except for names and contents.
+    /// The expected JSON is from wire-samples/java-nacos-client-3.1.1.jsonl, with other names.
     #[test]
     fn requests_match_the_java_client() {
         let key = |value: &mut Value| {

@@ -23,7 +23,7 @@ pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Value of `last_sequences` for a subscriber that has not received any change.
 const NO_CHANGE: u64 = u64::MAX;
 
-/// The current change, shared by all threads.
+/// The change that is being delivered to the subscribers, shared by all threads.
 #[derive(Default)]
 pub(super) struct Broadcast {
     subscribers: usize,
@@ -117,7 +117,7 @@ impl Subscribers {
         now_ns.saturating_sub(self.broadcast.started_ns.load(SeqCst))
     }
 
-    /// Records when the kernel accepted the last acknowledgement.
+    /// Records the latency from the change until the kernel accepted its last acknowledgement.
     pub(super) fn record_acked(&mut self, now_ns: u64) {
         if self.remaining() == 0 && self.current_sequence() >= self.first_measured {
             self.ack_latency.record(now_ns, self.latency_ns(now_ns));
@@ -141,7 +141,7 @@ impl Subscribers {
         }
     }
 
-    /// Records that a subscriber has received change `sequence`. Returns true if it is the first.
+    /// Records that a subscriber received change `sequence`. Returns true for the first receiver.
     fn record_receipt(&mut self, client: u32, sequence: u64, now_ns: u64) -> bool {
         let at = client.wrapping_sub(self.first_client) as usize;
         let Some(seen) = self.last_sequences.get_mut(at) else { return false };

@@ -43,7 +43,6 @@ pub(super) struct UnlockRequest {
     key: String,
 }
 
-/// One client of one lock.
 pub(super) struct Session {
     connection: Rc<Connection>,
     name: String,

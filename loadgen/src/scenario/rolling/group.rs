@@ -20,7 +20,7 @@ const IN_FLIGHT_MAX: usize = 64;
 
 const POLL_WAIT_MAX: Duration = Duration::from_millis(10);
 
-/// Receives the bodies of the responses and of the pushed lists, with their client and time.
+/// Callback for the body of each response and each pushed instance list.
 pub(super) trait ListReceiver {
     fn receive(&mut self, client: u32, body: &[u8], now_ns: u64);
 }
@@ -95,8 +95,8 @@ impl<R: ListReceiver> RollingGroup<R> {
         Ok(())
     }
 
-    /// Runs until `step` returns zero, or its result has not decreased within the plan's timeout.
-    /// Returns its last result.
+    /// Runs the event loop until `step` returns zero (no work remains), or until its result has not
+    /// decreased for the plan's timeout. Returns the last result.
     pub(super) fn run_until_converged(
         &mut self,
         mut step: impl FnMut(&mut Self) -> usize,
@@ -124,7 +124,7 @@ impl<R: ListReceiver> RollingGroup<R> {
         self.fail_if_remaining(left, "connection setups")
     }
 
-    /// Sends the request of each of these clients that is connected, and waits for the responses.
+    /// Sends `message(client)` from each connected client in `clients` and awaits the responses.
     pub(super) fn call(
         &mut self,
         mut clients: std::ops::Range<usize>,

@@ -1,9 +1,9 @@
-//! The subscribers of a rolling deployment, and the check of their lists. Each distinct list is
-//! parsed once; for the other subscribers it costs a comparison of bytes.
+//! The subscribers of a rolling deployment, which check every instance list that they receive.
 //!
-//! One node orders all changes, so each of its lists has every instance or its replacement. Nodes
-//! of a cluster replicate independently: a subscription or a disconnect on one may overtake an
-//! earlier registration on another. There, only the loss of a listed live instance is a failure.
+//! A standalone node orders all changes, so each list must contain every old instance or its
+//! replacement. Cluster nodes replicate independently: a subscription or disconnect on one node may
+//! overtake an earlier registration on another. In a cluster, a list is therefore wrong only if it
+//! drops a live instance that the subscriber has seen before.
 
 use super::group::{ListReceiver, RollingGroup};
 use super::{Deployment, Plan};
@@ -45,7 +45,8 @@ impl ListState {
     }
 }
 
-/// One flag per old and new instance, set if it is listed; `None` on an unknown or duplicate one.
+/// Returns a flag per old and new instance, set if `list` contains it. Returns `None` if `list` has
+/// an unknown or duplicate instance.
 fn listed_flags(list: &InstanceList, instances: usize) -> Option<Vec<bool>> {
     let mut listed = vec![false; 2 * instances];
     for instance in list.instances() {
@@ -84,7 +85,7 @@ struct Subscribers<'a> {
     all: Vec<Subscriber>,
     cache: ListCache,
     lists: u64,
-    /// Lists that have lost a live instance; on one node, also those with a gap.
+    /// Lists that dropped a live instance. On a standalone node, also those in `ListState::Gap`.
     incomplete: u64,
     /// Cluster only: lists that lack an instance and its replacement due to replication reordering.
     reordered: u64,
@@ -181,7 +182,7 @@ pub(super) fn run(
     group.barrier()
 }
 
-/// Waits for the push that follows each subscription, so that none falls into the quiet period.
+/// Waits for each subscription's initial push, so that none arrives during the baseline phase.
 fn wait_for_idle(group: &mut RollingGroup<Subscribers<'_>>) -> io::Result<()> {
     const IDLE_NS: u64 = 500_000_000;
     loop {
@@ -227,8 +228,8 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// Returns the numbers of incomplete and of reordered lists. Each list comes with the number of
-    /// retired instances. Instances 2 and 3 replace 0 and 1.
+    /// Passes `lists`, as (retired count, instances), to one subscriber. Returns how many were
+    /// incomplete and how many reordered. Instances 2 and 3 replace 0 and 1.
     fn count_list_errors(is_cluster: bool, lists: &[(usize, &[usize])]) -> (u64, u64) {
         let deployment = Deployment::default();
         let mut subscribers = Subscribers::new(2, 1, &deployment, is_cluster);
@@ -265,7 +266,7 @@ mod tests {
     #[test]
     fn missing_live_instance_is_an_error_standalone_and_in_a_cluster() {
         for is_cluster in [false, true] {
-            // The lost instance is: old with a listed replacement, old without one, and new.
+            // The missing instance is, in turn: old and replaced, old and not replaced, and new.
             assert_eq!(count_list_errors(is_cluster, &[(0, &[0, 1]), (0, &[1, 2])]), (1, 0));
             assert_eq!(count_list_errors(is_cluster, &[(0, &[0, 1]), (1, &[2])]), (1, 0));
             assert_eq!(

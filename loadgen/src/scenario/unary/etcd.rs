@@ -17,7 +17,7 @@ const HEADER: u8 = 1 << 3 | 2;
 /// `RangeRequest.serializable = true`: a read from the member's own state, like a config query.
 const SERIALIZABLE: [u8; 2] = [7 << 3, 1];
 
-/// `RangeResponse.count = 1`, its last field.
+/// The encoding of `count = 1`, the last field of a `RangeResponse`.
 const COUNT_ONE: [u8; 2] = [4 << 3, 1];
 
 /// Returns `Put` requests that write the run's keys round-robin, and their response checker.

@@ -25,7 +25,7 @@ const IN_FLIGHT_MAX: u64 = 1 << 16;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The preparation fails after this long without a response.
+/// Seeding the test data fails after this long without a response.
 const PREPARATION_TIMEOUT_NS: u64 = 30_000_000_000;
 
 struct Load {
@@ -251,7 +251,7 @@ impl Load {
         Bytes::copy_from_slice(state.feed.next(client as u32, state.started - 1))
     }
 
-    /// Makes a call and records its result; false if it has no response.
+    /// Makes a call and records its result. Returns false if the call got no response.
     async fn call(&self, client: usize, message: Bytes, intended_ns: u64) -> bool {
         let result = self.connections[client].call(message).await;
         let (state, now_ns) = (&mut *self.state.borrow_mut(), self.team.now_ns());

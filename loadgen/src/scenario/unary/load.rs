@@ -118,7 +118,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// Creates a load that sends `feed`'s requests. In a closed loop each response starts a call.
+    /// Creates a workload of `feed`'s requests. In a closed loop, each response starts a new call.
     pub(super) fn new(feed: RequestSource, checker: ResponseChecker, closed_loop: bool) -> Self {
         Self {
             feed,
@@ -147,7 +147,6 @@ impl Load {
         covered
     }
 
-    /// The number of calls that ended, successfully or not.
     pub(super) fn finished(&self) -> u64 {
         self.responded + self.failed
     }
@@ -256,7 +255,7 @@ impl Scenario for Load {
                 if self.checker.check(message) {
                     self.succeeded += 1;
                 }
-                // Closed loop: the end time must be in the window; open loop: the due time.
+                // A closed loop selects samples by completion time, an open loop by scheduled time.
                 let time_ns = if self.closed_loop { cx.now_ns } else { intended_ns };
                 if (self.window.0..self.window.1).contains(&time_ns) {
                     self.latency.record(cx.now_ns, cx.now_ns - intended_ns);

@@ -1,8 +1,7 @@
 //! Decoder for the Huffman code of RFC 7541, Appendix B.
 //!
-//! The code is canonical: codes of equal length are in the order of their symbols, so the lengths
-//! alone define it. Received blocks are decoded once per connection and indexed afterwards, so this
-//! is optimized for size, not for speed.
+//! The code is canonical, so the code lengths alone define it. A server sends each string once per
+//! connection and a table index afterwards, so this decoder favours small size over speed.
 
 const CODE_BITS_MAX: usize = 30;
 
@@ -22,7 +21,7 @@ const CODE_LENGTHS: [u8; 257] = [
     22, 25, 25, 24, 24, 26, 23, 26, 27, 26, 26, 27, 27, 27, 27, 27, 28, 27, 27, 27, 27, 27, 26, 30,
 ];
 
-/// Symbols ordered by code length and value, and the start of each length.
+/// The symbols in code order, and the first code and first symbol index for each code length.
 struct Table {
     symbols: [u16; 257],
     first_code: [u32; CODE_BITS_MAX + 2],
