@@ -309,8 +309,7 @@ impl Store {
         .await
     }
 
-    /// Removes a config's gray releases, which clients would otherwise receive instead of its
-    /// content.
+    /// Removes a config's gray releases, which would otherwise override its content for clients.
     pub async fn remove_grays(&self, namespace: &str, key: &Key) -> Result<()> {
         // Older versions accepted gray releases of internal configs, but they are never served.
         let entry = self.entry(namespace, key).filter(|_| !is_internal_group(&key.group));

@@ -113,8 +113,7 @@ async fn worker_queue() -> Result<&'static mpsc::Sender<StartHandler>> {
             start();
         }
     };
-    // Spawn from the blocking thread, so that the `ai` thread does not inherit a core's CPU
-    // affinity.
+    // Spawn from the blocking thread, so the new thread does not inherit a core's CPU affinity.
     let spawn = move || executor::spawn_thread("ai", None, serve).is_ok();
     if !executor::run_blocking(spawn).await || confirmed.await.is_err() {
         return Err(Error::busy("cannot start the AI registry's thread: no memory or descriptors"));

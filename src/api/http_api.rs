@@ -292,8 +292,7 @@ impl Api {
         Self { routes, is_console: true, context_path: context_path.into(), ..self.clone() }
     }
 
-    /// Returns the fixed response that the operator's switches prescribe for a v1 naming path, if
-    /// any.
+    /// The fixed response that the operator's switches set for a v1 naming path, if any.
     fn forced_response(&self, head: &Parts) -> Option<Reply> {
         if !self.is_naming_v1(head.uri.path()) {
             return None;

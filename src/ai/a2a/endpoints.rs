@@ -36,8 +36,7 @@ fn version_service(cx: &Context, name: &str, version: &str) -> Service {
     Service::new(cx.namespace(), "agent-endpoints", name)
 }
 
-/// Returns the service in which an endpoint is registered. As in Nacos, the card need not exist
-/// yet.
+/// The service in which an endpoint is registered. As in Nacos, the card need not exist yet.
 fn endpoint_service(cx: &Context, endpoint: &Value) -> Result<Service> {
     let name = cx.required("agentName")?;
     let version = text(&endpoint["version"]).ok_or_else(|| Error::missing("endpoint.version"))?;

@@ -171,8 +171,7 @@ pub fn unpack(bytes: &[u8]) -> Result<Files, ArchiveError> {
     let mut files = Files::new();
     for index in 0..archive.len() {
         let header = archive.by_index_data(index)?;
-        // Require UTF-8 names: the zip flag for them is unreliable, and other encodings are
-        // ambiguous.
+        // Require UTF-8 names: zip's UTF-8 flag is unreliable, and other encodings are ambiguous.
         let name = String::from_utf8(header.name_raw().to_vec()).map_err(|error| {
             let problem = "has a name that is not UTF-8; rename it, or zip it with UTF-8 names";
             entry_error(&String::from_utf8_lossy(error.as_bytes()), problem)

@@ -42,8 +42,7 @@ pub struct EncodedFile {
 
 impl EncodedFile {
     fn new(File { bytes, executable }: File) -> Self {
-        // Use Base64 for blank text or NUL: a config cannot be blank, and PostgreSQL cannot store
-        // NUL.
+        // Blank configs are invalid and PostgreSQL cannot store NUL, so such text needs Base64.
         let is_visible = |character: char| !character.is_whitespace() && !character.is_control();
         let is_text =
             |text: &str| text.is_empty() || (text.contains(is_visible) && !text.contains('\0'));

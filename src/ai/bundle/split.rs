@@ -61,8 +61,7 @@ impl SplitArchive {
         Err(Error::invalid(format!("the archive has no {main_file}{}", hint.unwrap_or_default())))
     }
 
-    /// Returns the archive's only bundle. Files outside it are an error, because they would be
-    /// lost.
+    /// Returns the only bundle. Files outside it are an error, because they would be lost.
     pub fn into_single(mut self, main_file: &str) -> Result<Files> {
         self.require_main_file(main_file)?;
         let (root, files) = self.bundles.pop_first().unwrap_or_default();

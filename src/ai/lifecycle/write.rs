@@ -261,8 +261,7 @@ impl<T: ResourceType> Resources<'_, T> {
         }
     }
 
-    /// Computes the follow-up work for the change from `old` to `new`, plus any from earlier
-    /// writes.
+    /// Computes the pending work for the change from `old` to `new`, including earlier leftovers.
     fn pending_work(&self, old: &Record, new: &Record) -> Result<PendingWork> {
         let mut pending = old.pending.clone().unwrap_or_default();
         let changed = new.versions.iter().filter(|it| old.version(&it.version) != Some(it));

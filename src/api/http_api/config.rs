@@ -160,8 +160,7 @@ fn format_rejection(mut rejection: CallError, version: Version) -> CallError {
     rejection
 }
 
-/// Rejects the v1 console operations (search, export and so on) if their compatibility switch is
-/// off.
+/// Rejects v1 console operations, such as search and export, if their compatibility switch is off.
 fn check_compat_switch(api: &Api, input: &Input<'_>) -> Result<(), HandlerError> {
     match api.gone_response(CompatibilityLabel::Console, input.path) {
         None => Ok(()),
