@@ -1,9 +1,8 @@
 //! A hashed timer wheel, one on each core, for all deadlines.
 //!
-//! A record stores its deadline; the wheel only stores when to check which record. Activity only
-//! moves the deadline in the record: when the old entry expires, the record gets a new one. An
-//! entry is valid if its tick equals the one in its record. Stale entries are dropped, so they are
-//! harmless even if the record's index was reused.
+//! Each record stores its own deadline; the wheel only stores when to check the record. Activity
+//! just moves the record's deadline, and an expired entry is then reinserted. An entry whose tick
+//! differs from the record's is stale and ignored, even if the record's index was reused.
 
 use std::{mem, vec};
 
@@ -42,10 +41,10 @@ pub enum Timer {
 /// The low 32 bits of a wheel tick (a bucket number). Compared only for equality.
 pub type Tick = u32;
 
-/// Marks a record without a timer entry. The real tick of this value, after 2 years, is skipped.
+/// Marks a record without a timer entry. The wheel skips this tick when it occurs, after 2 years.
 pub const NO_TICK: Tick = u32::MAX;
 
-/// Bucket width: deadlines are noticed at most this late. The shortest is 500 ms (coalescing).
+/// Bucket width, and so the maximum lateness of a timer. The shortest timeout is 500 ms.
 pub const BUCKET_MS: u64 = 16;
 
 /// Number of buckets: they span 32.8 s, more than the usual idle timeout of 20 s. Entries for later
@@ -60,7 +59,7 @@ pub struct Wheel {
     buckets: Box<[Vec<Timer>]>,
     /// One bit for each bucket that is not empty.
     occupied: [u64; BUCKETS / 64],
-    /// The first tick whose bucket was not taken out yet.
+    /// The first tick whose bucket has not been processed yet.
     position: u64,
     /// The remaining entries of the tick that is being processed, and that tick.
     current: vec::IntoIter<Timer>,
@@ -102,8 +101,8 @@ impl Wheel {
             && self.position + u64::from(ahead) <= deadline_ms.div_ceil(BUCKET_MS)
     }
 
-    /// Takes out the next expired entry, oldest tick first, with its tick. Entries inserted in the
-    /// meantime follow after all others of the current tick, however late they are.
+    /// Removes the next expired entry and its tick, oldest tick first. Entries inserted meanwhile
+    /// come after the rest of the current tick, even if they are overdue.
     pub fn next_due(&mut self, now_ms: u64) -> Option<(Timer, Tick)> {
         loop {
             if let Some(timer) = self.current.next() {
@@ -203,7 +202,7 @@ mod tests {
         assert!(!wheel.expires_by(tick, 500));
         assert!(!wheel.expires_by(NO_TICK, 500));
         drain_due(&mut wheel, 6_000);
-        assert!(!wheel.expires_by(tick, 9_000), "handed out already");
+        assert!(!wheel.expires_by(tick, 9_000), "the entry has already fired");
     }
 
     #[test]
@@ -242,7 +241,7 @@ mod tests {
             wheel.insert(500, Timer::Connection(100));
             let (timer, tick) = wheel.next_due(1_024).unwrap();
             assert_eq!((timer, tick), (Timer::Connection(round), 63));
-            assert!(!wheel.expires_by(tick, 9_000), "its entry is out of the wheel");
+            assert!(!wheel.expires_by(tick, 9_000), "the entry has already fired");
         }
         let rest = drain_due(&mut wheel, 1_024);
         assert!(!wheel.is_due(1_024));

@@ -32,7 +32,7 @@ pub struct Replacement {
     old: Attributes,
 }
 
-/// A complete, synced file on the target's file system.
+/// A fully written and synced temporary file, ready to replace the target.
 pub struct PreparedFile {
     file: File,
     /// The temporary name; `None` until the commit if the file system supports `O_TMPFILE`.
@@ -43,7 +43,8 @@ pub struct PreparedFile {
 /// A temporary path next to the target. The file is removed on drop.
 struct TempPath(PathBuf);
 
-/// A hidden file next to `target`. Its extension differs, because some programs load hidden files.
+/// Returns the path of a hidden file next to `target`. It ends in `.tmp`, because some programs
+/// load every file with the target's extension, even hidden ones.
 pub fn sibling_path(target: &Path, prefix: &str) -> PathBuf {
     let mut name = OsString::from(prefix);
     name.push(target.file_name().unwrap_or_default());

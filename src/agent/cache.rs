@@ -1,4 +1,4 @@
-//! The disk cache. README.md describes the format.
+//! The agent's disk cache of configs and services. README.md describes the format.
 
 use crate::LOG;
 use crate::atomic::{self, Attributes, Replacement};
@@ -73,7 +73,7 @@ fn encode_header(body: &[u8]) -> String {
     format!("{MAGIC} {:08x}\n", crc32c::crc32c(body))
 }
 
-/// Whether the file is unrelated: neither a cache of any version nor a truncated one.
+/// Returns true if the file is not an agent cache of any version, not even a truncated one.
 pub fn is_unrelated_file(path: &Path) -> bool {
     let (name, mut start) = (MAGIC.trim_end_matches(char::is_numeric).as_bytes(), Vec::new());
     let read = File::open(path).and_then(|it| it.take(name.len() as u64).read_to_end(&mut start));

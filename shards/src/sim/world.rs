@@ -21,10 +21,10 @@ use std::collections::VecDeque;
 /// Unix time of tick 0.
 pub(super) const EPOCH_MS: u64 = 1_800_000_000_000;
 
-/// By this time the first scan for unused services (at 30 s) has run, and retries have ended.
+/// Earliest end of a run: the first cleanup scan (at 30 s) has run, and retries have ended.
 const QUIESCE_MS_MIN: u64 = 36_000;
 
-/// By this time a run without faults must have finished.
+/// Once the faults have ended, all work must be done by this time.
 const QUIESCE_MS_MAX: u64 = 240_000;
 
 #[derive(Debug)]

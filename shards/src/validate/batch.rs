@@ -16,7 +16,7 @@ use nacre_proto::code::Code;
 use nacre_proto::config::ConfigRemoveRequest;
 use std::collections::BTreeSet;
 
-/// Checks the number of items. Call it before any work per item.
+/// Call this before doing any work per item, so that oversized batches are cheap to reject.
 pub fn check_count(items: usize) -> Result<(), CallError> {
     match items {
         0 => Err(CallError::invalid("the batch has no items")),

@@ -222,7 +222,7 @@ fn check_instance(
     check(&params, rules)
 }
 
-/// Limits that apply even with the parameter check off, because the instance is stored.
+/// These limits apply even with the parameter check off, because the instance is stored.
 fn check_fields(instance: &Instance<'_>) -> Result<(), CallError> {
     let fields = [("ip", &instance.ip), ("cluster", &instance.cluster_name)];
     for (name, text) in fields {
@@ -238,7 +238,7 @@ fn check_fields(instance: &Instance<'_>) -> Result<(), CallError> {
 
 /// The largest weight that Nacos accepts.
 const WEIGHT_MAX: f64 = 10_000.0;
-/// Smaller weights above 0 are raised to this.
+/// The smallest non-zero weight; smaller ones are rounded up to it.
 const WEIGHT_MIN: f64 = 0.01;
 
 fn checked_weight(value: f64) -> Result<f64, CallError> {

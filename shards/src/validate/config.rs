@@ -32,7 +32,7 @@ use std::borrow::Cow;
 
 const TAG_UNITS_MAX: usize = 16;
 
-/// Maximal number of tags of one config, and maximal length of each in UTF-16 units.
+/// Maximum number of tags per config, and maximum length of each in UTF-16 units.
 const TAGS_MAX: usize = 5;
 const ONE_TAG_UNITS_MAX: usize = 64;
 
@@ -95,7 +95,7 @@ pub struct ValidationError {
     pub text: Cow<'static, str>,
 }
 
-/// The stage at which Nacos reports the error, which determines the error code.
+/// The validation stage at which Nacos would fail, which determines the error code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorClass {
     /// Rejected by the parameter check that all requests share.
@@ -137,11 +137,11 @@ pub enum FuzzyOp {
     Cancel(Box<str>),
 }
 
-/// Turns a `ConfigPublishRequest` into the command to propose. `named` makes it a named gray
-/// release.
+/// Validates a `ConfigPublishRequest` and encodes its Raft command. With `named`, the command
+/// publishes that gray release.
 ///
-/// As in Nacos, a formal config keeps its application name and its tags unless the request has
-/// them; an empty value clears them. They are copied from this node's `tables`.
+/// As in Nacos, a formal config keeps its application name and tags (read from `tables`) unless the
+/// request sets them; an empty value clears them.
 pub fn publish(
     request: &ConfigPublishRequest<'_>,
     named: Option<GrayDraft<'_>>,
@@ -254,7 +254,7 @@ fn normalize_beta<'a>(
     Ok(gray)
 }
 
-/// Turns a `ConfigRemoveRequest` into the command to propose.
+/// Validates a `ConfigRemoveRequest` and encodes its Raft command.
 pub fn remove(
     request: &ConfigRemoveRequest<'_>,
     rules: &ConfigSettings,
@@ -368,7 +368,7 @@ pub fn listen_name<'a>(
     checked_name(parts, rules)
 }
 
-/// Validates a listen request's `Vipserver-Tag` header. As in Nacos, the error is untyped.
+/// Validates a listen request's `Vipserver-Tag` header. Fails with Nacos' `ErrorResponse`.
 pub fn listen_tag(tag: Option<&str>) -> Result<Option<&str>, GrpcRejection> {
     let tag = tag.filter(|tag| !is_blank(tag));
     check_tag(tag).map_err(|error| GrpcRejection { typed: false, ..error.into() })?;

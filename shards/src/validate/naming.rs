@@ -1,4 +1,4 @@
-//! Checks that the gRPC requests of the naming module share. Pure functions on the home core.
+//! Validation shared by the naming module's gRPC requests. Runs on the home core.
 //!
 //! The order of checks is that of Nacos: parameter check (`grpc-protocol.md` 9.3), required
 //! members, operation name, the request's own checks (9.5).
@@ -111,7 +111,7 @@ pub(crate) fn check_params(
         .map_err(|error| GrpcRejection::param(&error.to_string()))
 }
 
-/// Limits that apply even with the parameter check off, because the instance is stored.
+/// These limits apply even with the parameter check off, because the instance is stored.
 pub(crate) fn check_fields(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
     let long = |text: &Option<Text<'_>>| text.as_ref().is_some_and(|t| t.len() > FIELD_BYTES_MAX);
     if long(&instance.ip) {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 pub struct ReadParams<'a> {
     /// The config's name: data ID, group and tenant.
     pub parts: [NamePart<'a>; 3],
-    /// Requests the variant of this tag and no other.
+    /// Selects only the variant with this tag, with no fallback to the formal config.
     pub tag: NamePart<'a>,
     /// The client's tag label: selects the variant of this tag if there is one.
     pub auto_tag: NamePart<'a>,

@@ -41,7 +41,7 @@ pub fn register_persistent(service: ServiceKey, host: &Host, purpose: Purpose) -
     CheckedCall::Approve { service, check: Precondition::Persistent, approved }
 }
 
-/// A persistent deregistration. The owner core checks nothing.
+/// Builds the call that deregisters a persistent instance; it has no precondition.
 pub fn deregister_persistent(
     service: ServiceKey,
     ip: &str,

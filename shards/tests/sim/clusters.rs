@@ -10,7 +10,7 @@ const SEEDS: u64 = 300;
 /// An injected bug must be detected within this many seeds.
 const BUG_SEEDS: u64 = 300;
 
-/// Runs half of the seeds; two tests share the machine's cores.
+/// Runs every second seed, so that two tests can share the work in parallel.
 fn run_half_of_seeds(offset: u64) {
     let seeds = env_number("NACRE_CLUSTER_SEEDS").unwrap_or(SEEDS);
     let mut total = Summary::default();
@@ -40,7 +40,7 @@ fn run_half_of_seeds(offset: u64) {
             // Only about one seed in a hundred reaches this case.
             seeds >= 1_000 && total.deferred_services == 0,
         ];
-        assert!(!uncovered.contains(&true), "these runs prove little: {total:?}");
+        assert!(!uncovered.contains(&true), "too little coverage: {total:?}");
     }
 }
 
@@ -57,8 +57,8 @@ fn cluster_invariants_hold_for_odd_seeds() {
 #[test]
 fn runs_are_deterministic() {
     for seed in 0..5 {
-        let first = run(seed, None, false).expect("seeds of the other tests");
-        assert_eq!(first, run(seed, None, false).expect("the same"), "seed {seed}");
+        let first = run(seed, None, false).expect("a passing seed");
+        assert_eq!(first, run(seed, None, false).expect("a passing seed"), "seed {seed}");
     }
 }
 

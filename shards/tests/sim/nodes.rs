@@ -10,7 +10,7 @@ const SEEDS: u64 = 1_000;
 /// An injected bug must be detected within this many seeds.
 const BUG_SEEDS: u64 = 1_000;
 
-/// Runs a quarter of the seeds; four tests share the machine's cores.
+/// Runs every fourth seed, so that four tests can share the work in parallel.
 fn run_quarter_of_seeds(offset: u64) {
     let seeds = env_number("NACRE_SIM_SEEDS").unwrap_or(SEEDS);
     let mut total = Summary::default();
@@ -39,7 +39,7 @@ fn run_quarter_of_seeds(offset: u64) {
             total.coalesced_notifications == 0,
             total.failed_proposals == 0,
         ];
-        assert!(!uncovered.contains(&true), "these runs prove little: {total:?}");
+        assert!(!uncovered.contains(&true), "too little coverage: {total:?}");
     }
 }
 

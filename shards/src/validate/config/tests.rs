@@ -86,7 +86,7 @@ fn blank_tenant_means_public() {
     }
 }
 
-/// The error texts of the handler, and those of the parameter check, which runs first.
+/// Covers the errors of the handler and of the parameter check, which runs first.
 #[test]
 fn rejections_have_nacos_texts() {
     let long = |units: usize| "x".repeat(units);
@@ -135,7 +135,7 @@ fn rejections_have_nacos_texts() {
 fn handler_checks_apply_without_param_check() {
     let rules = ConfigSettings { param_check: false, ..ConfigSettings::default() };
     let json = |data_id: &str| format!(r#"{{"dataId":"{data_id}","group":"g","content":"c"}}"#);
-    assert!(try_publish(&json("déjà"), &rules).is_ok(), "letters are letters");
+    assert!(try_publish(&json("déjà"), &rules).is_ok(), "non-ASCII letters are allowed");
     let rejection = |data_id: &str| try_publish(&json(data_id), &rules).unwrap_err();
     assert_eq!(rejection("a+b"), (400, "invalid dataId : a+b".to_owned()));
     assert_eq!(rejection("😀"), (400, "invalid dataId : 😀".to_owned()));
