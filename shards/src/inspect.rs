@@ -226,7 +226,7 @@ fn matches_filter(row: &ClientRow, filter: &RowFilter) -> bool {
     in_namespace && (contains(&row.id) || contains(&row.ip) || contains(&row.app))
 }
 
-/// Converts the deadlines of records to Unix time.
+/// Converts the shard's run-time timestamps and deadlines to Unix time.
 #[derive(Debug, Clone, Copy)]
 pub struct UnixTimeConverter {
     pub now: Now,
@@ -303,7 +303,7 @@ impl OwnerState {
             if let Some(service) =
                 self.services().at(slot).filter(|service| filter.matches_name(service))
             {
-                // Eight counted instances cost one record visit, so a huge service ends the query.
+                // Charge one visit per eight instances scanned, so a huge service ends the page.
                 let counted =
                     service.cached_counts().map_or_else(|| service.counts().instances, |_| 0);
                 visits = visits.saturating_sub(counted as usize / 8);
@@ -361,7 +361,7 @@ impl OwnerState {
 }
 
 impl RowFilter {
-    /// Matches a service. Its name is read only if needed, as it is stored outside the record.
+    /// Whether a service's name passes the filter. An empty filter avoids dereferencing the name.
     fn matches_name(&self, service: &Service) -> bool {
         self.namespace.as_deref().is_none_or(|namespace| service.key.namespace() == namespace)
             && (self.text.is_empty() || service.key.grouped().contains(&self.text))

@@ -23,7 +23,7 @@ pub struct ConnKey {
 }
 
 impl ConnKey {
-    /// The key of an HTTP API call, which has no connection record. It uses a reserved slot.
+    /// Creates the key of an HTTP API call, which has no connection, with the reserved slot.
     pub const fn from_ticket(home: Home, ticket: u32) -> Self {
         Self { home, slot: u32::MAX, generation: ticket }
     }
@@ -39,7 +39,7 @@ impl ConnKey {
 /// A client that publishes instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ClientKey {
-    /// A connection. Its key's fields are inlined to keep this type the size of a [`ConnKey`].
+    /// A gRPC client. The fields of its [`ConnKey`] are inlined to keep this enum the same size.
     Connection { home: Home, slot: u32, generation: u32 },
     /// An HTTP client that keeps its instance alive by heartbeats. The fields are those of its
     /// [`Registration`](crate::distro::registration::Registration).
@@ -85,7 +85,7 @@ impl From<ConnKey> for ClientKey {
     }
 }
 
-/// Maximum bytes of one part of a name, regardless of the parameter check.
+/// Maximum bytes of a namespace, group or name, even if parameter checking is disabled.
 pub const NAME_PART_BYTES_MAX: usize = u16::MAX as usize;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -173,8 +173,8 @@ pub struct ConfigName<'a> {
 }
 
 impl ConfigName<'_> {
-    /// The hash that orders configs in the tables, also within a slot, so that most comparisons
-    /// read no text. Names with equal hashes are compared as text.
+    /// Returns the hash by which the tables sort configs, so that most comparisons read no text.
+    /// Names with equal hashes are compared as text.
     pub fn hash(&self) -> u64 {
         hash_parts([self.data_id, "+", self.group, "+", self.namespace])
     }

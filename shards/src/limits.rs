@@ -1,9 +1,9 @@
 //! All limits, each with its unit, the reason for its value, and what happens when it is reached.
 
 /// Maximum requests in flight from one core, divided among the other cores. 16,384 requests of
-/// about 100 bytes and as many responses of 160 bytes take 4 MiB per core. Half this value rejected
-/// a burst from sixteen connections that used all their streams. Further calls get errorCode 503
-/// after [`REJECTION_DELAY_MS`].
+/// about 100 bytes and as many responses of 160 bytes take 4 MiB per core. Half this value was too
+/// small for sixteen connections that used all their streams. Further calls get errorCode 503 after
+/// [`REJECTION_DELAY_MS`].
 pub const QUEUE_REQUESTS_PER_CORE: usize = 16_384;
 
 /// Minimum in-flight request limit per pair of cores, for machines with very many cores.
@@ -22,7 +22,7 @@ pub const WITHDRAWALS_PER_TURN_MAX: usize = 256;
 /// there can be any number; further ones are built for each use.
 pub const FILTERED_BODIES_MAX: usize = 16;
 
-/// Once the cached bodies of a service have this many bytes, further ones are built for each use.
+/// Maximum bytes of a service's cached filtered bodies. Further ones are built for each use.
 pub const FILTERED_BYTES_MAX: usize = 4 << 20;
 
 /// Subscriptions of one service that are processed consecutively before the next service.
@@ -73,8 +73,8 @@ pub const STORM_ARRIVALS_PER_WINDOW: u64 = 125;
 pub const STORM_WINDOW_MS: u64 = 250;
 pub const STORM_WINDOWS: u64 = 20;
 
-/// Milliseconds after the node's start in which a reconnect storm is detected. A million clients
-/// need three minutes to reconnect.
+/// Reconnect storms are detected only for this long after the node starts. A million clients need
+/// three minutes to reconnect.
 pub const STORM_AFTER_START_MS: u64 = 600_000;
 
 /// How long a change is delayed for batching during a reconnect storm. Equals the interval of the
@@ -90,11 +90,11 @@ pub const STORM_SERVICE_PERIOD_MS: u32 = 5_000;
 /// and the Python binding of the Rust SDK cannot receive a push while it waits for a response.
 pub const FIRST_PUSH_DELAY_MS: u32 = 500;
 
-/// How long a Java client that has moved to an isolated node keeps its own list of an unchanged
-/// service. It has no list if its first subscription failed, so the push cannot be omitted.
+/// Delay of the first push to a Java client that has moved to an isolated node, so that it keeps
+/// its newer list. The push cannot be omitted: if its first subscription failed, it has no list.
 pub const OUTDATED_LIST_DELAY_MS: u32 = 120_000;
 
-/// A client may have missed the changes of this period while it was reconnecting.
+/// Assumed duration of a client's reconnect, during which it may have missed changes.
 pub const RECONNECT_MS: u64 = 30_000;
 
 /// Subscriptions of one connection. A gateway that subscribes to every service of a large company
@@ -110,9 +110,8 @@ pub const SUBSCRIPTIONS_PER_CORE_MAX: usize = (1 << (PUSH_INDEX_BITS - 1)) - 1;
 /// Maximum services watched per core ([`crate::home::push::watcher`]). Further watches get 503.
 pub const WATCHED_PER_CORE_MAX: usize = 100_000;
 
-/// Configs one connection listens to. SDKs open one connection for every 3,000; the limit is that
-/// of subscriptions. A listen request that could exceed it is rejected entirely, with a typed
-/// response and errorCode 503.
+/// Maximum configs that one connection listens to; SDKs open one connection per 3,000. A listen
+/// request that could exceed it is rejected entirely, with a typed response and errorCode 503.
 pub const LISTENERS_PER_CONNECTION_MAX: usize = 50_000;
 
 /// Maximum repetitions of a config notification that is acknowledged but not followed by a query or
@@ -146,19 +145,19 @@ pub const POLL_RECEIPT_MS: u64 = 300_000;
 pub const POLL_RECEIPT_CHANGES_MAX: usize = 4_096;
 pub const POLL_RECEIPTS_MAX: usize = 32_768;
 
-/// Polls completed in one turn. Each wakes a task of about 20 µs, all before the next turn. So
-/// 15,000 complete within a second, and other requests wait for a few milliseconds at most.
+/// Maximum long polls completed per turn. Each wakes a task that runs for about 20 µs before the
+/// next turn, so 15,000 complete within a second and other requests wait only milliseconds.
 pub const POLLS_PER_TURN_MAX: usize = 256;
 
-/// How long responses wait for one verification round, and the interval of failing rounds. A
-/// response waits for two rounds at most, and SDKs wait 3 s for it.
+/// How long listen responses wait for one round of config verification, and the retry interval of
+/// failed rounds. A response waits for two rounds at most, and SDKs wait 3 s for it.
 pub const VERIFY_WAIT_MS: u32 = 500;
 
 /// Configs in the listen responses that wait for a verification round on one core. Further
 /// responses are sent immediately, and notifications follow.
 pub const DEFERRED_CONTEXTS_PER_CORE_MAX: usize = 16_384;
 
-/// Configs that one verification round lists. With more, it verifies all configs.
+/// Maximum configs named in one verification round. With more, the round verifies all configs.
 pub const CONFIGS_PER_ROUND_MAX: usize = 4_096;
 
 /// Maximum fuzzy watch deletions per connection that wait for a verification round. The client's
@@ -248,14 +247,13 @@ pub const FUZZY_PATTERN_BYTES_MAX: usize = 4_096;
 /// rejected with the advice to reduce the page size.
 pub const LIST_BYTES_MAX: usize = 10 * 1_024 * 1_024;
 
-/// Changes sent to one home core in a turn, even if the queue has more capacity. Each may build a
-/// service's list, about 1 µs for ten instances, and a burst of changes must not delay the requests
-/// behind it.
+/// Maximum service changes sent to one home core per turn. Each may build a service's list (about 1
+/// µs for ten instances), and a burst of changes must not delay the requests behind it.
 pub const CHANGES_PER_TURN_MAX: usize = 1_024;
 
-/// Pause between two builds of one service's list for its home cores: one millisecond for this many
-/// instances. Building costs about 0.1 µs an instance, so a service of any size takes a few percent
-/// of its core however often it changes. Smaller services have no pause.
+/// Rebuilds of a service's list are 1 ms apart per this many instances; smaller services have no
+/// pause. A build costs about 0.1 µs per instance, so a service of any size takes a few percent of
+/// its core however often it changes.
 pub const CHANGE_PACE_INSTANCES: usize = 256;
 
 /// Maximum pause between two builds of a service's list. Equals Nacos' delay before each push.
@@ -265,8 +263,8 @@ pub const CHANGE_PACE_MS_MAX: u64 = 500;
 /// up, each in well under a millisecond.
 pub const CLEANED_PER_TICK_MAX: usize = 1_024;
 
-/// Changes that a core records between two writes of the `instances` file, or a quarter of its
-/// publications if that is more. Beyond it the next write is a snapshot.
+/// Lower bound of the limit on changes that a core records between two writes of the `instances`
+/// file; the limit is a quarter of its publications. Beyond it the next write is a full snapshot.
 pub const UNSAVED_CHANGES_MIN: usize = 4_096;
 
 /// Number of recent change timestamps (8 bytes each) that a home core keeps to measure push
@@ -297,8 +295,7 @@ pub const CHECKS_PER_HOST_MAX: usize = 32;
 /// the others. Further ones are retried a moment later.
 pub const GRPC_CHECKS_IN_FLIGHT_MAX: usize = CHECKS_IN_FLIGHT_MAX / 2;
 
-/// Maximum health checks started per event loop iteration. Each takes about 10 system calls, or 20
-/// µs.
+/// Maximum health checks started per turn. Each takes about 10 system calls, or 20 µs.
 pub const CHECKS_STARTED_MAX: usize = 64;
 
 /// Commands of one owner core's health checks and cleaners that wait for queue capacity. Beyond it,
@@ -314,7 +311,7 @@ pub const HEALTH_CHANGES_MAX: usize = 1_024;
 /// Instance overrides that one command removes. The next scan removes the rest.
 pub const OVERRIDE_REMOVALS_MAX: usize = 1_024;
 
-/// How long the hold of a client that is still on Nacos is kept after its mirror has expired.
+/// How long an operator's hold on a mirrored Nacos instance is kept after the mirror has expired.
 pub const HOLD_RETENTION_MS: u64 = 24 * 3_600_000;
 
 /// Maximum size of a service's metadata and selector, ample for a map of 1,024 characters. Larger
@@ -372,8 +369,8 @@ pub const JOURNAL_PAGE_BYTES_MAX: usize = 1 << 20;
 /// Readers of one journal that wait for an event. Further ones are rejected with 503.
 pub const JOURNAL_READERS_MAX: usize = 64;
 
-/// Milliseconds after which a reader gets an empty reply, so that it advances in the journal and
-/// checks that its own client is still connected.
+/// How long a journal read waits for events. The empty reply then lets the reader advance its
+/// position and check that its own client is still connected.
 pub const JOURNAL_HOLD_MS: u64 = 15_000;
 
 /// Maximum time that a core waits for a change of another core's service names. It then gets an
@@ -468,19 +465,19 @@ pub const RELAY_REQUEST_DELAY_MS: u64 = 1_000;
 /// Default of `nacre.naming.unreachable-retention-ms`: Nacos' expiry of another node's clients.
 pub const UNREACHABLE_RETENTION_MS: u64 = 180_000;
 
-/// Milliseconds for which instances of the Python SDK are retained at least. It notices a closed
-/// connection within 5 s and retries registrations every 30 s, so this covers three attempts.
+/// Minimum retention of a disconnected Python SDK's instances. The SDK notices a closed connection
+/// within 5 s and retries registrations every 30 s, so this covers three attempts.
 pub const SLOW_REDO_MS: u64 = 120_000;
 
 /// Grace period after the Python SDK re-registers, in which a disconnect does not remove the
 /// instance. Several of its tasks reconnect after a failure, each replacing the connection.
 pub const SLOW_RECONNECT_MS: u64 = 5_000;
 
-/// Milliseconds after which a reconnected peer counts as synchronized even if slots still differ.
+/// Time after which a reconnected peer counts as synchronized, even if slot digests still differ.
 pub const SYNC_MS_MAX: u64 = 10_000;
 
-/// Maximum runs of other nodes whose instances are retained during a partition. Beyond it they
-/// expire as usual, so that a peer in a restart loop does not use up [`PEERS_MAX`].
+/// Maximum peer incarnations whose instances are retained during a partition. Beyond it they expire
+/// as usual, so that a peer in a restart loop does not use up [`PEERS_MAX`].
 pub const SENDERS_RETAINED_MAX: usize = 192;
 
 /// Milliseconds that a naming or lock client of a cluster has to acknowledge a redirect, and again

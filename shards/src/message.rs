@@ -1,12 +1,11 @@
 //! The input of a shard, and the messages between cores.
 //!
-//! A [`CoreRequest`] is a request from one core to another. A [`CoreReply`] is its response, or a
-//! change notification. The contract between home and owner cores:
-//! * Every [`CoreRequest`] gets exactly one [`CoreReply`] for which [`CoreReply::is_response`] is
-//!   true. So a home core that limits its requests in flight can never overflow the queue that
-//!   brings the responses.
-//! * Responses and changes from an owner to a home core share one order.
-//! * A `Changed` is not a response. The owner keeps it as a dirty bit until the queue has capacity.
+//! A [`CoreRequest`] goes from one core to another. A [`CoreReply`] is its response, or an
+//! unsolicited notice (the `*Notice` variants). The contract between home and owner cores:
+//! - Every [`CoreRequest`] gets exactly one response ([`CoreReply::is_response`]). So a home core
+//!   that limits its requests in flight can never overflow the queue that brings the responses.
+//! - Responses and notices from an owner to a home core share one order.
+//! - The owner keeps a `ServiceChangeNotice` as a dirty bit until the queue has capacity.
 
 pub mod body;
 pub mod call;
@@ -76,10 +75,9 @@ pub enum Message<'a> {
     /// A parsed unary call whose user lacks the permission. It is rejected after the checks that
     /// the node has started and the connection is registered.
     Denied { conn: ConnKey, stream: u32, kind: Kind, denial: Denial },
-    /// The next call creates a long-lived subscription
-    /// ([`crate::home::requests::creates_subscription`]) for this authenticated user.
+    /// Identifies the authenticated user of the next call, which creates a long-lived subscription.
     Authenticated { conn: ConnKey, user: &'a Subject },
-    /// The next call registers ephemeral instances for this authenticated user.
+    /// Identifies the authenticated user of the next call, which registers ephemeral instances.
     Publisher { conn: ConnKey, user: &'a Subject },
     /// The client sent a request that the I/O layer handled itself; this resets its idle time.
     Activity { conn: ConnKey },
@@ -99,7 +97,7 @@ pub enum Message<'a> {
     ApiCall { ticket: u32, call: Call },
     /// A poller acknowledged the datagram with this number.
     DatagramAck { from: SocketAddr, number: u64 },
-    /// The result of an [`crate::message::effect::Effect::Check`].
+    /// The result of an [`crate::message::effect::Effect::HealthCheck`].
     Checked { ticket: ProbeId, outcome: ProbeOutcome },
     /// A request from another core. The response is a [`CoreReply`] effect.
     CoreRequest { from: Core, core_request: CoreRequest },
@@ -122,15 +120,14 @@ pub enum Message<'a> {
 pub enum CoreRequest {
     /// Replaces what this connection publishes for the service.
     Publish { waiter: Waiter, service: ServiceKey, publication: Box<Publication> },
-    /// Removes what this connection publishes for the service. With stream 0 the client has
-    /// disconnected, and the request is mandatory.
+    /// Removes this connection's publication. Stream 0 means a disconnect, which is mandatory.
     Withdraw { waiter: Waiter, service: ServiceKey },
     /// Marks this connection's publication of the service for retention. Mandatory.
     Retain { conn: ConnKey, service: ServiceKey, reason: RetainReason },
     /// Deregisters an address that this connection does not publish, but that its client may have
     /// registered on an earlier connection.
     Release { waiter: Waiter, service: ServiceKey, address: Box<(Box<str>, i32)> },
-    /// Reads the current state, filtered.
+    /// Reads the service's instances that match the filter.
     Query { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, purpose: QueryPurpose },
     /// Reads the current state, and atomically subscribes the requesting home core to its changes.
     /// `age_ms` is the age of the client's connection; `None` if the subscriber does not compare
@@ -142,8 +139,7 @@ pub enum CoreRequest {
     Read { waiter: Waiter, call: Box<CheckedCall>, write: ResponseEncoder },
     /// To the directory core: starts a fuzzy watch.
     Watch { waiter: Waiter, watch: Box<Watch> },
-    /// To the directory core: ends a fuzzy watch. With stream 0 the client has disconnected, and
-    /// the request is mandatory.
+    /// To the directory core: ends a fuzzy watch. Stream 0 means a disconnect, which is mandatory.
     Unwatch { waiter: Waiter, pattern: Box<str> },
     /// From an owner core to the directory core: a service got its first publisher, or was removed
     /// by the cleaner. Mandatory. `listed`: the name appears in lists. `published`: the service has
@@ -191,7 +187,7 @@ impl PartialEq for ResponseEncoder {
     }
 }
 
-/// A response to a [`CoreRequest`], or a change notification.
+/// A response to a [`CoreRequest`], or an unsolicited notice (the `*Notice` variants).
 #[derive(Debug, Clone, PartialEq)]
 pub enum CoreReply {
     /// The response to a call, ready to be sent to the client.
@@ -221,25 +217,24 @@ pub enum CoreReply {
         /// The subscriber may have a newer list from another node.
         may_be_outdated: bool,
     },
-    /// The latest state of a changed service that this home core subscribes to. Not a response.
+    /// The latest state of a changed service that this home core subscribes to.
     Changed { service: ServiceKey, view: Arc<View> },
-    /// The response to a `Watch`, with the client's response `body` and the name changes to push.
+    /// The response to a `FuzzyWatch`: the client's response `body` and the name changes to push.
     Watched {
         waiter: Waiter,
         watch: Box<Watch>,
         body: Body,
         differences: Vec<(ServiceKey, NameChange)>,
     },
-    /// A watched name appeared or vanished. The home core notifies its watchers. Not a response.
+    /// A service name appeared or disappeared. The home core notifies its fuzzy watchers.
     NameChanged { service: ServiceKey, change: NameChange },
     /// The response to a `Propose`.
     Proposed { waiter: Waiter, purpose: Purpose, outcome: Result<Decision, CommitError> },
-    /// The Raft core applied commands, and the tables already show them. Not a response.
+    /// The Raft core applied commands, and the shared tables already reflect them.
     ConfigsChanged { changes: Arc<[ConfigChange]> },
-    /// Services owned by this core ([`crate::naming::shared`]), or exported ones, changed in the
-    /// tables. Not a response. Several can be merged into one.
+    /// This core's [stored services](crate::naming::shared), or exported ones, changed. Coalesced.
     ServicesChanged,
-    /// The result of a waiting lock call, or a Nacos waiter's "lock available". Not a response.
+    /// The result of a waiting lock call, or a "lock available" push for a waiting Nacos client.
     LockNotice { waiter: Waiter, reply: Box<LockReply> },
 }
 

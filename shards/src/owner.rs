@@ -9,7 +9,7 @@
 //!
 //! [`OwnerState`] routes requests and timers to its components, whose state is private.
 
-/// Borrows the fields that make up a `Context`, and leaves the other components free.
+/// Builds the context from individual fields, so that the other components can still be borrowed.
 macro_rules! context {
     ($owner:expr, $now:expr) => {
         $crate::owner::Context::new(
@@ -87,10 +87,10 @@ use ahash::RandomState;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// How many messages may be sent now, by core index. [`OwnerState::drain`] counts them down.
+/// The number of messages that each core's queue accepts now. [`OwnerState::drain`] decrements it.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SendCredit {
-    /// Credit for `Changed` and `NameChanged` messages to each home core.
+    /// Credit for service and name change notices to each home core.
     pub replies: Vec<usize>,
     /// Credit for `UpdateName` and `Propose` requests to each core.
     pub requests: Vec<usize>,
@@ -122,7 +122,7 @@ pub struct OwnerState {
 }
 
 impl OwnerState {
-    /// `seed` keys the hash tables. A given seed and request sequence always behave the same.
+    /// Creates the state. `seed` keys the hash tables, so that runs are reproducible.
     pub fn new(core: Core, map: CoreMap, seed: u64, rules: NamingSettings) -> Self {
         let hasher = RandomState::with_seeds(seed, !seed, seed.rotate_left(32), 0x6e61_6372_6500);
         let env = Environment::new(core, map, hasher.clone(), rules);
@@ -169,12 +169,12 @@ impl OwnerState {
         self.services.highest_revision()
     }
 
-    /// Applies changes of the replicated state.
+    /// Applies the changes of the replicated state since the last call.
     pub fn catch_up(&mut self, now: Now) {
         self.log.catch_up(&mut context!(self, now), &mut self.heartbeats);
     }
 
-    /// Executes one request of a home (or owner) core. The result is its one response, for `from`.
+    /// Executes a request from the core `from`, and returns its response.
     pub fn handle(&mut self, now: Now, from: Core, core_request: CoreRequest) -> CoreReply {
         self.catch_up(now);
         let cx = &mut context!(self, now);
@@ -310,7 +310,7 @@ impl OwnerState {
         Some(CoreReply::ApiReply { waiter, result: CallResult::Distro(Box::new(reply)) })
     }
 
-    /// Returns true if the call was forwarded to the node that owns its client; a reply follows.
+    /// Forwards a call if another node owns its client. Returns true if so; the reply comes later.
     pub fn forward(&mut self, from: Core, waiter: Waiter, call: &CheckedCall) -> bool {
         self.distro.as_mut().is_some_and(|distro| distro.forward(&self.env, from, waiter, call))
     }
@@ -323,10 +323,10 @@ impl OwnerState {
         Reply::Executed { response: forwarding::encode_result(&result).into() }
     }
 
-    /// Emits the due `Changed`, `NameChanged` and `UpdateName` messages that have credit, at most
-    /// `CHANGES_PER_TURN_MAX` of each per core, including this one. Returns true if a message must
-    /// wait for credit, or because its large list was just built. Messages beyond the limit are
-    /// reported only by [`Self::pending`].
+    /// Emits the due change notices and `UpdateName` requests that have credit, at most
+    /// `CHANGES_PER_TURN_MAX` of each kind per core. Returns true if a message must wait for
+    /// credit, or because its large list was just built. Messages beyond the limit are reported
+    /// only by [`Self::has_pending_output`].
     pub fn drain(&mut self, now: Now, credit: &mut SendCredit, out: &mut Vec<Effect>) -> bool {
         let capacity = (&mut credit.replies[..], &mut credit.requests[..]);
         let mut blocked =
@@ -355,7 +355,6 @@ impl OwnerState {
             || self.list_readers.is_due()
     }
 
-    /// Returns true if polling clients must be notified.
     fn pollers_pending(&self) -> bool {
         let waits = self.pollers.pending() || self.services.has_polled();
         waits && !self.stopping && self.env.is_push_enabled()
@@ -428,7 +427,7 @@ impl OwnerState {
         self.pollers.record_ack(from, number, run_time_ms, &mut self.wheel);
     }
 
-    /// The next tick time at which [`Self::handle_timers`] or [`Self::check`] has work.
+    /// The next tick at which [`Self::handle_timers`] or [`Self::run_health_checks`] has work.
     pub fn next_deadline(&self) -> Option<u64> {
         if self.stopping {
             return None;

@@ -16,7 +16,7 @@ use crate::message::CoreRequest;
 use crate::message::effect::Effect;
 use std::collections::VecDeque;
 
-/// Capacity that an empty queue keeps; more is freed.
+/// An empty queue frees its buffer if the capacity exceeds this many entries.
 const IDLE_CAPACITY_MAX: usize = 64;
 
 /// One core's outgoing requests to the other cores, in flight and queued.
@@ -72,8 +72,7 @@ impl CoreQueues {
         self.limits.requests_max - self.limits.requests_reserved
     }
 
-    /// Sends an optional request, or queues it behind those that wait. [`CoreQueues::has_capacity`]
-    /// must have returned true.
+    /// Sends or queues an optional request. [`CoreQueues::has_capacity`] must have returned true.
     pub fn send(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
         let at = usize::from(to.0.0);
         let is_ready = |queues: &Self| queues.waiting[at].is_empty() && queues.can_send(at, true);

@@ -28,7 +28,7 @@ use crate::response;
 use crate::response::naming::GrpcRejection;
 use nacre_proto::request::{Kind, Request};
 
-/// The response, or `None` if it follows later.
+/// A handler's response, or `None` if the response is sent later.
 pub(crate) type Outcome = Result<Option<Body>, GrpcRejection>;
 
 pub(crate) struct UnaryCall<'a> {
@@ -47,7 +47,7 @@ pub(crate) trait UnaryRequest {
 
     fn creates_subscription(&self) -> bool;
 
-    /// Executes the request, or sends it to the core that can. The permission was checked before.
+    /// Executes the request, or forwards it to the responsible core. It is already authorized.
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome;
 }
 

@@ -17,7 +17,7 @@ pub enum Phase {
 /// The current time and the output buffers of one call into the shard.
 pub struct Turn<'a> {
     pub now: Now,
-    /// Running time: `tick_ms` without the stalls of this process.
+    /// `tick_ms` minus the time for which this process was stalled.
     pub run_time_ms: u64,
     pub effects: &'a mut Effects,
     /// Requests to this core's own `OwnerState`, which are executed before the call returns.

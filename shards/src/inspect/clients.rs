@@ -1,9 +1,9 @@
 //! Queries about clients: what they publish and subscribe to, and the publishers and subscribers of
 //! a service. Used by the client queries of the HTTP API (`naming.md` 2.1, `http-api.md` 5, 7.3).
 //!
-//! The home core has the connection; the owner cores have what it publishes. A client that sends
-//! heartbeats or polls has no connection and is identified by its address, on the owner cores of
-//! its services. So the caller usually needs two queries, and combines the results.
+//! The home core stores a client's connection, and the owner cores its publications. A client that
+//! sends heartbeats or polls has no connection; the owner cores of its services identify it by its
+//! address. So the caller usually needs two queries, and combines the results.
 
 use crate::containers::slab::END;
 use crate::home::HomeState;
@@ -444,7 +444,7 @@ impl RowPage {
     }
 }
 
-/// Counts subscribers, starting at a cursor.
+/// Counts the subscribers of the services that match `filter`, starting at a cursor.
 pub(crate) fn count(
     home: &HomeState,
     owner: &OwnerState,

@@ -168,7 +168,7 @@ fn clients_are_listed_in_bounded_steps() {
     assert_eq!((all.len(), steps), (INSPECTION_ROWS_MAX + 10, 2));
     assert_eq!((all[0].module, all[0].subscribes, all[2].subscribes), ("naming", 1, 0));
     assert_eq!(&*all[0].ip, "192.0.2.2");
-    // A connection without a setup.
+    // A connection that has not sent its setup request yet is listed too.
     bench.connect(10_000);
     let without_setup = bench.home.cx.conns.inspect_clients(bench.now_ms, 10_000, &filter);
     let InspectionReply::Clients { rows, .. } = without_setup else { panic!() };
@@ -286,9 +286,9 @@ fn instance_listing_is_paginated_without_duplicates() {
             let Some(Effect::ApiReply { result: CallResult::InspectionReply(reply), .. }) =
                 effects.list.pop()
             else {
-                panic!("an answer")
+                panic!("expected an inspection reply")
             };
-            let InspectionReply::Targets { rows, next } = *reply else { panic!("of this kind") };
+            let InspectionReply::Targets { rows, next } = *reply else { panic!("expected instances") };
             assert!(
                 rows.iter().map(|(_, hosts)| hosts.len()).sum::<usize>() <= INSPECTION_ROWS_MAX
             );
@@ -324,7 +324,7 @@ fn inspect(shard: &mut crate::shard::Shard, now: Now, query: Inspection) -> Insp
     }
 }
 
-/// A shard with a service that each of `count` clients publishes to and polls.
+/// Creates a shard with one service that `count` HTTP clients publish to and poll.
 fn shard_with_clients(count: u32) -> (crate::shard::Shard, Now) {
     use crate::message::call::{Call, ExistenceCheck, Name, Poller};
     let mut shard = crate::shard::Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
@@ -416,7 +416,7 @@ fn connection_is_found_only_by_its_full_id() {
     bench.connect(5_001);
     let now = Now { tick_ms: bench.now_ms, unix_ms: 1_700_000_000_000 };
     let clock = UnixTimeConverter { now, run_time_ms: bench.now_ms };
-    let id = bench.home.cx.conns.get(conn).expect("it is there").id();
+    let id = bench.home.cx.conns.get(conn).expect("connected").id();
     let InspectionReply::Connections { rows, next: None } =
         bench.home.cx.conns.inspect_connections(clock, Some(&id), 0)
     else {

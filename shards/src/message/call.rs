@@ -1,4 +1,4 @@
-//! Calls of the naming module, as received: nothing is checked yet.
+//! API calls to a shard, as received and not yet validated.
 
 use crate::auth::Subject;
 use crate::auth::private::HiddenItems;
@@ -14,7 +14,7 @@ use bytes::Bytes;
 use nacre_proto::naming::Instance;
 use std::net::SocketAddr;
 
-/// The three parts of a service's name; blank means absent.
+/// A service's name as given by the caller. A blank part means that it was omitted.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Name {
     pub namespace: String,
@@ -82,7 +82,7 @@ pub struct Page {
 }
 
 impl Page {
-    /// Position of the first item, and number of items.
+    /// Returns the offset of the page's first item, and the number of items.
     pub fn range(self) -> (usize, usize) {
         let start = self.page_no.saturating_sub(1).saturating_mul(self.page_size).max(0);
         let items = self.page_size.max(0);
@@ -114,7 +114,7 @@ pub enum Call {
         edit: Edit,
         mode: EditMode,
     },
-    /// Like `Edit`, for all instances that `CallResult::InstanceRefs` returned.
+    /// Applies one edit to several instances, as returned by [`Call::InstanceRefs`].
     EditMany {
         name: Name,
         instances: Vec<InstanceAddr>,

@@ -1,5 +1,3 @@
-//! Validated calls, as sent to the core that holds their data.
-
 use crate::auth::private::HiddenItems;
 use crate::durable::naming::EditMode;
 use crate::key::ServiceKey;
@@ -137,7 +135,7 @@ impl CheckedCall {
     }
 }
 
-/// A command that passed the owner core's checks, and the type of response to send when it is done.
+/// A Raft command for the owner core to approve, and the type of response to send once it commits.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ApprovedCommand {
     pub purpose: Purpose,

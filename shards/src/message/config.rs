@@ -99,7 +99,7 @@ pub enum BatchAction {
     Delete,
     /// Leaves the config unchanged, and only records its MD5 as the source's baseline.
     Keep,
-    /// Like `Keep`, and makes the source the config's owner.
+    /// Records the config's MD5 as the source's baseline, and makes the source its owner.
     Claim,
 }
 
@@ -134,7 +134,7 @@ pub struct WriteSource {
     pub client_ip: Box<str>,
     /// Empty while authentication is off.
     pub user: Box<str>,
-    /// The origin of the write. Must be a [`Purpose`] whose response the API handler encodes.
+    /// The origin of the write. Must be a [`WritePurpose`] whose response the API handler encodes.
     pub purpose: Purpose,
 }
 
@@ -149,7 +149,7 @@ pub enum ListenerFilter {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangedConfig {
     pub key: ConfigKey,
-    /// The client sent a tenant.
+    /// Whether the client's request included a tenant, which the response must then echo.
     pub with_tenant: bool,
 }
 
@@ -162,7 +162,7 @@ impl ChangedConfig {
     }
 }
 
-/// Selects the clients to query, and optionally a config.
+/// A metrics query for the config clients at one address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientQuery {
     pub client_ip: Box<str>,
@@ -185,6 +185,6 @@ pub struct PollItem {
     pub key: ConfigKey,
     /// The MD5 as the client sent it; empty if the client has no copy.
     pub md5: Box<str>,
-    /// The client sent a tenant, so the response contains it.
+    /// Whether the client's request included a tenant, which the response then echoes.
     pub with_tenant: bool,
 }

@@ -20,7 +20,7 @@ pub enum CloseReason {
     NeverSetUp,
     /// An SDK sent its setup while the server was starting.
     Starting,
-    /// The client does not read: more data is waiting for it than the limit.
+    /// The client is not reading, and its pending output exceeds the limit.
     TooSlow,
     /// An operator made the client reconnect to another server.
     Redirected,
@@ -56,7 +56,7 @@ pub enum Effect {
     /// Sends the list of a service to a poller by datagram. The acknowledgement will carry
     /// `number`. Datagrams with the same number contain the same list.
     Datagram { to: SocketAddr, number: u64, list: Bytes },
-    /// Runs a health check on an instance. Leads to one [`crate::message::Message::Checked`].
+    /// Runs a health check. Results in one [`crate::message::Message::HealthChecked`].
     Check(Check),
     /// Closes the connection after everything written before was sent.
     Close { conn: ConnKey, reason: CloseReason },

@@ -108,7 +108,8 @@ pub struct Position {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventRead {
-    /// `None`: a new reader, which receives the position of the journal's end.
+    /// The position to read from. With `None`, the reply only has the position of the journal's
+    /// end.
     pub after: Option<Position>,
     pub filter: EventFilter,
 }

@@ -14,7 +14,7 @@ use crate::naming::host::Host;
 #[derive(Debug, Clone, PartialEq)]
 pub enum Inspection {
     Counts,
-    /// One service owned by this core, as a list of one or none.
+    /// One service owned by this core. The reply is `Services`, with at most one row.
     Service {
         service: ServiceKey,
     },
@@ -160,7 +160,7 @@ pub enum Topic {
 #[derive(Debug, Clone, PartialEq)]
 pub enum InspectionReply {
     Counts(Box<ShardMetrics>),
-    /// `next`: where the next query continues; `None` at the end.
+    /// A page of services. `next` is the cursor of the next page, or `None` at the end.
     Services {
         rows: Vec<ServiceRow>,
         next: Option<u32>,
@@ -174,7 +174,7 @@ pub enum InspectionReply {
         rows: Vec<ClientRow>,
         next: Option<u32>,
     },
-    /// Counts for `Subscribers` or `Listeners`, in the order of the query.
+    /// The reply to `SubscriberCounts` or `ListenerCounts`, in the order of the query.
     Numbers(Vec<u32>),
     Events(EventPage),
     ListChange(u64),
@@ -263,7 +263,7 @@ pub struct TopicTrace {
     /// Revision of the latest state known here. 0 if there is none, and for configs.
     pub revision: u64,
     pub subscribers: Vec<SubscriberTrace>,
-    /// The number of a config's long polls, which are not in the trace.
+    /// The number of long polls waiting for the config. Long polls are not traced.
     pub polls: usize,
     pub next: Option<u32>,
     /// Pushes to clients that have disconnected, each with the timestamp part of its connection ID.
@@ -287,13 +287,13 @@ pub struct SubscriberTrace {
     pub stage: PushStage,
     /// Whether a newer state is held back until the current push is acknowledged.
     pub held: bool,
-    /// The client does not read, so nothing is pushed to it.
+    /// Whether the connection is congested, so that nothing is pushed to it.
     pub congested: bool,
     /// The latest pushes, oldest first.
     pub pushes: Vec<PushTrace>,
 }
 
-/// The long polls of one address and tag on one core, between a change of a config and the next.
+/// Delivery counts of one config change, for the long polls of one address and tag on one core.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PollReceipt {
     pub ip: Box<str>,
@@ -342,7 +342,7 @@ pub struct PushTrace {
 pub enum PushOutcome {
     /// The entry is the response to a subscribe request, which needs no acknowledgement.
     Response,
-    /// Not known yet, or no acknowledgement is expected.
+    /// The outcome is not known yet, or no acknowledgement is expected.
     None,
     Acknowledged,
     Rejected,

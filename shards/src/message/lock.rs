@@ -58,7 +58,7 @@ pub struct LockConnection {
 pub enum LockReply {
     Outcome(LockOutcome),
     Failed(LockError),
-    /// No response is sent yet. A waiting call receives it later, as a lock notice.
+    /// The call has no response yet. If it waits for the lock, a lock notice brings the result.
     Pending,
     /// Notifies a waiting Nacos client that the lock is reserved for it.
     Offer {

@@ -5,7 +5,7 @@ use crate::key::ConnKey;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Reset {
     pub clients: ResetScope,
-    /// The target; `None`: the next server in the client's own list.
+    /// The server to reconnect to. With `None`, the client picks the next one in its own list.
     pub to: Option<ServerAddr>,
 }
 

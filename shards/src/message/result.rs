@@ -104,7 +104,7 @@ impl ErrorKind {
         self as u16
     }
 
-    /// The kind with this number; an unknown one counts as [`ErrorKind::Failed`].
+    /// Converts an HTTP status. An unknown one becomes [`ErrorKind::Failed`].
     pub fn from_number(number: u16) -> Self {
         Self::ALL.into_iter().find(|reason| reason.number() == number).unwrap_or(Self::Failed)
     }
@@ -113,7 +113,7 @@ impl ErrorKind {
 #[derive(Debug, Clone, PartialEq)]
 pub struct CallError {
     pub reason: ErrorKind,
-    /// `code` in the envelope, for API versions that have one.
+    /// The `code` field of the JSON response, in the API versions that have one.
     pub code: Code,
     pub text: Cow<'static, str>,
     /// True for parameter check errors, which are plain text in every API version.
@@ -143,7 +143,7 @@ impl CallError {
         Self { is_plain_text: true, ..Self::invalid(text) }
     }
 
-    /// A limit is reached, or a queue between cores is full.
+    /// Creates the 503 error for a reached limit or a full queue between cores.
     pub fn busy(text: &'static str) -> Self {
         Self::new(ErrorKind::Busy, Code::OverThreshold, text)
     }

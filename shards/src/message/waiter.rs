@@ -14,7 +14,7 @@ pub enum Purpose {
     Register,
     /// `InstanceResponse` of a persistent deregistration.
     Deregister,
-    /// A proposal of the cleanup of unused services or of a health check. No response is sent.
+    /// A proposal by the cleanup of unused services or by a health check. No response is sent.
     Maintenance,
     /// An HTTP API call, whose handler writes the response.
     Http,

@@ -6,7 +6,7 @@
 use crate::naming::host::HeartbeatTimes;
 use nacre_proto::text::{Pairs, Text};
 
-/// Maximum lengths, UTF-16 units.
+/// This and the following maximum lengths count UTF-16 code units, as Java does.
 const NAMESPACE_UNITS_MAX: usize = 64;
 const DATA_ID_UNITS_MAX: usize = 256;
 const SERVICE_UNITS_MAX: usize = 512;
@@ -15,7 +15,7 @@ const CLUSTER_UNITS_MAX: usize = 64;
 const IP_UNITS_MAX: usize = 128;
 const PORT_MAX: i64 = 65_535;
 
-/// One set of a request's parameters; absent ones are skipped.
+/// The request parameters to validate together. Absent ones are skipped.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Params<'a> {
     pub namespace: Option<&'a str>,
@@ -134,13 +134,13 @@ fn is_valid_ip(text: &str) -> bool {
         || !text.chars().any(|char| is_chinese(char) || is_java_space(char))
 }
 
-/// Printable ASCII without `@`, as in nearly all names. Has no early exit, so it is vectorized.
+/// The fast path for nearly all names. The loop has no early exit, so that it is vectorized.
 fn is_printable_ascii_without_at(text: &str) -> bool {
     text.bytes().fold(true, |all, byte| all & byte.is_ascii_graphic() & (byte != b'@'))
 }
 
-/// The first character is neither `@` nor a line end; no further one is Chinese, white space or a
-/// line end; and no `@@` starts after the first. So `group@@service` is rejected.
+/// Validates a service name as Nacos does. It must not start with `@` or a line end, and the rest
+/// must not contain Chinese characters, white space, line ends or `@@` (as in `group@@service`).
 fn is_valid_service(text: &str) -> bool {
     if !text.is_empty() && is_printable_ascii_without_at(text) {
         return true;
@@ -159,7 +159,7 @@ fn is_chinese(char: char) -> bool {
     ('\u{4e00}'..='\u{9fa5}').contains(&char)
 }
 
-/// Java's `\s`: ASCII only.
+/// Matches Java's regex class `\s`, which covers only ASCII white space.
 fn is_java_space(char: char) -> bool {
     matches!(char, ' ' | '\t' | '\n' | '\u{b}' | '\u{c}' | '\r')
 }

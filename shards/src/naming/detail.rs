@@ -1,4 +1,4 @@
-//! A service as administrators see it.
+//! The details of a service that the admin APIs return.
 
 use crate::key::ServiceKey;
 use crate::naming::host::Host;

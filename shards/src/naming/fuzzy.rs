@@ -22,8 +22,8 @@ impl Name for ConfigKey {
     }
 }
 
-/// A parsed `namespace>>groupPattern>>servicePattern`. The directory core matches names with it;
-/// home cores find the watchers of a changed name with it.
+/// A parsed fuzzy watch pattern: `namespace>>groupPattern>>servicePattern`. The directory core uses
+/// it to select names, and home cores to find the watchers of a changed name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pattern {
     namespace: Box<str>,

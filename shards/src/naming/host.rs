@@ -49,7 +49,7 @@ impl Publication {
 
     /// The publication's charge against the memory budget and the instance quota.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
-        /// Bytes of the publication's record, plus the service's in case it is the only one.
+        /// Bytes of the publication's record, plus those of a service record that it may create.
         const RECORD_BYTES: usize = 256;
         let instance_bytes = (RECORD_BYTES + service.text().len()) as i64;
         let hosts = self.hosts().iter().map(|host| host.footprint(service));
@@ -143,14 +143,14 @@ const ID_GENERATOR: &str = "preserved.instance.id.generator";
 
 const SNOWFLAKE: &str = "snowflake";
 
-/// The JSON of most hosts between their port and their service's name.
+/// The JSON between `port` and the value of `serviceName`, for a host with default values.
 const COMMON_JSON: &str = concat!(
     r#","weight":1.0,"healthy":true,"enabled":true,"ephemeral":true,"#,
     r#""clusterName":"DEFAULT","serviceName":""#
 );
 /// Offset of the value of `healthy` in [`COMMON_JSON`].
 const HEALTHY_OFFSET: usize = r#","weight":1.0,"healthy":"#.len();
-/// The JSON of most hosts after their metadata.
+/// The JSON that follows `metadata`, for a host with the default heartbeat times.
 const TIMES_JSON: &str = concat!(
     r#","instanceHeartBeatInterval":5000,"instanceHeartBeatTimeOut":15000,"#,
     r#""ipDeleteTimeout":30000"#
@@ -172,7 +172,7 @@ impl GroupedName {
     }
 }
 
-/// The three heartbeat times of an instance, ms.
+/// An instance's heartbeat interval, and the timeouts after which it is unhealthy and deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeartbeatTimes {
     pub interval_ms: i64,
@@ -328,7 +328,8 @@ impl Host {
         usize::from(self.ip_bytes) + usize::from(self.cluster_bytes) + self.id_bytes as usize
     }
 
-    /// Bytes that [`Self::write`] appends, ignoring escapes: exact if `is_common`, else a maximum.
+    /// The size of [`Self::write_json`]'s output without escapes. An upper bound unless
+    /// `is_common`.
     pub fn json_bytes(&self, grouped: &GroupedName) -> usize {
         let cluster = self.cluster().len();
         let id = match self.id {
@@ -340,7 +341,8 @@ impl Host {
         };
         let port = Digits::new(u64::from(self.port.unsigned_abs())).as_str().len();
         let port = if self.id == IdForm::Text { port } else { 2 * port + 3 };
-        // A double takes at most 24 characters, an absent ip shows as null, a port may have a sign.
+        // Headroom for non-default values: a weight of up to 24 characters, a null ip, a negative
+        // port.
         let unusual = if self.is_common { 0 } else { 40 };
         let tail = match (self.metadata_bytes, self.custom_json_fields()) {
             (0, _) => "{}".len() + TIMES_JSON.len() + GENERATOR_JSON.len(),
@@ -379,7 +381,7 @@ impl Host {
         healthy_at
     }
 
-    /// Writes this host's values of the [`COMMON_JSON`] fields. Returns the offset of `healthy`'s.
+    /// Writes the [`COMMON_JSON`] fields with this host's values. Returns the offset of `healthy`.
     fn write_non_default_fields(&self, out: &mut Vec<u8>) -> usize {
         out.extend_from_slice(b",\"weight\":");
         json::write_f64(out, self.weight());
@@ -437,7 +439,7 @@ impl Host {
     }
 }
 
-/// Decides the form of the id, and its text if it cannot be derived later.
+/// Chooses how the instance ID is stored. Also returns its text, unless it can be derived later.
 fn id_form(
     instance: &Instance<'_>,
     service: &ServiceKey,

@@ -1,4 +1,5 @@
-//! Decides which sources a linked service includes, and combines their instances with its own.
+//! A linked service also lists the instances of *sources*: services in other namespaces. This
+//! module selects the sources and merges their instances with the service's own.
 
 use crate::key::ServiceKey;
 use crate::naming::host::Host;
@@ -36,7 +37,7 @@ pub struct SourceSelection {
     /// The number of sources that were included in a list sent to clients. Only their removal is
     /// delayed, so the order in which a starting node loads its instances causes no fallback.
     served: usize,
-    /// A pending failback: the smaller number of sources that suffices, and since when it has.
+    /// A pending failback: the reduced number of sources needed, and when it dropped to that.
     recovery: Option<(usize, u64)>,
 }
 
@@ -54,12 +55,11 @@ impl SourceSelection {
         &self.sources[..self.included]
     }
 
-    /// Whether an included source has instances.
     pub fn is_active(&self) -> bool {
         self.included_sources().iter().any(|source| source.copy.is_some())
     }
 
-    /// How long another node may keep the sources that are not included here; `None` if all are.
+    /// How long other nodes may still list the sources that this node excludes; `None` if none is.
     pub fn removal_delay_ms(&self) -> Option<u64> {
         let fallback = self.fallback.filter(|_| self.included < self.sources.len());
         fallback.map(|fallback| fallback.stable_ms)
@@ -91,8 +91,9 @@ impl SourceSelection {
         last.map_or(self.sources.len(), |at| at + 1)
     }
 
-    /// Includes more sources immediately. Removes those that clients have seen only after `needed`
-    /// has been stable. Returns whether the included sources have changed.
+    /// Sets the number of included sources to `needed`. An increase applies immediately; sources
+    /// that clients have seen are removed only after `needed` has been stable. Returns true on a
+    /// change.
     pub fn update(&mut self, now_ms: u64, needed: usize) -> bool {
         let unchanged = self.recovery.take().filter(|(count, _)| *count == needed);
         let since_ms = unchanged.map_or(now_ms, |(_, since_ms)| since_ms);
@@ -106,8 +107,9 @@ impl SourceSelection {
         std::mem::replace(&mut self.included, included) != included
     }
 
-    /// The instances for clients, each with the index of its source; `None` for own ones. An
-    /// address that occurs in several is taken from the first in which it is available.
+    /// Merges `own` with the included sources' instances, each paired with its source's index
+    /// (`None` for `own`). A duplicate address is taken from the first source in which it is
+    /// available.
     pub fn combine<'a>(&'a self, own: &'a [impl Borrow<Host>]) -> Vec<(Option<usize>, &'a Host)> {
         let mut all: Vec<(_, &Host)> = own.iter().map(|host| (None, host.borrow())).collect();
         for (at, source) in self.included_sources().iter().enumerate() {

@@ -124,7 +124,7 @@ impl ServiceNames {
         self.count == 0
     }
 
-    /// The block of a name, and its position there: `Ok` if found, `Err` where it belongs.
+    /// Returns the index of a name's block, and the result of a binary search in that block.
     fn locate(&self, service: &str) -> (usize, Result<usize, usize>) {
         let after = self.blocks.partition_point(|block| block.keys[0].service() <= service);
         let at = after.saturating_sub(1);
@@ -200,9 +200,8 @@ impl ServiceNames {
     }
 
     /// Calls `found`, in order, with each name that contains the lower-case `text`, ignoring ASCII
-    /// case. A match costs about 12 ns (2 to 3 ns within a prefix or suffix shared with its
-    /// neighbour), and other names 2 to 4 ns. Builds the search text of at most `joins` blocks, 10
-    /// to 20 µs each, and decrements `joins`.
+    /// case. `joins` is the remaining number of blocks whose search text may be built (10 to 20 µs
+    /// each). A match costs about 12 ns (2 to 3 ns in a shared affix), and other names 2 to 4 ns.
     pub fn search<'a>(
         &'a mut self,
         text: &Finder<'_>,

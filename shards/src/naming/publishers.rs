@@ -6,7 +6,7 @@ use crate::naming::version::Flags;
 use ahash::RandomState;
 use std::collections::HashMap;
 
-/// Up to this many publishers, one is found by linear search.
+/// Up to this many publishers, lookups use a linear search instead of an index.
 const LINEAR_SEARCH_MAX: usize = 16;
 
 /// The publications of one service by client, in the order of first registration. A change
@@ -15,7 +15,7 @@ const LINEAR_SEARCH_MAX: usize = 16;
 pub struct Publishers {
     entries: Vec<Entry>,
     live_count: u32,
-    /// The number of publications with [`Flags::RETAINED`].
+    /// The number of publications with [`VersionFlags::RETAINED`].
     retained: u32,
     /// The position of each client's entry; only built beyond [`LINEAR_SEARCH_MAX`] publishers.
     index: Option<Box<Index>>,
@@ -70,7 +70,7 @@ impl Publishers {
         publications.flat_map(Publication::visible_hosts)
     }
 
-    /// Publications from position `at` on, with positions, which a withdrawal invalidates.
+    /// Iterates over the publications from position `at` on. A withdrawal invalidates positions.
     pub fn iter_from(&self, at: u32) -> impl Iterator<Item = (u32, ClientKey, &Publication)> {
         let entries = (at..).zip(self.entries.get(at as usize..).unwrap_or_default());
         entries.filter_map(|(at, entry)| Some((at, entry.client, entry.publication.as_deref()?)))
@@ -214,7 +214,7 @@ mod tests {
     }
 
     proptest! {
-        /// Behaves like an ordered list, with enough connections for the index and for compaction.
+        /// Compares with a `Vec` model, using enough clients to trigger indexing and compaction.
         #[test]
         fn publishers_keep_registration_order(
             steps in proptest::collection::vec((0u32..60, 0i64..4), 0..600),

@@ -43,7 +43,7 @@ pub struct Cluster {
     /// Port for health checks if `use_instance_port` is false.
     pub check_port: i32,
     pub use_instance_port: bool,
-    /// JSON object with its `type`, as [`Checker::json`] writes it.
+    /// The health checker as a JSON object, as written by [`Checker::to_json`].
     pub checker: Box<str>,
     /// JSON object of strings.
     pub metadata: Box<str>,
@@ -99,8 +99,8 @@ impl fmt::Debug for LastRegistrationIndex {
     }
 }
 
-/// An administrator's changes of an instance. They stay in force however often it is registered;
-/// `None` leaves the registered value.
+/// An administrator's changes of an instance, which survive re-registration. A field that is `None`
+/// keeps the registered value.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Override {
     pub ip: Box<str>,
@@ -129,8 +129,8 @@ pub enum Checker {
 }
 
 impl Checker {
-    /// Parses a `healthChecker`. `None`: not a JSON object, a member of the wrong type, or a type
-    /// that Nacos does not know.
+    /// Parses a `healthChecker` JSON object. Returns `None` if it is malformed, or of a type that
+    /// Nacos does not know.
     pub fn parse(json: &str) -> Option<Self> {
         let form = HealthChecker::parse(json).ok()??;
         let text = |text: Option<Text<'_>>| text.as_deref().unwrap_or_default().into();
@@ -152,7 +152,7 @@ impl Checker {
         })
     }
 
-    /// The JSON that is stored and shown.
+    /// Serializes the checker as it is stored, and returned by the API.
     pub fn json(&self) -> String {
         let (kind, members): (&str, &[(&str, &str)]) = match self {
             Checker::Tcp => ("TCP", &[]),
@@ -247,7 +247,7 @@ impl Entry {
     }
 }
 
-/// The position of an address, or where to insert it.
+/// Binary-searches the sorted instances for an address.
 pub fn find_instance(
     instances: &[Arc<PersistentInstance>],
     ip: &str,
@@ -257,7 +257,7 @@ pub fn find_instance(
         .binary_search_by(|instance| (instance.host.ip(), instance.host.port()).cmp(&(ip, port)))
 }
 
-/// The position of an override, or where to insert it.
+/// Binary-searches the sorted overrides for an address and cluster.
 pub fn find_override(
     overrides: &[Arc<Override>],
     ip: &str,

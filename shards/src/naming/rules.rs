@@ -1,8 +1,8 @@
-//! The settings of naming; read once at start, the same on every core.
+//! Settings of the naming module. They are read once at startup and equal on every core.
 
 use crate::health::policy::Policy;
 
-/// Effective settings of naming. The defaults are those of Nacos.
+/// The effective settings of the naming module. The defaults are those of Nacos.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NamingSettings {
     /// `nacos.core.param.check.enabled`.

@@ -1,4 +1,4 @@
-//! The services of an owner core, found by name, or by an id that queues may hold.
+//! The services of an owner core, indexed by name and by a generational ID that queues can store.
 
 use crate::containers::index::Index;
 use crate::key::ServiceKey;
@@ -14,7 +14,7 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::sync::Arc;
 
-/// A service's slot, and the slot's generation: it differs when the slot is used again.
+/// A generational index of a service. It becomes invalid when the service is removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ServiceId {
     slot: u32,
@@ -61,7 +61,7 @@ pub struct ReplicatedPart {
 }
 
 impl ReplicatedPart {
-    /// Returns true if there is no state that must be kept.
+    /// Returns true if this state is empty and can be dropped.
     pub fn is_idle(&self) -> bool {
         self.entry.is_none() && self.claimed_until_ms == 0 && !self.check_queued
     }
@@ -85,7 +85,7 @@ pub struct Service {
     pub key: ServiceKey,
     pub publishers: Publishers,
     pub subscribed_cores: CoreSet,
-    /// The subscribing cores that lack the latest state. The service is in each one's queue.
+    /// The subscribed cores that lack the latest state. The service is queued for each of them.
     pub dirty: CoreSet,
     /// Revision of the latest change; `lastRefTime`.
     pub revision: u64,
@@ -284,8 +284,8 @@ impl Service {
         Arc::new(view)
     }
 
-    /// The current view for pushes, or `None` if the last one was built too recently: a list of
-    /// 10,000 instances takes a millisecond to build, and they often all change at once.
+    /// Returns the view to push, or `None` while rebuilds are rate-limited: a list of 10,000
+    /// instances takes a millisecond to build, and its instances often change in bursts.
     pub fn view_to_push(&mut self, now_ms: u64, context: ViewContext<'_>) -> Option<Arc<View>> {
         if self.view.is_none() {
             if now_ms < self.paced_until_ms {
@@ -301,7 +301,7 @@ impl Service {
         self.bodies.get_or_insert_default()
     }
 
-    /// Call when the list has changed: sets a new revision and drops the caches.
+    /// Records a change of the instance list: sets a new revision and drops the caches.
     pub fn mark_changed(&mut self, unix_ms: u64) {
         let own_view = self.linked.as_mut().and_then(|part| part.own_view.take());
         let has_view = self.view.is_some() || own_view.is_some();
@@ -381,7 +381,6 @@ impl Services {
         self.slots.iter().enumerate().filter_map(to_id).collect()
     }
 
-    /// One beyond the highest slot.
     pub fn slots(&self) -> u32 {
         self.slots.len() as u32
     }
@@ -400,7 +399,7 @@ impl Services {
         ServiceId { slot, generation: self.slots[slot as usize].generation }
     }
 
-    /// The service of an id, unless it was removed since.
+    /// Returns the service with this ID, or `None` if it has been removed.
     pub fn get(&mut self, id: ServiceId) -> Option<&mut Service> {
         let slot = self.slots.get_mut(id.slot as usize)?;
         slot.service.as_deref_mut().filter(|_| slot.generation == id.generation)

@@ -23,7 +23,7 @@ impl Slot {
     }
 }
 
-/// The position of a service, or where to insert it.
+/// Binary-searches the sorted entries for a service.
 pub fn find(entries: &[Arc<Entry>], key: &ServiceKey) -> Result<usize, usize> {
     entries.binary_search_by(|entry| entry.key.cmp(key))
 }
@@ -32,7 +32,7 @@ pub fn find(entries: &[Arc<Entry>], key: &ServiceKey) -> Result<usize, usize> {
 pub struct ServiceTables {
     /// Number of batches that changed any service.
     version: AtomicU64,
-    /// Per slot: the batch that last changed it.
+    /// For each slot, the table version at which it last changed.
     versions: Box<[AtomicU64]>,
     slots: Box<[ArcSwap<Slot>]>,
 }
@@ -49,7 +49,7 @@ impl Default for ServiceTables {
 }
 
 impl ServiceTables {
-    /// Increases with every batch that changes a service.
+    /// Returns the table version, which increases with every batch that changes a service.
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
     }

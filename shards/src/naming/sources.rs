@@ -20,7 +20,7 @@ pub struct SourceCopy {
     pub paced_until_ms: u64,
 }
 
-/// Sorted by key.
+/// The copies of the services in one hash bucket, sorted by key.
 type Bucket = Vec<Arc<SourceCopy>>;
 
 #[derive(Debug, Clone)]
@@ -63,7 +63,8 @@ impl SourceCopies {
         keys
     }
 
-    /// The services whose copies differ between two tables, each with whether only one has it.
+    /// Returns the services whose copies differ between two tables. The flag is true if the service
+    /// is in only one of them.
     pub fn differences<'a>(&'a self, other: &'a Self) -> Vec<(&'a ServiceKey, bool)> {
         let mut found = Vec::new();
         for (left, right) in self.0.iter().zip(&other.0).filter(|(a, b)| !Arc::ptr_eq(a, b)) {

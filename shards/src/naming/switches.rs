@@ -16,14 +16,14 @@ pub const SWITCH_VALUE_BYTES_MAX: usize = 16_384;
 /// Entries that are accepted but have no effect, as in Nacos.
 const NO_OP_ENTRIES: [&str; 2] = [BASELINES_ENTRY, "doubleWriteEnabled"];
 
-/// Holds the server's credential baselines (`auth.md` 4.1). Every release replicates and stores the
-/// value of this entry without interpreting it, so the baselines need no new cluster version.
+/// The switch that stores the server's credential baselines (`auth.md` 4.1). Every release
+/// replicates its value without interpreting it, so the baselines need no new cluster version.
 pub const BASELINES_ENTRY: &str = "batch";
 
 /// The client names that the `pushVersion` entry accepts.
 pub const PUSH_CLIENTS: [&str; 5] = ["go", "java", "python", "c", "csharp"];
 
-/// Values of an overridden server status.
+/// The allowed values of the `overriddenServerStatus` switch.
 pub const STATUSES: [&str; 6] = ["UP", "DOWN", "STARTING", "PAUSED", "WRITE_ONLY", "READ_ONLY"];
 
 /// The adaptive interval of one kind of health check.
@@ -306,7 +306,7 @@ fn parse_status(value: &str) -> Result<Option<&'static str>, SwitchError> {
     })
 }
 
-/// The entries that were set, in order. Each occurs once, `pushVersion` once per client.
+/// The switches that operators have set, in order. Each occurs once, `pushVersion` once per client.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SwitchValues(Vec<(Box<str>, Box<str>)>);
 

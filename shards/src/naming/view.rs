@@ -1,8 +1,8 @@
 //! A service at one revision, immutable and shared between cores.
 //!
-//! A view is written once: the default body (`clusters` `""`, unhealthy instances included) with
-//! every enabled instance, then the disabled ones. The body for a filter is assembled from parts of
-//! that text.
+//! A view is encoded once: the default body (`clusters` `""`, unhealthy instances included) with
+//! every enabled instance, followed by the disabled ones. The body for a filter is assembled from
+//! slices of that text.
 
 use crate::key::ServiceKey;
 use crate::limits::{FILTERED_BODIES_MAX, FILTERED_BYTES_MAX, VIEW_BYTES_MAX};
@@ -182,7 +182,7 @@ impl View {
         same.then(|| self.body.clone())
     }
 
-    /// Builds the body for a filter (`naming.md` 5.2). The admin API clears `enabled_only`.
+    /// Builds the body for a filter (`naming.md` 5.2). Only admins pass `enabled_only = false`.
     pub fn build_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select(filter, enabled_only);
         let protected = self.is_protected(&selected, filter.healthy_only);
@@ -222,7 +222,7 @@ impl View {
         let Some(metadata) = self.metadata else { return false };
         let healthy = selected.iter().filter(|span| span.healthy()).count();
         debug_assert!(!healthy_only || healthy == selected.len());
-        // 0 / 0 is NaN, and no comparison with NaN is true.
+        // An empty selection gives NaN, which compares as false.
         healthy as f32 / selected.len() as f32 <= metadata.protect_threshold.max(0.0)
     }
 
@@ -370,8 +370,8 @@ fn distinct_hosts<'h>(hosts: Vec<&'h Host>, hasher: &RandomState) -> Vec<&'h Hos
     hosts.into_iter().filter(|host| seen.insert(*host)).collect()
 }
 
-/// A cache of filtered bodies of **one** service, on any core that often needs them. Holds at most
-/// [`FILTERED_BODIES_MAX`] bodies of the latest revision; further ones are built at each use.
+/// A cache of one service's filtered bodies. Holds at most [`FILTERED_BODIES_MAX`] bodies of the
+/// latest revision; further ones are built at each use.
 #[derive(Debug, Default)]
 pub struct BodyCache {
     revision: u64,
@@ -379,7 +379,7 @@ pub struct BodyCache {
 }
 
 impl BodyCache {
-    /// `view.body(filter)`, built once per revision and filter.
+    /// Returns `view.body(filter)`, cached per revision and filter.
     pub fn get(&mut self, view: &View, filter: &Filter) -> Bytes {
         if let Some(body) = view.shared_body(filter) {
             return body;

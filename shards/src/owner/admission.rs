@@ -5,7 +5,7 @@ use crate::key::{ClientKey, ServiceKey};
 use crate::naming::host::Publication;
 use crate::owner::context::Context;
 
-/// Maximum publications to search for one that an over-limit registration replaces.
+/// Maximum publications scanned to find the one that an over-limit registration would replace.
 const REPLACEMENT_SEARCH_MAX: usize = 32_768;
 
 /// Checks a local client's publication against the budget and quotas. `publisher` is `None` for a

@@ -1,14 +1,12 @@
 //! Health checks of persistent instances (`naming.md` 10), run on the service's owner core.
 //!
-//! A timer entry marks when an instance is due. Due instances wait in a queue until a probe is
-//! free. Probes are sent outside of this crate ([`Check`]) and return a [`ProbeOutcome`]. A
-//! resulting change of health waits as a [`HealthUpdate`] until it is proposed. Health itself is
-//! replicated: it changes here only by [`Checks::put`], when the proposal was applied. If a
-//! proposal is lost, the next result leads to another one. No instance is removed for being
-//! unhealthy.
+//! A timer marks an instance as due, and it then waits in a queue for a free probe slot. The caller
+//! runs the probe ([`Check`]) and returns a [`ProbeOutcome`]. A resulting [`HealthUpdate`] is
+//! proposed to Raft, and takes effect here through [`ProbeScheduler::put`] once it is applied. If a
+//! proposal is lost, the next result leads to another one. Unhealthy instances are never removed.
 //!
 //! Ephemeral instances are checked too if they opt in (`health/opt_in_checks.rs`). Their results
-//! apply immediately ([`ClientCheckResult`]), with different thresholds.
+//! apply immediately ([`EphemeralCheckResult`]), with different thresholds.
 //!
 //! Times exclude process stalls, and a probe that timed out during a stall is ignored.
 
@@ -58,7 +56,7 @@ pub struct CheckedInstance<'a> {
     pub probe: Option<Probe>,
     /// The health status in the replicated state.
     pub healthy: bool,
-    /// Revision that `healthy` is from, sent with proposals; [`CLIENT_REVISION`] if ephemeral.
+    /// The registration's revision, sent with proposals; [`EPHEMERAL_REVISION`] if ephemeral.
     pub revision: u64,
 }
 
@@ -96,24 +94,24 @@ struct Record {
     generation: u32,
     tick: Tick,
     port: i32,
-    /// Index into [`Checks::probes`].
+    /// Index into [`ProbeScheduler::probes`].
     probe: u32,
     check_port: u16,
     /// Number of consecutive results that contradict `healthy`.
     streak: u16,
-    /// Process run time in seconds when the instance became unhealthy; 0 if before this record.
+    /// Run time in seconds at which the instance became unhealthy; 0 if it was added unhealthy.
     unhealthy_s: u32,
     state: State,
     last: Option<ProbeOutcome>,
     healthy: bool,
-    /// True while the record is queued in [`Checks::updates`].
+    /// True while the record is queued in [`ProbeScheduler::updates`].
     is_update_queued: bool,
 }
 
 // A core may hold a hundred thousand records. The address takes about 16 more bytes.
 const _: () = assert!(size_of::<Record>() <= 96);
 
-/// The check state of one instance, for operators. Times are running time.
+/// The health check state of one instance, for operators. Times exclude process stalls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CheckedState {
     pub unchecked: Option<SkipReason>,
@@ -252,7 +250,7 @@ impl Checks {
         true
     }
 
-    /// The interned probe of an instance, with a reference taken, and the port to probe.
+    /// Interns an instance's probe. Returns its index, which must be released, and the port.
     fn intern_probe(&mut self, instance: &CheckedInstance<'_>) -> (u32, u16) {
         let port = u16::try_from(instance.check_port).ok();
         let probe = instance.probe.clone().filter(|_| port.is_some());
@@ -265,7 +263,7 @@ impl Checks {
         FIRST_CHECK_MS + self.random_below(bound)
     }
 
-    /// A random number below the bound; 0 for 0. (SplitMix64.)
+    /// Returns a pseudo-random number below `bound`, or 0 if `bound` is 0.
     fn random_below(&mut self, bound: u32) -> u32 {
         let high = crate::key::splitmix64(self.rng) >> 32;
         self.rng = self.rng.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -362,7 +360,7 @@ impl Checks {
         }
     }
 
-    /// Handles an instance's timer: queues the instance for [`Checks::start`] if it is due.
+    /// Handles an instance's timer: queues the instance for [`Self::start_probes`] if it is due.
     pub fn on_timer(&mut self, at: u32, tick: Tick, context: &mut CheckContext<'_>) {
         let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) else {
             return;
@@ -375,7 +373,7 @@ impl Checks {
             let due_ms = record.due_ms;
             return self.arm_timer(at, due_ms, context.wheel);
         }
-        // An instance that another node checks is rescheduled, because that node may leave.
+        // Keep the timer running even if another node checks the instance: that node may leave.
         let shared = context.members.filter(|_| !record.is_ephemeral());
         let is_remote = shared.and_then(|all| all.remote_owner(&record.ip, record.port)).is_some();
         if is_remote || context.is_paused || !context.switches.health_check_enabled || self.stopped
@@ -501,8 +499,8 @@ impl Checks {
         None
     }
 
-    /// An ephemeral instance is unhealthy after one failure and hidden after three, until a check
-    /// passes. One without a health service stays healthy.
+    /// Applies a probe outcome to an ephemeral instance: unhealthy after one failure and hidden
+    /// after three, until a check passes. An instance without a gRPC health service stays healthy.
     fn evaluate_ephemeral(
         &mut self,
         at: u32,

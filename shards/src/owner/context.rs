@@ -36,8 +36,8 @@ impl<'a> Context<'a> {
         self.env.run_time_ms(self.now)
     }
 
-    /// Sets a client's publication. `version` is 0 unless another node has assigned one. `Err` is
-    /// Nacos' text if the service is persistent.
+    /// Stores a client's publication. `version` is 0 unless another node has assigned one. Fails
+    /// with Nacos' error text if the service is persistent.
     pub fn put_version(
         &mut self,
         key: &ServiceKey,

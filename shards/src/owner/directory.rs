@@ -33,7 +33,7 @@ const PATTERN_IDLE_MS: u64 = 30_000;
 /// Maximum blocks of names whose search text one search rebuilds; bounds it to a few milliseconds.
 const BLOCKS_JOINED_MAX: usize = 128;
 
-/// Names and patterns of the namespaces whose directory core this is.
+/// The service names and fuzzy watch patterns of the namespaces assigned to this core.
 #[derive(Debug)]
 pub struct Directory {
     namespaces: HashMap<Box<str>, BTreeMap<Box<str>, ServiceNames>, RandomState>,
@@ -156,7 +156,7 @@ impl Directory {
         labels.map_or(Vec::new(), |labels| labels.lookup(namespace, group, service))
     }
 
-    /// Handles an owner core's report that a name is or is not `listed` and `published`.
+    /// Handles an owner core's report: `listed` updates the service list, `published` the watches.
     pub fn update_name(&mut self, service: ServiceKey, listed: bool, published: bool) {
         if listed {
             self.insert(&service);
@@ -237,9 +237,9 @@ impl Directory {
         }
     }
 
-    /// Applies a change to one pattern's set. True if the set changed. A new name is ignored while
-    /// the set is full. When a name leaves a full set, another takes its place without a
-    /// notification (`naming.md` 8.4).
+    /// Updates one pattern's matches, and returns true if they changed. A new name is ignored while
+    /// the set is full. When a name leaves a full set, another replaces it without a notification
+    /// (`naming.md` 8.4).
     fn apply(&mut self, at: usize, service: &ServiceKey, change: NameChange) -> bool {
         let watched = &mut self.patterns[at];
         let full = watched.matched.len() >= self.matches_max;
@@ -371,8 +371,8 @@ impl Directory {
         });
     }
 
-    /// Emits `NameChanged` as far as `credit` allows, at most [`CHANGES_PER_TURN_MAX`] per core.
-    /// True if something has to wait for credit.
+    /// Emits name change notices while there is `credit`, at most [`CHANGES_PER_TURN_MAX`] per
+    /// core. Returns true if a notice must wait for credit.
     pub fn drain(&mut self, credit: &mut [usize], out: &mut Vec<Effect>) -> bool {
         let mut blocked = false;
         for (home, queue) in self.queues.iter_mut().enumerate() {
@@ -416,8 +416,8 @@ fn candidates<'a>(
 }
 
 /// Returns the changes to send to a client: names that it lacks, then names that no longer exist. A
-/// `full` set may be incomplete, so then no name is reported as deleted (`naming.md` 8.3).
-/// Names that could be private are always included, because the home core decides about them.
+/// `full` set may be incomplete, so then no name is reported as deleted (`naming.md` 8.3). Names
+/// that may be private are always included; the home core filters them by permission.
 fn differences(
     matched: &BTreeSet<ServiceKey>,
     known: &[Box<str>],

@@ -1,7 +1,7 @@
 //! How the owner core exchanges publications with other nodes ([`crate::distro`]).
 //!
-//! [`Distro`] exists only in a cluster, and holds the links and the forwarded calls. A standalone
-//! node uses only the stateless functions, to write and load its `instances` file.
+//! [`Distro`] exists only in a cluster, and holds the links to other nodes and the forwarded calls.
+//! A standalone node uses only the stateless functions, to write and load its `instances` file.
 
 mod links;
 
@@ -59,7 +59,8 @@ impl Distro {
         }
     }
 
-    /// Forwards a call to its client's owner node. False if that is this node or at the call limit.
+    /// Forwards a call to the node that owns its client. Returns false if that is this node, or if
+    /// too many calls are pending.
     pub fn forward(
         &mut self,
         env: &Environment,
@@ -118,7 +119,7 @@ impl Distro {
         self.poll.replace((from, waiter))
     }
 
-    /// Returns true if there is something to send to the links or to the Raft core.
+    /// Returns true if there is output for other nodes or for the Raft core.
     pub fn has_output(&self, exchange: &Exchange) -> bool {
         self.has_poll_reply(exchange)
             || self.has_changes_for_links(exchange)
@@ -136,7 +137,7 @@ impl Distro {
         self.poll.is_some() && (has_changes || !self.calls.is_empty() || self.links.has_reports())
     }
 
-    /// The reply to the pending request for changes, if there is something to send.
+    /// Builds the reply to the pending long poll for changes, if there is something to send.
     fn poll_reply(&mut self, cx: &mut Context<'_>) -> Option<(Core, Waiter, Reply)> {
         if !self.has_poll_reply(cx.services.exchange()?) {
             return None;
@@ -202,7 +203,7 @@ pub(super) fn full_slots_page(
     Reply::Slots { items: items.into_values().flatten().collect(), next }
 }
 
-/// A page of a snapshot of the `instances` file. The first page discards the unsaved changes.
+/// Returns a page of the snapshot for the `instances` file. The first page resets the change log.
 pub fn snapshot_page(services: &mut ServiceTable, from: u32) -> Reply {
     if from == 0 {
         services.restart_unsaved();
@@ -214,7 +215,7 @@ pub fn remote_page(services: &ServiceTable, peer: Peer, from: u32) -> Reply {
     page_from(services, from, |service, items, bytes| put_remote(peer, service, items, bytes))
 }
 
-/// One page of items, starting at the service slot `from`. `put` appends those of one service.
+/// Builds a page of items from the service slot `from` on. `put` appends one service's items.
 fn page_from(
     services: &ServiceTable,
     from: u32,
@@ -252,7 +253,7 @@ pub(super) fn apply_items(
     peer: Peer,
     items: &Items,
 ) {
-    // Publications in fully sent slots. The peer has removed any others in these slots.
+    // The publications of each slot that the peer sent in full. Others in those slots are stale.
     let mut full: BTreeMap<u16, HashSet<(ServiceKey, ClientKey)>> = BTreeMap::new();
     let mut left: BTreeMap<u16, u32> = BTreeMap::new();
     for (slot, bytes) in items {

@@ -62,7 +62,7 @@ pub(super) fn api_edit_many(
     Ok(edit_command(key, addresses, edit, mode))
 }
 
-/// The instances at `addresses`, or all if it is empty; filtered by `ephemeral` if given.
+/// Finds the instances at `addresses` (all if empty), optionally filtered by `ephemeral`.
 pub(super) fn api_addresses(
     services: &ServiceTable,
     key: &ServiceKey,

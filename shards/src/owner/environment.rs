@@ -1,4 +1,4 @@
-//! Settings, shared tables and cluster state, read-only to all but `OwnerState`.
+//! The owner core's settings, shared tables and cluster state. Only `OwnerState` modifies them.
 
 use crate::config::table::Tables;
 use crate::distro::{Members, Reachability};

@@ -77,7 +77,7 @@ impl EventRecorder {
         self.journal.as_ref().map(|_| published_hosts(service, publisher))
     }
 
-    /// All instances of a service before a change of its replicated state.
+    /// Copies all instances of a service before its replicated state changes, if there is a reader.
     pub fn snapshot_all(&self, service: &Service) -> Option<Vec<Host>> {
         self.journal.as_ref().map(|_| all_hosts(service))
     }
@@ -104,7 +104,7 @@ impl EventRecorder {
     ) {
         for (kind, host) in differences(earlier, &published_hosts(service, publisher), &self.hasher)
         {
-            // Another client may publish the same instance, such as its new connection.
+            // Another publisher, such as the client's new connection, may have the same instance.
             let kind = match (kind, find_duplicate(service, publisher, &host)) {
                 (Kind::Removed, Some(_)) => continue,
                 (Kind::Registered, Some(other)) if *other == host => continue,
@@ -169,7 +169,7 @@ impl EventRecorder {
             let Some((gray, newest)) = all.max_by_key(|(_, variant)| variant.modified_ms) else {
                 continue;
             };
-            // Only a variant was removed, and no other one published since.
+            // Skip the event if the change only removed a variant; that was recorded above.
             if removed_ms.is_some_and(|at_ms| newest.modified_ms < at_ms) {
                 continue;
             }

@@ -19,7 +19,7 @@ pub struct Exchange {
     map: CoreMap,
     /// Publications that changed. Encoded when they are sent, so that the latest state wins.
     dirty: VecDeque<(ServiceKey, ClientKey)>,
-    /// Items that a later change must not replace. They are sent before those in `dirty`.
+    /// Items that must not be coalesced, such as tombstones. They are sent before `dirty`.
     encoded: VecDeque<Item>,
     version: u32,
     local: SlotDigests,
@@ -50,7 +50,7 @@ impl Exchange {
         }
     }
 
-    /// A version for a publication that a client of this node has changed.
+    /// Returns a new version for a publication that a local client has changed.
     pub fn next_version(&mut self) -> u32 {
         self.version = version::next(self.version);
         self.version
@@ -75,7 +75,7 @@ impl Exchange {
         self.update_digests(service, client, before, after);
     }
 
-    /// Like [`Self::record_change`], but sends nothing; digest comparison repairs the peers.
+    /// Updates the digests without queueing the change; a digest comparison then repairs the peers.
     pub fn update_digests(
         &mut self,
         service: &ServiceKey,
@@ -125,7 +125,7 @@ impl Exchange {
         self.peers.remove(&peer);
     }
 
-    /// The time of the most advanced clock that this node has seen.
+    /// Returns the Unix time of the most advanced clock among this node and its peers.
     pub fn clock_ms(&self, now: Now) -> u64 {
         now.unix_ms.max(now.tick_ms + self.clock_offset_ms)
     }

@@ -74,8 +74,8 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Extends the ack timeout of a large push while other clients are slow too: it is probably
-    /// still in a socket buffer, and a retry would add to the overload.
+    /// Returns the extra time to wait for the ack of a large push while clients are slow. The push
+    /// is probably still in a socket buffer, and a retry would add to the overload.
     fn ack_grace_ms(&self, index: u32, now_ms: u64) -> u64 {
         let is_large = M::IS_IN_PUSH && self.is_paced(index);
         if is_large { 4 * self.window.latency_ms(now_ms) } else { 0 }
@@ -154,7 +154,7 @@ impl<M: PushModule> Subscriptions<M> {
         let (stage, was_held_back) = (subscription.stage, subscription.held_back);
         let overdue_ms = deadline + self.ack_grace_ms(index, now_ms);
         match stage {
-            // `on_output_written` restarts the timeout.
+            // The push may still be buffered; `on_output_written` will restart the timeout.
             Stage::InFlight if self.is_unwritten(cx, index) => {}
             Stage::InFlight if was_held_back => self.on_coalescing_timeout(cx, index, now_ms),
             Stage::InFlight if overdue_ms > now_ms => {

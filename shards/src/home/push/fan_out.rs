@@ -1,10 +1,9 @@
 //! Fan-out of changes: when each subscriber gets a push, and how many per event-loop iteration.
 //!
-//! The first change is sent at once. Until its push is acknowledged, later changes are held back,
-//! but not longer than the coalescing timeout, and then the latest state is sent. Nothing is sent
-//! to congested connections. When one can be written to again, a comparison of revisions shows
-//! whether it missed something. Large topics are also paced by the
-//! [window](crate::home::push::window).
+//! The first change is sent immediately. Later changes are held back until its push is acknowledged
+//! or the coalescing timeout expires, and then the latest state is sent. Congested connections get
+//! no pushes; on recovery, their revisions show what they missed. Large topics are also paced by
+//! the [window](crate::home::push::window).
 
 use crate::auth::{Resource, ResourceKind};
 use crate::containers::slab::END;
@@ -131,7 +130,7 @@ impl<M: PushModule> Subscriptions<M> {
         PushBudget { left, visits }
     }
 
-    /// [`Self::offer`] for an index taken from a queue, whose subscription may have been removed.
+    /// Calls [`Self::push_if_due`] for a dequeued subscription, unless it has been removed.
     fn offer_queued(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
         let Some(subscription) = self.records.get_mut(index) else {
             return false;
@@ -200,22 +199,20 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Ends the drain once per-subscriber copies exceed their limit, so that they are sent first.
+    /// Ends the drain when bodies built for single subscribers use too much memory.
     fn pause_after_copies(&self, visits: &mut usize) {
         if self.copied_bytes > crate::limits::FILTERED_BYTES_MAX {
             *visits = 0;
         }
     }
 
-    /// Pushes the latest state to a subscription if needed and possible now. Returns whether it
-    /// did.
+    /// Pushes the latest state if the subscriber lacks it and can take it. Returns true if sent.
     pub(crate) fn offer(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
         if !self.is_behind(index) {
             return false;
         }
         if self.records[index].stage == Stage::InFlight {
-            // A second large push would only queue behind the first, so wait for the ack or
-            // timeout.
+            // A second large push would only queue behind the first, so await the ack or timeout.
             let is_large = M::IS_IN_PUSH && self.is_paced(index);
             if is_large || M::waits_for_acks(&cx.env.settings) {
                 M::deliveries(&mut cx.env.counters).coalesced += 1;
@@ -295,7 +292,7 @@ impl<M: PushModule> Subscriptions<M> {
         self.expire_charges(cx, now_ms);
     }
 
-    /// Releases expired window charges. Runs on every subscription timer, so it needs no own timer.
+    /// Releases expired window charges. Called on every subscription timer, so it has no own timer.
     pub(crate) fn expire_charges(&mut self, cx: &mut Context, now_ms: u64) {
         let limits = cx.env.settings.push_window;
         if let Some((due_ms, index)) = self.window.expire(now_ms, &limits) {

@@ -18,7 +18,7 @@ const _: () = assert!((LISTENERS_PER_CORE_MAX as u64) < LISTENER_BIT - 1, "the l
 pub enum Target {
     Subscription(u32),
     Listener(u32),
-    /// The connection itself: client detection, reset, fuzzy watch.
+    /// A push that belongs to no subscription: client detection, reset or fuzzy watch.
     Connection,
 }
 
@@ -34,7 +34,7 @@ pub fn for_connection(number: u64) -> u64 {
     number << PUSH_INDEX_BITS | INDEX_MASK
 }
 
-/// The request's number on its connection, and its target.
+/// Splits a push ID into the connection's request number and the target of the ack.
 pub fn parse(id: u64) -> (u64, Target) {
     let index = id & INDEX_MASK;
     let target = match index {

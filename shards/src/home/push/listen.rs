@@ -79,8 +79,8 @@ impl Subscriptions<Configs> {
         links.is_some_and(|links| links.listeners.count > 0)
     }
 
-    /// Records that a connection received this content, so that operators see it immediately: some
-    /// SDKs report their MD5 only when they listen again, minutes later.
+    /// Records the MD5 of the content that a connection queried, so that operators see it
+    /// immediately. Some SDKs report their MD5 only when they listen again, minutes later.
     pub(crate) fn record_read(&mut self, conn: ConnKey, key: &ConfigKey, md5: Option<Md5>) {
         // Keep an unverified listener's reported MD5: the client may not adopt the query result.
         if let Some(index) = self.find(conn.slot, key)

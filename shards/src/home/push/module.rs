@@ -63,17 +63,17 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     /// Returns true if a newer state waits for the ack of the previous push.
     fn waits_for_acks(settings: &Settings) -> bool;
 
-    /// Returns true if the next push must be charged to the push window.
     fn is_charged(_: &Self::Client) -> bool {
         true
     }
 
-    /// Whether a subscriber that may not read the topic still gets a push, which empties its copy.
+    /// Whether the subscriber lost access to the topic and must get a push that empties its cache.
     fn is_withdrawn(_: &Context, _slot: u32, _: &Self::Name) -> bool {
         false
     }
 
-    /// Called before a push updates the subscription. Returns whether another push must follow.
+    /// Updates the module's state for a push that is about to be sent. Returns true if the push
+    /// must be repeated after its ack.
     fn before_push(
         all: &mut Subscriptions<Self>,
         cx: &mut Context,

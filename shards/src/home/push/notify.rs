@@ -1,12 +1,12 @@
 //! Notifies listeners of config changes, and retries (`config.md` 6).
 //!
-//! A notification contains only the config's name; the client then compares and queries. So one
-//! must follow every change: the client may have queried before it happened. Without an ack a
-//! notification is repeated after 2 s, 4 s, 6 s, …; after fifty retries the connection is closed.
+//! A notification contains only the config's name; the client then compares MD5s and queries. Every
+//! change needs its own notification, because the client may have queried just before it. An
+//! unacknowledged one is retried after 2 s, 4 s, 6 s, …; after 50 retries the connection is closed.
 //!
-//! An ack does not prove that the client acts: several SDKs drop a notification that arrives while
-//! they handle a listen or query response. Only a later query or listen does. Without one, an
-//! acknowledged notification is repeated after 1 s, 2 s, 4 s and 8 s.
+//! An ack does not prove that the client reloads: several SDKs drop a notification that arrives
+//! while they handle a listen or query response. So an acknowledged notification is repeated after
+//! 1 s, 2 s, 4 s and 8 s, until the client queries or listens again.
 
 use crate::auth::resource::{Resource, for_config};
 use crate::config::function_mode::Module;

@@ -1,9 +1,9 @@
 //! Service pushes: their content, and the delay between a change and its push.
 //!
-//! The owner core of a service only knows that this core has subscribers. It learns this from the
-//! first `CoreRequest::Subscribe`, and `CoreRequest::NoSubscribers` ends it when the last
-//! subscriber leaves. Both travel in one ordered queue. Invariant: a service has subscribers here
-//! exactly while its owner has this core on its list, once all requests sent so far were processed.
+//! The owner core of a service knows only whether this core has subscribers. The first
+//! `CoreRequest::Subscribe` registers that interest, and `CoreRequest::NoSubscribers` withdraws it;
+//! both use one ordered queue. Invariant: once the owner has processed all requests sent so far, it
+//! lists this core exactly if the service has subscribers here.
 //!
 //! With a configured push delay, each change is sent after the delay, ignoring acks, as in Nacos.
 
@@ -36,7 +36,7 @@ pub struct ServiceState {
     /// The latest state; `None` until the owner's first reply.
     pub view: Option<Arc<View>>,
     pub bodies: BodyCache,
-    /// Tick of the timer entry that ends its push delay.
+    /// Tick of the timer entry that ends the service's push delay.
     timer: Tick,
     /// When this core received the service's first state. Wraps around.
     since_ms: u32,
@@ -155,7 +155,7 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// Stores a state if it is newer, and starts the fan-out.
+    /// Stores the service's view if it is newer than the cached one, and starts the fan-out.
     pub(crate) fn update_view(
         &mut self,
         cx: &mut Context,

@@ -170,8 +170,8 @@ impl Subscriptions<Services> {
         self.delay_push(cx, index, delay_ms, turn.run_time_ms);
     }
 
-    /// Lets a client keep the list that it has from another node. A starting application still gets
-    /// this node's list, from the response.
+    /// Delays the first push of a possibly outdated list, so that a reconnected client keeps its
+    /// list from another node. A new client still gets this node's list in the response.
     pub(crate) fn postpone_first_push(
         &mut self,
         cx: &mut Context,
@@ -188,10 +188,9 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// Records that a subscribed connection received this revision in a query response. Older
-    /// revisions are not pushed to it any more. The push of this revision itself is kept: it
-    /// follows when the owner's `Changed` arrives, because the query's filter may be narrower than
-    /// the subscription's.
+    /// Records that a subscriber received `revision` in a query response, so older revisions are no
+    /// longer pushed to it. `revision` itself is still pushed when the owner's change notice
+    /// arrives, because the query's filter may be narrower than the subscription's.
     pub(crate) fn record_query(
         &mut self,
         cx: &mut Context,

@@ -40,7 +40,7 @@ pub struct Subscription<M: PushModule> {
     pub number: u32,
     /// Tick of the subscription's current entry in the timer wheel.
     pub timer: Tick,
-    /// Deadline of `stage`; wraps around. Holds the request's stream ID in [`Stage::Requested`].
+    /// Deadline of `stage`; wraps around. In the `Requested` stage, the request's stream ID.
     pub deadline: u32,
     pub client: M::Client,
     pub stage: Stage,
@@ -89,7 +89,7 @@ pub struct SubscribedTopic<M: PushModule> {
     pub revision: u64,
     pub subscribers: Vec<u32>,
     pub fan: FanOut,
-    /// Subscribers below this index have not been visited in this round.
+    /// Subscribers below this index have not been visited by the running fan-out.
     pub cursor: u32,
     /// The payload size if the window paces this topic, otherwise 0.
     pub paced_bytes: u32,
@@ -103,7 +103,7 @@ pub enum FanOut {
     Delayed,
     /// Subscribers are being notified. The topic is queued for fan-out or waits for the window.
     Running,
-    /// As `Running`, but the state changed during the round, so another round follows.
+    /// A fan-out is running, and another must follow because the state changed meanwhile.
     Again,
 }
 
@@ -172,7 +172,7 @@ impl<M: PushModule> Subscriptions<M> {
         &self.topics[self.records[index].topic]
     }
 
-    /// The topic's hash and the revision of an acknowledged push, if it carried a change.
+    /// Clears [`CARRIES_CHANGE`]. If it was set, returns the topic's hash and the pushed revision.
     pub fn take_acked_change(&mut self, index: u32) -> Option<(u64, u64)> {
         let subscription = &mut self.records[index];
         let carries_change = subscription.flags & CARRIES_CHANGE != 0;
@@ -203,7 +203,7 @@ impl<M: PushModule> Subscriptions<M> {
         topic
     }
 
-    /// Adds a subscription in [`Stage::Requested`] to its connection's list, and returns its index.
+    /// Adds a subscription in the `Requested` stage to its connection's list. Returns its index.
     pub fn add(
         &mut self,
         slot: u32,
@@ -295,8 +295,7 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     /// Moves a subscription of a large topic from `ready` to the window's queue. If a fan-out is
-    /// running, it joins that instead, so that it does not overtake subscribers with an older
-    /// state.
+    /// running, the subscription joins it instead, so as not to overtake staler subscribers.
     pub fn defer(&mut self, index: u32) {
         let subscription = &mut self.records[index];
         let topic = &mut self.topics[subscription.topic];

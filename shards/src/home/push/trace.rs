@@ -62,7 +62,7 @@ impl Event {
     }
 }
 
-/// An event without its topic.
+/// The input of [`TraceBuffer::record`]: an event's fields other than its topic.
 #[derive(Debug, Clone, Copy)]
 pub struct EventData {
     pub kind: TraceEvent,
@@ -110,7 +110,7 @@ impl Trace {
         ring.written += 1;
     }
 
-    /// The remaining events of a topic, oldest first.
+    /// Returns the events of a topic that have not been overwritten, oldest first.
     pub fn events(&self, topic: u64) -> impl Iterator<Item = &Event> {
         let ring = &self.rings[ring_index(topic)];
         let oldest = (ring.written % TRACE_RING_EVENTS as u64) as usize;
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn busy_topic_overwrites_only_its_ring_and_memory_is_bounded() {
         let mut trace = Trace::default();
-        assert_eq!(trace.bytes(), 0, "a core nobody subscribes at pays nothing");
+        assert_eq!(trace.bytes(), 0, "an unused trace allocates nothing");
         trace.record(1, event_data(TraceEvent::Sent, 1));
         let count = TRACE_RING_EVENTS as u32 * 3 + 5;
         for number in 0..count {

@@ -1,9 +1,8 @@
 //! Calls that wait for a service's next state, made by tasks such as typed gRPC streams.
 //!
 //! A call carries the caller's last revision and completes when a newer one exists, so a slow
-//! caller gets the latest state and no queue grows. Watchers and subscriptions share one
-//! registration with the owner core ([`crate::home::push::services`]). A service stays watched for
-//! `IDLE_MS` between calls.
+//! caller gets the latest state and no queue grows. Watchers and subscriptions share this core's
+//! interest at the owner ([`crate::home::push::services`]), which outlives a call by `IDLE_MS`.
 
 pub mod watch;
 

@@ -1,9 +1,9 @@
 //! The push window: paces the fan-out of large payloads by the rate at which clients receive them.
 //!
-//! Without it, one change would put subscribers × size bytes into socket buffers, where they become
-//! stale and delay every client's requests. A push is charged to the window until its client
-//! confirms the payload, or until the charge expires, so that clients that do not read delay the
-//! others only briefly. Changes are coalesced while subscribers wait for the window.
+//! Without the window, one change would put subscribers × size bytes into socket buffers, where
+//! they become stale and delay every client's requests. A push is charged to the window until its
+//! client confirms the payload, or until the charge expires, so that clients that do not read delay
+//! the others only briefly. Changes are coalesced while subscribers wait for the window.
 //!
 //! The expiry follows the latency of confirmations, like TCP's retransmission timeout. A fixed one
 //! would be a minimum rate, which overruns a slower link that all clients share.

@@ -65,7 +65,7 @@ fn client_calls_queue_behind_the_cleanup_of_a_mass_disconnect() {
         }
         assert!(!home.cx.env.queues.has_capacity(Owner(OWNER), turn), "the queue is full");
     });
-    // Mandatory requests may use the whole queue, the others only their share.
+    // Mandatory requests may use the whole in-flight limit, optional ones only their share.
     for _ in 0..2 * limits.requests_max {
         bench.owner_reply(CoreReply::Confirmed);
         bench.drain();

@@ -88,7 +88,7 @@ fn missing_names_have_defaults() {
     }
 }
 
-/// Texts and response type are those in java-nacos-client-3.1.1.jsonl.
+/// The expected messages and response type were recorded in java-nacos-client-3.1.1.jsonl.
 #[test]
 fn parameter_errors_are_typed_and_match_nacos_exactly() {
     let request = InstanceRequest {
@@ -163,7 +163,7 @@ fn registration_checks_heartbeat_times_and_cluster_name() {
             instances: Some(vec![instance.clone()]),
             ..BatchInstanceRequest::default()
         };
-        assert!(batch(&batched, &checked_rules(), NOW, &mut ids()).is_ok(), "a batch skips them");
+        assert!(batch(&batched, &checked_rules(), NOW, &mut ids()).is_ok(), "batches skip these checks");
     }
 }
 

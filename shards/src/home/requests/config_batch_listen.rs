@@ -92,8 +92,8 @@ pub fn permissions<'r>(
     contexts.iter().map(|context| (Action::Read, resource(context))).chain(only)
 }
 
-/// Removes the contexts of a batch listen for which `is_allowed` returns false. Returns false if
-/// there were some and none is left. Other requests are not changed.
+/// Removes the unauthorized configs from a batch listen; other requests are not changed. Returns
+/// false if that emptied a non-empty batch.
 pub fn retain_allowed(
     request: &mut Request<'_>,
     mut is_allowed: impl FnMut(&Resource<'_>) -> bool,

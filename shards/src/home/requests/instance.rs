@@ -219,7 +219,7 @@ pub fn check_batch(
     Ok((service, Box::new(Publication::Batch(hosts))))
 }
 
-/// Checks of a single registration. Nacos does not apply them to batches.
+/// Validates a single registration. Nacos does not apply these checks to batches.
 fn check_registration(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
     let cluster = instance.cluster_name.as_deref().unwrap_or("");
     check::validate_registration(HeartbeatTimes::from_metadata(&instance.metadata), cluster)

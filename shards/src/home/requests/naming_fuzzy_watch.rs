@@ -49,7 +49,7 @@ impl UnaryRequest for FuzzyWatchRequest<'_> {
     }
 }
 
-/// Validates the request. Nacos has no such limits, but they bound the stored state.
+/// Validates the request. Unlike Nacos, limits the pattern's length, to bound the stored state.
 pub(super) fn check(
     request: &FuzzyWatchRequest<'_>,
     rules: &NamingSettings,

@@ -1,4 +1,4 @@
-//! The permission of each request type.
+//! Tests the permission that each request type requires.
 
 use super::config_batch_listen::retain_allowed;
 use super::permission;

@@ -3,7 +3,7 @@
 use crate::key::{ConnKey, ServiceKey};
 use crate::message::profile::{Abilities, Source};
 
-/// Where the next query continues; valid only on the core that returned it. Default: the start.
+/// A pagination cursor, valid only on the core that returned it. The default is the first page.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Cursor {
     pub(crate) part: u8,
@@ -18,7 +18,7 @@ impl Cursor {
         Self { skip: rows, ..Self::default() }
     }
 
-    /// Where a [`crate::message::inspection::Inspection::Subscribed`] query continues.
+    /// The record at which a [`crate::message::inspection::Inspection::Subscribed`] query resumes.
     pub fn slot(self) -> u32 {
         self.slot
     }

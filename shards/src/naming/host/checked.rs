@@ -68,7 +68,7 @@ impl Host {
         Some((port.unwrap_or(self.port()), service.into()))
     }
 
-    /// Returns true if the status changed.
+    /// Applies a health check result to the instance. Returns true if its status changed.
     fn set_status(&mut self, status: CheckStatus) -> bool {
         let hidden =
             if status == CheckStatus::Hidden { CheckOptIn::Hidden } else { CheckOptIn::Yes };
@@ -134,7 +134,7 @@ mod tests {
         let before = all.clone();
         assert!(!all.set_status("10.0.0.2", 80, CheckStatus::Hidden));
         assert!(all.set_status("10.0.0.1", 80, CheckStatus::Unhealthy));
-        assert!(!all.hosts()[0].healthy() && all.hosts()[1].healthy(), "only who asks");
+        assert!(!all.hosts()[0].healthy() && all.hosts()[1].healthy(), "only opted-in instances change");
         assert!(all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
         assert!(!all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
         assert_eq!(all.visible_hosts().count(), 1);

@@ -65,7 +65,7 @@ impl Host {
         }
     }
 
-    /// The instance with an administrator's changes; metadata is replaced.
+    /// Returns a copy with the edit applied. The edit's metadata replaces all existing entries.
     pub fn with_edit(&self, edit: &Edit) -> Self {
         let mut host = self.clone();
         if let Some(weight) = edit.weight {
@@ -112,7 +112,6 @@ impl Host {
     }
 }
 
-/// The cluster that a parameter names; blank means the default cluster.
 pub fn cluster_or_default(cluster: &str) -> &str {
     if cluster.trim().is_empty() { DEFAULT_CLUSTER } else { cluster }
 }
@@ -149,7 +148,6 @@ mod tests {
         }
     }
 
-    /// An edited instance equals one that was registered with the new values, in all fields.
     #[test]
     fn edited_host_equals_newly_registered_one() {
         let pairs = |pairs: &[(&'static str, &'static str)]| -> Pairs<'static> {

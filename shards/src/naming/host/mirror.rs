@@ -3,14 +3,15 @@
 use super::{Edit, Host};
 use nacre_proto::text::Pairs;
 
-/// The metadata key that identifies a mirror.
+/// The metadata key that marks an instance as a mirror.
 pub const MARK: &str = "nacre.bridge";
 
 /// The metadata key of a *hold*: an override that disables its address unless it sets `enabled`.
-/// The bridge sets one where it does not know yet who has disabled an instance on Nacos.
+/// The bridge sets one while it does not know whether an operator or the client disabled an
+/// instance on Nacos.
 pub const HOLD_KEY: &str = "nacre.bridge.hold";
 
-/// The value of a hold whose client is still on Nacos. It has to outlast a stopped bridge.
+/// The [`HOLD_KEY`] value while the client is still on Nacos. Such a hold survives a bridge outage.
 pub const HOLD_ON_NACOS: &str = "disabled-on-nacos";
 
 pub const INTERVAL_KEY: &str = "preserved.heart.beat.interval";
@@ -34,7 +35,7 @@ pub fn original_key(key: &str) -> Option<&str> {
 }
 
 impl Host {
-    /// Whether the metadata has [`MARK`]. Parses it only if it contains that text.
+    /// Whether the metadata has [`MIRROR_KEY`]. A substring check avoids most JSON parsing.
     pub fn is_mirror(&self) -> bool {
         self.text.contains(MARK) && self.has_metadata_key(MARK)
     }

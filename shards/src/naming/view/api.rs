@@ -14,7 +14,7 @@ impl View {
         self.grouped_body_for(filter, Quirks::default())
     }
 
-    /// [`View::grouped_body`] as a client with these quirks can parse it.
+    /// Like [`View::grouped_body`], with the workarounds that a client with these quirks needs.
     pub fn grouped_body_for(&self, filter: &Filter, quirks: Quirks) -> Bytes {
         let plain = self.body(filter);
         let mut name = Vec::with_capacity(self.service.service().len() + 2);
@@ -33,7 +33,7 @@ impl View {
         Bytes::from(out)
     }
 
-    /// Only the `hosts` of [`View::body`]; administrators also see disabled ones.
+    /// Returns only the `hosts` array of [`View::body`], optionally with disabled instances.
     pub fn hosts_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select(filter, enabled_only);
         let protected = self.is_protected(&selected, filter.healthy_only);

@@ -1,14 +1,14 @@
 //! The difference between two views of a service under a filter.
 //!
-//! Its unit is the address (ip, port, cluster), because several clients may publish different
-//! instances at one address. The texts of the instances are compared without parsing them.
+//! Instances are compared by address (ip, port, cluster), because several clients may publish
+//! different instances at one address. Their JSON is compared without parsing it.
 
 use super::{Filter, HostSpan, View};
 use ahash::RandomState;
 use bytes::Bytes;
 use std::collections::{HashMap, HashSet};
 
-/// Two JSON arrays of instances.
+/// The changes between two views, as JSON arrays of instances.
 #[derive(Debug)]
 pub struct Diff {
     /// All current instances at the addresses where something has changed.

@@ -61,7 +61,7 @@ fn listed_ips(body: &[u8]) -> (Vec<String>, bool) {
     (ips.collect(), json["reachProtectionThreshold"].as_bool().unwrap())
 }
 
-/// java-nacos-client-3.1.1.jsonl: the response for a service without instances.
+/// The expected JSON was recorded from Nacos in java-nacos-client-3.1.1.jsonl.
 #[test]
 fn empty_service_json_matches_reference() {
     let expected = concat!(
@@ -141,13 +141,13 @@ fn filter_selects_by_cluster_and_health_and_omits_disabled() {
     assert_eq!(listed_ips(&everything).0, ["1", "!2", "3", "!4", "5"]);
 }
 
-/// `naming.md` 5.2 and 17: thresholds 0, 0.5, 1 with and without `healthyOnly`.
+/// Covers thresholds 0, 0.5 and 1, with and without `healthyOnly` (`naming.md` 5.2, 17).
 #[test]
 fn protection_applies_only_at_or_below_an_explicit_threshold() {
     let two: &'static [HostSpec] = &[("1", "DEFAULT", true, true), ("2", "DEFAULT", false, true)];
     let none: &'static [HostSpec] = &[("1", "DEFAULT", false, true), ("2", "DEFAULT", false, true)];
     let all: &'static [HostSpec] = &[("1", "DEFAULT", true, true), ("2", "DEFAULT", true, true)];
-    /// Instances, threshold, healthy only; the ips shown, and whether protection is on.
+    /// The inputs (instances, threshold, `healthy_only`) and the expected IPs and protection flag.
     type Row = (&'static [HostSpec], Option<f32>, bool, &'static [&'static str], bool);
     let table: &[Row] = &[
         (two, None, false, &["1", "!2"], false),

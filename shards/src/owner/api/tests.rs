@@ -23,7 +23,7 @@ use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use serde_json::Value;
 
-/// An owner core and the Raft log.
+/// An owner core, with the replicated state to which its proposals are applied directly.
 struct Fixture {
     state: OwnerState,
     log: ReplicatedState,
@@ -175,7 +175,7 @@ impl Fixture {
         }
     }
 
-    /// The datagrams sent now, as (to, number, hosts).
+    /// Drains the owner core. Returns the sent datagrams as (address, number, instance count).
     fn drain(&mut self) -> Vec<(String, u64, usize)> {
         let mut out = Vec::new();
         self.state.drain(self.now, &mut SendCredit::unbounded(1), &mut out);
@@ -434,7 +434,6 @@ fn unused_explicit_service_is_cleaned_up() {
     assert_eq!((bench.log.service_counts(), bench.state.counts().services), ((0, 0, 0), 0));
 }
 
-/// `naming.md` 5.2: only a service with explicit settings is protected.
 #[test]
 fn explicit_settings_enable_protection() {
     let mut bench = Fixture::new();
@@ -499,7 +498,7 @@ fn a_persistent_instance_is_shown_until_it_is_deregistered() {
     assert_eq!(bench.hosts(), ["!10.0.0.1"]);
     let deregister = deregister_call(IP_A);
     assert_eq!(bench.call(deregister.clone()), CallResult::Done);
-    assert_eq!(bench.call(deregister), CallResult::Done, "and again");
+    assert_eq!(bench.call(deregister), CallResult::Done, "deregistration is idempotent");
     assert_eq!((bench.hosts(), bench.log.service_counts()), (vec![], (0, 0, 0)));
     for _ in 0..3 {
         bench.advance(60_000);
@@ -540,7 +539,7 @@ fn service_cannot_mix_ephemeral_and_persistent() {
     assert_eq!(bench.add_persistent(IP_A, true), CallResult::Done);
 }
 
-/// They are blocked from the owner core's check until the Raft commit, or until a timeout.
+/// Ephemeral registrations are rejected from the owner's approval until the commit or a timeout.
 #[test]
 fn pending_persistent_registration_blocks_ephemeral_ones() {
     let mut bench = Fixture::new();
@@ -581,7 +580,7 @@ fn override_expires_after_its_instance_is_removed() {
     assert_eq!(bench.log.service_counts(), (0, 0, 0));
 }
 
-/// The replicated state already holds services, as after a restart.
+/// Simulates a restart, after which the replicated state already holds services.
 #[test]
 fn new_owner_loads_replicated_services() {
     let mut bench = Fixture::new();
@@ -627,14 +626,14 @@ fn manual_health_requires_cluster_without_checker() {
     };
     assert_eq!(set(&mut bench, r#"{"type":"NONE"}"#), CallResult::Done);
     assert_eq!(bench.call(health(false)), CallResult::Done);
-    assert_eq!(bench.list(None)["reachProtectionThreshold"], true, "settings protect");
+    assert_eq!(bench.list(None)["reachProtectionThreshold"], true, "threshold applies");
     let call = CheckedCall::Service { service: key(), with_instances: false };
     let CallResult::Service(detail) = bench.call(call) else { panic!("there") };
     assert_eq!((detail.clusters[0].check_port, detail.persistent), (81, true));
     assert_eq!(&*detail.clusters[0].checker, r#"{"type":"NONE"}"#);
 }
 
-/// Changes reported to the checker: (IP, health or `None` if removed, port to check).
+/// Takes the changes for the health checker, as (IP, health or `None` if removed, check port).
 fn check_changes(bench: &mut Fixture) -> Vec<(String, Option<bool>, i32)> {
     bench.state.catch_up(bench.now);
     let mut reported = Vec::new();
@@ -677,7 +676,7 @@ fn checker_receives_instances_and_its_health_changes_are_replicated() {
     assert_eq!(
         check_changes(&mut bench),
         [put(IP_A, false, 80)],
-        "the other was of another registration"
+        "the update with a stale revision is ignored"
     );
     assert_eq!(bench.hosts(), ["!10.0.0.1", "10.0.0.2"]);
     bench.call(deregister_call(IP_A));

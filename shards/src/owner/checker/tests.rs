@@ -61,7 +61,7 @@ impl Fixture {
         self.checks.remove(&self.service, ip, 80);
     }
 
-    /// Advances the clock until probes start, but not beyond `now_ms`. Returns them.
+    /// Advances the clock up to `now_ms`, stopping early when probes start. Returns those probes.
     fn run_until(&mut self, now_ms: u64) -> Vec<Check> {
         let mut out = Vec::new();
         while self.now_ms < now_ms && out.is_empty() {
@@ -82,7 +82,7 @@ impl Fixture {
         out
     }
 
-    /// Advances the clock to the next probe, which must be a single one.
+    /// Advances the clock until a probe starts, and asserts that it is the only one.
     fn next_probe(&mut self) -> Check {
         let mut started = self.run_until(self.now_ms + 60_000);
         assert_eq!(started.len(), 1, "{started:?}");
@@ -238,7 +238,6 @@ fn first_checks_are_spread_over_two_to_seven_seconds_skewed_low() {
             break;
         }
     }
-    // Every instance is checked before any is checked a third time.
     let (least, most) = (first[0], first[1_999]);
     assert!(least >= 2_000, "{least}");
     assert!(most <= 7_016, "{most}");
@@ -324,7 +323,7 @@ fn uncheckable_instances_keep_their_health_and_are_counted() {
     assert_eq!(bench.run_until(60_000), []);
     let counters = bench.checks.counters();
     assert_eq!((counters.checked, counters.unchecked), (0, [2, 1, 2]));
-    // The cluster changes to a checker that this server has.
+    // The cluster switches to a supported checker.
     bench.probe = Some(Probe::Connect);
     bench.put("10.0.0.9", 80, true);
     assert_eq!(bench.run_probe(ProbeOutcome::Refused), Some(false));
@@ -366,7 +365,7 @@ fn probes_are_bounded_per_core_and_host_without_starvation() {
     let mut in_flight: Vec<Check> = Vec::new();
     let mut probed: BTreeMap<SocketAddr, u32> = BTreeMap::new();
     while probed.len() < 2_000 {
-        assert!(bench.now_ms < 60_000, "{} were asked", probed.len());
+        assert!(bench.now_ms < 60_000, "only {} were probed", probed.len());
         let next_ms = bench.now_ms + 16;
         for check in bench.run_at(next_ms) {
             *probed.entry(check.to).or_default() += 1;

@@ -1,4 +1,4 @@
-//! Adds the services that exist in a source to the matches of fuzzy watches.
+//! Includes linked services, whose instances are in another namespace, in fuzzy watch matches.
 
 use super::Directory;
 use crate::config::sharing::record::Kind;
@@ -15,7 +15,7 @@ impl Directory {
         names.filter(|key| pattern.matches(key)).take(self.matches_max).collect()
     }
 
-    /// Reports the linked names that have appeared or vanished since the last call.
+    /// Installs a new sharing table, and notifies watchers of linked names that it adds or removes.
     pub fn set_sharing(&mut self, new: &Arc<Sharing>) {
         if Arc::ptr_eq(&self.sharing, new) {
             return;

@@ -45,7 +45,7 @@ fn conn(home: u16, slot: u32) -> ConnKey {
     ConnKey { home: Home(Core(home)), slot, generation: 0 }
 }
 
-/// The response's errorCode and the differences, as `+key` and `-key`.
+/// Starts a fuzzy watch. Returns the errorCode and the differences, as `+key` and `-key`.
 fn watch(
     directory: &mut Directory,
     watcher: (u16, u32),
@@ -75,7 +75,7 @@ fn format_change((key, change): &(ServiceKey, NameChange)) -> String {
     format!("{sign}{}", key.text())
 }
 
-/// The messages that are sent, as (core, change).
+/// Drains all name change notices, as (home core, change).
 fn drain_all(directory: &mut Directory) -> Vec<(u16, String)> {
     let mut out = vec![];
     assert!(!directory.drain(&mut [usize::MAX; CORES], &mut out));
@@ -168,7 +168,7 @@ fn watching_cores_are_notified_of_name_changes() {
     assert_eq!(drain_all(&mut directory), [(1, "+n@@g@@a".into()), (2, "+n@@g@@a".into())]);
     publish(&mut directory, "n@@g@@a");
     publish(&mut directory, "m@@g@@a");
-    assert_eq!(drain_all(&mut directory), [], "no news");
+    assert_eq!(drain_all(&mut directory), [], "nothing changed");
     directory.update_name(key("n@@g@@a"), true, false);
     assert_eq!(drain_all(&mut directory), [(1, "-n@@g@@a".into()), (2, "-n@@g@@a".into())]);
     directory.update_name(key("n@@g@@a"), false, false);
@@ -210,7 +210,7 @@ fn patterns_beyond_the_namespace_limit_are_rejected() {
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>a", &[]).0, 0);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>b", &[]).0, 0);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>c", &[]).0, 50310);
-    assert_eq!(watch(&mut directory, (2, 1), "n>>g>>b", &[]).0, 0, "one that is there");
+    assert_eq!(watch(&mut directory, (2, 1), "n>>g>>b", &[]).0, 0, "an existing pattern is accepted");
     assert_eq!(watch(&mut directory, (1, 1), "m>>g>>c", &[]).0, 0, "the limit is per namespace");
     // A pattern without watchers is evicted.
     directory.unwatch(now(1), conn(1, 1), "n>>g>>a");
@@ -259,9 +259,9 @@ struct Model {
 }
 
 proptest! {
-    /// Below the limit, a watcher that applies all notifications ends with the published names,
-    /// plus names that were listed without instances at the start. Lists hold the listed names. The
-    /// send credit varies.
+    /// With random updates and send credit, the service list contains exactly the listed names. A
+    /// watcher that applies all notifications ends with the published names, plus those that were
+    /// listed without instances when it started.
     #[test]
     fn watchers_and_service_lists_match_the_model(
         steps in proptest::collection::vec((0u8..12, 0u8..3, 0usize..3), 1..200),

@@ -1,4 +1,4 @@
-//! Connects a core's [links](crate::distro::link) to its services.
+//! Sends and applies service changes over a core's [links](crate::distro::link) to other nodes.
 
 use crate::distro::link::{LinkReply, LinkRequest};
 use crate::distro::message::{self, Differences};
@@ -52,8 +52,8 @@ impl Distro {
         Some(LinkReply::Done)
     }
 
-    /// Applies a message and returns the response. `None` if the connection is not admitted, or
-    /// the message is truncated or about other slots; then nothing is applied.
+    /// Applies a peer's message and returns the response. Returns `None` and applies nothing if the
+    /// connection is not admitted, or the message is truncated or covers slots outside its range.
     fn receive(
         &mut self,
         cx: &mut Context<'_>,
@@ -79,7 +79,7 @@ impl Distro {
         Some(Differences { has_compared: true, slots: differ }.encode())
     }
 
-    /// Queues changes and repairs, and passes messages to the tasks that wait for one.
+    /// Queues changes and repairs on the links, and hands messages to the waiting link tasks.
     pub(super) fn drain_links(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
         let Some(exchange) = cx.services.exchange_mut() else { return };
         self.links.check_stall(cx.env.stalled_ms);

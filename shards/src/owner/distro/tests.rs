@@ -51,7 +51,7 @@ fn withdraw(owner: &mut OwnerState, n: u32, slot: u32) {
     context!(owner, now(0)).remove_publication(id, client(slot), Cause::Request);
 }
 
-/// The changes since the last call, and the digests.
+/// Returns the node's outgoing changes since the last call, and its digests.
 fn changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
     let waiter = Waiter::no_reply(Home(Core(0)));
     owner.services.exchange_mut().unwrap().request_comparison();
@@ -149,7 +149,7 @@ fn purge_removes_only_clients_of_lost_node() {
     assert_eq!(CORES.owner(&service(1)), Owner(Core(0)));
 }
 
-/// The purge arrives before this core knows that the node is gone.
+/// The purge arrives before this core is notified that the peer has departed.
 #[test]
 fn purge_of_moved_clients_keeps_unique_instances() {
     let (mut local, mut remote) = (node(), node());
@@ -210,7 +210,7 @@ fn call_is_forwarded_to_responsible_node() {
         CheckedCall::Heartbeat { service: service(1), address, register: None }
     };
     let port = (0..).find(|port| node1.forward(Core(0), waiter, &heartbeat(*port))).unwrap();
-    assert!(!node2.forward(Core(0), waiter, &heartbeat(port)), "it is its own");
+    assert!(!node2.forward(Core(0), waiter, &heartbeat(port)), "node 2 owns the client");
     let mut out = Vec::new();
     assert!(node1.handle_distro(now(0), Core(0), waiter, Request::Changes, &mut out).is_none());
     node1.drain_distro(now(0), &mut out);
@@ -227,7 +227,7 @@ fn call_is_forwarded_to_responsible_node() {
     let Reply::Executed { response } =
         execute(&mut node2, Request::Execute { from: 1, call: forwarded.bytes.clone() })
     else {
-        panic!("a call is carried out")
+        panic!("expected the call to be executed")
     };
     let answered = Request::CallResponse { call: forwarded.call, response: Some(response) };
     node1.handle_distro(now(0), Core(0), waiter, answered, &mut out);
@@ -249,7 +249,7 @@ fn registration_replaces_instance_from_previous_run() {
     execute(&mut restarted, Request::Apply { peer: PREVIOUS_RUN, items, digests: None });
     assert_eq!(ports(&restarted, 1), [80, 81]);
     publish(&mut restarted, 1, 7, 80);
-    assert_eq!(ports(&restarted, 1), [81, 80], "once, from the client itself");
+    assert_eq!(ports(&restarted, 1), [81, 80], "the new registration replaces the old");
     execute(&mut restarted, Request::Purge { peer: PREVIOUS_RUN, from: 0, scope: PurgeScope::All });
     assert_eq!(ports(&restarted, 1), [80]);
 }
@@ -276,11 +276,11 @@ fn heartbeat_is_accepted_after_failover() {
     apply(&mut remote, changes(&mut local));
     assert!(matches!(remote.execute(now(1), heartbeat(80)), CallResult::Heartbeat { .. }));
     let unknown = remote.execute(now(1), heartbeat(81));
-    assert_eq!(unknown, CallResult::UnknownInstance, "that one lives by its connection");
+    assert_eq!(unknown, CallResult::UnknownInstance, "port 81 belongs to a gRPC client");
     execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
-    assert_eq!(ports(&remote, 1), [80], "it is this node's now");
+    assert_eq!(ports(&remote, 1), [80], "the heartbeat moved the client to this node");
     let own = remote.services.get(remote.services.find(&key).unwrap()).unwrap();
-    assert!(own.hosts().all(|host| host.healthy()), "as it was registered last");
+    assert!(own.hosts().all(|host| host.healthy()), "the last registration is kept");
 }
 
 fn register_over_http(owner: &mut OwnerState, port: i64, via: Route) {
@@ -347,7 +347,7 @@ fn purged_slots_lose_only_the_peers_instances_and_need_a_repair() {
     assert_eq!(apply(&mut remote, changes(&mut local)), [slot]);
 }
 
-/// Returns a node whose peer has dropped these HTTP clients without tombstones.
+/// Returns a node whose peer has dropped `clients` HTTP clients without sending tombstones.
 fn node_after_handover(clients: usize, timeout_ms: u64) -> OwnerState {
     let (mut local, mut remote) = (node(), node());
     for port in 1..=clients as i64 {
@@ -513,7 +513,7 @@ fn isolated_node_raises_an_old_revision_only_after_the_partition() {
     assert_eq!(owner.service(&service(1)).unwrap().revision, now(604_000).unix_ms);
 }
 
-/// The items of all pages of a snapshot or of the unsaved changes.
+/// Collects the items of all pages of a snapshot, or of the unsaved changes.
 fn read_all_pages(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> Items {
     let (mut all, mut next) = (Items::new(), Some(0));
     while let Some(from) = next {
@@ -526,7 +526,7 @@ fn read_all_pages(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> I
     all
 }
 
-/// Older releases load the file without compacting it, and must get the same instances.
+/// Older releases load the `instances` file without compacting it, and must get the same result.
 #[test]
 fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
     let (mut local, mut peer) = (node(), node());

@@ -59,7 +59,7 @@ impl Fixture {
         let now = Now { tick_ms: 1_000, unix_ms: 1_700_000_001_000 };
         let unset = Position { journal: 0, number: 0 };
         let mut fixture = Self { owner, log, now, position: unset };
-        let first = fixture.read(None).expect("where the journal ends");
+        let first = fixture.read(None).expect("a new reader gets the end position");
         assert_eq!((first.events.len(), first.is_lost), (0, false));
         fixture.position = first.next;
         fixture
@@ -72,7 +72,7 @@ impl Fixture {
         Some(page_of(reply))
     }
 
-    /// The events since the last call: kind, port or name, cause or author.
+    /// Returns the events since the last call, as (kind, port or dataId, cause or author).
     fn new_events(&mut self) -> Vec<(Kind, String, String)> {
         let Some(page) = self.read(Some(self.position)) else {
             let cancelled =
@@ -159,7 +159,7 @@ fn instance_changes_are_reported_with_cause() {
     assert_eq!(fixture.new_events(), events(&expected));
 }
 
-/// The new connection of a client registers before the old one is known to be dead.
+/// A reconnected client registers again before its old connection is detected as dead.
 #[test]
 fn no_event_while_other_connection_publishes_instance() {
     let mut fixture = Fixture::new();
@@ -243,6 +243,6 @@ fn journal_is_dropped_without_readers() {
     fixture.publish(client(1, 5), &[host(80, 1.0)]);
     assert!(fixture.owner.events().journal.is_none());
     let late = fixture.read(Some(fixture.position)).expect("an answer");
-    assert!(late.is_lost, "it is told that it missed something");
+    assert!(late.is_lost, "the reader must learn of the lost events");
     assert_eq!(fixture.owner.counts().readers_behind, 1);
 }

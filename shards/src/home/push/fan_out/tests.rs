@@ -49,7 +49,7 @@ fn late_ack_delays_change_by_at_most_500_ms() {
     assert_eq!(bench.advance(490), []);
     let pushed = bench.advance(42);
     assert_eq!(revisions(&pushed), [3]);
-    assert_eq!(bench.ack(conn, early, true), [], "it answers a push that was overtaken");
+    assert_eq!(bench.ack(conn, early, true), [], "the ack is for a superseded push");
     bench.notify_change(&service(0), 4);
     assert_eq!(bench.drain(), [], "the ack of 3 is awaited");
     assert_eq!(revisions(&bench.ack(conn, pushes(&pushed)[0].0, true)), [4]);
@@ -96,7 +96,7 @@ fn configured_delay_applies_to_all_pushes_and_ignores_acks() {
     assert_eq!(revisions(&first), [1]);
     bench.notify_change(&service(0), 2);
     assert_eq!(bench.advance(100), []);
-    assert_eq!(bench.ack(conn, pushes(&first)[0].0, true), [], "an ack brings nothing forward");
+    assert_eq!(bench.ack(conn, pushes(&first)[0].0, true), [], "an ack does not end the delay");
     assert_eq!(bench.advance(200), []);
     bench.notify_change(&service(0), 3);
     assert_eq!(bench.advance(180), [], "the first change set the time");
@@ -117,14 +117,14 @@ fn backlog_count_stops_above_the_threshold() {
         bench.notify_change(&service(at), 2);
     }
     assert_eq!(bench.home.pushes_waiting(100), 12);
-    assert_eq!(bench.home.pushes_waiting(4), 8, "more than that");
+    assert_eq!(bench.home.pushes_waiting(4), 8, "counting stops above the threshold");
     bench.notify_change(&service(0), 3);
     assert_eq!(bench.home.pushes_waiting(100), 16, "another round follows");
     bench.drain();
     assert_eq!(bench.home.pushes_waiting(100), 0);
 }
 
-/// A permanent reconnect storm and a new subscriber, whose first push is delayed.
+/// Simulates an endless reconnect storm and adds a subscriber, whose first push is delayed.
 fn storm_fixture() -> (Fixture, ConnKey) {
     let mut bench = Fixture::new(Settings { storm_arrivals: 0, ..Settings::default() });
     let conn = bench.client(1);
@@ -141,7 +141,7 @@ fn reconnect_storm_coalesces_pushes() {
         bench.notify_change(&service(0), revision);
     }
     let pushed = bench.advance(600);
-    assert_eq!(revisions(&pushed), [5], "once, with all that came meanwhile");
+    assert_eq!(revisions(&pushed), [5], "one push covers all changes");
     assert_eq!(bench.ack(conn, pushes(&pushed)[0].0, true), []);
     bench.notify_change(&service(0), 6);
     assert_eq!(bench.advance(2_960), []);
@@ -233,7 +233,7 @@ fn fan_out_is_bounded_per_turn_and_round_robin() {
     let pushed = pushes(&turn);
     assert_eq!(pushed.len(), FAN_OUT_SLICE + 1);
     let half = (FAN_OUT_SLICE + 1).div_ceil(2);
-    assert_eq!(pushed[half].1, small, "half of a turn is for others that wait");
+    assert_eq!(pushed[half].1, small, "half of the budget is for other topics");
     let mut seen: Vec<u32> = pushed.iter().map(|(_, conn, _)| conn.slot).collect();
     while bench.home.has_work() {
         let turn = bench.turn(|home, turn| home.drain(100, turn));
@@ -241,7 +241,7 @@ fn fan_out_is_bounded_per_turn_and_round_robin() {
         seen.extend(pushes(&turn).iter().map(|(_, conn, _)| conn.slot));
     }
     seen.sort_unstable();
-    assert_eq!(seen, (0..=many).collect::<Vec<_>>(), "everybody once");
+    assert_eq!(seen, (0..=many).collect::<Vec<_>>(), "each subscriber gets one push");
 }
 
 #[test]

@@ -28,7 +28,7 @@ fn query(centre: &mut ConfigFixture, conn: ConnKey) {
     centre.request(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
 }
 
-/// `config.md` 19: also covers a config that did not exist when the clients started listening.
+/// See `config.md` 19. The config does not exist yet when the clients start listening.
 #[test]
 fn notification_echoes_each_listeners_tenant_form() {
     let mut centre = fixture();
@@ -60,7 +60,7 @@ fn metadata_only_change_sends_no_notification() {
     assert_eq!(ids(&centre.publish_with("a", "x", r#""tag":"t1""#)).len(), 1);
 }
 
-/// `config.md` 6: 3 s for the ack, then 2 s, 4 s, 6 s, …
+/// The ack timeout is 3 s, and the retry delays are 2 s, 4 s, 6 s, … (`config.md` 6).
 #[test]
 fn unacknowledged_notification_is_retried_with_backoff() {
     let mut centre = fixture();
@@ -157,7 +157,7 @@ fn connection_is_closed_after_retries_are_exhausted() {
     assert_eq!(centre.bench.home.listeners.notifications().records().len(), 0);
 }
 
-/// The client may have queried before the second change.
+/// The second notification is needed because the client may have queried before that change.
 #[test]
 fn second_change_is_notified_after_the_ack() {
     let mut centre = fixture();
@@ -225,7 +225,7 @@ fn sliced_fan_out_reaches_every_listener() {
             notified.push(push.0);
         }
         if turn == 5 {
-            // In the middle of the round some connections close and a new one listens.
+            // During the fan-out, some connections close and a new one starts listening.
             for conn in &conns[40..60] {
                 centre.bench.handle(Message::Disconnected { conn: *conn });
             }

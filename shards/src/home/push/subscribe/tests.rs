@@ -17,7 +17,7 @@ fn first_push_follows_response_after_500_ms() {
     let effects = bench.confirm_subscribe(conn, &service(0), 5);
     let [Effect::Reply { body, stream: 9, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(body.kind, "SubscribeServiceResponse");
-    assert_eq!(bench.drain(), [], "the news of the first subscriber's service are its own");
+    assert_eq!(bench.drain(), [], "the response already has this state");
     assert_eq!(bench.advance(480), []);
     let effects = bench.advance(60);
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
@@ -114,7 +114,7 @@ fn unsubscribe_ends_interest_and_returns_instances() {
     effects.extend(bench.drain());
     assert_eq!(effects, []);
     let effects = bench.subscribe(second, &service(0), false);
-    assert_eq!(requests(&effects).len(), 1, "nothing to end, still answered");
+    assert_eq!(requests(&effects).len(), 1, "a redundant unsubscribe still queries");
 }
 
 #[test]
@@ -178,10 +178,10 @@ fn newer_state_in_a_reply_is_pushed_to_other_subscribers() {
     let mut effects = bench.confirm_subscribe(second, &service(0), 4);
     effects.extend(bench.drain());
     let pushed: Vec<_> = pushes(&effects).iter().map(|(_, conn, r)| (*conn, *r)).collect();
-    assert_eq!(pushed, [(first, 4)], "the second was answered it");
+    assert_eq!(pushed, [(first, 4)], "the second got revision 4 in its response");
     let mut effects = bench.notify_change(&service(0), 4);
     effects.extend(bench.drain());
-    assert_eq!(effects, [], "known already");
+    assert_eq!(effects, [], "revision 4 is already cached");
 }
 
 #[test]

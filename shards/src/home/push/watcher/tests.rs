@@ -9,7 +9,6 @@ use crate::message::{CoreReply, CoreRequest, Message};
 use crate::naming::view::Filter;
 use crate::settings::Settings;
 
-/// A service that the other core owns.
 fn service() -> ServiceKey {
     let keys = (0..)
         .map(|number| ServiceKey::from_valid("public", "DEFAULT_GROUP", &format!("s{number}")));
@@ -35,7 +34,7 @@ fn send_first_state(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
     })
 }
 
-/// Ticket and revision of each reply.
+/// Returns the ticket and revision of each reply.
 fn replies(effects: &[Effect]) -> Vec<(u32, u64)> {
     let reply = |effect: &Effect| match effect {
         Effect::ApiReply { ticket, result: CallResult::View(view) } => {
@@ -68,7 +67,7 @@ fn watcher_receives_only_newer_revisions() {
     let mut completed = replies(&bench.notify_change(&service(), 6));
     completed.sort_unstable();
     assert_eq!(completed, [(2, 6), (4, 6)]);
-    assert!(bench.notify_change(&service(), 7).is_empty(), "nobody waits");
+    assert!(bench.notify_change(&service(), 7).is_empty(), "no call is waiting");
 }
 
 #[test]
@@ -77,7 +76,7 @@ fn cancelled_watch_and_idle_service_are_removed() {
     watch(&mut bench, 1, 0);
     send_first_state(&mut bench, 3);
     watch(&mut bench, 2, 3);
-    assert!(bench.advance(2 * IDLE_MS).is_empty(), "somebody waits");
+    assert!(bench.advance(2 * IDLE_MS).is_empty(), "a call is waiting");
     assert!(bench.handle(Message::ApiCall { ticket: 2, call: Call::CancelWatch }).is_empty());
     assert!(bench.home.watchers.by_ticket.is_empty());
     assert!(bench.notify_change(&service(), 4).is_empty());

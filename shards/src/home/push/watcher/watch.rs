@@ -94,7 +94,7 @@ impl Watchers {
         }
     }
 
-    /// Handles a state from the owner core: completes the calls that wait for it.
+    /// Caches a view from the owner core and completes the calls that wait for it.
     pub(crate) fn notify(
         &mut self,
         key: &ServiceKey,

@@ -59,7 +59,8 @@ fn unresponsive_subscribers_delay_others_until_their_charge_expires() {
     assert_eq!(retries.iter().map(|push| push.2).collect::<Vec<_>>(), [3, 3]);
 }
 
-/// All clients share a link that carries one list a second, half of the window's minimum rate.
+/// All clients share a network link that delivers one list per second, half the window's minimum
+/// rate.
 #[test]
 fn window_adapts_to_a_slow_link_without_retries() {
     let mut bench = fixture(1);
@@ -111,7 +112,7 @@ fn only_notifications_of_large_configs_are_paced() {
     assert_eq!(config::pushes(&node.bench.drain()).len(), 1);
 }
 
-/// Three listeners of the absent config `large`. The window holds one notification.
+/// Creates three listeners of the missing config `large`, and a window that fits one notification.
 fn config_listeners() -> ConfigFixture {
     let push_window = PushWindowLimits { large_bytes: 10, in_flight_bytes: 1, ..PUSH_WINDOW };
     let mut node = ConfigFixture::new(Settings { push_window, ..Settings::default() });
