@@ -16,7 +16,7 @@ use nacre_shards::durable::ownership;
 /// Maximum attempts to update a record that is being changed concurrently.
 const ATTEMPTS_MAX: usize = 8;
 
-/// Commits a user change through `put`, together with its effect on ownership and API tokens.
+/// Commits a user or role change, together with its effect on ownership and API tokens.
 pub async fn commit<E>(
     tables: &Tables,
     change: IdentityChange<'_>,

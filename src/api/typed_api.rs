@@ -227,8 +227,8 @@ impl Handler for TypedApi {
     }
 }
 
-/// Completes a call with the result of `work`. An async block rather than an `async fn`, whose
-/// future would store the call twice.
+/// Completes a call with the result of `handler`. This returns an async block because the future of
+/// an `async fn` would store the call twice.
 #[allow(clippy::manual_async_fn, reason = "see above")]
 fn serve<M: Into<EncodedMessage>>(
     api: Rc<TypedApi>,
@@ -274,8 +274,8 @@ fn is_large(message: &[u8]) -> bool {
     message.len() > heap::UNCHECKED_BYTES
 }
 
-/// Authenticates a large request before it is decoded, and limits its elements. Requests with
-/// config content are exempt from the limit, because text may look like fields.
+/// Authenticates a large request before it is decoded, and limits its number of fields. Requests
+/// with config content are exempt from the limit, because the content may parse as fields.
 async fn check_large(op: Op, caller: &Caller<'_>, message: &[u8]) -> Outcome<()> {
     caller.authenticate().await?;
     if matches!(op, Op::Publish | Op::Batch | Op::SaveChange)

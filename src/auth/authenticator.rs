@@ -51,7 +51,8 @@ struct AuthenticatorInner {
     state: RefCell<State>,
     watchers: RevocationWatchers,
     checks: PendingChecks,
-    /// See [`AuthCounters::baselines_full`]. A separate cell, since `state` is borrowed meanwhile.
+    /// See [`AuthCounters::baselines_full`]. Not in `state`, which is borrowed when this is
+    /// updated.
     baselines_full: Cell<u64>,
 }
 
@@ -141,7 +142,7 @@ pub struct Login {
     pub ttl_s: u64,
     pub is_administrator: bool,
     pub user: String,
-    /// Whether the token is bound to a row of the user table.
+    /// Whether the user is in the local user table, so the token is bound to a stored password.
     pub is_stored: bool,
 }
 
@@ -212,9 +213,9 @@ impl Authenticator {
         Ok(())
     }
 
-    /// Authorizes one gRPC request and returns its user. Does nothing while authentication of
-    /// clients is off; otherwise a cached token costs some 0.15 µs. A batch listen keeps only those
-    /// contexts that the user may read.
+    /// Authorizes one gRPC request and returns its user. Does nothing while client authentication
+    /// is off; otherwise a cached token costs about 0.15 µs. Configs that the user may not read are
+    /// removed from a batch listen.
     ///
     /// `decisions` are the policy service's results for the checks that an earlier call returned.
     pub fn authorize<'h>(
@@ -287,7 +288,7 @@ impl Authenticator {
         checks.iter().any(Option::is_some).then_some(checks)
     }
 
-    /// Queries the policy service about one request whose user has the permission.
+    /// Queries the policy service about a request that has passed the local permission check.
     pub async fn check_policy(
         &self,
         claims: Option<&Claims>,
@@ -358,7 +359,7 @@ impl Authenticator {
         self.0.ext_authz.as_ref()
     }
 
-    /// Resolves credentials to a user. A cached token also has cached permissions.
+    /// Resolves credentials to a user. For a cached token, the result includes cached permissions.
     fn resolve_user(
         &self,
         credentials: &Credentials<'_>,
@@ -554,7 +555,8 @@ impl Authenticator {
             {
                 self.verify_credentials(&credentials.without_token(), from).await?
             }
-            // Renewing an LDAP user's token extends access only if the password is verified again.
+            // An LDAP user's token is extended only after the directory verifies the password
+            // again.
             Ok(claims)
                 if self.is_ldap_user(&claims.user.name)
                     && credentials.token().is_some()

@@ -4,8 +4,8 @@
 //! baseline: the first credential that this cluster saw under that name. Baselines outlive their
 //! users, so that a new user of the same name does not inherit the tokens.
 //!
-//! An entry only moves from absent to a fingerprint to `REVOKED`. So every node can merge what it
-//! has seen into the replicated record, in any order.
+//! An entry only changes from absent to a fingerprint to `REVOKED`, so nodes can merge their local
+//! entries into the replicated record in any order.
 
 use super::Authenticator;
 use super::limits::{BASELINES_MAX, BASELINES_RETRY};
@@ -29,6 +29,7 @@ const REVOKED: u32 = 0;
 const _: () =
     assert!(FORMAT.len() + (BASELINES_MAX * ENTRY_BYTES * 4).div_ceil(3) <= SWITCH_VALUE_BYTES_MAX);
 
+/// How tokens without a credential claim are treated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum UnboundTokens {
     /// Accepted until their user's first password reset or deletion.
@@ -39,7 +40,7 @@ pub enum UnboundTokens {
     Reject,
 }
 
-/// Truncated fingerprints of credentials, by truncated fingerprints of user names. A collision of
+/// Maps each user name to its baseline credential, both as truncated fingerprints. A collision of
 /// two names revokes the unbound tokens of both.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Baselines(BTreeMap<u32, u32>);

@@ -2,8 +2,8 @@
 //! machine. It is in a file that only the server's user can read. Reading it requires the same
 //! privileges as using the local admin socket, so it adds no attack surface.
 //!
-//! The token is valid for that one call only, and the replicated state rejects the call once there
-//! is an administrator. So it cannot be used twice, even if the file remains.
+//! The token only authorizes creating the first administrator, which the replicated state rejects
+//! once one exists. So the token cannot be used twice, even if the file remains.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -41,7 +41,7 @@ impl BootstrapToken {
         &self.path
     }
 
-    /// Compares in constant time if the length is correct.
+    /// Whether `candidate` is the token. Takes constant time if the length is correct.
     pub fn matches(&self, candidate: &str) -> bool {
         let differences =
             candidate.bytes().zip(self.text.bytes()).fold(0, |all, (a, b)| all | (a ^ b));
@@ -87,7 +87,7 @@ mod tests {
         let _ = fs::remove_dir_all(&data);
         fs::create_dir(&data).unwrap();
         let first = BootstrapToken::load_or_generate(&data);
-        assert!(!first.path().exists(), "nobody needs it yet");
+        assert!(!first.path().exists(), "not written before save");
         first.save().unwrap();
         let mode = fs::metadata(first.path()).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
@@ -101,7 +101,7 @@ mod tests {
         fs::write(first.path(), "cut").unwrap();
         assert!(
             !BootstrapToken::load_or_generate(&data).matches("cut"),
-            "what is no token is none"
+            "a malformed file is ignored"
         );
         first.remove();
         assert!(!first.path().exists());

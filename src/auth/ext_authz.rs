@@ -37,7 +37,7 @@ pub struct ExtAuthzSettings {
 }
 
 impl ExtAuthzSettings {
-    /// The index of a controlled namespace. Trims spaces, as request execution does.
+    /// The index of a namespace in `namespaces`. The name is trimmed, as in the request handlers.
     fn namespace_index(&self, namespace: &str) -> Option<usize> {
         let namespace = match namespace.trim() {
             "" => PUBLIC,
@@ -88,7 +88,6 @@ impl Drop for Permit<'_> {
 }
 
 impl ExtAuthz {
-    /// Connects lazily, at the first check.
     pub fn new(settings: Arc<ExtAuthzSettings>, tables: Arc<Tables>) -> Self {
         Self(Rc::new(ExtAuthzInner {
             client: Client::new(settings.address.clone()),
@@ -100,7 +99,7 @@ impl ExtAuthz {
         }))
     }
 
-    /// Whether the service controls a resource, or a source that it links to.
+    /// Whether the policy service controls a resource, or a shared resource that it links to.
     pub fn applies_to(&self, action: Action, resource: &Resource<'_>) -> bool {
         let sharing = self.0.tables.sharing().load();
         let sources = sources::linked_resources(&sharing.rules, action, resource);
@@ -255,7 +254,7 @@ impl NamespaceAccess {
         }
     }
 
-    /// Queries the service about these actions in each namespace that it controls.
+    /// Queries the policy service about these actions in each namespace that it controls.
     ///
     /// # Errors
     /// Too many checks are in flight.
@@ -286,8 +285,8 @@ impl NamespaceAccess {
         })
     }
 
-    /// Whether the service allows the action, or does not control the resource. Streams and
-    /// catalogs of services follow links, so they also need access to the sources.
+    /// Whether the policy service allows the action, or does not control the resource. For a
+    /// service, its linked sources must be allowed too, because streams and catalogs follow links.
     pub fn allows(&self, action: Action, resource: &Resource<'_>) -> bool {
         let allows = |resource: &Resource<'_>| match resource {
             Resource::Item { namespace, .. } => self.allows_in(action, namespace),
@@ -305,7 +304,7 @@ impl NamespaceAccess {
         }
     }
 
-    /// Whether the service allows reading in a namespace, or does not control it.
+    /// Whether the policy service allows reading in a namespace, or does not control it.
     pub fn may_read_in(&self, namespace: &str) -> bool {
         self.allows_in(Action::Read, namespace)
     }

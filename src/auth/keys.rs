@@ -16,13 +16,12 @@ pub struct TokenKeys {
     version: AtomicU64,
     accepted: AtomicU64,
     rejected: AtomicU64,
-    /// The replicated key as saved in this node's file, proposed again if the state has none.
+    /// The replicated key from this node's key file; proposed again if the replicated state has
+    /// none.
     saved: Option<Vec<u8>>,
 }
 
 impl TokenKeys {
-    /// Creates the keys from the configured signer and the replicated key saved in this node's
-    /// file.
     pub fn new(configured: Option<Signer>, saved: Option<Vec<u8>>) -> Self {
         let configured = ArcSwapOption::new(configured.map(Arc::new));
         Self { configured, saved, ..Self::default() }

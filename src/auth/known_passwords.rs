@@ -11,7 +11,8 @@ use nacre_shards::auth::{Identities, Subject, User};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Common passwords, tried for each administrator and for `nacos` after the user name itself.
+/// Common passwords that are tried for each administrator and for the user `nacos`. The user name
+/// itself is tried first.
 const GUESSES: [&str; 3] = ["nacos", "123456", "admin"];
 
 /// The hash of `nacos` in Nacos' schema. Comparing with it is cheap, so all users are checked.
@@ -59,6 +60,7 @@ impl KnownPasswordChecker {
     }
 }
 
+/// Tries the well-known passwords for a user, and logs a warning on a match.
 fn check_and_log(name: &str, user: &User) -> bool {
     let mut guesses = [name].into_iter().chain(GUESSES.into_iter().filter(|it| *it != name));
     let is_known = *user.hash == *PUBLISHED_HASH

@@ -1,8 +1,8 @@
 //! Authentication against an LDAP directory (`auth.md` 9): a search or a template yields the user's
 //! entry, and a bind as that entry verifies the password.
 //!
-//! This file selects the server and enforces the limits; `login` has the protocol steps. A check
-//! blocks its thread until the deadline at most.
+//! This file selects the server and enforces the limits; `login` has the protocol steps. A login
+//! blocks its thread until it completes or its deadline passes.
 
 mod code;
 mod config;
@@ -69,7 +69,7 @@ impl Directory {
         }
     }
 
-    /// Takes a login permit; `None` if too many logins are in progress.
+    /// Returns `None` if too many logins are in progress.
     pub fn reserve(self: &Arc<Self>) -> Option<Permit> {
         let permit = Permit(self.clone());
         (self.logins.fetch_add(1, Relaxed) < DIRECTORY_LOGINS_MAX).then_some(permit)
@@ -137,7 +137,7 @@ impl Permit {
         let deadline = config.timeout * (DIRECTORY_DEADLINE_TIMEOUTS + config.servers.len() as u32);
         let check = async { tokio::time::timeout(deadline, self.0.check(name, password)).await };
         let outcome = panic::isolate("ldap", || runtime.block_on(check));
-        // Dropping the runtime would wait for a DNS query that hangs.
+        // Do not drop the runtime: that would wait for any hung DNS query.
         runtime.shutdown_background();
         if matches!(outcome, Ok(Err(_))) && self.0.start_backoff(&self.0.quiet_until_ms) {
             tracing::warn!(target: "nacre::auth", ?deadline, "LDAP login timed out");

@@ -1,7 +1,7 @@
 //! Authentication: tokens, passwords, LDAP, OpenID Connect and external authorization.
 //!
 //! Each core has one [`Authenticator`], used by its event loop and its HTTP tasks without a lock.
-//! It verifies a request's [`Credentials`] if the shared [`Policy`] requires that for the
+//! It verifies a request's [`Credentials`] if the shared [`AuthPolicy`] requires that for the
 //! [`Scope`]. Permissions are evaluated in [`nacre_shards::auth`], and optionally by [`ext_authz`].
 //! Tokens are verified on the core; bcrypt, [`ldap`] and the requests to the [`oidc`] provider run
 //! on the threads of [`worker`].

@@ -21,8 +21,8 @@ pub const GENERATED_KEY_BYTES: usize = KEY_BYTES_HS512;
 /// Maximum jobs queued for the password thread: three seconds of work. Further ones get 503.
 pub const PASSWORD_JOBS_MAX: usize = 64;
 
-/// The work factor of Nacos' hashes, and the highest accepted in a stored one. Each step doubles
-/// the time, and imported hashes must not block every login.
+/// The bcrypt cost of Nacos' hashes, and the highest cost accepted in a stored hash. Each increment
+/// doubles the time, so a costly imported hash could block every login.
 pub const BCRYPT_COST: u32 = 10;
 pub const BCRYPT_COST_MAX: u32 = 12;
 
@@ -74,7 +74,7 @@ pub const DIRECTORY_TEXT_BYTES_MAX: usize = 1_024;
 /// How long logins skip an LDAP server after it has failed.
 pub const DIRECTORY_BACKOFF_MS: u64 = 1_000;
 
-/// Jobs that wait for the identity provider's thread. Further ones get 503.
+/// Maximum jobs queued for the identity provider's thread. Further ones get 503.
 pub const PROVIDER_JOBS_MAX: usize = 32;
 
 /// Maximum size of an identity provider's token. Tokens with many groups have about 8,000 bytes.
@@ -83,7 +83,7 @@ pub const PROVIDER_TOKEN_BYTES_MAX: usize = 16_384;
 /// Maximum size of a provider response. A few keys with their certificates have about 10,000 bytes.
 pub const PROVIDER_BODY_BYTES_MAX: u64 = 262_144;
 
-/// Keys of a provider that are used; further ones are ignored. Providers have two or three.
+/// Maximum keys read from a provider's key set; the rest are ignored. Providers have two or three.
 pub const PROVIDER_KEYS_MAX: usize = 32;
 
 /// Timeout of one request to the provider, and of a job's wait in its queue.
@@ -93,7 +93,7 @@ pub const PROVIDER_TIMEOUT_MS: u64 = 3_000;
 /// the delay until a new key is accepted.
 pub const PROVIDER_BACKOFF_MS: u64 = 5_000;
 
-/// Bytes of a provider's error code that are logged.
+/// Maximum logged length of a provider's error code.
 pub const PROVIDER_ERROR_BYTES_MAX: usize = 64;
 
 pub const PROVIDER_NAME_BYTES_MAX: usize = 128;
@@ -116,10 +116,10 @@ pub const POLICY_NAMESPACES_MAX: usize = 64;
 /// Maximum size of a policy service response. Only its status is used.
 pub const POLICY_REPLY_BYTES_MAX: usize = 32_768;
 
-/// Decisions in one generation of a core's cache, about 48 bytes each.
+/// Maximum policy decisions in one generation of a core's cache, at about 48 bytes each.
 pub const POLICY_CACHE_MAX: usize = 8_192;
 
-/// After a connection failure to the policy service, requests get the fallback decision this long.
+/// How long checks fail immediately after a connection to the policy service has failed.
 pub const POLICY_BACKOFF_MS: u64 = 1_000;
 
 pub const POLICY_IDLE_MS: u64 = 60_000;

@@ -4,8 +4,8 @@
 //! verifies them with the provider's published keys. Console users log in with the authorization
 //! code flow and PKCE, and then get a token of this server.
 //!
-//! One thread talks to the provider (`client`). It stores the fetched metadata in [`Oidc`], which
-//! all cores read.
+//! One thread talks to the provider (`client`). It stores the fetched metadata in [`OidcProvider`],
+//! which all cores read.
 
 pub mod attempt;
 mod claims;
@@ -44,7 +44,7 @@ pub struct OidcSettings {
     pub scope: String,
     /// Where the provider redirects browsers after login. Empty disables single sign-on.
     pub redirect_uri: String,
-    /// The accepted audiences of tokens that programs send.
+    /// The accepted `aud` values of bearer tokens that API clients send.
     pub audiences: Vec<String>,
     pub algorithms: Vec<Algorithm>,
     pub name_claim: String,
@@ -53,7 +53,7 @@ pub struct OidcSettings {
     /// The role that is mapped to administrator; empty for none.
     pub admin_role: String,
     pub skew_s: u64,
-    /// How long keys are used before they are fetched again, seconds.
+    /// How long the provider's keys are cached before they are fetched again.
     pub keys_ttl_s: u64,
     pub local_users: bool,
     /// `None` if the issuer uses plain HTTP.
@@ -88,7 +88,8 @@ impl Oidc {
         self.metadata.load_full()
     }
 
-    /// Verifies a token that a program sent. Takes some 50 µs for RS256 and 100 µs for ES256.
+    /// Verifies a bearer token issued by the provider. Takes about 50 µs for RS256, 100 µs for
+    /// ES256.
     pub fn verify(&self, token: &str, now: Now) -> Result<Claims, TokenError> {
         let metadata = self.metadata.load();
         let Some(metadata) = metadata.as_ref() else {
@@ -109,7 +110,8 @@ impl Oidc {
         }
     }
 
-    /// Rate-limits fetches for unknown keys, because any client can invent key IDs.
+    /// Returns `UnknownKey`, which triggers a key fetch, or `denial` if the last fetch was too
+    /// recent. Fetches are rate-limited because any client can invent key IDs.
     fn unknown_key_error(&self, now: Now, denial: Denial) -> TokenError {
         match now.tick_ms < self.next_fetch_ms.load(Ordering::Relaxed) {
             true => TokenError::Denied(denial),

@@ -50,14 +50,15 @@ pub fn check(password: &str) -> Result<(), PasswordError> {
     Ok(())
 }
 
-/// Hashes a password: `$2a$10$…`. `None` if [`check`] rejects it.
+/// Hashes a password in the format `$2a$10$…`. Returns `None` if [`validate`] rejects it.
 pub fn hash(password: &str) -> Option<String> {
     check(password).ok()?;
     let parts = bcrypt::hash_with_result(password, BCRYPT_COST).ok()?;
     Some(parts.format_for_version(bcrypt::Version::TwoA))
 }
 
-/// Whether a password matches a hash. `None` stands for an unknown user and takes the same time.
+/// Whether a password matches a hash. `hash` is `None` for an unknown user, which takes equally
+/// long.
 pub fn matches(password: &str, hash: Option<&str>) -> bool {
     let usable_hash =
         hash.filter(|hash| bcrypt_cost(hash).is_some_and(|cost| cost <= BCRYPT_COST_MAX));
@@ -131,7 +132,7 @@ mod tests {
         let long = "x".repeat(73);
         assert!(hash(&long).is_none() && check(&long) == Err(PasswordError::TooLong));
         let cut = hash(&long[..72]).unwrap();
-        assert!(!matches(&long, Some(&cut)), "72 bytes of it are not it");
+        assert!(!matches(&long, Some(&cut)), "a 72-byte prefix must not match");
         assert!(hash(" ").is_none() && check("a\0b") == Err(PasswordError::Nul));
     }
 

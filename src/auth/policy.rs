@@ -37,7 +37,7 @@ pub struct Policy {
     pub known_passwords: Arc<KnownPasswords>,
 }
 
-/// Returns true if a name has the prefix of LDAP, OIDC or API tokens. Such a user can never log in
+/// Whether a name has the prefix of LDAP, OIDC or API token users. Such users must never log in
 /// with a local password, because Nacos stores the password `nacos` for every LDAP user.
 pub fn has_reserved_prefix(user: &str) -> bool {
     [ldap::PREFIX, oidc::PREFIX, api_token::USER_PREFIX].iter().any(|it| user.starts_with(it))

@@ -35,7 +35,7 @@ pub async fn list_users(tables: &Tables, out: &mut impl ResponseWriter) -> Comma
     Ok(json!({}))
 }
 
-/// Proposes a user change through `put`, and returns once it is committed.
+/// Submits a user change through `propose`, and returns once it is committed.
 pub async fn apply_change<E: Display>(
     tables: &Tables,
     put: impl AsyncFn(Bytes) -> Result<CommandReply, E>,
@@ -87,7 +87,7 @@ fn not_found(name: &str) -> CommandError {
     CommandError::rejected(format!("user {name} does not exist"))
 }
 
-/// Replaces the error texts that the HTTP API shares with Nacos.
+/// Converts a rejection to a CLI error, rewording the messages that are copied from Nacos.
 fn rejection_error(
     tables: &Tables,
     change: &UserChange,

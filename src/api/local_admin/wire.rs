@@ -20,7 +20,7 @@ pub const CHUNK_BYTES_MAX: usize = 16 << 20;
 
 pub const ROWS_DEFAULT: usize = 50;
 
-/// The maximum number of rows of a list. The response has a cursor for the rest.
+/// The maximum rows in a list response, which includes a cursor for the remaining rows.
 pub const ROWS_MAX: usize = 10_000;
 
 /// Exit code if the node rejects the request, or if a check has failed.
@@ -105,7 +105,7 @@ pub enum TraceTarget {
     Config { namespace: String, group: String, data_id: String },
 }
 
-/// Selects events. Empty lists select all.
+/// An event filter. An empty list matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct EventSelection {
     pub namespaces: Vec<String>,
@@ -118,7 +118,7 @@ pub struct EventSelection {
 #[serde(rename_all = "kebab-case")]
 pub enum ResponseLine {
     Part(Value),
-    /// This many raw bytes follow the line.
+    /// Announces the number of raw bytes that follow this line.
     Bytes(usize),
     Done(Value),
     Refused(CommandError),
@@ -150,7 +150,7 @@ impl From<io::Error> for CommandError {
 /// The last part of a response, or an error.
 pub type CommandResult = Result<Value, CommandError>;
 
-/// Writes the parts of a response: to a socket, or for a stopped node directly to the [`Sink`].
+/// Writes the parts of a response: to a socket, or for a stopped node to a [`ResponseSink`].
 pub trait ResponseWriter {
     fn part(&mut self, part: Value) -> impl Future<Output = io::Result<()>>;
     fn bytes(&mut self, bytes: Bytes) -> impl Future<Output = io::Result<()>>;

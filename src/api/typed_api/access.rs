@@ -16,7 +16,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// How often a waiting call compares its token with the wall clock, which may jump.
+/// How often a waiting call checks its token's expiry against the wall clock, which may jump.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 pub struct Caller<'a> {
@@ -27,7 +27,7 @@ pub struct Caller<'a> {
     pub grant: Option<&'a Grant>,
 }
 
-/// The authorization of a stream. Empty until its first check.
+/// What a stream was authorized to do, kept for revocation checks. Empty until it is authorized.
 #[derive(Default)]
 pub struct Grant(OnceCell<GrantDetails>);
 
@@ -50,7 +50,7 @@ impl Caller<'_> {
         }
     }
 
-    /// Fails when the token of the call's first check expires; never completes otherwise.
+    /// Fails when the token that first authorized the call expires; never completes otherwise.
     pub async fn until_expired<T>(&self) -> Outcome<T> {
         let Some((claims, ..)) = self.grant.and_then(|Grant(grant)| grant.get()) else {
             return std::future::pending().await;
@@ -64,8 +64,8 @@ impl Caller<'_> {
         }
     }
 
-    /// Checks the user's permission for a service. If authorization is off, the name is first
-    /// validated by the shard.
+    /// Checks the user's permission for a service. If authorization is off, this does nothing and
+    /// leaves validating the name to the shard.
     pub async fn authorize_service(&self, action: Action, service: &Name) -> Outcome<()> {
         if self.api.is_auth_enabled() {
             self.authorize(action, &for_service(&validated_key(service, true)?)).await?;

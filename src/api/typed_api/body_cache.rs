@@ -16,7 +16,7 @@ const RETAINED_BYTES_MAX: usize = 4 << 20;
 /// Bytes charged per entry in addition to its key and body.
 const OVERHEAD_BYTES: usize = 192;
 
-/// The body of one version `V` for each key `K`.
+/// Caches one body for each key `K`, tagged with its version `V`.
 #[derive(Debug)]
 pub struct BodyCache<K, V>(RefCell<Entries<K, V>>);
 

@@ -42,7 +42,7 @@ const WATCH_CONTENT_FIELD: u32 = 2;
 
 const STALE_SERVER_ERROR: &str = "this server cannot confirm that its config is newer than the client's; retry on another server";
 
-/// The name of a configuration, with Nacos' defaults.
+/// Validates a config key and applies Nacos' default namespace and group.
 pub(super) fn parse_key(key: Option<Key>) -> Outcome<ConfigKey> {
     let Key { namespace, group, data_id } = required("key", key)?;
     if data_id.trim().is_empty() {
@@ -204,7 +204,7 @@ fn content_bytes(lookup: &ReadResult) -> usize {
     lookup.variant().map_or(0, |variant| variant.escaped.len())
 }
 
-/// Encodes a response whose `content`, with this field number, is shared with other readers.
+/// Encodes a response and appends the config content as field number `field`, without copying it.
 fn encode_with_content(
     response: &impl Message,
     field: u32,
@@ -243,7 +243,7 @@ fn md5_of(lookup: &ReadResult) -> String {
     lookup.variant().map(|variant| variant.md5.to_hex()).unwrap_or_default()
 }
 
-/// A `WatchConfigResponse`, and its MD5.
+/// Returns the encoded `WatchConfigResponse` and the MD5 of its content.
 fn watch_response(lookup: ReadResult) -> Outcome<(EncodedMessage, String)> {
     let config_type = lookup.variant().map(|variant| variant.details().config_type);
     let response = WatchConfigResponse {

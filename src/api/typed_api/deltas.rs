@@ -31,7 +31,7 @@ const DELTA_FIELD: u32 = 3;
 pub struct DeltaLogs(RefCell<HashMap<Filter, Rc<RefCell<DeltaLog>>, RandomState>>);
 
 struct DeltaLog {
-    /// The state at the end of the log, and its position.
+    /// The service's state at the end of the log. `end` is the position of that state.
     view: Arc<View>,
     end: Rc<Position>,
     /// Consecutive steps, oldest first.
@@ -39,10 +39,10 @@ struct DeltaLog {
     bytes: usize,
 }
 
-/// A revision that subscribers have. Steps are kept only from the oldest position in use.
+/// A revision that subscribers have received. The log drops steps before the oldest one in use.
 pub struct Position {
     revision: u64,
-    /// A later revision, and the cached delta message to it.
+    /// The cached delta message from this position, with the revision that it leads to.
     message: RefCell<Option<(u64, Bytes)>>,
 }
 
@@ -56,7 +56,7 @@ struct Step {
 struct Change {
     /// An encoded `Address`.
     address: Vec<u8>,
-    /// An encoded `Delta` with only this change. Concatenated encodings are the merged message.
+    /// An encoded `Delta` with only this change. Concatenating such encodings merges the deltas.
     delta: Vec<u8>,
 }
 

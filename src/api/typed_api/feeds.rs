@@ -193,23 +193,23 @@ mod tests {
             let key = |number: usize| ServiceKey::new("public", "g", &number.to_string()).unwrap();
             let subscribe = |number| feeds.watch(key(number));
             let all: Outcome<Vec<_>> = (0..SUBSCRIBED_SERVICES_MAX).map(subscribe).collect();
-            let all = all.expect("there is room");
+            let all = all.expect("below the limit");
             let error = subscribe(SUBSCRIBED_SERVICES_MAX).err().expect("one too many");
             assert_eq!(error.status, Status::ResourceExhausted);
-            let again = subscribe(0).expect("it is followed already");
+            let again = subscribe(0).expect("the service is already watched");
             assert!(Rc::ptr_eq(&all[0], &again));
             drop(all);
             assert_eq!(feeds.watched.borrow().len(), 1);
             assert!(poll_once(again.next_view(0)).await.is_none(), "the owner has not answered");
-            assert!(again.wakers.borrow().is_empty(), "who has gone is not woken");
+            assert!(again.wakers.borrow().is_empty(), "dropped waiter is removed");
             executor::yield_now().await;
             let Some((ticket, Call::Watch { .. })) = shard_client.take_call() else {
-                panic!("the service is asked for");
+                panic!("expected a watch call");
             };
             shard_client.complete(ticket, CallResult::Rejected(CallError::busy("later")));
             executor::yield_now().await;
             assert!(again.next_view(0).await.is_err());
-            let next = subscribe(0).expect("another try");
+            let next = subscribe(0).expect("retry succeeds");
             assert!(!Rc::ptr_eq(&again, &next));
             feeds.end_all(&CallError::busy("incomplete"));
             assert!(next.next_view(0).await.is_err());

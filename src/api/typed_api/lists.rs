@@ -19,7 +19,7 @@ use nacre_transport::grpc::Status;
 pub struct ListCache(BodyCache<(ServiceKey, Filter), u64>);
 
 impl ListCache {
-    /// The filtered instances of a service, as a message. A revision determines the content.
+    /// Returns a service's filtered instances as an encoded message, cached by revision.
     pub fn message(&self, view: &View, filter: &Filter) -> Outcome<Bytes> {
         let key = (view.service().clone(), filter.clone());
         if let Some(message) = self.0.get(&key, |revision| *revision == view.revision) {

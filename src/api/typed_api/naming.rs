@@ -82,7 +82,7 @@ impl InstanceRequest {
         Address { ip: ip.clone(), port: i64::from(*port), cluster: cluster.clone() }
     }
 
-    /// The call that registers the instance, and its lease.
+    /// Returns the shard call that registers the instance, and the effective lease in milliseconds.
     fn registration(self) -> Outcome<(Call, u32)> {
         let instance = self.instance;
         let lease_ms = match self.lease_ms {
@@ -189,7 +189,7 @@ pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     }
 }
 
-/// Sends a heartbeat. False if the instance is not registered.
+/// Returns false if the instance is not registered.
 async fn heartbeat(caller: &Caller<'_>, request: &InstanceRequest) -> Outcome<bool> {
     let call =
         Call::Heartbeat { name: request.name.clone(), address: request.address(), instance: None };
@@ -260,7 +260,7 @@ pub async fn query(
     if let Call::List { name, .. } = &call {
         caller.authorize_service(Action::Read, name).await?;
     }
-    // The response size is not known yet, so this waits only while the client is not reading.
+    // Apply backpressure. The response size is still unknown, so wait only for a stalled client.
     client.ready_with(|| (), |()| None).await;
     encoder.message(caller.api, caller.api.call_shard(call).await?)
 }
@@ -317,7 +317,8 @@ pub async fn subscribe(
     }
 }
 
-/// Parses a subscribe request: the service's feed, the filter, `after_revision` and `deltas`.
+/// Parses a subscribe request. Returns the service's feed, the filter, `after_revision` and
+/// `deltas`.
 fn open_feed(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64, bool)> {
     let request: SubscribeRequest = decode(message)?;
     let filter = filter(&request);

@@ -97,7 +97,7 @@ impl StreamAccess {
         Err(self.authenticator.wait_until_revoked(self.user.as_ref()).await.into())
     }
 
-    /// Completes when [`StreamAccess::recheck`] has a change of users or permissions to report.
+    /// Completes when users or permissions have changed since the last [`StreamAccess::recheck`].
     pub async fn identities_changed(&self) {
         match self.is_restricted() {
             true => self.authenticator.identities_changed(self.epoch).await,

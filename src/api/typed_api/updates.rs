@@ -15,8 +15,8 @@ use std::time::Duration;
 /// The interval at which a stream retries while there is no memory for its message.
 const RETRY_MS: u32 = 200;
 
-/// Maximum retries before the stream ends with UNAVAILABLE. They last long enough for stalled
-/// connections that hold memory to be closed.
+/// Maximum retries before the stream ends with UNAVAILABLE. Retrying takes long enough for the
+/// server to close stalled connections and free their memory.
 const RETRIES_MAX: u32 = 2 * STALL_MS / RETRY_MS;
 
 /// Sends one update and waits until the client can receive another.
@@ -45,7 +45,7 @@ pub async fn send_latest<S, T>(
             return Err(error);
         }
         retries += 1;
-        // Boxed, so that it does not enlarge the future of every idle stream.
+        // Box the timer, so that it does not enlarge the future of every idle stream.
         Box::pin(sleep(Duration::from_millis(RETRY_MS.into()))).await;
     };
     client.push(message).await;

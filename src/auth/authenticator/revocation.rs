@@ -71,8 +71,8 @@ impl Authenticator {
         IdentitiesChanged { authenticator: self, epoch, waker_key: None }
     }
 
-    /// Wakes the watchers if the table has changed, and returns their number. Runs on every core
-    /// after each change, because each shard is notified.
+    /// Wakes the watchers if the identity table has changed, and returns their number. Every core
+    /// runs this after a change, because the change notifies each shard.
     pub(super) fn wake_watchers(&self) -> usize {
         let RevocationWatchers { wakers, epoch } = &self.0.watchers;
         let wakers = wakers.borrow();

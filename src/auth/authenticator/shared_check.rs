@@ -21,7 +21,7 @@ pub(super) struct PendingChecks {
     pub joined_count: Cell<u64>,
 }
 
-/// Removes a job when it ends, or when its last task is dropped.
+/// Removes a job from `PendingChecks` when it ends, or when its last waiter is dropped.
 struct JobGuard(Authenticator, CheckKey);
 
 impl Drop for JobGuard {
@@ -31,7 +31,8 @@ impl Drop for JobGuard {
 }
 
 impl Authenticator {
-    /// The result of an attempt; `None` if the password thread's queue is full.
+    /// Checks a password, joining an identical check in progress. Returns `None` if the password
+    /// thread's queue is full.
     pub(super) async fn check_shared(
         &self,
         attempt: PasswordAttempt,

@@ -158,7 +158,7 @@ fn every_request_type_checks_its_permission() {
         assert_eq!(as_user("nacos"), Ok(()), "{kind:?}");
     }
     assert_eq!(rows + 1, Kind::ALL.iter().filter(|kind| kind.has_handler()).count());
-    assert_eq!(env.authorize(&[], Kind::HealthCheck, "{}"), Ok(()), "the one that is free");
+    assert_eq!(env.authorize(&[], Kind::HealthCheck, "{}"), Ok(()), "needs no login");
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn only_tokens_and_passwords_authenticate() {
     assert_eq!(
         env.authorize(&password, Kind::ConfigQuery, CONFIG),
         Err(AuthorizeError::NeedsPasswordCheck),
-        "to be compared"
+        "password is not cached"
     );
 }
 
@@ -199,7 +199,7 @@ fn expired_and_forged_tokens_are_rejected() {
     assert_eq!(
         env.authenticator.authorize(headers, &mut request, late, None).map(drop),
         expired,
-        "also a cached one"
+        "cached tokens expire too"
     );
     let published =
         Signer::new(b"SecretKey012345678901234567890123456789012345678901234567890123456789");
@@ -221,7 +221,7 @@ fn oidc_users_get_roles_from_their_token() {
         assert_eq!(bob_result, if local_users { Ok(()) } else { denied });
         let all = env.authenticator.identities().load();
         let signer = Signer::new(&all.signing_key().unwrap().0).unwrap();
-        assert_eq!(env.query_config(&signer.issue(&ann, 1_060)), Ok(()), "the role's rights");
+        assert_eq!(env.query_config(&signer.issue(&ann, 1_060)), Ok(()), "allowed by role");
         let other = Subject { roles: ["ops".into()].into(), ..ann.clone() };
         assert_eq!(
             env.query_config(&signer.issue(&other, 1_060)),
@@ -332,7 +332,7 @@ fn disabled_authentication_ignores_credentials() {
     assert_eq!(open.authorize(headers, &mut request, NOW, None), Ok(None));
 }
 
-/// The request waits for the policy service; then each config is decided separately.
+/// A batch listen waits for the policy service, and each of its configs gets its own decision.
 #[test]
 fn policy_service_is_queried_only_for_its_namespaces() {
     let env = fixture();
@@ -353,13 +353,13 @@ fn policy_service_is_queried_only_for_its_namespaces() {
         authenticator.authorize(std::iter::empty(), request, NOW, decisions).map(drop)
     };
     let Err(AuthorizeError::NeedsPolicyCheck(checks)) = authorize(&mut listen(), None) else {
-        panic!("it has to be asked")
+        panic!("expected a policy check")
     };
     let is_checked: Vec<_> = checks.iter().map(Option::is_some).collect();
     assert_eq!(
         is_checked.iter().filter(|is_checked| **is_checked).count(),
         1,
-        "the others are elsewhere"
+        "only the dev namespace is checked"
     );
     let none: Vec<bool> = is_checked.iter().map(|is_checked| !is_checked).collect();
     let mut request = listen();

@@ -21,7 +21,7 @@ pub enum Protocol {
     Http,
 }
 
-/// The caller; shared by several checks.
+/// The caller's identity, shared by all checks of a request.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Principal {
     /// The user name; empty if client authentication is off.
@@ -38,7 +38,7 @@ pub struct AuthzCheck {
     namespace: Box<str>,
     group: Box<str>,
     name: Box<str>,
-    /// Further checks that must pass as well.
+    /// The checks for the resource's linked sources, which must pass as well.
     pub(super) additional_checks: Vec<Self>,
 }
 

@@ -1,5 +1,5 @@
 //! One core's connection to the policy service, which multiplexes all checks. A driver task owns
-//! it while there are checks, and until it has been idle for a while.
+//! the connection, and closes it after an idle timeout.
 
 use super::address::{Address, connect_tcp, connect_unix};
 use crate::limits::{POLICY_BACKOFF_MS, POLICY_CHECKS_MAX, POLICY_IDLE_MS, POLICY_REPLY_BYTES_MAX};
@@ -67,8 +67,7 @@ impl Client {
         {
             let mut queue = shared.queue.borrow_mut();
             if queue.len() >= 2 * POLICY_CHECKS_MAX {
-                // Drop cancelled checks, which accumulate while connecting. Callers limit the
-                // others.
+                // Drop cancelled checks, which accumulate while connecting. Permits bound the rest.
                 queue.retain(|check| !check.reply.is_closed());
             }
             queue.push_back(QueuedCheck { message, reply });

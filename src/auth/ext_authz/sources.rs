@@ -6,7 +6,7 @@ use nacre_shards::config::sharing::rules::Rules;
 use nacre_shards::key::PUBLIC;
 
 /// The linked resources that a read may return. Includes inactive sources, which may be activated
-/// after the check. A read of many names covers each source's whole namespace.
+/// after the check. A wildcard read covers each source's whole namespace.
 pub fn linked_resources<'a>(
     rules: &'a Rules,
     action: Action,

@@ -60,7 +60,7 @@ fn unchecked_namespaces_are_denied() {
     assert!(!some.allows(Action::Write, &config_resource("shop", "s")));
     assert!(
         NamespaceAccess::default().allows(Action::Write, &config_resource("shop", "s")),
-        "there is no service"
+        "no policy service is configured"
     );
 }
 
@@ -81,7 +81,7 @@ fn fails_closed_and_limits_checks_in_flight() {
         assert_eq!(
             some,
             Err(Denial::PolicyUnavailable),
-            "a part of an answer would look like all of it"
+            "one unanswered check fails the whole request"
         );
         let none = service.check_all(&[None, None], from, Protocol::Grpc).await;
         assert_eq!(none.as_deref(), Ok(&[true, true][..]));

@@ -10,7 +10,7 @@ pub const REFERRAL: u32 = 10;
 pub enum DirectoryError {
     /// The server is unavailable: logins skip it for a while.
     Down(io::Error),
-    /// The response was immediate but inconclusive; other users may get a result.
+    /// The server responded but could not decide this login. It stays in use for other logins.
     Inconclusive(io::Error),
 }
 
@@ -83,7 +83,7 @@ mod tests {
         }
     }
 
-    /// Every code of RFC 4511, with its name there.
+    /// Each row has an RFC 4511 code, its name, and the expected outcomes of a bind and a search.
     #[test]
     fn every_result_code_is_classified() {
         for (code, name, bind, search) in [

@@ -119,7 +119,7 @@ impl<'a> Login<'a> {
         result.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()))
     }
 
-    /// Fails if StartTLS is requested and the server does not support it.
+    /// Connects to a server. Fails if StartTLS is requested and the server does not support it.
     async fn connect(&self, server: &Server, start_tls: bool) -> Result<Ldap, DirectoryError> {
         let stream = connect_tokio(&server.host, server.port).await?;
         stream.set_nodelay(true)?;
@@ -154,7 +154,7 @@ impl<'a> Login<'a> {
         .await
     }
 
-    /// Binds as the user, and ends the session.
+    /// Verifies the user's password with a bind, and ends the session.
     async fn verify(&self, mut ldap: Ldap, entry: &str) -> Result<bool, DirectoryError> {
         let is_valid = self.bind(&mut ldap, entry, self.password).await?;
         // The outcome is decided, so a failed unbind does not matter.
@@ -191,7 +191,7 @@ impl<'a> Login<'a> {
                     if result.rc == REFERRAL && result.refs.iter().any(is_listed) {
                         matches.referrals.push(result.refs);
                     } else if !code::is_search_complete(result.rc)? && !matches.entries.is_empty() {
-                        // The search was incomplete; a dummy entry makes the name count as
+                        // The search was incomplete, so add a dummy entry to make the name
                         // ambiguous.
                         matches.entries.push(String::new());
                     }

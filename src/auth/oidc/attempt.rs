@@ -72,13 +72,12 @@ mod tests {
         different.push(attempt.cookie());
         different.sort_unstable();
         different.dedup();
-        assert_eq!(different.len(), 5, "none of them reveals another");
+        assert_eq!(different.len(), 5, "all derived values differ");
         for bad in ["", "a", &attempt.cookie()[1..], "=", "ä"] {
             assert!(LoginAttempt::from_cookie(bad).is_none(), "{bad}");
         }
     }
 
-    /// RFC 7636, appendix B.
     #[test]
     fn pkce_challenge_matches_rfc_7636() {
         let verifier = "dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk";

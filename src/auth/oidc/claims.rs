@@ -57,7 +57,7 @@ fn merge_claims(claims: &mut Payload, more: Payload) {
 
 fn role_claims<'a>(payload: &'a Payload, settings: &OidcSettings) -> Vec<&'a Value> {
     let claim = &settings.roles_claim;
-    // `roles` is the default of Nacos, which then also reads the other claims.
+    // In Nacos, `roles` is the default setting and also enables the other common claims.
     if claim.is_empty() || claim == "roles" {
         let realm_roles = || payload.get("realm_access")?.get("roles");
         let client_roles =

@@ -12,7 +12,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     jwk_utils: JwkUtils::new_unimplemented(),
 };
 
-/// Installs this provider in `jsonwebtoken`. Repeated calls have no effect.
+/// Makes `ring` the crypto provider of `jsonwebtoken`. Repeated calls have no effect.
 pub fn install() {
     let _ = PROVIDER.install_default();
 }

@@ -102,7 +102,7 @@ impl ProviderMetadata {
         Err(reject_token(reason))
     }
 
-    /// Verifies signature and issuer, and the audience if there are `audiences`.
+    /// Verifies a token's signature and issuer, and its audience if `audiences` is given.
     pub fn verify_signed(
         &self,
         token: &str,

@@ -157,7 +157,7 @@ fn only_published_keys_and_allowed_algorithms_are_accepted() {
     assert_eq!(check(&format!("{text}.{forged}")), algorithm);
 
     let other = TestProvider::new(settings());
-    assert_eq!(check(&other.sign(&header, &good)), invalid, "another key of the same name");
+    assert_eq!(check(&other.sign(&header, &good)), invalid, "another key with the same ID");
     let (_, signature) = token.rsplit_once('.').expect("a signature");
     let changed = unsigned_token(&header, &payload_with(&json!({ "groups": ["chiefs"] })));
     assert_eq!(check(&format!("{changed}.{signature}")), invalid);
