@@ -44,7 +44,7 @@ struct Snapshot<C, S> {
     services: BTreeMap<String, S>,
 }
 
-/// The connection settings with which the cached data was fetched.
+/// The servers, namespace and user from which the cached data was fetched.
 #[derive(Serialize, Deserialize)]
 struct CacheOrigin {
     servers: Vec<String>,
@@ -163,8 +163,8 @@ pub async fn save(context: &Context) -> bool {
     result.is_ok()
 }
 
-/// Serializes the cache. Inputs of files and of the environment are stored as last accepted, so
-/// that the application can start even if they have since become invalid or were deleted.
+/// Serializes the cache. Data that feeds files or the environment is stored as last accepted, so
+/// that the application can start even if the current data is invalid or deleted.
 fn encode(context: &Context) -> serde_json::Result<Vec<u8>> {
     let (settings, store) = (&context.settings, &context.store);
     let (config_inputs, service_inputs) = (settings.config_inputs(), settings.service_inputs());

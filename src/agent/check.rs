@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-/// The response statuses that mean failure, in lower case and without separators.
+/// Status words in a response body that mean failure, in lower case and without separators.
 const DOWN_STATUSES: [&str; 16] = [
     "critical",
     "dead",

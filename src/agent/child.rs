@@ -86,7 +86,7 @@ async fn wait_for_inputs(context: &Context, child: &ChildSettings) -> Environmen
     }
 }
 
-/// The child's environment from the current config. Reports the error if it returns `None`.
+/// Builds the child's environment from the current config. Reports failures and returns `None`.
 fn current_environment(context: &Context, child: &ChildSettings) -> Option<Environment> {
     let Some(key) = &child.env else { return Some(Environment::new()) };
     let values = context.store.values([key], []);

@@ -43,7 +43,7 @@ pub struct Client {
     authorization: RefCell<Option<HeaderValue>>,
     /// True if the last login failed because of the credentials, not because of the server.
     pub has_bad_credentials: Cell<bool>,
-    /// Serializes logins, and holds the earliest time of the next one.
+    /// The earliest time of the next login, and its backoff. The lock serializes logins.
     next_login: Mutex<(Instant, Backoff)>,
 }
 

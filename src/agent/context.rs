@@ -42,7 +42,7 @@ pub struct Registration {
 pub enum FileState {
     /// The file is missing, or is waiting for its first update.
     Pending,
-    /// The file exists, and there is no confirmed and valid data for it yet.
+    /// The file exists, but no server has confirmed valid data for it yet.
     Cached,
     /// The file exists, but could not be updated.
     Stale,

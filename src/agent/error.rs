@@ -28,8 +28,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Uses the server's exit code for the same cause, or the shell's if a command cannot be run.
-    /// Lock errors use the `sysexits.h` range, which few commands use.
+    /// Returns the process exit code: the server's code for the same cause, the shell's if a
+    /// command cannot be run, and a `sysexits.h` code (rarely used by commands) for lock errors.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Incomplete(_) | Self::Runtime(_) => 1,

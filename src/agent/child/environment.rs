@@ -74,7 +74,7 @@ fn detect_format(data_id: &str, r#type: &str) -> String {
     }
 }
 
-/// Whether the text is a JSON object or nested YAML, which the properties parser would accept.
+/// Detects a JSON object or nested YAML, which the properties parser would wrongly accept.
 fn is_structured(text: &str) -> bool {
     let has_nested_node = || match yaml::parse(text) {
         Ok(Node::Map(entries)) => {
@@ -100,7 +100,7 @@ impl Builder<'_> {
         // Spring's `hosts[0]` gets the same name as the first item of a YAML list.
         let key = key.chars().filter(|it| *it != ']').map(upper);
         let name: String = self.prefix.chars().chain(key).collect();
-        // Checked here, because a restart would stop the old child before the new one fails.
+        // Check the size now: otherwise a restart would stop the old child and then fail to spawn.
         self.bytes += name.len() + value.len() + 2;
         if self.bytes > ENVIRONMENT_BYTES_MAX {
             return Err(EnvironmentError::TooLarge);

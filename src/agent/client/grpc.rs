@@ -14,7 +14,7 @@ pub const UNIMPLEMENTED: u8 = 12;
 pub const UNAVAILABLE: u8 = 14;
 pub const UNAUTHENTICATED: u8 = 16;
 
-/// Twice the server's limit of concurrent calls, since each may have several responses unread.
+/// Sized at twice the server's limit of concurrent calls, to leave room for unread responses.
 const CONCURRENT_CALLS: usize = 512;
 
 #[derive(Debug, thiserror::Error)]
@@ -61,7 +61,7 @@ impl CallError {
     }
 }
 
-/// Opens a connection. Also returns its local address.
+/// Opens a connection. Returns the client, the future that drives it, and the local address.
 pub async fn connect(server: &Server) -> Result<(Client, Connection, IpAddr), grpc::CallError> {
     let host = &*server.endpoint.host;
     let stream = connect_tokio(host, server.grpc_port).await?;
@@ -84,7 +84,7 @@ pub async fn connect(server: &Server) -> Result<(Client, Connection, IpAddr), gr
 pub struct Responses(pub grpc::Responses);
 
 impl Responses {
-    /// The next message. The end of the stream is an error, whatever its status.
+    /// Reads the next message. The end of the stream is an error, whatever its status.
     pub async fn next<M: Message + Default>(&mut self) -> Result<M, CallError> {
         let message = self.0.next().await?.ok_or(CallError::Closed)?;
         M::decode(message).or(Err(CallError::Malformed))

@@ -1,7 +1,7 @@
 //! Runs a reload command for all files that share it.
 //!
-//! A marker next to a file records that a reload is due, from before the replacement until a reload
-//! succeeds. Otherwise an agent that is killed in between would find the file up to date, and the
+//! A marker file records that a reload is due, from before the replacement until a reload succeeds.
+//! Without it, an agent killed in between would find the file up to date after its restart, and the
 //! application would keep the old content.
 
 use crate::atomic;
@@ -22,7 +22,7 @@ const GATHER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Reloader {
     pub command: CommandLine,
-    /// The name in reports: the first file with this command, since the command may hold a secret.
+    /// The name used in reports: the first file's path, because the command may contain a secret.
     subject: String,
     state: watch::Sender<State>,
 }

@@ -31,7 +31,6 @@ pub fn inputs(context: &Context, file: &File) -> Values {
     context.store.values(file.configs.iter().map(|it| &it.1), file.services.iter().map(|it| &it.1))
 }
 
-/// The least reliable source among the file's inputs.
 pub fn least_reliable_source(context: &Context, file: &File) -> Source {
     let configs = file.configs.iter().map(|(_, key)| store::source(&context.store.configs[key]));
     let services = file.services.iter().map(|(_, key)| store::source(&context.store.services[key]));

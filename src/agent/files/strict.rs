@@ -63,7 +63,7 @@ fn to_printable(state: &State, value: &Value, nulls: bool, depth: usize) -> Resu
     let literal = |text| Ok(Value::from_object(UnquotedText(text)));
     match value.kind() {
         _ if depth > DEPTH_MAX => Err(ErrorKind::InvalidOperation.into()),
-        // Call this filter because its error names the undefined expression.
+        // Use the `string` filter, because its error names the undefined expression.
         ValueKind::Undefined => filters::string(state, value),
         ValueKind::Bool => literal(if value.is_true() { "true" } else { "false" }),
         ValueKind::None if nulls => literal("null"),

@@ -114,7 +114,6 @@ fn from_yaml(text: Cow<'_, str>) -> Result<Value, Error> {
     yaml::parse(&text).map_err(|error| InputError(format!("from_yaml: {error}")).into())
 }
 
-/// Reads an included or imported template, once.
 fn load(directory: &Path, name: &str) -> Result<Option<String>, Error> {
     let is_inside = |part| matches!(part, Component::Normal(_) | Component::CurDir);
     let path = directory.join(name);

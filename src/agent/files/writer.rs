@@ -15,7 +15,8 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The variable with the path of the file to validate. An argument `$NACRE_FILE` is replaced too.
+/// Environment variable with the path of the file to validate. A `$NACRE_FILE` argument is expanded
+/// too.
 const CANDIDATE_VARIABLE: &str = "NACRE_FILE";
 
 pub struct Writer<'a> {
@@ -36,7 +37,8 @@ impl<'a> Writer<'a> {
         let (inputs, source) =
             (render::inputs(context, file), render::least_reliable_source(context, file));
         let may_fall_back = *context.may_fall_back.borrow();
-        // The cache and a node without a quorum may both be older than the file.
+        // Do not overwrite the file with data from the cache or a node without a quorum, which may
+        // be older.
         if file.path.exists() && !context.store.supersedes(&inputs, &self.written_inputs) {
             let is_equal = self.matches_file(&inputs).await;
             if is_equal {
@@ -90,7 +92,7 @@ impl<'a> Writer<'a> {
         // A child that is about to start reads the file anyway.
         let is_read = context.settings.child.is_none() || *context.is_active.borrow();
         let reloader = self.reloader.filter(|_| is_read);
-        // Do not await before `request`, or the reloader could remove this marker.
+        // Do not await before `request_reload`, or the reloader could remove this marker.
         if reloader.is_some() {
             fs::write(reload::marker_path(&file.path), "")?;
         }

@@ -1,4 +1,4 @@
-//! DNS for the listed services, with the same naming scheme as the server's DNS.
+//! DNS for the services in the agent's settings, with the same naming scheme as the server's DNS.
 
 use super::CLIENT_TIMEOUT;
 use crate::context::Context;
@@ -133,7 +133,7 @@ fn add_records<'a>(
     Ok(())
 }
 
-/// The listed service for the labels `service`, `service.group` or `service.group.namespace`.
+/// Finds the configured service for `service`, `service.group` or `service.group.namespace`.
 fn find_service<'a>(context: &'a Context, labels: &[&str]) -> Result<&'a Key, RCODE> {
     let (service, group, namespace) = match *labels {
         [service] => (service, "default-group", "public"),
@@ -175,7 +175,7 @@ fn address_record<'a>(name: &Name<'a>, ip: IpAddr) -> ResourceRecord<'a> {
     ResourceRecord::new(name.clone(), CLASS::IN, TTL_SECONDS, data)
 }
 
-/// The target of an SRV record: four decimal labels, or four labels of eight hexadecimal digits.
+/// Encodes an IP as an SRV target name: four decimal labels, or four of eight hex digits.
 fn srv_target_name(ip: IpAddr, zone: &str) -> String {
     match ip {
         IpAddr::V4(ip) => format!("{ip}.{zone}"),

@@ -121,7 +121,7 @@ fn has_local_host(request: &Request<Incoming>) -> bool {
 struct Query<'a>(HashMap<Cow<'a, str>, Cow<'a, str>>);
 
 impl Query<'_> {
-    /// The first of these parameters that is not empty.
+    /// Returns the value of the first of these parameters that is not empty.
     fn get(&self, names: &[&str]) -> Option<&str> {
         names.iter().filter_map(|name| self.0.get(*name)).map(|it| &**it).find(|it| !it.is_empty())
     }

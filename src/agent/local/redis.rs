@@ -93,7 +93,7 @@ pub async fn serve(
     }
 }
 
-/// Parses a command and its arguments; the result is never empty.
+/// Splits a frame into a command and its arguments. The returned list is never empty.
 fn parse_command(frame: Frame) -> Option<Vec<String>> {
     let Frame::Array(items) = frame else { return None };
     let word = |item| match item {
