@@ -14,7 +14,7 @@ fn main() {
 }
 
 fn current_commit() -> Option<String> {
-    // Sources without a history may have been unpacked within another repository.
+    // Ignore an enclosing repository, into which a source archive may have been unpacked.
     let top = run_git(&["rev-parse", "--show-toplevel"])?;
     if Path::new(&top).canonicalize().ok()? != std::env::current_dir().ok()?.canonicalize().ok()? {
         return None;

@@ -66,7 +66,6 @@ impl Throttle {
             && self.addresses.is_below_limit(self.hash(throttle_key(from)), now_ms)
     }
 
-    /// Returns true if the user is below the failure limit, regardless of the address.
     pub fn admits_user(&self, user: &str, now_ms: u64) -> bool {
         self.users.is_below_limit(self.hash(user), now_ms)
     }
@@ -113,7 +112,7 @@ mod tests {
             }
         }
         assert_eq!(tried, USER_FAILURES + 60_000 / USER_FAILURE_MS - 1);
-        assert!(throttle.admits("nacos", A, 60_000 + USER_FAILURE_MS), "and not for ever");
+        assert!(throttle.admits("nacos", A, 60_000 + USER_FAILURE_MS), "throttling expires");
     }
 
     #[test]
@@ -128,7 +127,7 @@ mod tests {
             }
         }
         assert!((ADDRESS_FAILURES..ADDRESS_FAILURES + 61).contains(&tried), "{tried}");
-        assert!(throttle.admits("fresh", test_address(7), 60_000), "others go on");
+        assert!(throttle.admits("fresh", test_address(7), 60_000), "others are allowed");
     }
 
     #[test]

@@ -132,7 +132,7 @@ struct ParsedPayload {
 #[derive(Deserialize)]
 struct Header {
     alg: String,
-    /// Extensions that the receiver must understand. None is supported.
+    /// Whether the header lists critical extensions, none of which is supported.
     #[serde(default, deserialize_with = "is_present")]
     crit: bool,
 }
@@ -143,7 +143,8 @@ pub(crate) fn is_present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<b
 }
 
 impl Signer {
-    /// The key's length selects the algorithm. `None` if the key is too short.
+    /// Creates a signer whose algorithm depends on the key's length. `None` if the key is too
+    /// short.
     pub fn new(key: &[u8]) -> Option<Self> {
         let keyed = if key.len() < KEY_BYTES_MIN {
             return None;
@@ -194,7 +195,7 @@ impl Signer {
     pub fn verify(&self, token: &str, now_s: u64) -> Result<Claims, Denial> {
         let ParsedPayload { sub, exp, nbf, nacre_roles, nacre_cred } =
             self.parse_verified(token)?;
-        // Both the first and the last second are valid, as in Nacos.
+        // `nbf` and `exp` are both inclusive, as in Nacos.
         if exp < now_s {
             Err(Denial::Expired)
         } else if now_s < nbf {

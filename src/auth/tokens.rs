@@ -47,8 +47,8 @@ impl VerifiedToken {
     }
 }
 
-/// Hashes only a token's last bytes, with random keys. They are part of a verified signature, and
-/// so are random. Only the equality check reads the other 180 or so bytes.
+/// A keyed hash of only a token's last bytes, which are part of a verified signature and therefore
+/// random. Only the equality check reads the other 180 or so bytes.
 #[derive(Debug, Clone)]
 struct SuffixHashState([u64; 2]);
 
@@ -100,7 +100,7 @@ impl Hasher for SuffixHasher {
     }
 }
 
-/// Multiplies and combines both halves of the product.
+/// Multiplies to 128 bits and XORs the two halves of the product.
 fn folded_multiply(one: u64, other: u64) -> u64 {
     let product = u128::from(one) * u128::from(other);
     (product >> 64) as u64 ^ product as u64

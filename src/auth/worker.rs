@@ -57,7 +57,7 @@ pub enum JobResult {
     Throttled,
     /// The password was not checked, because the address has too many recent failures.
     AddressThrottled,
-    /// The new hash, or `None` if [`password::check`] rejects the password.
+    /// The new hash, or `None` if [`password::validate`] rejects the password.
     Hashed(Option<String>),
     /// The identity provider's keys have been refreshed, if possible.
     KeysRefreshed,
@@ -238,8 +238,8 @@ fn check_in_directory(
 }
 
 impl PasswordAttempt {
-    /// Records a failure. A wrong local password counts even while the directory is unreachable:
-    /// otherwise an outage would allow unlimited guessing.
+    /// Counts a failed attempt for throttling, and returns `result`. A wrong local password counts
+    /// even while the directory is unreachable; otherwise an outage would allow unlimited guessing.
     fn finish(&self, result: JobResult, throttle: &Throttle) -> JobResult {
         if result == JobResult::PasswordWrong
             || result == JobResult::Unreachable && self.hash.is_some()
@@ -268,7 +268,8 @@ pub fn run_provider(inbox: JobQueue, throttle: &Throttle, mut provider: Client, 
     });
 }
 
-/// Authorization codes are throttled like passwords, since each costs a request to the provider.
+/// Redeems an OIDC authorization code. Failures are throttled like wrong passwords, because each
+/// costs a request to the provider.
 fn exchange_code(
     grant: &CodeGrant,
     (from, now_ms): (IpAddr, u64),
@@ -308,7 +309,8 @@ impl PasswordClient {
         Self { jobs, results, receiver: arrived, received_count: 0, last_ticket: 0 }
     }
 
-    /// Submits a job and returns its ticket. `None`: the queue is full, or the thread has ended.
+    /// Submits a job and returns its ticket, or `None` if the queue is full or the thread has
+    /// ended.
     pub fn submit(&mut self, work: AuthJob) -> Option<u64> {
         let queue = match work {
             AuthJob::Check(_) | AuthJob::Hash(_) => &self.jobs.passwords,

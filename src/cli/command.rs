@@ -365,7 +365,7 @@ pub struct PasswordSource {
 }
 
 impl Command {
-    /// The flags of the node that is started or checked.
+    /// The server flags, taken from the subcommand if it has its own.
     pub fn server(&self) -> &ServerFlags {
         match &self.subcommand {
             Some(Tool::CheckConfig { server, .. } | Tool::Restore { server, .. }) => server,

@@ -217,7 +217,6 @@ mod tests {
         let scratch = TempDir::new("moves");
         let text = "nacre.data=/elsewhere";
         scratch.write("data/conf/application.properties", text);
-        // The flag overrides the file, so the directory does not change.
         assert!(scratch.read(&[]).is_ok());
         let path = scratch.0.path().join("data/conf/application.properties");
         let named = Command::try_parse_from(["nacre", "--config", path.to_str().unwrap()]).unwrap();

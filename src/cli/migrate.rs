@@ -159,7 +159,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Creates the error for a valid command that was rejected.
+    /// The error for a command that is valid but was rejected.
     fn rejected(text: impl Into<String>) -> Self {
         Self::Command(CommandError::rejected(text))
     }
@@ -230,7 +230,7 @@ fn import(
     let from = source.server().map_or("file", |side| side.http.base());
     let bases = [from, target.http.base()];
     let state = match command.servers.state_directory(bases, data, environment, options.dry_run) {
-        // A read-only container cannot store the state; the plan reports the consequences.
+        // Continue without state, e.g. in a read-only container; the plan reports the effect.
         Err(_) if command.servers.state.is_none() => None,
         state => Some(state?),
     };

@@ -328,7 +328,6 @@ fn show_list(path: &Path, action: &Inspect, as_json: bool) -> ToolResult {
     Ok((text, EXIT_OK))
 }
 
-/// Sends a request that changes something, and prints its result.
 fn send_change(path: &Path, request: &Request) -> ToolResult {
     let (_, result) = collect_response(path, request)?;
     Ok((format!("{}\n", result["done"].as_str().unwrap_or_default()), EXIT_OK))

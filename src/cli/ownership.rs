@@ -1,7 +1,6 @@
-//! Changes the owner of files that root creates in a data directory to the directory's owner.
+//! When root runs a command, chowns the files that it creates to the data directory's owner.
 //!
-//! The node runs as that user, and could otherwise not open a store that root has restored or
-//! recovered.
+//! The node runs as that owner, and could not open a store that root has restored or recovered.
 
 use crate::startup::data::{DataDirError, DataDirectory};
 use nacre_api::local_admin::reset::REPLACED_PREFIX;
@@ -47,7 +46,7 @@ impl Drop for LockedDirectory {
     }
 }
 
-/// Does nothing unless root runs the command on another user's directory.
+/// Chowns new files to the directory's owner, if root runs the command on another user's directory.
 fn chown_to_owner(data: &Path) -> Result<()> {
     let directory = open(data, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
     let status = fstat(&directory)?;
@@ -75,7 +74,7 @@ fn chown_entries(directory: &OwnedFd, owner: (Uid, Gid), depth: usize) -> Result
 fn chown_entry(parent: &OwnedFd, name: &CStr, owner: (Uid, Gid), depth: usize) -> Result<()> {
     let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = match openat(parent, name, flags, Mode::empty()) {
-        // A symbolic link or a socket.
+        // Skip symbolic links and sockets.
         Err(Errno::LOOP | Errno::NXIO) => return Ok(()),
         opened => opened?,
     };

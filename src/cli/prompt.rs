@@ -24,7 +24,7 @@ pub fn prompt_new_password() -> io::Result<String> {
     Ok(first)
 }
 
-/// Reads an existing password, so it is typed only once. `account` is shown in the prompt.
+/// Reads an existing password, without confirmation. `account` is shown in the prompt.
 pub fn prompt_existing_password(account: &str) -> io::Result<String> {
     if !io::stdin().is_terminal() {
         return read_line();

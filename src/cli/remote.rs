@@ -1,4 +1,5 @@
-//! Runs the commands that use a server's HTTP API, with the credentials and the format checks.
+//! Runs the commands that use a server's HTTP API, and supplies their credentials and format
+//! checks.
 
 use crate::cli::command::Command;
 use crate::cli::prompt;

@@ -15,6 +15,7 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::with_timeout;
 use std::net::IpAddr;
 
+/// The offset of the target name within a CNAME record.
 const TARGET_OFFSET: usize = 12;
 
 pub(super) struct CnameRecord {
@@ -70,7 +71,7 @@ impl Dns {
         self.complete_response(&mut response, Rcode::NoError)
     }
 
-    /// Resolves a target within this zone. A service that is not served resolves to nothing.
+    /// Classifies a CNAME target. A service in a namespace that is not served is `Invalid`.
     fn resolve(&self, target: &Target) -> NameKind {
         let Target::Host(wire) = target else { return NameKind::Invalid };
         let Some(name) = Name::from_wire(wire) else { return NameKind::Invalid };

@@ -36,7 +36,7 @@ use std::time::Duration;
 pub enum NameState {
     Pending,
     Service(ServiceRecords),
-    /// No service; `has_children` if there are names below it.
+    /// No service has this name. `has_children` is set if it is the parent of other names.
     Absent {
         has_children: bool,
     },
@@ -73,7 +73,7 @@ pub struct NameCache {
     epoch: Epoch,
     metrics: Metrics,
     logged_ms: Cell<u64>,
-    /// Set if the services of private MCP servers must not be resolved.
+    /// The tables that identify private MCP servers, if their services must be hidden from DNS.
     tables: Option<Arc<Tables>>,
 }
 

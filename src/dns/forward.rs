@@ -80,7 +80,7 @@ async fn query_over_udp(to: SocketAddr, request: &[u8], out: &mut [u8]) -> io::R
     socket.connect(to)?;
     let socket = Pollable::new(socket)?;
     socket.get_ref().send(request)?;
-    // One extra byte, to detect a response that is too long.
+    // Allocate one extra byte, to detect a response that is too long.
     let mut response = [0; DATAGRAM_BYTES_MAX + 1];
     loop {
         match socket.get_ref().recv(&mut response) {

@@ -1,8 +1,8 @@
 //! A DNS server for service discovery without an SDK. See README.md in this directory.
 //!
-//! Each core runs one [`Dns`] on the shared port ([`sockets`]). It maps the names of a [`Zone`] to
-//! services, and responds from a per-core cache that watches them. A negative response is sent only
-//! when it is certain, because resolvers cache it.
+//! Each core runs one [`DnsServer`] on the shared port ([`sockets`]). It maps the names of a
+//! [`Zone`] to services, and responds from a per-core cache that watches them. A negative response
+//! is sent only when it is certain, because resolvers cache it.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
@@ -47,7 +47,7 @@ pub struct DnsSettings {
     pub zone: Zone,
     /// The client networks that are served, besides localhost.
     pub networks: Vec<Network>,
-    /// The namespaces that are served; `None` is all.
+    /// The namespaces that are served; `None` serves all.
     pub namespaces: Option<Vec<String>>,
     /// The servers that resolve names outside the zone.
     pub upstreams: Vec<SocketAddr>,
@@ -102,7 +102,7 @@ pub struct Dns {
 }
 
 impl Dns {
-    /// With `tables`, the services of private MCP servers are omitted: DNS clients are anonymous.
+    /// If `tables` is given, private MCP servers are hidden, because DNS clients are anonymous.
     pub fn new(
         settings: DnsSettings,
         shard_client: ShardClient,
@@ -131,7 +131,7 @@ impl Dns {
         }
     }
 
-    /// Responds with SERVFAIL while this node's instance lists are incomplete.
+    /// Makes the server respond with SERVFAIL while this node's instance lists are incomplete.
     #[must_use]
     pub fn with_readiness(self, readiness: Readiness) -> Self {
         Self { readiness, ..self }
@@ -166,7 +166,7 @@ impl Dns {
         count <= REFUSED_PER_SECOND_MAX
     }
 
-    /// Responds to a query from the cache. `has_waited` is true after a [`QueryStep::Wait`].
+    /// Responds to a query from the cache. `has_waited` is true after a [`QueryAction::Wait`].
     pub fn respond(
         &self,
         (packet, from): (&[u8], IpAddr),

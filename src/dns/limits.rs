@@ -9,19 +9,19 @@ pub const DATAGRAM_BYTES_MAX: usize = 1_232;
 /// The longest UDP response to a client without EDNS (RFC 1035 2.3.4).
 pub const PLAIN_BYTES_MAX: usize = 512;
 
-/// The longest query, bytes. Longer ones are malformed over UDP, and close a TCP connection.
+/// Maximum query size. A longer one is malformed over UDP, and closes a TCP connection.
 pub const QUERY_BYTES_MAX: usize = 1_232;
 
-/// The longest TCP response, bytes. A longer list is cut to a subset, chosen by weight.
+/// Maximum TCP response size. A longer record list is cut to a subset, chosen by weight.
 pub const STREAM_BYTES_MAX: usize = 65_535;
 
 /// Maximum datagrams read before yielding to the core's other tasks.
 pub const DATAGRAM_BATCH_MAX: usize = 64;
 
-/// Connections per core. Further ones are closed immediately.
+/// Maximum TCP connections per core. Further ones are closed immediately.
 pub const CONNECTIONS_MAX: usize = 256;
 
-/// Queries per connection, after which it is closed.
+/// A TCP connection is closed after this many queries.
 pub const QUERIES_PER_CONNECTION_MAX: usize = 10_000;
 
 /// Timeout for receiving a whole query, or for writing a response.
@@ -33,7 +33,7 @@ pub const NAMES_MAX: usize = 4_096;
 
 pub const EVICTION_PROBES_MAX: usize = 64;
 
-/// Queries per core that wait for a lookup or for an upstream server. Further ones fail.
+/// Maximum queries per core that wait for a lookup or an upstream server. Further ones fail.
 pub const DEFERRED_MAX: usize = 1_024;
 
 /// Maximum CNAME targets per service whose lookup a query waits for. Addresses of further targets
@@ -47,7 +47,8 @@ pub const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub const UPSTREAMS_MAX: usize = 3;
 
-/// REFUSED datagrams per second and core to disallowed clients; further queries are dropped.
+/// Maximum REFUSED datagrams to disallowed clients per second and core; further queries are
+/// dropped.
 pub const REFUSED_PER_SECOND_MAX: u32 = 100;
 
 /// Interval at which a cached name is looked up again, to detect a new service with the same label.
@@ -70,5 +71,5 @@ pub const NEGATIVE_TTL_S: u32 = 5;
 /// Minimum interval between log lines about name collisions, ms.
 pub const LOG_INTERVAL_MS: u64 = 60_000;
 
-/// Larger lists are parsed on a blocking thread, not on the core.
+/// Instance lists above this size are parsed on a blocking thread, not on the core.
 pub const INLINE_PARSE_BYTES_MAX: usize = 128 * 1_024;

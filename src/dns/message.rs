@@ -145,7 +145,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads a record. `Some(None)` unless it is an OPT record.
+    /// Reads a record and returns its EDNS fields if it is an OPT record. The outer `None` is an
+    /// error.
     fn record(&mut self) -> Option<Option<Edns>> {
         self.skip_name()?;
         let kind = self.u16()?;
@@ -161,7 +162,7 @@ impl<'a> Reader<'a> {
     /// Whether the options exactly fill the data of the OPT record that was just read. Their
     /// format is known only for version 0.
     fn has_valid_options(&self, edns: Edns) -> bool {
-        // The data follows the class, the TTL and its own length.
+        // RDATA starts after the CLASS, TTL and RDLENGTH fields.
         let mut options = &self.bytes[edns.bytes_max_at + 8..self.at];
         while let [_, _, high, low, rest @ ..] = options
             && let Some(next) = rest.get(usize::from(u16::from_be_bytes([*high, *low]))..)

@@ -91,7 +91,7 @@ impl<T> WeightedItems<T> {
     }
 }
 
-/// The needed fields of an instance list in Nacos' format.
+/// The fields that DNS needs from an instance list in Nacos' format.
 #[derive(Deserialize)]
 struct InstanceList<'a> {
     #[serde(borrow)]
@@ -108,7 +108,7 @@ struct InstanceJson<'a> {
 }
 
 impl ServiceRecords {
-    /// Reads the list of a service's enabled instances.
+    /// Builds the records from a service's JSON list of enabled instances.
     pub fn parse(list: &[u8], changed_ms: u64) -> Result<Self, serde_json::Error> {
         let InstanceList { hosts } = serde_json::from_slice(list)?;
         let hosts: Vec<InstanceJson<'_>> =
@@ -180,7 +180,7 @@ mod tests {
             host("127.000.0.010", 80, 1.0, true),
         ]);
         let all: Vec<_> = records.v4.weighted_rotation(0).collect();
-        assert_eq!(all, [&[10, 0, 0, 1]], "an address is there once");
+        assert_eq!(all, [&[10, 0, 0, 1]], "duplicate addresses are merged");
         assert_eq!(records.v6.weighted_rotation(0).count(), 1);
         assert_eq!(records.servers.weighted_rotation(0).count(), 5);
         assert!(parse_records(&[host("10.0.0.1", 80, 1.0, false)]).is_empty());

@@ -61,7 +61,7 @@ pub struct ResponseWriter<'a> {
 }
 
 impl<'a> ResponseWriter<'a> {
-    /// Starts a response with the question. `bytes_max`: the client's limit, at most `out.len()`.
+    /// Starts a response that echoes the question. `bytes_max` must not exceed `out.len()`.
     pub fn new(query: &Query<'_>, out: &'a mut [u8], bytes_max: usize) -> Self {
         let mut response = Self::header_only(query.header, query.edns, &mut out[..bytes_max]);
         response.out[HEADER_BYTES..][..query.question.len()].copy_from_slice(query.question);
@@ -104,7 +104,6 @@ impl<'a> ResponseWriter<'a> {
         self
     }
 
-    /// Whether the answer section is empty.
     pub fn is_empty(&self) -> bool {
         self.out[Section::Answer as usize..][..2] == [0, 0]
     }

@@ -76,7 +76,7 @@ fn bind_socket(address: SocketAddr, kind: SocketType, is_shared: bool) -> io::Re
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
     let socket = socket_with(family, kind, flags, None)?;
-    // Only for TCP, whose old connections may be in TIME_WAIT; for UDP it would share the port.
+    // Set SO_REUSEADDR only for TCP, because of TIME_WAIT; for UDP it would share the port.
     sockopt::set_socket_reuseaddr(&socket, kind == SocketType::STREAM)?;
     if is_shared {
         sockopt::set_socket_reuseport(&socket, true)?;

@@ -16,7 +16,7 @@ use std::time::Duration;
 /// Pause after a failed accept, which is usually caused by a lack of descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Accepts connections as long as the core runs. `open` counts those of all listeners.
+/// Accepts connections as long as the core runs. `open` counts the connections of all listeners.
 pub async fn serve(dns: Rc<Dns>, listener: TcpListener, open: Rc<Cell<usize>>) -> io::Result<()> {
     let listener = Pollable::new(listener)?;
     loop {
@@ -84,7 +84,7 @@ async fn serve_connection(dns: &Rc<Dns>, stream: TcpStream, from: IpAddr) -> io:
         with_timeout(IO_TIMEOUT, write_all(&stream, &out[..2 + length]))
             .await
             .ok_or_else(timed_out)??;
-        // An idle connection keeps no buffer.
+        // Free the buffers, so that an idle connection holds no memory.
         (query, out) = (Vec::new(), Vec::new());
     }
     Ok(())

@@ -74,7 +74,7 @@ fn serves_ns_soa_and_address_records_of_the_zone() {
     let soa = respond_udp(&dns, &encode_query("nacos", TYPE_SOA), "127.0.0.1").unwrap();
     assert_eq!(rcode_and_answers(&soa), (0, 1));
     let none = respond_udp(&dns, &encode_query("a.b.c.d.e.nacos", TYPE_A), "127.0.0.1").unwrap();
-    assert_eq!((rcode_and_answers(&none), none[9]), ((3, 0), 1), "and an SOA record");
+    assert_eq!((rcode_and_answers(&none), none[9]), ((3, 0), 1), "NXDOMAIN with an SOA");
 }
 
 #[test]

@@ -18,7 +18,7 @@ pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
             let (length, from) = match socket.get_ref().recv_from(&mut packet) {
                 Ok(received) => received,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                // An ICMP error for an earlier response.
+                // Ignore ICMP errors that an earlier response caused.
                 Err(_) => continue,
             };
             let query = &packet[..length];

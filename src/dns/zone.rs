@@ -65,8 +65,8 @@ impl ServiceLabels {
             if at > 0 {
                 label.push(b'.');
             }
-            // Namespace ids are compared as they are, in lower case. The other labels keep their
-            // underscores, because in a short name they may denote a namespace.
+            // Namespace IDs are only lower-cased. Service and group labels are normalized but keep
+            // their underscores, because in a short name they may denote a namespace.
             let byte = |byte: &u8| if at < 2 && *byte != b'_' { label_byte(*byte) } else { *byte };
             part.iter().for_each(|raw| label.push(byte(raw)));
         }
@@ -300,7 +300,7 @@ mod tests {
         }
     }
 
-    /// The zone's bytes may occur inside a label.
+    /// The zone's wire encoding may also occur inside a longer label, which must not match.
     #[test]
     fn zone_matches_only_at_a_label_boundary() {
         let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();

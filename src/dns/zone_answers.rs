@@ -53,7 +53,6 @@ impl Dns {
         QueryStep::Respond(response.with_rcode(code).finish())
     }
 
-    /// A response with only an error code and an extended error.
     pub(super) fn reject(
         &self,
         mut response: ResponseWriter<'_>,
@@ -94,7 +93,7 @@ impl Dns {
             }
             NameKind::Service(service) => {
                 let Some(label) = self.served_label(&service.label) else {
-                    // Resolvers that minimise queries look up the parents of a name (RFC 8020).
+                    // QNAME minimization queries a name's parents, so they must exist (RFC 8020).
                     if service.has_addresses_below || self.ends_with_namespace(&service.label) {
                         return self.finish(query, response, transport, NEGATIVE_TTL_S);
                     }
@@ -201,7 +200,7 @@ impl Dns {
         u32::try_from(age_ms / 10_000).unwrap_or(TTL_MAX_S).clamp(TTL_MIN_S, TTL_MAX_S)
     }
 
-    /// Writes address records. Returns whether all of them fit.
+    /// Returns whether all records fit.
     fn write_ips<const N: usize>(
         &self,
         response: &mut ResponseWriter<'_>,
@@ -237,7 +236,7 @@ impl Dns {
             target.write(&self.settings.zone, |_| bytes += 1);
             let target_at = at + TARGET_OFFSET;
             let fits = match target {
-                // Compression pointers have 14 bits.
+                // The target is out of reach of a 14-bit compression pointer.
                 _ if target_at > 0x3fff => false,
                 // Skip duplicate addresses; instances on the same host are adjacent.
                 _ if last.replace(target) == Some(target) => true,

@@ -59,7 +59,7 @@ fn tokens_match_nacos_byte_for_byte() {
     }
 }
 
-/// Other issuers add `typ` and more claims.
+/// This token has a `typ` header and an extra claim, as tokens of other JWT libraries do.
 #[test]
 fn accepts_standard_tokens_of_other_issuers() {
     let token = "eyJ0eXAiOiJKV1QiLCJhbGciOiJIUzI1NiJ9.\

@@ -178,8 +178,8 @@ pub fn run(
     Ok((report, u8::from(!is_complete)))
 }
 
-/// Connects to the old and the new server. If the old name was repointed to the new server, the
-/// old server is reached at the addresses that it had before.
+/// Connects to the old and the new server. If the old server's host name now resolves to the new
+/// server, the old one is reached at its saved IP addresses.
 fn connect(
     command: &BridgeCommand,
     state: &StateDirectory,
@@ -210,7 +210,8 @@ fn connect(
     let login = command.servers.source_login(environment)?;
     let (new_id, new) = wait_for(&command.servers.to, &command.servers.target_login(environment)?)?;
     let is_new = |id| new_id.is_some() && id == new_id;
-    // Probe without credentials: if the name points to the new server, it may reject the old user.
+    // Probe without credentials: the old name may lead to the new server, which may reject that
+    // user.
     if !is_new(wait_for(&command.source, &Login::None)?.0) {
         let (_, old) = wait_for(&command.source, &login)?;
         if let (false, Ok(addresses)) = (command.dry_run, old.http.resolver().addresses()) {
