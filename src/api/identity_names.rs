@@ -3,7 +3,7 @@
 use nacre_shards::auth::api_token::USER_PREFIX;
 use nacre_shards::durable::identity::change::{IdentityChange, ValidationError};
 
-/// [`IdentityChange::check`], with a separate message for control characters.
+/// Runs [`IdentityChange::check`], with a more specific error for control characters.
 pub fn check(change: &IdentityChange<'_>) -> Result<(), ValidationError> {
     let names = match *change {
         IdentityChange::CreateUser { name, .. } if name.starts_with(USER_PREFIX) => {

@@ -59,9 +59,9 @@ async fn query_local(api: &Api, query: &NodeQuery) -> Result<Value, CallError> {
     }
 }
 
-/// Edits instances; omitted parameters are unchanged. `metadata` sets keys; `removeMetadata`, a
-/// JSON array, removes keys that were set this way. A key that the client has registered reverts to
-/// the client's value.
+/// Edits instances; omitted parameters are unchanged. `metadata` sets overrides, and
+/// `removeMetadata` (a JSON array of keys) removes them, which restores the values that the client
+/// registered.
 async fn edit_instances(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, addresses) = (input.name()?, instance::parse_instances(input)?);
     if addresses.is_empty() {

@@ -104,7 +104,7 @@ fn empty_reply((): ()) -> Reply {
     reply::text(StatusCode::OK, "")
 }
 
-/// The routes. In the metrics they are numbered after those of [`super::rows`].
+/// Returns the Consul routes. Their metrics indexes follow those of Nacos' routes.
 pub fn routes() -> impl Iterator<Item = &'static Route> {
     ROUTES.iter()
 }

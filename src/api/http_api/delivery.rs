@@ -15,22 +15,22 @@ use serde_json::{Value, json};
 /// Maximum number of clients listed; all are counted.
 const ROWS_MAX: usize = 100;
 
-/// The clients of one topic on all cores of this node.
+/// The delivery status of one config or service among this node's clients.
 #[derive(Default)]
 struct DeliveryReport {
     clients: usize,
     up_to_date: usize,
     slowest_ms: u64,
     long_polls: usize,
-    /// The config's MD5 on this node, or empty if it does not exist. A lagging follower compares
-    /// its listeners with an old version.
+    /// The config's MD5 on this node, or empty if it does not exist. Reveals a lagging follower,
+    /// whose listeners only appear to be up to date.
     md5: Option<String>,
     /// Outdated clients, which are listed first.
     outdated: Vec<Value>,
     current: Vec<Value>,
 }
 
-/// The listeners of a config: `/v3/console/cs/config/delivery`.
+/// Reports which local listeners have a config's latest content (`/v3/console/cs/config/delivery`).
 pub(super) async fn config_delivery(api: &Api, key: ConfigKey) -> Outcome {
     let entry = api.tables.get(key.name());
     let topics: Vec<_> = api.tables.served_names(key).into_iter().map(Topic::Config).collect();
@@ -40,7 +40,7 @@ pub(super) async fn config_delivery(api: &Api, key: ConfigKey) -> Outcome {
     Ok(delivery_response(DeliveryReport { md5: Some(md5.unwrap_or_default()), ..all }))
 }
 
-/// The subscribers of a service: `/v3/console/ns/service/delivery`.
+/// Reports which subscribers have a service's latest revision (`/v3/console/ns/service/delivery`).
 pub(super) async fn service_delivery(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let key = validated_key(&name, false)?;

@@ -80,7 +80,7 @@ pub struct RouteInput {
     pub json: bool,
 }
 
-/// The input of a route, in the order in which it is read.
+/// Parses a route's parameter notation. The parameters are in the order in which they are read.
 pub fn route_input(route: &Route) -> RouteInput {
     let mut input = RouteInput::default();
     let braced = |part: &'static str| part.strip_prefix('{')?.strip_suffix('}');

@@ -27,9 +27,9 @@ enum Part {
     Value(Value),
     /// A long string, and the number of its bytes that were written.
     String(String, usize),
-    /// The remaining elements of an array, and whether one was written.
+    /// The remaining elements of an array, and whether the next one needs a comma before it.
     Items(NextItem, bool),
-    /// The remaining members of an object, and whether one was written.
+    /// The remaining members of an object, and whether the next one needs a comma before it.
     Members(serde_json::map::IntoIter, bool),
 }
 
@@ -40,7 +40,7 @@ impl Part {
     }
 }
 
-/// A sequence of parts that form one JSON text.
+/// A JSON response, as a sequence of parts that are encoded on demand.
 #[derive(Default)]
 pub(super) struct Document {
     parts: VecDeque<Part>,
@@ -76,7 +76,7 @@ impl Document {
         self
     }
 
-    /// Accounts for elements of up to this size, which are larger than a chunk.
+    /// Charges array elements of up to `bytes` each to the memory budget.
     pub fn with_largest_item(mut self, bytes: usize) -> Self {
         // Three copies: the value, its encoding, and the previous encoding that is being sent.
         self.held_bytes += 3 * bytes;
@@ -84,7 +84,7 @@ impl Document {
         self
     }
 
-    /// Accounts for large strings in the document's values.
+    /// Charges the large strings in the document's values to the memory budget.
     pub fn with_held_bytes(mut self, bytes: usize) -> Self {
         self.held_bytes += bytes;
         self

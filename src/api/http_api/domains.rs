@@ -8,7 +8,7 @@ use nacre_shards::message::call::{Call, ExistenceCheck, Name};
 use nacre_transport::http1::{StatusCode, reply};
 use serde_json::{Value, json};
 
-/// How long the plugin caches a list, as in Nacos.
+/// How long the CoreDNS plugin caches an instance list, as in Nacos.
 const CACHE_MS: u64 = 3_000;
 
 /// The names of all services, by namespace and without their groups.

@@ -27,7 +27,7 @@ pub fn decode_bom(bytes: &[u8]) -> Cow<'_, [u8]> {
     text.map_or(Cow::Borrowed(bytes), |text| Cow::Owned(text.into_bytes()))
 }
 
-/// [`decode_bom`] for a request body, which may be a file.
+/// Applies [`decode_bom`] to a request body, which may be an uploaded file.
 pub fn decode_body_bom(body: &Bytes) -> Bytes {
     match decode_bom(body) {
         Cow::Borrowed(rest) => body.slice_ref(rest),
@@ -57,7 +57,7 @@ pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     }
 }
 
-/// The number of the line that follows these bytes, for any kind of line break.
+/// Returns the line number at the end of `before`, for any kind of line break.
 fn line_number(before: &[u8]) -> usize {
     let ends = |end| before.iter().filter(|byte| **byte == end).count();
     ends(b'\n').max(ends(b'\r')) + 1

@@ -78,7 +78,7 @@ pub fn rows() -> &'static [Route] {
     INSTALLED_ROUTES.get().map_or(&table::ROWS[..], |installed| &installed.rows)
 }
 
-/// The index of a route in [`rows`]; `usize::MAX` for one of the registry port.
+/// Returns a route's index in [`all_routes`], or `usize::MAX` for a route of the AI registry port.
 pub(super) fn route_index(route: &'static Route) -> usize {
     let (rows, address) = (rows().as_ptr_range(), std::ptr::from_ref(route));
     match rows.contains(&address) {
@@ -102,7 +102,7 @@ impl Api {
         }
     }
 
-    /// A copy for the registry port, which serves only its own routes.
+    /// Returns a copy of the API that serves only the routes of the AI registry port.
     pub fn for_registry(&self) -> Self {
         let rows = INSTALLED_ROUTES.get().map_or(&[][..], |installed| &installed.registry_rows);
         Self { routes: Rc::new(Routes::new(rows, "")), is_registry: true, ..self.clone() }

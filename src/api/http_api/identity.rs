@@ -61,7 +61,7 @@ fn check_case_conflict(api: &Api, user: &str) -> Result<(), CallError> {
     Err(CallError::new(ErrorKind::from_number(403), Code::AccessDenied, text))
 }
 
-/// The token, as clients of Nacos expect it.
+/// Builds the response to a login, in Nacos' format.
 pub(super) fn login_reply(login: &Login) -> Reply {
     let body = json!({
         "accessToken": login.token,
@@ -126,7 +126,8 @@ pub(super) async fn create_first_administrator(api: &Api, input: &Input<'_>) -> 
     }
 }
 
-/// The response if an administrator exists. As in Nacos: 409 in v1, else 200 with 409 in the body.
+/// Rejects a second first administrator. As in Nacos, the status is 409 in v1; other versions get
+/// 200 with code 409 in the body.
 fn admin_exists_reply(version: Version) -> Reply {
     const TEXT: &str = "have admin user cannot use it.";
     nacre_node::audit::mark_failed();
@@ -285,9 +286,9 @@ pub(super) async fn manage_permissions(api: &Api, input: &Input<'_>) -> Outcome 
     Ok(success_reply(input, text))
 }
 
-/// Creates a role for OIDC users if it is missing. As in Nacos, only roles that some user has can
-/// be granted permissions. OIDC users are not in the user table, so a placeholder user with a
-/// reserved name and no password holds their roles.
+/// Creates a missing role for OIDC users. As in Nacos, permissions can be granted only to a role
+/// that has a user. OIDC users are not in the user table, so a placeholder user with a reserved
+/// name and no password holds their roles.
 async fn ensure_role(api: &Api, role: &str) -> Result<(), CallError> {
     let name = oidc::PREFIX;
     let all = api.authenticator.identities().load_full();

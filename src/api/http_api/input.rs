@@ -98,7 +98,7 @@ impl Input<'_> {
         self.form.get(name).filter(|value| !value.trim().is_empty())
     }
 
-    /// The value of parameter `name`, or else of `alias`.
+    /// Returns the parameter `name`, falling back to the parameter `alias`.
     pub fn get_or_alias(&self, name: &str, alias: &str) -> Option<&str> {
         self.get(name).or_else(|| self.get(alias))
     }
@@ -151,7 +151,7 @@ impl Input<'_> {
         self.get(name).map(parse).transpose()
     }
 
-    /// A boolean in any of the spellings that clients use: `True`, `on`, `1`.
+    /// Parses a boolean parameter in any spelling that clients use, such as `True`, `on` or `1`.
     pub fn flag(&self, name: &str) -> Result<Option<bool>, CallError> {
         let Some(text) = self.get(name) else { return Ok(None) };
         match text.trim().to_ascii_lowercase().as_str() {

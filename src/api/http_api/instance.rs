@@ -114,8 +114,8 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::versioned_json(input.version, list))
 }
 
-/// The UDP address for notifications of a 1.x client: the given port at the request's source
-/// address. `clientIP` is ignored: otherwise a client could direct datagrams at any host.
+/// Returns where a 1.x client wants UDP pushes: `udpPort` at the request's source address.
+/// `clientIP` is ignored, because it would let a client direct datagrams at any host.
 fn udp_subscriber(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
     if input.version != Version::V1 {
         return Ok(None);
@@ -132,7 +132,7 @@ fn udp_subscriber(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
     Ok(wants_udp.then(|| Poller { to, user, agent: agent.into() }))
 }
 
-/// v3 client API: lists only the hosts, of the default cluster unless another is given.
+/// Lists a service's instances for the v3 client API. Uses the default cluster if none is given.
 pub(super) async fn list_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
@@ -159,7 +159,7 @@ pub(super) async fn list_all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::versioned_json(input.version, hosts))
 }
 
-/// v3 client: registers an instance, or with `heartBeat=true` sends a heartbeat without its data.
+/// Registers an instance for the v3 client API, or with `heartBeat=true` only renews it.
 pub(super) async fn client_register(api: &Api, input: &Input<'_>) -> Outcome {
     if !input.flag("heartBeat")?.unwrap_or(false) {
         return register(api, input).await;
@@ -210,7 +210,7 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(heartbeat_response(api, &reply))
 }
 
-/// Fails for an SDK while this node is isolated from a quorum that may be running elsewhere.
+/// Rejects an SDK's request while this node is partitioned from a quorum that may still be running.
 pub(super) fn check_isolation(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     if input.is_from_sdk() { require_quorum(api) } else { Ok(()) }
 }

@@ -37,7 +37,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .v2_format(Format::Json)
         .legacy_route(Get, "/v2/core/loader/cluster", Admin, READ)
         .route(Get, "/v3/admin/core/loader/cluster", READ_ADMIN),
-    // The v2 routes write with GET.
+    // As in Nacos, the v2 routes below use GET although they change state.
     handler!(|api, input| redirect_excess_connections(api, input)
         .await
         .map(|()| success_reply(input, "success")))
@@ -158,7 +158,7 @@ fn cluster_load(api: &Api, input: &Input<'_>) -> Value {
     let count = |gauges: &[Gauge]| -> u64 {
         gauges.iter().map(|gauge| api.info.metrics.gauge(*gauge)).sum()
     };
-    // Only SDKs use this port; `sdk` excludes connections that are not yet identified.
+    // Only SDKs use the gRPC port; `sdk` excludes connections that are not yet identified.
     let (all, sdk) = (count(&CONNECTIONS), count(&CONNECTIONS[..5]));
     let process = ProcessStats::read();
     let mut detail = vec![json!({
@@ -202,7 +202,7 @@ fn redirect_address(input: &Input<'_>) -> Result<Option<ServerAddr>, CallError> 
     Ok(Some(ServerAddr { ip: ip.into(), port: port.into() }))
 }
 
-/// Redirects SDK connections until only the given number is left.
+/// Redirects SDK connections until only `count` of them remain.
 async fn redirect_excess_connections(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     let keep = input.required_int("count")?;
     let keep = usize::try_from(keep)

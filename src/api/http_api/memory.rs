@@ -67,7 +67,7 @@ pub(super) async fn parse_json<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, CallError> {
-    /// The size of a tree of JSON values, relative to the text that this server writes.
+    /// Memory of a parsed JSON tree, as a multiple of the size of its text.
     const TREE_FACTOR: usize = 12;
     if bytes <= heap::UNCHECKED_BYTES {
         return Ok(work());
@@ -76,8 +76,8 @@ pub(super) async fn parse_json<T: Send + 'static>(
     jobs::run("search", work).await?
 }
 
-/// Runs a handler if there is memory to parse its list or JSON parameters. The reservation ends
-/// after the first poll, by which time the allocator has counted the parsed data.
+/// Runs a handler if there is memory to parse its list or JSON parameters. The reservation is
+/// dropped after the first poll, when the allocator already counts the parsed data.
 pub(super) async fn with_parse_budget<'a>(
     operation: &Operation,
     input: &Input<'_>,
@@ -100,7 +100,7 @@ pub(super) async fn with_parse_budget<'a>(
     handler.await
 }
 
-/// Replaces the response to a read with 503 if there is no memory to keep it.
+/// Replaces a large GET response with 503 if there is no memory to hold it until it is sent.
 pub(super) fn enforce_response_budget(mut reply: Reply, method: &Method, route: &Route) -> Reply {
     let bytes = reply.body().bytes().len();
     let is_large = method == Method::GET && bytes > heap::UNCHECKED_BYTES;

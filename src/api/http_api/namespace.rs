@@ -96,7 +96,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     ),
 ];
 
-/// For the console: the namespaces in which the user may read something.
+/// Lists the namespaces in which the user may read something. Used by the console.
 async fn list_readable(api: &Api, input: &Input<'_>) -> Outcome {
     let mut all = masked_list(api, input).await?;
     all.retain(|(id, ..)| input.namespace_access.may_read_in(id));
@@ -153,7 +153,7 @@ async fn v1_get(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(list_response(input.version, &masked_list(api, input).await?))
 }
 
-/// In 1.x and 2.x the default namespace was the empty string.
+/// Maps a blank ID to the default namespace, whose ID was the empty string in Nacos 1.x and 2.x.
 fn normalize_id(id: &str) -> &str {
     match id.trim() {
         "" => PUBLIC,
@@ -195,7 +195,7 @@ pub(super) async fn all_namespaces(api: &Api) -> Result<NamespaceList, CallError
     }
 }
 
-/// Like [`all_namespaces`], with a config count of 0 where the user may not read every config.
+/// Like [`load_namespaces`], with a config count of 0 where the user may not read every config.
 async fn masked_list(api: &Api, input: &Input<'_>) -> Result<NamespaceList, CallError> {
     let mut all = all_namespaces(api).await?;
     let Some(claims) = &input.claims else { return Ok(all) };
@@ -280,7 +280,8 @@ fn validate_namespace(id: &str, name: &str, description: &str) -> Result<(), Cal
     Ok(())
 }
 
-/// Responds with `true`. In v1, errors give `false`, except missing parameters and `Busy`.
+/// Builds the response to a namespace write: `true` on success. In v1, errors become `false`,
+/// except for missing parameters and `Busy`.
 fn write_response(input: &Input<'_>, outcome: Result<(), CallError>) -> Outcome {
     let bare = |text: &'static str| -> Reply { reply::json(StatusCode::OK, text) };
     match (outcome, input.version) {

@@ -73,7 +73,7 @@ pub(super) fn server_state_json(api: &Api) -> String {
         "external_database": node.database.is_some().to_string(),
     });
     if let Some(oidc) = &policy.oidc {
-        // For the console's login page.
+        // The console's login page reads these fields to choose its login methods.
         state["oidc_login"] = (!oidc.settings.redirect_uri.is_empty()).to_string().into();
         state["local_login"] = oidc.settings.local_users.to_string().into();
     }

@@ -20,7 +20,7 @@ pub struct Ports {
     pub grpc: u16,
 }
 
-/// Compatibility switches; true is on (`http-api.md` 1.7).
+/// Which groups of legacy routes are enabled (`http-api.md` 1.7).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Switches {
     pub client: bool,
@@ -49,15 +49,15 @@ pub struct NodeInfo {
     pub console_enabled: bool,
     /// The allowed `Host` names, if the server has no authentication and listens only on loopback.
     pub hosts: Option<Vec<String>>,
-    /// The cached scan for services that need attention.
+    /// The cached scan for services with health problems.
     pub problems: ProblemCache,
     pub push_base: ops::PushBaseline,
     pub config: ConfigSettings,
     pub plugins: Arc<Plugins>,
-    /// The operator's rules for requests and connections.
+    /// The rate and connection limit rules.
     pub limits: Arc<RateLimits>,
     /// Set once the replicated log is open.
     pub cluster_id: OnceLock<ClusterId>,
-    /// The platform of the external database, if there is one.
+    /// The kind of the external database, such as `mysql`, if there is one.
     pub database: Option<&'static str>,
 }

@@ -1,6 +1,6 @@
-//! The definition of an operation: its handler, its routes, and the settings for the steps before
-//! the handler. The defaults are the safe ones: the permission for the route's own path, an audit
-//! record for each write, and a small body.
+//! Defines an API operation: its handler, its routes, and the checks that precede the handler. The
+//! defaults are safe: require the permission for the route's path, audit each write, and accept
+//! only a small body.
 
 use super::document::Document;
 use super::input::Input;
@@ -39,11 +39,11 @@ pub enum Inline {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigRead {
-    /// v1: the content, or another operation that a parameter selects.
+    /// The v1 route, which returns the content unless a parameter selects another operation.
     Get,
-    /// v2: the content in an envelope.
+    /// The v2 route, which returns the content in an envelope.
     Content,
-    /// v3: the same data as the gRPC response.
+    /// The v3 route, which returns the fields of the gRPC query response.
     Query,
     Poll,
 }
@@ -75,7 +75,7 @@ pub enum Target {
     GroupedService,
     ServicesOfGroup,
     ServicesOfNamespace,
-    /// The service in `dom`.
+    /// The service that the `dom` parameter names.
     Domain,
     Config,
     /// Like `Config`, or like `ImportedConfigs` if the request has `import=true`.
@@ -143,16 +143,16 @@ pub struct Operation {
     pub is_enabled: fn(&NodeInfo) -> bool,
     /// The rate limit point of the operation (`wire/plugins.md` 7.4).
     pub point: Option<Point>,
-    /// Set only for client requests: a latency histogram per route would take megabytes per core.
+    /// The latency histogram. Only client operations have one: each takes megabytes per core.
     pub histogram: Option<HttpRequest>,
     pub body_bytes_max: usize,
     pub has_content: bool,
     /// Whether another thread parses the parameters, which may then have any number of elements.
     pub parses_off_core: bool,
-    /// Whether it reads local configs, history or quotas, and so waits for the read barrier.
+    /// Whether the operation reads local configs, history or quotas, and so needs the read barrier.
     pub reads_configs: bool,
     /// Whether a read of the naming module describes the node itself or its clients, rather than
-    /// services and instances; see [`Route::reads_lists`].
+    /// services and instances; see [`Route::reads_naming_lists`].
     pub describes_node: bool,
     /// Whether the operation counts against the limit of concurrent searches.
     pub is_search: bool,
@@ -356,7 +356,8 @@ pub(super) mod prelude {
     pub use nacre_node::rate_limit::Point;
     pub use nacre_node::telemetry::histogram::HttpRequest;
 
-    /// Nacos requires no permission; see `permissions::required_auth`.
+    /// For routes that need no permission in Nacos. `permissions::required_auth` adds nacre's
+    /// rules.
     pub const NO_PERMISSION: Access = None;
     pub const READ: Access = Some((Action::Read, Scope::Open));
     pub const WRITE: Access = Some((Action::Write, Scope::Open));

@@ -1,7 +1,8 @@
-//! Switches, and their effects on the API (`ops.md` 8, `naming.md` 13).
+//! Nacos' naming switches (runtime settings), and their effects on the API (`ops.md` 8, `naming.md`
+//! 13).
 //!
-//! `overriddenServerStatus` and `limitedUrlMap` apply to v1 only, as in Nacos. They never apply to
-//! the switches' own paths: otherwise the status `DOWN` could not be reverted through them.
+//! `overriddenServerStatus` and `limitedUrlMap` apply to v1 only, as in Nacos. The routes that set
+//! switches are exempt, so that the status `DOWN` can be reverted.
 
 use super::input::Input;
 use super::response;
@@ -20,7 +21,7 @@ use serde_json::{Value, json};
 /// Prefix of the user agent of Nacos servers.
 const PEER_AGENT: &str = "Nacos-Server";
 
-/// The value to report if no cache time is set: the default of the setting.
+/// The `defaultPushCacheMillis` that is reported while the switch is unset.
 const PUSH_CACHE_MS: i64 = 10_000;
 
 pub(super) fn get_switches(api: &Api, input: &Input<'_>) -> Outcome {
@@ -31,7 +32,7 @@ pub(super) fn get_switches(api: &Api, input: &Input<'_>) -> Outcome {
 /// Changes a switch: for all nodes, or with `debug` only for this process.
 pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
     let entry = input.required("entry")?;
-    // For some switches, a blank value clears them.
+    // Accept a blank value, which clears some switches.
     let value = input
         .form
         .get("value")
@@ -117,8 +118,8 @@ fn switch_domain_json(switches: &Switches) -> Value {
     all
 }
 
-/// Applies the switches `limitedUrlMap` and `overriddenServerStatus` to a v1 naming request.
-/// `None` if it may continue. The switches' own paths are exempt, so a change can be reverted.
+/// Returns the response that the switches `limitedUrlMap` or `overriddenServerStatus` force on a v1
+/// naming request, or `None` if the request may proceed.
 pub(super) fn forced_response(
     switches: &Switches,
     (method, path, query): (&Method, &str, Option<&str>),

@@ -131,7 +131,7 @@ fn cmdb_label(input: &Input<'_>) -> Outcome {
     Ok(reply::text(StatusCode::OK, ""))
 }
 
-/// Success without data: there are no announcements.
+/// An empty success response, because nacre has no announcements or guides.
 fn empty_result(input: &Input<'_>) -> Reply {
     response::in_envelope(input.version, &Value::Null)
 }
@@ -197,7 +197,7 @@ async fn raft_command(api: &Api, input: &Input<'_>) -> Outcome {
         "nacos_config",
     ];
     let param = |name: &str| input.get(name).map(str::to_owned);
-    // nacos-maintainer-client 3.1 sends a form here, too.
+    // nacos-maintainer-client 3.1 sends a form instead of JSON.
     let body = match param("command") {
         Some(command) => {
             let (group_id, value) = (param("groupId"), param("value"));
@@ -207,7 +207,7 @@ async fn raft_command(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let failed = |text: &str| match input.version {
         Version::V3 => response::error_in_body(Version::V3, text),
-        // v2 still has v1's envelope here.
+        // On this route, v2 uses the v1 envelope.
         Version::V1 | Version::V2 => response::rest_failure(500, text),
     };
     if let Some(group) = body.group_id.as_deref()

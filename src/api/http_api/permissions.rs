@@ -65,8 +65,8 @@ pub(super) fn origin(input: &Input<'_>) -> (IpAddr, Protocol) {
     (input.source, Protocol::Http)
 }
 
-/// Queries the policy service for the allowed namespaces, if a request accesses more resources
-/// than it names. Without this, a handler sees none of the resources that the service controls.
+/// Queries the policy service for the allowed namespaces, if a request accesses resources beyond
+/// its target. By default, a handler sees no resource that the policy service controls.
 ///
 /// # Errors
 /// Too many checks are pending at the policy service.

@@ -125,7 +125,7 @@ fn get_plugin(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     Ok(detail)
 }
 
-/// Whether a plugin is enabled, for each member.
+/// Reports for each cluster member whether a plugin is enabled.
 async fn get_availability(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = find(api, input)?.id();
     let members = member_states(api, input).await?.into_iter();
@@ -155,7 +155,7 @@ async fn list(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     Ok(rows.collect())
 }
 
-/// Succeeds only if the plugin already has the requested state.
+/// Plugins cannot be toggled at run time, so this succeeds only if the status is unchanged.
 fn set_status(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let enabled =
         input.flag("enabled")?.ok_or_else(|| input::missing_param("enabled", input.version))?;

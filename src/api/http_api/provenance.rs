@@ -8,8 +8,8 @@ use nacre_shards::naming::replicated::Override;
 use serde_json::json;
 use std::sync::Arc;
 
-/// The overrides of weight and `enabled` in a service. With `ip` and `port`: those of one address,
-/// and the revision and the last renewal of its persistent registration.
+/// Returns a service's overrides of weight and `enabled`. With `ip` and `port`, returns only those
+/// of that address, plus the revision and last renewal of its persistent registration.
 pub(super) fn get_provenance(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.name()?;
     api.check_names(&Params { ip: input.get("ip"), ..name.params() })?;

@@ -19,7 +19,7 @@ pub(super) fn header_str(head: &Parts, name: header::HeaderName) -> Option<&str>
     head.headers.get(name)?.to_str().ok()
 }
 
-/// The request's `Accept-Encoding`, unless it comes from a client that may not honour it.
+/// Returns `Accept-Encoding`, unless the client is known to advertise gzip without decoding it.
 pub fn decodable_encodings(headers: &header::HeaderMap) -> Option<&str> {
     let text = |name| headers.get(name)?.to_str().ok();
     let agent = text(header::USER_AGENT).unwrap_or_default();
@@ -42,8 +42,8 @@ pub(super) async fn collect_parameters<'a>(
     let (mut form, rest) =
         collect_short_parameters(head, route, content_type, body, files).map_err(malformed)?;
     if !rest.is_empty() {
-        // Credentials may be among the parameters, so this precedes authentication. The result is
-        // flat, and no larger than the text.
+        // Decoding precedes authentication, because the body may contain the credentials. That is
+        // safe: the decoded form is flat and no larger than the text.
         let _reservation = heap::reserve_parsed(rest.len()).map_err(memory::memory_error)?;
         Box::pin(form.add_in_slices(rest)).await.map_err(malformed)?;
     }
@@ -91,8 +91,8 @@ fn collect_short_parameters<'a>(
     Ok((form, &[]))
 }
 
-/// The client's address. Forwarded addresses are only accepted from trusted proxies, each of which
-/// confirms the one before it: the client is the last address that is not a trusted proxy.
+/// Returns the client's address. Forwarding headers are accepted only from trusted proxies: the
+/// client is the last `X-Forwarded-For` entry that is not a trusted proxy.
 pub(super) fn source(peer: IpAddr, head: &Parts, trusted: &[IpAddr]) -> IpAddr {
     if !trusted.contains(&peer) {
         return peer;

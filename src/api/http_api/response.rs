@@ -14,7 +14,7 @@ const ECHO_BYTES_MAX: usize = 256;
 /// type `html`, runs no scripts, loads nothing and gives the document an origin of its own.
 pub fn with_security_headers(reply: Reply, is_console: bool) -> Reply {
     const POLICY: &str = "default-src 'none'; frame-ancestors 'none'; sandbox allow-downloads";
-    // Begins with the policy of Nacos' console. The sandbox still blocks all scripts.
+    // The console's policy begins like that of Nacos' console. `sandbox` still blocks all scripts.
     const CONSOLE_POLICY: &str =
         "script-src 'self'; default-src 'none'; frame-ancestors 'none'; sandbox allow-downloads";
     let policy = if is_console { CONSOLE_POLICY } else { POLICY };
@@ -47,7 +47,7 @@ pub fn in_envelope(version: Version, data: &serde_json::Value) -> Reply {
     }
 }
 
-/// Wraps JSON in a successful `Result`.
+/// Wraps JSON in Nacos' `Result` envelope, with the success code.
 pub fn result(data: &[u8]) -> Reply {
     const ENVELOPE_PREFIX: &[u8] = br#"{"code":0,"message":"success","data":"#;
     let mut out = Vec::with_capacity(ENVELOPE_PREFIX.len() + data.len() + 1);
@@ -80,14 +80,14 @@ pub fn rest_result(data: &[u8]) -> Reply {
     reply::json(StatusCode::OK, out)
 }
 
-/// A `RestResult` with an error; the HTTP status is 200.
+/// Builds a `RestResult` error with HTTP status 200.
 pub fn rest_failure(code: u16, text: &str) -> Reply {
     audit::mark_failed();
     let failure = serde_json::json!({ "code": code, "message": text, "data": null });
     reply::json(StatusCode::OK, failure.to_string())
 }
 
-/// An error with HTTP status 200 and the reason in its message: `RestResult` in v1, `Result` later.
+/// Reports an error in the body of an HTTP 200 response: a `RestResult` in v1, else a `Result`.
 pub fn error_in_body(version: Version, text: &str) -> Reply {
     audit::mark_failed();
     match version {
@@ -100,10 +100,10 @@ pub fn error_in_body(version: Version, text: &str) -> Reply {
     }
 }
 
-/// A `Result` with an error.
+/// Builds Nacos' `Result` envelope for an error.
 pub fn error_envelope(status: StatusCode, code: Code, text: Option<&str>) -> Reply {
     audit::mark_failed();
-    // In Nacos, a NacosException has no code of its own in an envelope.
+    // As in Nacos, the codes of `NacosException` (below 1,000) become the generic server error.
     let code = if code.number() < 1_000 { Code::ResultServerError } else { code };
     let mut out = b"{\"code\":".to_vec();
     json::write_i64(&mut out, i64::from(code.number()));

@@ -11,7 +11,8 @@ use nacre_shards::config::function_mode::Module;
 use nacre_transport::http1::Method;
 use std::collections::HashMap;
 
-/// The only path at the root: any two segments that no other route matches.
+/// The server list route of the address server. It is the only route outside the context path, and
+/// matches any two segments that no other route matches.
 pub const PRODUCT_LIST: &str = "/{product}/{cluster}";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,11 +53,11 @@ impl Verb {
 /// The compatibility label of a route (`http-api.md` 1.7): the switch that turns it off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CompatibilityLabel {
-    /// `nacos.core.api.compatibility.client.enabled`.
+    /// Controlled by `nacos.core.api.compatibility.client.enabled`.
     Open,
-    /// `nacos.core.api.compatibility.admin.enabled`.
+    /// Controlled by `nacos.core.api.compatibility.admin.enabled`.
     Admin,
-    /// `nacos.core.api.compatibility.console.enabled`.
+    /// Controlled by `nacos.core.api.compatibility.console.enabled`.
     Console,
     /// Routes between the nodes of a mixed-version Nacos cluster. Always off.
     Inner,
@@ -69,7 +70,7 @@ pub enum Action {
     Write,
 }
 
-/// The group of routes whose switch turns authentication on (`auth.md` 1).
+/// A group of routes for which authentication is enabled by one setting (`auth.md` 1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
     Open,
@@ -86,7 +87,7 @@ pub type Access = Option<(Action, Scope)>;
 pub enum Version {
     /// Plain text and JSON without an envelope.
     V1,
-    /// `{"code","message","data"}`.
+    /// JSON in the envelope `{"code","message","data"}`.
     V2,
     V3,
 }
@@ -112,8 +113,8 @@ impl Route {
         }
     }
 
-    /// Whether the response depends on the node's lists of services and instances. That holds for
-    /// every read of the naming module, unless its operation declares otherwise.
+    /// Whether the response depends on the node's lists of services and instances. True for every
+    /// naming read whose operation does not set `describes_node`.
     pub fn reads_lists(&self) -> bool {
         self.operation.module == Some(Module::Naming)
             && matches!(self.verb, Verb::Get | Verb::Any)
@@ -207,7 +208,8 @@ fn matches_pattern(row: &'static str, path: &str) -> bool {
 #[derive(Debug)]
 pub enum RouteMatch {
     Route(&'static Route),
-    /// The path exists, but only with these methods.
+    /// The path exists, but not for this method. Holds the route table and the path's indexes in
+    /// it.
     OtherMethods(&'static [Route], Vec<usize>),
     NotFound,
 }

@@ -147,7 +147,8 @@ fn metadata_param(input: &Input<'_>) -> Result<String, CallError> {
     Ok(input.metadata()?.as_ref().map(pairs_json).unwrap_or_default())
 }
 
-/// The `selector` parameter in response format, or empty. v1 clients URL-encode it twice.
+/// Parses the `selector` parameter into the JSON that responses contain; empty if there is no
+/// selector. v1 clients URL-encode it twice.
 fn selector_param(input: &Input<'_>) -> Result<String, CallError> {
     let Some(text) = input.get("selector") else { return Ok(String::new()) };
     let decoded = nacre_transport::http1::form::decode(text.as_bytes());

@@ -59,7 +59,7 @@ fn write_settings(out: &mut Vec<u8>, service: &ServiceDetail) {
     out.extend_from_slice(settings.map_or(NO_SELECTOR, |settings| &settings.selector).as_bytes());
 }
 
-/// The double with the same decimal text as this float: 0.8, not 0.800000011920929.
+/// Converts an `f32` to the `f64` with the same decimal text: 0.8, not 0.800000011920929.
 fn widen_decimal(value: f32) -> f64 {
     value.to_string().parse().unwrap_or(0.0)
 }
@@ -128,7 +128,7 @@ fn map_json(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
     out
 }
 
-/// Encodes a list item. `triggerFlag`: the protection threshold is reached.
+/// Encodes a service list item. `triggerFlag` tells whether the protection threshold is reached.
 fn summary_json(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
     let mut out = Vec::new();
     put_field(&mut out, "{\"name\":", service.key.service());
@@ -151,7 +151,7 @@ fn summary_json(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
     out
 }
 
-/// v1's `/catalog/service`.
+/// Encodes the response to v1's `/catalog/service`.
 fn catalog_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
     put_field(&mut out, "{\"service\":{\"name\":", service.key.service());
@@ -173,7 +173,7 @@ fn catalog_json(service: &ServiceDetail) -> Vec<u8> {
     out
 }
 
-/// v1's `/catalog/services` with instances.
+/// Encodes one item of v1's `/catalog/services`, with its instances.
 fn catalog_with_hosts_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
     put_field(&mut out, "{\"serviceName\":", service.key.service());

@@ -7,7 +7,7 @@ use nacre_shards::message::call::{Call, Case, Name};
 use nacre_shards::message::result::CallResult;
 use regex::bytes::{Regex, RegexBuilder};
 
-/// Names that one request to the directory returns.
+/// Service names fetched per request to the namespace's directory core.
 const PAGE_NAMES: i64 = 8_192;
 
 /// Limits of a regular expression. A pattern that exceeds them is matched as a plain substring.
@@ -22,14 +22,14 @@ pub struct ServicePattern {
 }
 
 impl ServicePattern {
-    /// Moves the group and the name out of `name`, unless both are plain strings.
+    /// Moves the group and service patterns out of `name`. `None` if neither has regex syntax.
     pub fn take(name: &mut Name, case: Case) -> Option<Self> {
         let texts = [&mut name.group, &mut name.service];
         let has_syntax = texts.iter().any(|text| text.contains(|it| r"\.+*?()|[{^$".contains(it)));
         has_syntax.then(|| Self { patterns: texts.map(std::mem::take), case })
     }
 
-    /// The count and one page of the services that match both patterns, as substring or regex.
+    /// Filters `services` by both patterns, as substring or regex. Returns the count and one page.
     pub async fn page(
         self,
         mut services: Vec<ServiceKey>,
@@ -66,7 +66,7 @@ fn compile(text: &str, case: Case) -> Option<Regex> {
     .ok()
 }
 
-/// All services that a search for `name` finds.
+/// Fetches all services that match `name` by substring.
 pub async fn candidates(api: &Api, name: &Name, case: Case) -> Result<Vec<ServiceKey>, CallError> {
     let mut all = Vec::new();
     for page_no in 1.. {

@@ -48,8 +48,8 @@ pub(super) async fn begin_login(api: &Api, oidc: &Oidc) -> Outcome {
     Ok(with_cookie(redirect(&address), oidc, &attempt.cookie(), LOGIN_TIMEOUT_S))
 }
 
-/// Passes the code on in the URL fragment, which browsers do not send to servers. The URL is
-/// relative, because a proxy may serve this server under a path prefix.
+/// Redirects to the login page with the authorization code in the URL fragment, which browsers do
+/// not send to servers. The URL is relative, because a proxy may add a path prefix.
 pub(super) fn callback(input: &Input<'_>) -> Outcome {
     let mut address = "../../../#/login".to_owned();
     let mut separator = '?';

@@ -113,7 +113,7 @@ mod tests {
             assert_eq!(check_host_and_origin(&head, Some(&hosts)).is_ok(), is_known, "{host}");
             assert!(
                 check_host_and_origin(&head, None).is_ok(),
-                "with logins, or on a network, all names are good"
+                "without a host allowlist, any name is accepted"
             );
         }
         let (head, ()) =

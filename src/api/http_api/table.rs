@@ -44,7 +44,7 @@ mod tests {
         for row in ROWS.iter() {
             assert!(row.path.starts_with('/') && !row.path.ends_with('/'), "{}", row.path);
             assert!(seen.insert((row.verb.allowed_methods(), row.path)), "{} twice", row.path);
-            assert!(!any.contains(row.path), "{} stands behind a row for any verb", row.path);
+            assert!(!any.contains(row.path), "{} is shadowed by an `Any` route", row.path);
             if row.verb == Any {
                 any.insert(row.path);
             }

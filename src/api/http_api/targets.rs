@@ -29,7 +29,7 @@ const LIST_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Maximum size of a list that is sent in one buffer. A longer one is streamed.
 const BUFFERED_BYTES_MAX: usize = 1 << 20;
 
-/// The exact value that Prometheus requires: `application/json`, and no other character set.
+/// Prometheus requires `application/json`, and accepts no charset other than UTF-8.
 const CONTENT_TYPE: &str = "application/json; charset=UTF-8";
 
 /// The label for an instance's cluster. Metadata cannot override it.
@@ -49,7 +49,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
         return Err(CallError::busy("server is STARTING now, please try again later!"));
     }
     let _searching = api.searches.acquire()?;
-    // A path parameter comes before query parameters of the same name.
+    // Path parameters take precedence over query parameters of the same name.
     let named = |name| Some(input.form.get(name).unwrap_or_default().to_owned());
     let filter = match scope {
         TargetScope::All => TargetFilter::default(),
@@ -58,7 +58,8 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
             TargetFilter { namespace: named("namespaceId"), service: named("serviceName") }
         }
     };
-    // Buffer one comma-prefixed chunk per query, because the status depends on all of them.
+    // Buffer all chunks (one per query, each starting with a comma), because any query can still
+    // change the response status.
     let (mut chunks, mut bytes) = (Vec::<Bytes>::new(), 0);
     let (mut unsent, mut is_denied) = (UnsentBytes::default(), false);
     for core in 0..api.info.cores {
@@ -153,7 +154,7 @@ fn write_target(out: &mut Vec<u8>, host: &Host) {
 
 /// Converts metadata to labels. If several keys become the same name, the last one counts.
 fn metadata_to_labels(metadata: &str) -> BTreeMap<String, String> {
-    // The text is our own JSON; it is empty for an instance without metadata.
+    // Parsing fails only for the empty text of an instance without metadata.
     let metadata: BTreeMap<String, String> = serde_json::from_str(metadata).unwrap_or_default();
     let named = metadata.into_iter().map(|(key, value)| (label_name(&key), value));
     named.filter(|(name, _)| name != CLUSTER_LABEL).collect()

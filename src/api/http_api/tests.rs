@@ -183,7 +183,7 @@ fn routes_match_by_method() {
         let expected = verb.map(|verb| (verb, "/v1/ns/instance"));
         assert_eq!(find_route("/nacos", &method, instance), expected, "{method}");
     }
-    // A route for any method accepts the known methods, not arbitrary names.
+    // A `Verb::Any` route accepts only the methods that `Verb` lists.
     let any = "/nacos/v1/ns/health/server";
     assert!(find_route("/nacos", &Method::DELETE, any).is_some());
     assert!(find_route("/nacos", &Method::TRACE, any).is_none());

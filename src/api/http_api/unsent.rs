@@ -4,7 +4,7 @@ use nacre_runtime::heap;
 use nacre_shards::message::result::CallError;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Unread responses may always take this share of the heap limit, or one response.
+/// Unread responses may always use this share of the heap limit. One response is always allowed.
 const GUARANTEED_PERCENT: u64 = 6;
 
 /// Beyond the guaranteed share, unread responses may fill the heap up to this share of its limit.
@@ -13,12 +13,12 @@ const OPPORTUNISTIC_PERCENT: u64 = 60;
 
 static UNSENT_BYTES: AtomicU64 = AtomicU64::new(0);
 
-/// Counts a response as unsent until it is dropped.
+/// A guard that charges a response's size to the memory budget until it is dropped.
 #[derive(Default)]
 pub(super) struct UnsentBytes(u64);
 
 impl UnsentBytes {
-    /// Counts the response with this size if it is large. Fails if there is no memory to keep it.
+    /// Sets the accounted size of the response; small sizes are ignored. Fails if memory is short.
     pub fn resize(&mut self, bytes: usize) -> Result<(), CallError> {
         if bytes <= heap::UNCHECKED_BYTES {
             return Ok(());

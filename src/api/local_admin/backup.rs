@@ -55,7 +55,7 @@ pub struct Manifest {
     pub families: BTreeMap<u8, TableSummary>,
     pub pieces: u64,
     pub bytes: u64,
-    /// The checksum of [`STATE`].
+    /// The checksum of the [`STATE`] file.
     pub sha256: String,
     /// The key that encrypts the chunks; `None` if they are plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -106,7 +106,7 @@ impl Manifest {
         Ok(totals)
     }
 
-    /// The text of the file: the manifest and its own checksum.
+    /// Encodes the manifest file: the manifest and its checksum.
     pub fn seal(&self) -> Result<String, serde_json::Error> {
         let manifest = serde_json::to_value(self)?;
         let mut sealed = json!({ "manifest": manifest, "sha256": checksum(self)? });
@@ -116,7 +116,7 @@ impl Manifest {
         Ok(format!("{sealed:#}\n"))
     }
 
-    /// Parses and checks the text that [`Manifest::seal`] wrote.
+    /// Parses and verifies the text that [`Manifest::to_file_text`] wrote.
     pub fn unseal(text: &str) -> Result<Self, ManifestError> {
         let mut sealed: Value = serde_json::from_str(text)?;
         let format = &sealed["manifest"]["format"];
@@ -157,8 +157,8 @@ fn checksum(manifest: &Manifest) -> Result<String, serde_json::Error> {
     Ok(hex::encode(Sha256::digest(serde_json::to_vec(&covered)?)))
 }
 
-/// Runs on the node: sends a description of the backup and then its chunks. `stale` is the reason
-/// that they may lack acknowledged writes.
+/// Sends a backup from the node to the tool: a header, then the checkpoint's chunks. `stale` is the
+/// reason that they may lack acknowledged writes.
 ///
 /// # Errors
 /// The checkpoint that precedes the backup has failed.
@@ -210,8 +210,7 @@ pub struct BackupWriter {
 impl BackupWriter {
     /// Begins a backup of the node in `data`. An encrypted node's backup gets a new key.
     ///
-    /// # Errors
-    /// The key service is unavailable, or as [`BackupWriter::new`].
+    /// The key service is unavailable, or [`BackupWriter::new`] fails.
     pub fn for_node(data: &Path, target: &Path) -> Result<Self, CommandError> {
         let envelope = Envelope::read(&data.join(DIR));
         let create = |envelope: Envelope| Kms::new(envelope.kms).create_key();

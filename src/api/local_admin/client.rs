@@ -22,8 +22,8 @@ const LINE_TIMEOUT: Duration = Duration::from_secs(60);
 pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
     let (path, _folder) = socket::address(data)?;
     match UnixStream::connect(path) {
-        // After a process is killed, its io_uring and the sockets in it stay open for a moment. So
-        // check that the process exists, or no response would come.
+        // The sockets in a killed process's io_uring stay open for a moment, but never respond. So
+        // check that the process still exists.
         Ok(stream) => match peer::credentials(&stream)?.pid.map(test_kill_process) {
             Some(Err(Errno::SRCH)) => Ok(None),
             _ => Ok(Some(stream)),

@@ -20,7 +20,7 @@ pub fn write(data: &Path, database: Option<&str>) -> io::Result<()> {
     }
 }
 
-/// The database that the node of this directory used when it ran last.
+/// Returns the external database that the node used in its last run, if any.
 pub fn read(data: &Path) -> Option<String> {
     let text = std::fs::read_to_string(data.join(FILE)).ok()?;
     Some(text.trim().to_owned()).filter(|name| !name.is_empty())

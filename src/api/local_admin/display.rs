@@ -30,7 +30,7 @@ pub fn count(number: impl Display, noun: &str) -> String {
     }
 }
 
-/// Aligned columns: each as wide as its widest cell, with two blanks in between.
+/// Pads each column to its widest cell, with two spaces between columns.
 pub fn align_columns(lines: &[Vec<String>]) -> String {
     let mut widths: Vec<usize> = Vec::new();
     for line in lines {
@@ -77,7 +77,7 @@ pub fn format_bytes(value: &Value) -> String {
     format!("{bytes} B")
 }
 
-/// Seconds as days, hours, minutes: the two largest units that are not zero.
+/// Formats a duration in its two largest units, such as `2 h 5 min`.
 pub fn format_duration(seconds: u64) -> String {
     let (days, hours) = (seconds / 86_400, seconds / 3_600 % 24);
     let (minutes, rest) = (seconds / 60 % 60, seconds % 60);

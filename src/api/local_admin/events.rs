@@ -13,7 +13,7 @@ use std::io::{self, Write};
 /// Maximum concurrent event watchers; leaves connections for other admin commands.
 pub const WATCHERS_MAX: usize = super::socket::ADMIN_CLIENTS_MAX / 2;
 
-/// The name of each kind, in text and JSON output.
+/// The names of the event kinds in text and JSON output, in the order of `Kind::ALL`.
 const KINDS: [&str; 6] = [
     "instance-registered",
     "instance-updated",
@@ -112,7 +112,7 @@ fn event_json(event: &Event) -> Value {
 pub struct Printer<W> {
     out: W,
     as_json: bool,
-    /// The reader of the output, such as `head`, has exited.
+    /// True once the process that reads the output, such as `head`, has exited.
     pub is_closed: bool,
 }
 
@@ -205,7 +205,7 @@ mod tests {
         let [lost, removed, changed] = lines[..] else { panic!("{text}") };
         assert!(lost.contains("MISSING"), "{text}");
         assert!(removed.ends_with("  10.0.0.1:80  healthy  by disconnect"), "{text}");
-        assert!(!removed.contains('\u{1b}'), "a terminal is not commanded: {text}");
+        assert!(!removed.contains('\u{1b}'), "escape sequences must be removed: {text}");
         assert!(changed.ends_with("app.yaml  by - from 10.0.0.2"), "{text}");
         let text = print_to_string(true, &part(json!([config]), false));
         let values: Vec<Value> =

@@ -113,7 +113,7 @@ impl AdminHandler {
         }
     }
 
-    /// The Raft group; an error until the log was replayed.
+    /// Returns the Raft group. Fails while the node is still replaying its log.
     pub fn group(&self) -> Result<Group<Replica>, CommandError> {
         let starting =
             || CommandError::cannot_run("the node is still replaying its log; retry shortly");

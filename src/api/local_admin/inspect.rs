@@ -25,7 +25,7 @@ pub fn inspect(dir: &Path, as_json: bool) -> (String, u8) {
     (to_text(&description), code)
 }
 
-/// The description as indented lines, one per field.
+/// Formats a JSON description as indented text, one line per field.
 pub fn to_text(description: &Value) -> String {
     yaml_lines(description).join("\n") + "\n"
 }

@@ -77,7 +77,7 @@ async fn scan_cores(
 /// The number of rows sent and the cursor after them; `None` after an unexpected reply.
 type SentRows = Option<(usize, Option<u32>)>;
 
-/// The services of all cores, each with its number of subscribers.
+/// Lists the services of all cores, each with its number of subscribers.
 pub async fn list_services(
     handler: &AdminHandler,
     listing: &ListRequest,
@@ -181,7 +181,7 @@ pub async fn list_configs(
     Ok(page_trailer(None, &[]))
 }
 
-/// Scans a bounded part of the tables, and advances `at`: a slot and a position in it.
+/// Scans a bounded part of the config tables, and advances the cursor `at` (slot, position).
 fn scan_step(
     tables: &Tables,
     listing: &ListRequest,
@@ -227,7 +227,7 @@ fn config_json(entry: &Entry) -> Value {
     })
 }
 
-/// The list as text: the rows, and how to get the remaining ones.
+/// Formats a list as a table, followed by a hint on how to get the remaining rows.
 pub fn format_text(noun: &str, parts: &[Value], done: &Value) -> String {
     let mut rows: Vec<Value> =
         parts.iter().flat_map(|part| part.as_array().cloned()).flatten().collect();

@@ -27,7 +27,7 @@ const NEW_STORE: &str = "raft.reset";
 /// Marks a store that must be encrypted, but whose key service was unknown during the reset.
 const NEEDS_KEY: &str = "needs-key";
 
-/// Whether the node must not start without a key.
+/// Whether a reset has marked the store as encrypted, so that the node needs a key service.
 pub fn needs_key(data: &Path) -> bool {
     data.join(DIR).join(NEEDS_KEY).exists()
 }
@@ -81,8 +81,9 @@ pub(super) enum Encryption {
 }
 
 impl Encryption {
-    /// Uses the configured key service, else that of the store in `data`. A node can be encrypted
-    /// by a flag that the command does not see.
+    /// Determines the key service: the configured one, or else that of the existing store. The
+    /// fallback is needed because the node may have been started with a flag that this command
+    /// lacks.
     pub(super) fn find(data: &Path, configured: Option<&Kms>) -> Self {
         if let Some(kms) = configured {
             return Self::On(kms.clone());
@@ -107,7 +108,8 @@ impl Encryption {
     }
 }
 
-/// Moves `more` and the node's state to a new directory in `data`; `None` if there is nothing.
+/// Moves the node's state and the entries in `more` to a new subdirectory of `data`. Returns its
+/// path, or `None` if there was nothing to move.
 pub(super) fn move_state_aside(
     data: &Path,
     more: &[&str],

@@ -161,7 +161,7 @@ fn new_key_store(
     }
 }
 
-/// The clock file of a data directory. Like the node, backups ignore an unreadable one.
+/// Reads the clock file of a data directory. An unreadable one is ignored, as at startup.
 pub(super) fn read_clock(data: &Path) -> Option<Value> {
     serde_json::from_slice(&fs::read(data.join(CLOCK_FILE)).ok()?).ok()
 }

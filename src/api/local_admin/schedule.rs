@@ -19,7 +19,7 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread::{self, Builder};
 use std::time::Duration;
 
-/// The name under which `nacre status` reports a failure.
+/// The name of the alert that `nacre status` shows while backups fail.
 const ALERT: &str = "backup";
 
 /// Delay before a failed or stale backup is retried, unless the interval is shorter.
@@ -59,7 +59,7 @@ impl Schedule {
 
     fn run(&self) {
         nacre_transport::http1::lower_priority();
-        // Only the first delay comes from the wall clock; later ones are monotonic.
+        // Only the first delay is computed from the wall clock; later ones use monotonic time.
         let mut is_resuming = true;
         while self.wait_until_started() {
             let job = Job { schedule: self, is_resuming };

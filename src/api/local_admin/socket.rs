@@ -38,7 +38,8 @@ const BACKLOG: i32 = 16;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time limit for the client to read the next part of a response: a backup waits for its disk.
+/// Time limit for the client to read the next part of a response. It is long because a backup
+/// client may be waiting for its disk.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pause after an accept that failed for lack of descriptors.

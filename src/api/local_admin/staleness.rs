@@ -17,8 +17,8 @@ const BEHIND: &str = "the node was behind the cluster";
 const UNCONFIRMED: &str = "no quorum confirmed that the node was up to date";
 pub const STOPPED: &str = "the node was stopped, so it may be behind the other members";
 
-/// Checks a running node; call it before the state is copied. Uses a read index round rather than
-/// readiness, because a node notices a partition only after a timeout.
+/// Returns why a running node's backup may be stale. Call it before the state is copied. Uses a
+/// read index round rather than readiness, because a node notices a partition only after a timeout.
 pub async fn check_running(
     group: &Group<Replica>,
     readiness: &Readiness,

@@ -26,7 +26,8 @@ const NEAR_PERCENT: u64 = 80;
 const THIS_NODE: &str = "this node";
 const UNREACHABLE: &str = "DOES NOT ANSWER";
 
-/// The status of a running node. `fine` is false if something needs attention.
+/// Collects the status of a running node. The JSON field `fine` is false if something needs
+/// attention.
 pub async fn collect_status(handler: &AdminHandler) -> Value {
     let context = &handler.context;
     let mut cores = Vec::new();
@@ -202,7 +203,8 @@ fn limits_json(
         limits.push(limit_json("commands waiting", counters.queue_items, QUEUE_ITEMS_MAX as u64));
         let bytes_max = QUEUE_BYTES_MAX as u64;
         limits.push(limit_json("bytes of commands waiting", counters.queue_bytes, bytes_max));
-        // Report the reserve against the free space, so that it nears its limit as the disk fills.
+        // The reserve is the usage and the free space is the limit, so the ratio rises as the disk
+        // fills.
         let reserve = settings.reserve_bytes;
         limits.push(limit_json("reserve of free bytes", reserve, counters.free_bytes));
     }
@@ -293,7 +295,7 @@ fn alert_lines(status: &Value) -> String {
         .collect()
 }
 
-/// The socket engine. If it was chosen automatically and is not io_uring, with the reason.
+/// Formats the socket engine, with the reason if automatic selection did not choose io_uring.
 fn engine_line(status: &Value) -> String {
     let engine = display::cell_text(&status["engine"]);
     match status["engine_why"].as_str() {

@@ -31,7 +31,7 @@ struct Comparison {
     rows_max: usize,
 }
 
-/// Returns one page of a comparison: configs that are only `here`, only `there`, or different.
+/// Returns one page of the configs that differ between two namespaces or exist in only one.
 pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     let reader = ReadAccess::new(api, input);
     reader.require_namespace(input, namespace(input))?;
@@ -126,8 +126,8 @@ impl Comparison {
         Ok(json!({ "items": rows, "same": same, "next": next }))
     }
 
-    /// Compares one config in both namespaces. Returns JSON null if it is equal, and `None` if it
-    /// is a projection or the user may not read it.
+    /// Compares one config in both namespaces. Returns JSON null if the two are equal, and `None`
+    /// if the config is internal or the user may not read it.
     fn compare_config(&self, (group, data_id): (&str, &str)) -> Option<Result<Value, CallError>> {
         let [left, right] = [0, 1].map(|at| {
             ConfigKey::new(ConfigName { data_id, group, namespace: &self.namespaces[at] })

@@ -30,8 +30,8 @@ fn requested_entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, H
     Ok(validate::read::entry(&api.tables, &api.info.config, parts)?)
 }
 
-/// Returns all data of a config's main (non-gray) variant. A missing config gives an empty response
-/// in v1, null for the console, and otherwise 404, which released CLIs need on the console's route.
+/// Returns a config's main (non-gray) variant. If it is missing, v1 gets an empty response, the
+/// console gets null, and other callers get 404. Released CLIs rely on that 404.
 pub fn get_config_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = requested_entry(api, input)?;
     let Some((name, formal)) = entry.as_deref().and_then(render::name_and_formal_variant) else {
@@ -75,8 +75,8 @@ pub fn get_catalog_entry(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(response::rest_result(json.to_string().as_bytes()))
 }
 
-/// Returns the beta variant. A missing one gives null in v1 and for the console, whose editor
-/// requests it first, and otherwise 404.
+/// Returns the beta variant. If there is none, v1 and the console get null, because the console's
+/// editor always requests the beta first. Other callers get 404.
 pub fn get_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = requested_entry(api, input)?;
     let beta = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(BETA)?)));
@@ -159,7 +159,7 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
 pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = requested_entry(api, input)?;
     let name = gray_name(input)?;
-    // Skip if the name matches only a tag, whose variant the command would otherwise remove.
+    // `RemoveGray` would also remove a tag variant of this name, so skip the call in that case.
     let is_only_a_tag = entry.is_some_and(|entry| {
         entry.gray(name).is_none() && entry.gray(&format!("{TAG_PREFIX}{name}")).is_some()
     });

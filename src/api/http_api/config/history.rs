@@ -28,7 +28,7 @@ const SCAN_PAGE_SIZE: usize = 500;
 /// Maximum rows scanned per request for recent changes, including rows hidden from the user.
 const RECENT_ROWS_MAX: usize = 20_000;
 
-/// Response header for a list that is shorter than requested although older rows exist.
+/// Response header that marks a list as incomplete: the scan stopped before the oldest row.
 const TRUNCATED_HEADER: HeaderName = HeaderName::from_static("nacre-truncated");
 
 /// Handles v1 history queries: returns a page if `search=accurate`, otherwise a single row.
@@ -119,8 +119,8 @@ pub async fn get_change_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(render::change_document(input, &row, before, after).into_reply(input.deadline)?)
 }
 
-/// The state after an update. Each row stores the state before its change, so this is in the next
-/// row of the same variant, or in the current config.
+/// Returns the config's state after an update. A history row stores the state before its change, so
+/// the result comes from the variant's next row, or from the current config.
 async fn state_after(
     api: &Api,
     key: &ConfigKey,

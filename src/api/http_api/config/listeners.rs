@@ -76,7 +76,7 @@ pub enum ListenerQuery {
     Client(String),
 }
 
-/// The listeners on all nodes that respond or, without `aggregation`, on this node.
+/// Collects the listeners of all reachable nodes, or only the local ones if `aggregation=false`.
 async fn collect_listeners(
     api: &Api,
     input: &Input<'_>,

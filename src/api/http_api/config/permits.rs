@@ -1,5 +1,5 @@
-//! Limits the number of long operations on one core. Further ones are rejected and counted. No
-//! tenant can hold all permits.
+//! Limits the concurrent searches, exports and imports on one core. Excess requests are rejected
+//! and counted. No tenant can hold all permits.
 
 use nacre_node::jobs::Tenant;
 use nacre_node::telemetry::counter::Counter;

@@ -116,7 +116,7 @@ async fn wait_for_changes(
         require_quorum(api)?;
     }
     if let Some(user) = user {
-        // Permissions may have changed while the poll was held. The next poll reports that.
+        // Permissions may have been revoked while the poll was held.
         changed.retain(|changed| may_read(api, user, &changed.key));
     }
     Ok(changed)
@@ -173,7 +173,7 @@ fn may_read(api: &Api, user: &Subject, key: &ConfigKey) -> bool {
     api.authenticator.check_permission(user, Action::Read, &for_config(key)).is_ok()
 }
 
-/// Changed configs as text; empty after a timeout.
+/// Builds the response to a long poll: the names of the changed configs, or nothing on timeout.
 fn long_poll_response(changed: &[ChangedConfig]) -> Reply {
     if changed.is_empty() {
         return reply::text(StatusCode::OK, "");
@@ -192,7 +192,7 @@ fn encode_changed(changed: &[ChangedConfig]) -> String {
     text
 }
 
-/// The response to a short poll: old clients read it from headers.
+/// Builds the response to a short poll. Old clients read the changed configs from its headers.
 fn short_poll_response(changed: &[ChangedConfig], input: &Input<'_>) -> Reply {
     let mut reply = with_no_cache(reply::text(StatusCode::OK, ""));
     if client_version(input) >= EMPTY_RESPONSE_VERSION {
@@ -209,7 +209,7 @@ fn short_poll_response(changed: &[ChangedConfig], input: &Input<'_>) -> Reply {
     reply
 }
 
-/// `Client-Version` as digits: 2.0.4 is 204.
+/// Parses the `Client-Version` header without its dots, so 2.0.4 becomes 204.
 fn client_version(input: &Input<'_>) -> u32 {
     let text = input.headers.get("client-version").and_then(|value| value.to_str().ok());
     let digits: String = text.unwrap_or_default().split('.').collect();

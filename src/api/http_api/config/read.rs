@@ -113,8 +113,8 @@ fn with_content_headers(reply: Reply, lookup: &ReadResult, variant: &Variant) ->
     set_header(&mut reply, "config-type", details.config_type.as_bytes());
     set_header(&mut reply, "content-md5", &variant.md5.hex());
     let gray = lookup.gray().map(|gray| gray.rule());
-    // Like Nacos, sends an empty key for formal configs, but not for gray variants. A key that is
-    // not a valid header value is left out; the other APIs return it.
+    // As in Nacos, an empty data key is sent for formal configs but not for gray variants. A key
+    // that is not a valid header value is omitted; the other APIs still return it.
     if gray.is_none() || !details.encrypted_data_key.is_empty() {
         set_header(&mut reply, "encrypted-data-key", details.encrypted_data_key.as_bytes());
     }

@@ -26,14 +26,14 @@ pub fn escaped_content(data_id: &str, variant: &Variant) -> Result<Bytes, CallEr
     if !encryption::uses_encryption(data_id) {
         return Ok(variant.escaped.clone());
     }
-    // Three copies: the ciphertext, the plain text and its encoding.
+    // Reserve memory for three copies: the ciphertext, the plaintext and its JSON encoding.
     let _reservation = memory::reserve_copies(variant.escaped.len(), 3)?;
     let mut escaped = Vec::new();
     json::write_escaped(&mut escaped, &encryption::plaintext(data_id, variant));
     Ok(escaped.into())
 }
 
-/// An object with the members of `fields`, and the variant's decrypted content in `content`.
+/// Builds a JSON object from `fields`, and adds the variant's decrypted content as `content`.
 pub fn with_content(
     fields: Value,
     data_id: &str,
@@ -108,7 +108,7 @@ pub fn advanced_info_json(variant: &Variant) -> Value {
     })
 }
 
-/// v3 `ConfigBasicInfo`.
+/// Encodes Nacos' v3 `ConfigBasicInfo`.
 pub fn basic_info(name: ConfigName<'_>, variant: &Variant) -> Value {
     let details = variant.details();
     let mut json = json!({
@@ -129,7 +129,7 @@ pub fn basic_info(name: ConfigName<'_>, variant: &Variant) -> Value {
     json
 }
 
-/// v3 `ConfigDetailInfo`, without its content.
+/// Encodes Nacos' v3 `ConfigDetailInfo`, without the content.
 pub fn detail_info(name: ConfigName<'_>, variant: &Variant) -> Value {
     let details = variant.details();
     let more = json!({
@@ -150,7 +150,7 @@ pub fn gray_names(entry: &Entry) -> Vec<&str> {
     entry.releases().iter().map(|gray| &*gray.name).collect()
 }
 
-/// v3 `ConfigGrayInfo`, in an envelope.
+/// Encodes Nacos' v3 `ConfigGrayInfo` inside the response envelope.
 pub fn gray_info(name: ConfigName<'_>, gray: &Gray) -> Result<Document, CallError> {
     let rule = gray.rule();
     let rule = json!({
@@ -357,7 +357,7 @@ fn padded_op_type(operation: Operation) -> String {
     format!("{:OPERATION_WIDTH$}", operation.letter())
 }
 
-/// `ext_info`: the row's details without blank values (`config.md` 11).
+/// Encodes the non-blank details of a history row as Nacos' `ext_info` (`config.md` 11).
 fn row_ext_info(row: &HistoryRow) -> String {
     let details = row.details.get();
     let mut extra = Map::new();
@@ -384,7 +384,7 @@ fn row_ext_info(row: &HistoryRow) -> String {
     Value::Object(extra).to_string()
 }
 
-/// `ext_info` of a current config: its details without blank values.
+/// Encodes the non-blank details of a current config as Nacos' `ext_info`.
 fn current_ext_info(details: &Details<'_>) -> String {
     let fields = ext_info_fields(details).into_iter().filter(|(_, value)| !value.trim().is_empty());
     let user = Some(("src_user", details.source_user)).filter(|(_, user)| !user.trim().is_empty());

@@ -108,8 +108,8 @@ fn check_size<'a>(text: &'a str, name: &str) -> Result<&'a str, CallError> {
     Err(CallError::invalid(message))
 }
 
-/// Computes the problems, diff and merge. `changes` and `merge` are null if the published text is
-/// too long. The deadline can fail a review, but never changes its result.
+/// Computes the syntax problems, diff and merge; the last two are null if the published text is too
+/// long. Returns `None` if the deadline interrupted the syntax check.
 fn run_review(input: &ReviewInput, deadline: Deadline) -> Option<Value> {
     let ReviewInput { config_type, draft, before, base } = input;
     let problem = |problem: format::Problem| json!({ "line": problem.line, "column": problem.column, "why": problem.reason });
@@ -182,7 +182,8 @@ async fn gray_release_merge_base(
     let changes =
         changes.filter(|row| row.operation != Operation::Insert && seen.insert(row.md5.0));
     let numbers: Vec<_> = changes.map(|row| row.number).collect();
-    // If the history is unavailable, use one empty version, so that every line counts as changed.
+    // If the history is unavailable, assume one empty version, so that every line counts as
+    // changed.
     let replaced =
         history_contents(api, &entry.key, &numbers).await?.unwrap_or(vec![String::new()]);
     Ok(Some(MergeBase { text, replaced }))

@@ -43,7 +43,7 @@ const GROUPS_PER_STEP: usize = 64;
 /// by name, so that a page is found without reading the others.
 const SORT_BY_ID_MAX: usize = 4_096;
 
-/// Pause between two steps, in which the core serves its clients.
+/// Pause between the steps of a name search, during which the core serves its clients.
 const STEP_PAUSE: Duration = Duration::from_micros(100);
 
 /// Maximum configs of one page, as in Nacos.
@@ -54,7 +54,7 @@ const PAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 const IDS_MAX: usize = 1_000;
 
-/// All configs that match, searched on the core's helper thread.
+/// Finds all matching configs by a full scan on the core's helper thread.
 pub async fn scan_all(
     api: &Api,
     matches: impl Fn(&Entry) -> bool + Send + 'static,
@@ -199,8 +199,8 @@ fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> Handler
     Ok(document.with_largest_item(largest).into_reply(input.deadline)?)
 }
 
-/// The readable configs that have gray releases but no formal content, sorted by name: the one that
-/// the request names, or else all of the namespace.
+/// Finds the readable configs that have gray releases but no formal content, sorted by name.
+/// Searches the whole namespace unless the request names one config.
 async fn gray_only_configs(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry>>, HandlerError> {
     let (reader, requested) = (ReadAccess::new(api, input), namespace(input).to_owned());
     let is_listed = move |entry: &Entry| {
@@ -285,7 +285,8 @@ fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Cal
     Ok(Filter { data_id, group, ..filter.ignoring_case() })
 }
 
-/// The filter of an export: the `ids`, if any, else the list filter without its content pattern.
+/// Builds an export's filter from `ids` if given, otherwise from the list parameters except the
+/// content pattern.
 pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> {
     let mut filter = parse_filter(api, input, false)?;
     filter.content = Pattern::default();
@@ -308,7 +309,7 @@ pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
     input.get_or_alias("namespaceId", "tenant").map_or(PUBLIC, str::trim)
 }
 
-/// The readable configs of a namespace, without contents: `history/configs`.
+/// Lists the readable configs of a namespace, without contents (`history/configs`).
 pub async fn namespace_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
     let requested =

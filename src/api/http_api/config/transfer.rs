@@ -71,7 +71,7 @@ impl ConflictPolicy {
 }
 
 /// Exports configs as a zip file, which the core's helper thread generates while it is sent. The
-/// export limit applies until the client has read it, the search limit only during the search.
+/// export permit is held until the client has read the file.
 pub async fn export(api: &Api, input: &Input<'_>, form: MetadataFormat) -> HandlerResult {
     let filter = export_filter(api, input)?;
     export_matching(api, input, form, move |entry| filter.matches(entry)).await
@@ -245,8 +245,8 @@ pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(report_response(input, &report))
 }
 
-/// Adds the entries that are not configs to the report. As in Nacos, the name of an entry that is
-/// missing from the metadata or the files has a prefix that says so.
+/// Adds the unrecognized archive entries to the import report. As in Nacos, a prefix on the name
+/// tells whether the entry lacks its metadata or its file.
 fn add_unrecognized(input: &Input<'_>, report: &mut Value, unrecognized: Vec<UnrecognizedEntry>) {
     if unrecognized.is_empty() {
         return;
@@ -379,7 +379,7 @@ pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     ))
 }
 
-/// Fails the whole clone if a source is no longer the one that was reviewed.
+/// Fails the whole clone if a source config no longer has the MD5 that the caller expects.
 fn check_source(
     item: &CloneItem,
     source: Option<(ConfigName<'_>, &Variant)>,
@@ -426,8 +426,8 @@ fn authorize(
     }
 }
 
-/// Publishes the configs one after the other. If the user may not write all of them, none is
-/// published. `names` has the data ID and group of each item.
+/// Publishes the configs sequentially and returns a report. Publishes none unless the user may
+/// write all of them. `names` has the data ID and group of each item.
 async fn publish_all(
     api: &Api,
     input: &Input<'_>,
@@ -489,7 +489,7 @@ async fn publish_all(
     Ok(report)
 }
 
-/// The data key of a content that only clients can decrypt.
+/// Returns the data key if only clients can decrypt the content.
 fn data_key(name: ConfigName<'_>, formal: &Variant) -> Option<String> {
     encryption::is_opaque_variant(name.data_id, formal)
         .then(|| formal.details().encrypted_data_key.to_owned())
@@ -553,8 +553,8 @@ enum TransferError {
     NothingSelected,
 }
 
-/// Responds with Nacos' message and the reason: appended to it, or in a separate field in v1, whose
-/// clients compare the message.
+/// Builds the response to a failed import or clone. The reason is appended to Nacos' message,
+/// except in v1, whose clients compare the message: there it is a separate field.
 fn failure_reply(input: &Input<'_>, failure: TransferError, reason: &str) -> Reply {
     failure_reply_with(input, failure, reason, json!({ "succCount": 0 }))
 }

@@ -62,8 +62,8 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     }
 }
 
-/// Rewrites the rejection if the cluster version is too low for a comment. The status is not 503,
-/// because a retry cannot succeed.
+/// Replaces the 503 with a 400 if the cluster version is too old for publish comments, because a
+/// retry cannot succeed.
 pub fn map_comment_error(input: &Input<'_>, rejection: CallError) -> CallError {
     let is_too_old = rejection.cause == Some(Unavailable::Write(CommitError::ClusterVersion));
     if input.get("comment").is_none() || !is_too_old {
@@ -134,8 +134,8 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(success_response(input.version))
 }
 
-/// Reserves memory before a stored content is copied to be published again. The reservation ends
-/// with the copy, because the admission of the write reserves the same memory.
+/// Reserves memory for copying a stored content in order to republish it. Drop the reservation
+/// after the copy, because the write's admission check reserves the same memory.
 pub fn reserve_rewrite(source: &Variant) -> Result<Reservation, CallError> {
     /// Number of copies of the content in memory: the request, and the encodings of its command.
     const CONTENT_COPIES: usize = 7;

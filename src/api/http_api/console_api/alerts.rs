@@ -6,7 +6,8 @@ use crate::http_api::input::Input;
 use nacre_node::telemetry::counter::Gauge;
 use serde_json::{Value, json};
 
-/// All users see why writes are rejected. Alerts contain addresses and paths, so are admin-only.
+/// Returns why writes are rejected and, for administrators only, the alerts, which contain
+/// addresses and paths.
 pub fn local_alerts(api: &Api, input: &Input<'_>) -> Value {
     let info = &api.info;
     let (alerts, health) = (info.members.alerts(), info.members.health());

@@ -10,7 +10,7 @@ use nacre_transport::http1::pause;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Seconds that a request is held. Proxies time out requests after a minute.
+/// How long a poll is held. Stays below the one-minute timeout that is common in proxies.
 const HOLD_SECONDS: u16 = 25;
 
 /// Additional seconds for sending the response.

@@ -23,8 +23,8 @@ use std::collections::BTreeMap;
 
 const PAGE_SIZE_MAX: i64 = 100;
 
-/// Maximum core queries per request; each visits at most 2,048 connections. The response has a
-/// cursor to continue from.
+/// Maximum queries to cores per request, each visiting at most 2,048 connections. At the limit, the
+/// response has a cursor to continue from.
 const QUERIES_MAX: usize = 64;
 
 /// Parses a page cursor: a node, and a core and connection slot on it.
@@ -185,7 +185,7 @@ pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError
     Ok(client)
 }
 
-/// One client, if it is connected to this node; else `null`.
+/// Returns the details of a client of this node, or JSON null if there is no such client.
 pub async fn local_detail(api: &Api, id: &str) -> Result<Value, CallError> {
     if find::parse_id(id).is_some() {
         // Take a search permit, because this scans all connectionless clients.

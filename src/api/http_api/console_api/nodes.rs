@@ -122,7 +122,7 @@ pub async fn query_others(api: &Api, query: &NodeQuery) -> NodeResponses {
     responses
 }
 
-/// Queries one node; `None` if it does not reply.
+/// Returns `None` if the node does not reply.
 pub async fn query_one(api: &Api, member: &Member, query: &NodeQuery) -> Option<Value> {
     decode_reply(send_query(api, member, query)?.await).await
 }

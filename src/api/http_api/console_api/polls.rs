@@ -56,8 +56,8 @@ pub async fn local_receipts(
     serde_json::to_value(receipts.collect::<Vec<_>>()).map_err(|_| unexpected_reply())
 }
 
-/// The outdated clients of all nodes, and the number of those that are polling again. Null if more
-/// than `unreachable` nodes fail to respond; nodes of earlier releases never respond to this query.
+/// Reports the outdated long-polling clients of all nodes, and how many clients are up to date.
+/// Returns null if more than `unreachable` nodes fail to respond, as older releases do.
 pub async fn outdated_clients(
     api: &Api,
     name: ResourceName,

@@ -1,5 +1,5 @@
-//! The console's own routes. Those that require only authentication show totals, or only what the
-//! user may access.
+//! The console routes that Nacos lacks. Routes that require only authentication return totals, or
+//! filter their results by the user's permissions.
 
 use super::{alerts, changes, clients, edit_instances, health, locks, me, rules, service_problems};
 use crate::http_api::catalog;

@@ -83,7 +83,7 @@ pub async fn remove(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     put_cluster_rule(api, Some(parse_point(input)?), String::new()).await
 }
 
-/// Sets the connection rule. Omitted limits are disabled.
+/// Limits that the request omits are disabled.
 pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let max = input.get("countLimit").map(|text| {
         text.parse::<i64>().map_err(|_| {

@@ -25,7 +25,7 @@ const REPORTED_MAX: usize = 5_000;
 /// Maximum services listed for one namespace. The count includes all services.
 const ROWS_MAX: usize = 100;
 
-/// The latest scans, for all cores.
+/// The latest scan results, shared by all cores.
 #[derive(Debug, Default)]
 pub struct ProblemCache {
     /// The scan that counts only this node's subscribers.
@@ -149,8 +149,8 @@ impl Problem {
     }
 }
 
-/// Builds the report for another node. Includes only services with local subscribers, because all
-/// nodes have the same instances.
+/// Reports this node's problems to another node. Includes only services with local subscribers,
+/// because the other node already has the same instances.
 pub async fn local_report(api: &Api) -> Result<Value, CallError> {
     let scan = cached_scan(api, &api.info.problems.local, scan_node(api)).await?;
     let (mut namespaces, mut count) = (BTreeMap::new(), 0);
@@ -194,7 +194,7 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
             let counts = api.core_query.sum(rows.len(), query).await;
             problems.extend(rows.into_iter().zip(counts).filter_map(|(row, count)| {
                 let subscribers = count + u64::from(row.pollers);
-                // DNS, xDS and consoles also watch services, but do not need an instance.
+                // A service without instances is no problem if only DNS, xDS or consoles watch it.
                 let kind =
                     ProblemKind::from_row(&row).filter(|_| row.instances > 0 || subscribers > 0)?;
                 Some(Problem {

@@ -31,7 +31,7 @@ const WATCHES_MAX: usize = 8_192;
 const WAIT_DEFAULT_MS: u64 = 300_000;
 const WAIT_MAX_MS: u64 = 600_000;
 
-/// Extra time for sending the response after the wait.
+/// Extra time for sending the response after a blocking query ends.
 const RESPONSE_SECONDS: u16 = 30;
 
 /// Fixed cost of a response in work units, on top of its size; see [`TURN_BUDGET`].
@@ -84,7 +84,7 @@ impl WaitParams {
     }
 }
 
-/// Milliseconds of a duration in Go's notation, such as `120000ms` or `1m30s`.
+/// Parses a Go duration, such as `120000ms` or `1m30s`, into milliseconds.
 fn parse_duration(mut text: &str) -> Option<u64> {
     let mut total_ms = 0.0;
     while !text.is_empty() {
@@ -103,7 +103,7 @@ pub struct BlockingQuery<'a> {
     request: &'a Request<'a>,
     services: &'a [ServiceKey],
     deadline_ms: u64,
-    /// The epoch of the identity table at the last check.
+    /// The identity table's epoch when the user's permissions were last checked.
     epoch: Option<u64>,
 }
 
@@ -112,7 +112,7 @@ impl BlockingQuery<'_> {
         self.deadline_ms.saturating_sub(self.request.api.metrics.1.elapsed_ms())
     }
 
-    /// Sleeps this long, but not beyond the end of the wait.
+    /// Sleeps for `duration_ms`, or until the query's deadline if that is earlier.
     pub async fn sleep(&self, duration_ms: u64) {
         pause(Duration::from_millis(self.remaining_ms().min(duration_ms))).await;
     }
@@ -146,8 +146,8 @@ pub fn consul_index<'a>(documents: impl IntoIterator<Item = &'a Rc<Document>>) -
     instance::digest(&Vec::from_iter(digests.flat_map(u64::to_le_bytes))) + 1
 }
 
-/// Joins documents between two `brackets`. A large response is streamed from the shared chunks, so
-/// it is neither copied nor compressed for each client.
+/// Builds a response from documents, enclosed in `brackets` (`[]` or `{}`). A large one is streamed
+/// from the shared chunks, so it is neither copied nor compressed for each client.
 pub async fn respond(
     request: &Request<'_>,
     documents: Vec<Rc<Document>>,

@@ -14,8 +14,8 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
-/// The cache is emptied after growing by this much, or by the heap limit / [`HEAP_DIVISOR`] if
-/// less.
+/// The cache is cleared once it has grown by this many bytes, or by the heap limit divided by
+/// [`HEAP_DIVISOR`] if that is less.
 const GROWTH_BYTES_MAX: u64 = 4 << 20;
 const HEAP_DIVISOR: u64 = 256;
 
@@ -62,7 +62,7 @@ struct Entry {
     needed_revision: Cell<u64>,
     /// The requests that wait for the current build; `None` if no build is running.
     waiters: RefCell<Option<Vec<Waker>>>,
-    /// The largest size that has been counted toward the cache's growth.
+    /// The size of this entry's largest document, which is already counted in the cache's growth.
     bytes: Cell<usize>,
 }
 
@@ -123,7 +123,8 @@ impl Drop for BuildGuard<'_> {
     }
 }
 
-/// The document of `revision` or a later one. `build` must read the state when it is called.
+/// Returns a document at least as new as `revision`, calling `build` on a cache miss. `build` must
+/// read the current state when it is called.
 pub async fn get(
     key: &Key,
     revision: u64,
@@ -176,7 +177,8 @@ mod tests {
         Key::Namespace { namespace: namespace.into(), lists_checks: false, reader: None }
     }
 
-    /// Requests these revisions concurrently. Returns the number of builds and of failed requests.
+    /// Sends one concurrent request per revision. Returns the numbers of builds and failed
+    /// requests.
     async fn run_request_burst(
         revisions: impl Iterator<Item = u64>,
         fails: bool,
@@ -203,7 +205,7 @@ mod tests {
             assert_eq!(
                 run_request_burst(2..22, false).await,
                 (2, 0),
-                "changes during a build need one more"
+                "changes during a build need a second build"
             );
         })
         .unwrap();

@@ -21,10 +21,11 @@ use nacre_shards::message::result::{CallError, CallResult};
 use nacre_shards::naming::host::Host;
 use std::collections::BTreeSet;
 
-/// Interval at which a blocking query compares the revision of its namespace.
+/// Interval at which a blocking query checks its namespace for changes.
 const POLL_INTERVAL_MS: u64 = 250;
 
-/// Bit position of the sharing rules' epoch in a revision. The lower bits count service changes.
+/// A namespace's revision has the epoch of the sharing rules above this bit, and the number of
+/// service changes below it.
 const EPOCH_SHIFT: u32 = 40;
 
 /// Work units per instance and per byte of its metadata; see [`wait_for_budget`].
@@ -66,7 +67,7 @@ struct Query<'a> {
     lists_checks: bool,
 }
 
-/// The inputs of a response: the namespace's revision and the permission epoch.
+/// The namespace's revision and the permission epoch, which together determine a response.
 type Revisions = (u64, u64);
 
 impl Query<'_> {
@@ -95,8 +96,7 @@ impl Query<'_> {
         let sources = rules.source_namespaces(Kind::Service, self.namespace);
         let namespaces = sources.into_iter().chain([self.namespace]);
         let changes: u64 = namespaces.map(|it| tables.namespace_revisions().get(it)).sum();
-        // The epoch is in the high bits, so the revision also rises when a linked source is
-        // removed.
+        // With the epoch in the high bits, the revision rises even if a linked source is removed.
         ((rules.epoch() << EPOCH_SHIFT) + changes, tables.identities().load().epoch())
     }
 

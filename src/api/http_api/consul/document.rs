@@ -16,7 +16,7 @@ const DOCUMENT_BYTES_MAX: usize = 64 << 20;
 /// Memory overhead of a row in [`Rows`], in addition to its text.
 const ROW_OVERHEAD_BYTES: usize = 32;
 
-/// JSON values or members, separated by commas.
+/// A response body without its enclosing brackets: comma-separated JSON values or object members.
 #[derive(Default)]
 pub struct Document {
     pub chunks: Vec<Bytes>,

@@ -26,7 +26,8 @@ pub enum Format {
     Check,
 }
 
-/// Whether only instances with a Dapr sidecar are listed. Dapr fails if it picks one without.
+/// Whether only instances with a Dapr sidecar are listed. A Dapr call fails if it picks an instance
+/// without a sidecar.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SidecarFilter {
     Optional,
@@ -56,7 +57,7 @@ impl Selection {
     }
 }
 
-/// An enabled instance that has an address and a weight. Others are never listed.
+/// An instance that can be listed: it is enabled, and has an address and a positive weight.
 #[derive(Deserialize)]
 pub struct Instance {
     #[serde(default)]
@@ -99,7 +100,8 @@ impl Instance {
         self.metadata.contains_key(ID_KEY) || self.metadata.contains_key(DAPR_PORT)
     }
 
-    /// The tags of the Consul registration, or else the metadata as tags: Traefik reads only tags.
+    /// Returns the tags of a Consul registration. For other instances, converts the metadata to
+    /// tags, because Traefik reads only tags.
     pub fn tags(&self) -> Vec<String> {
         if self.metadata.contains_key(ID_KEY) {
             let tags = self.metadata.get(TAGS_KEY);
@@ -172,7 +174,7 @@ pub fn write_json(out: &mut Vec<u8>, value: &impl Serialize) {
     serde_json::to_writer(out, value).expect("all keys are strings");
 }
 
-/// The first member of both health and catalog entries, so that they sort in the same order.
+/// Consul's `Node`. It comes first in both health and catalog entries, so that both sort alike.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Node<'a> {

@@ -14,12 +14,12 @@ pub const CLUSTER_PREFIX: &str = "consul-";
 pub const RESERVED_PREFIX: &str = "consul.";
 
 pub const ID_KEY: &str = "consul.id";
-/// Metadata: the tags of the registration, as a JSON array; absent if it has none.
+/// Metadata key for the registration's tags, as a JSON array; absent if there are none.
 pub const TAGS_KEY: &str = "consul.tags";
-/// Metadata: the [`owner_id`] of the user who registered the instance.
+/// Metadata key for the [`owner_id`] of the user who registered the instance.
 pub const OWNER_KEY: &str = "consul.owner";
-/// Metadata: the time of the registration, Unix ms. It gives a repeated registration a new
-/// revision, which restarts the removal timeout and voids the results of earlier probes.
+/// Metadata key for the registration time in Unix ms. It gives a repeated registration a new
+/// revision, which restarts the removal timeout and invalidates earlier probe results.
 pub const REGISTERED_KEY: &str = "consul.registered";
 
 /// Slots that a scan reads before it lets the core do other work.
@@ -45,14 +45,14 @@ pub fn is_consul_instance(host: &Host) -> bool {
 
 /// Whether an instance that was registered through the Consul API has this value in its metadata.
 pub fn has_metadata(host: &Host, key: &str, value: &str) -> bool {
-    // Valid IDs and owners need no escaping in JSON, so most instances are rejected unparsed.
+    // The substring test avoids parsing most metadata. Valid IDs and owners need no JSON escaping.
     is_consul_instance(host)
         && host.metadata().contains(value)
         && serde_json::from_str::<serde_json::Value>(host.metadata())
             .is_ok_and(|metadata| metadata[key] == value)
 }
 
-/// All services with persistent instances in the group that the Consul API uses.
+/// Returns all services of the default group that have persistent instances.
 pub async fn persistent_services(api: &Api) -> Vec<Arc<Entry>> {
     let mut result = Vec::new();
     for index in 0..SLOTS {

@@ -11,7 +11,7 @@ use std::task::{Poll, Waker};
 /// Work units per event-loop iteration, about 0.5 ms. One unit is the time to send one byte.
 pub const TURN_BUDGET: usize = 512 << 10;
 
-/// A waiting task. It may continue once the queue has dropped its reference.
+/// The waker of a task that waits for budget. The queue admits the task by dropping its `Rc`.
 type Waiter = Rc<Cell<Option<Waker>>>;
 
 #[derive(Default)]

@@ -31,11 +31,10 @@ const CHECK_INTERVAL_MS: u64 = 1_000;
 const SLICE_BYTES: usize = 16 << 10;
 const RENDER_WORK: usize = 32;
 
-/// `GET /v1/health/service/{name}`.
 pub async fn service_health(request: &Request<'_>, name: &str) -> Outcome {
     let (passing_only, tags) = (request.flag("passing"), requested_tags(request)?);
-    // Dapr does not identify itself. It sends `passing`, no tag, and `cached` unless it has a cache
-    // or query options of its own.
+    // Dapr does not identify itself, so it is recognized by its parameters: `passing`, no tag, and
+    // `cached` unless it has its own cache or query options.
     let sidecars = match passing_only && tags.is_empty() {
         true if request.flag("cached") => SidecarFilter::Required,
         true if request.may_be_dapr() => SidecarFilter::Preferred,
@@ -45,7 +44,6 @@ pub async fn service_health(request: &Request<'_>, name: &str) -> Outcome {
         .await
 }
 
-/// `GET /v1/catalog/service/{name}`.
 pub async fn catalog_service(request: &Request<'_>, name: &str) -> Outcome {
     let (format, sidecars, tags) =
         (Format::Catalog, SidecarFilter::Optional, requested_tags(request)?);
@@ -96,7 +94,7 @@ pub async fn health_state(request: &Request<'_>) -> Outcome {
     respond(request, &keys, Selection { format, sidecars, passing_only: false, tags }).await
 }
 
-/// The names in `ServiceName=="a" or ServiceName=="b"`.
+/// Extracts the service names from a filter of the form `ServiceName=="a" or ServiceName=="b"`.
 fn parse_filter(mut filter: &str) -> Option<BTreeSet<&str>> {
     let mut names = BTreeSet::new();
     loop {

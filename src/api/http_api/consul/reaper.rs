@@ -31,7 +31,7 @@ pub async fn remove_dead_instances(api: Api) {
     let timeout_ms = settings.remove_after_ms;
     let interval = Duration::from_millis((timeout_ms / SCANS_MIN).min(SCAN_INTERVAL_MAX_MS));
     let api = Api { shard_client: api.shard_client.for_component("consul"), ..api };
-    // Keyed by the registration's revision, which is unique.
+    // When each instance was first found dead, keyed by its unique registration revision.
     let mut dead_since_ms: HashMap<u64, u64> = HashMap::new();
     loop {
         executor::sleep(interval).await;
@@ -52,8 +52,8 @@ pub async fn remove_dead_instances(api: Api) {
     }
 }
 
-/// The unhealthy instances whose last probe got no response, or an error from another sidecar that
-/// has since registered the same check address.
+/// Finds the unhealthy instances whose last probe got no response, or got an error from a newer
+/// sidecar that has taken over the check address.
 async fn find_dead_instances(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstance>)> {
     if !api.tables.switches().load().health_check_enabled {
         return Vec::new();

@@ -111,7 +111,7 @@ impl Registration {
 }
 
 impl Check {
-    /// The checker and its port. The target must be `ip`: only an instance's own address is probed.
+    /// Converts the check to a checker and its port. Only the instance's own `ip` may be probed.
     fn checker(&self, ip: IpAddr) -> Result<(Checker, u16), RegistrationError> {
         let is_plain_get = matches!(&*self.method, "" | "GET")
             && self.header.as_ref().is_none_or(BTreeMap::is_empty)

@@ -85,7 +85,7 @@ impl<'a> Request<'a> {
         self.query.get(name).filter(|value| !value.is_empty())
     }
 
-    /// The values of a repeated query parameter that are not empty.
+    /// Returns the non-empty values of a repeated query parameter.
     pub fn get_all(&self, name: &'static str) -> impl Iterator<Item = &str> {
         let is_match = move |(key, value): &(&str, &str)| *key == name && !value.is_empty();
         self.query.iter().filter(is_match).map(|(_, value)| value)
@@ -106,7 +106,7 @@ impl<'a> Request<'a> {
         self.key_in(DEFAULT_GROUP, service)
     }
 
-    /// The key for `NAME` or `GROUP@@NAME`.
+    /// Parses a service name of the form `NAME` or `GROUP@@NAME`.
     pub fn queried_service(&self, name: &str) -> Result<ServiceKey, CallError> {
         let (group, service) = name.split_once("@@").unwrap_or((DEFAULT_GROUP, name));
         self.key_in(group, service)
@@ -128,7 +128,7 @@ impl<'a> Request<'a> {
         is_open
     }
 
-    /// Authenticates the user. A starting node waits if `waits` is true, and rejects otherwise.
+    /// Authenticates the user. While the node is starting, waits if `waits` is true, or else fails.
     pub async fn authenticate(&mut self, waits: bool) -> Result<(), CallError> {
         while self.api.info.readiness.get() == State::Starting {
             if !waits || !self.backoff().await {

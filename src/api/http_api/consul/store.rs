@@ -57,7 +57,7 @@ pub async fn register(
     }
 }
 
-/// Stores the instance, then its check, and removes what it replaces. Idempotent.
+/// Stores the instance and its health check, and removes the instance that it replaces. Idempotent.
 async fn write_registration(
     request: &Request<'_>,
     key: &ServiceKey,
@@ -110,7 +110,7 @@ async fn write_registration(
     Ok(())
 }
 
-/// Waits until this node has applied every acknowledged write.
+/// Waits until this node has applied every acknowledged write (a read barrier).
 pub async fn catch_up(api: &Api) -> Result<(), CallError> {
     if let Some(barrier) = &api.read_barrier {
         barrier.wait().await?;

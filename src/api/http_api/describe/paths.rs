@@ -65,5 +65,5 @@ fn paths_page_matches_the_route_table() {
     let written = std::fs::read_to_string(&path).unwrap_or_default();
     let page = render_page();
     let differs = written.lines().zip(page.lines()).find(|(a, b)| a != b);
-    assert!(written == page, "NACRE_BLESS=1 writes it anew; first difference: {differs:?}");
+    assert!(written == page, "regenerate with NACRE_BLESS=1; first difference: {differs:?}");
 }

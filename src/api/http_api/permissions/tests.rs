@@ -2,7 +2,6 @@ use super::super::operation::Effect;
 use super::super::table::ROWS;
 use super::*;
 
-/// With authentication on everywhere, only these routes require nothing.
 #[test]
 fn only_listed_routes_are_public() {
     let mut public: Vec<&str> = ROWS
@@ -45,7 +44,7 @@ fn user_management_requires_an_administrator() {
     }
 }
 
-/// Each protected route has a resource of its own module.
+/// The permission target of each route must be a resource of the route's own module.
 #[test]
 fn route_targets_match_their_module() {
     for row in ROWS

@@ -12,7 +12,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Post, "/v1/auth/login", Open, NO_PERMISSION)
         .legacy_route(Post, "/v1/auth/users/login", Open, NO_PERMISSION)
         .route(Post, "/v3/auth/user/login", NO_PERMISSION),
-    // Nacos has the next two routes only under /v1. The callback is the OIDC redirect URI.
+    // Nacos has its OIDC login and callback only under /v1. The callback is the redirect URI.
     handler!(|api, _| single_sign_on::begin_login(api, provider(api)?).await)
         .public()
         .effect(Effect::Login)

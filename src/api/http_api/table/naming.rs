@@ -19,7 +19,6 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Post, "/v1/ns/instance", Open, WRITE)
         .legacy_route(Post, "/v2/ns/instance", Admin, WRITE)
         .route(Post, "/v3/admin/ns/instance", WRITE_ADMIN),
-    // Registers, or sends a heartbeat without instance data.
     naming!(instance::client_register)
         .point(Point::NamingInstanceRegister)
         .histogram(HttpRequest::Register)

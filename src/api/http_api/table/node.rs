@@ -7,7 +7,7 @@ use nacre_node::telemetry::health::Probe::{Liveness, Readiness};
 use nacre_node::telemetry::health::ResponseFormat;
 use nacre_transport::http1::{StatusCode, reply};
 
-/// The error text of the inner routes. Never sent: their switch is always off, which gives 410.
+/// The error text of Nacos' node-to-node routes. Never sent: they always respond with 410.
 const INNER_REASON: &str = "this version does not support requests between nodes over HTTP";
 
 pub static OPERATIONS: &[Operation] =
@@ -105,7 +105,7 @@ pub static OPERATIONS: &[Operation] =
             .route(Get, "/v0/servers", NO_PERMISSION)
             .route(Get, "/v0/servers/{id}", NO_PERMISSION)
             .route(Get, "/v0/servers/{id}/tools", NO_PERMISSION),
-        // The AI registry adds its own routes (`extension`); these match the rest.
+        // These wildcards match the AI paths for which the AI registry adds no route (`extension`).
         Operation::unsupported("this AI route is not supported, or the AI registry is disabled")
             .route(Any, "/v3/admin/ai/{*path}", WRITE_ADMIN)
             .route(Any, "/v3/client/ai/{*path}", NO_PERMISSION)

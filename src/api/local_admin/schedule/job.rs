@@ -17,7 +17,7 @@ use std::time::Duration;
 
 pub struct Job<'a> {
     pub schedule: &'a Schedule,
-    /// The node has restarted, so its newest backup may still be recent enough.
+    /// True after a restart, when the newest existing backup may still be recent enough.
     pub is_resuming: bool,
 }
 
@@ -30,7 +30,7 @@ struct StoreStatus {
 }
 
 impl Job<'_> {
-    /// Returns the delay until the next backup is due.
+    /// Takes a backup if one is due, and returns the delay until the next one.
     pub fn run(&self) -> Result<Duration, BackupError> {
         let Schedule { settings, metrics, .. } = self.schedule;
         let store = self.request(&Request::Store, &mut Vec::new())?;
@@ -75,8 +75,8 @@ impl Job<'_> {
         Ok(restore::verify(target, None)?.0)
     }
 
-    /// A backup must not make the node read-only by filling the file system of its store. The size
-    /// of the state file serves as the estimate.
+    /// Fails if the backup could fill the store's file system, which would make the node read-only.
+    /// The backup's size is estimated from the state file.
     fn check_space(&self, state_bytes: u64) -> Result<(), BackupError> {
         let Schedule { settings, data, reserve_bytes, .. } = self.schedule;
         let device = |path: &Path| {

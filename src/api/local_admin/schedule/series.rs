@@ -13,7 +13,8 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-/// Holds a backup while it is written or deleted, so that a numbered directory is always complete.
+/// The directory for a backup that is being written or deleted, so that numbered directories are
+/// always complete.
 const STAGING: &str = ".staging";
 
 /// Locked during a run, because a node on a copy of the data directory would use the same series.
@@ -149,10 +150,11 @@ impl Series {
 }
 
 impl Drop for Series {
-    /// Frees the space of a failed backup. An error is reported by the next [`Series::open`].
+    /// Deletes the staged files of a failed backup. If that fails, the next [`Series::open`]
+    /// reports it.
     fn drop(&mut self) {
         let _ = self.clear_staging();
-        // Closing is not enough while a forked child has a copy of the descriptor.
+        // Unlock explicitly, because a forked child may still hold a copy of the descriptor.
         let _ = self.lock.unlock();
     }
 }
@@ -162,7 +164,8 @@ fn create_directory(path: &Path) -> Result<(), FileError> {
     created.map_err(FileError::wrapper("create", path))
 }
 
-/// The manifest of a directory that holds only a complete backup. Does not follow symbolic links.
+/// Returns the manifest if `path` holds a complete backup and nothing else. Does not follow
+/// symbolic links.
 fn read_complete_manifest(path: &Path) -> Option<Manifest> {
     let size = |name| fs::symlink_metadata(path.join(name)).ok().filter(fs::Metadata::is_file);
     let is_backup = fs::symlink_metadata(path).ok()?.is_dir()

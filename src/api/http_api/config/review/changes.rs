@@ -10,8 +10,8 @@ const DIFF_LINES_MAX: usize = 5_000;
 /// Further changes are shown without marks.
 const WORDS_WORK_MAX: usize = (16 * 1024) * (16 * 1024);
 
-/// The hunks, and the numbers of added and removed lines. Each line has `parts`: alternating
-/// unchanged and changed text, starting with unchanged text.
+/// Returns the diff hunks and the numbers of added and removed lines. The `parts` of each line
+/// alternate between unchanged and changed text, starting with unchanged text.
 pub fn diff_json(before: &str, after: &str) -> Value {
     let (old, new) = (diff::lines(before), diff::lines(after));
     let edits = diff::diff(&old, &new).edits;
@@ -81,7 +81,6 @@ fn line_json(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
         "before": line.old_index().map(|at| start.0 + at + 1),
         "after": line.new_index().map(|at| start.1 + at + 1),
         "parts": parts,
-        // True for a last line without a trailing newline.
         "isOpen": is_open,
     })
 }
@@ -90,7 +89,7 @@ fn line_json(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
 mod tests {
     use super::*;
 
-    /// The lines of all hunks: kind, numbers and parts.
+    /// Renders every line of a diff as its line numbers, change kind and parts.
     fn flatten_hunks(changes: &Value) -> Vec<String> {
         let hunks = changes["hunks"].as_array().expect("hunks").iter();
         let lines = hunks.flat_map(|hunk| hunk.as_array().expect("lines"));

@@ -38,7 +38,7 @@ impl SortField {
         }
     }
 
-    /// The config's name breaks ties, so that pages do not overlap.
+    /// Returns a config's sort key. The name breaks ties, so that pages do not overlap.
     fn key(self, entry: &Entry) -> Option<(u64, [&str; 3])> {
         let (name, formal) = (entry.key.name(), entry.formal.as_ref()?);
         let (number, text) = match self {

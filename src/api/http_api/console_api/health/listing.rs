@@ -1,5 +1,5 @@
-//! The console's list of a service's instances: filtered, and ordered by address. Nacos' list has
-//! disabled instances last, so disabling one would move it to another page.
+//! The console's filtered list of a service's instances. It is sorted by address, because Nacos'
+//! order puts disabled instances last, so disabling one would move it to another page.
 
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, unexpected_reply, unexpected_result};
@@ -67,7 +67,7 @@ impl Filter {
     }
 }
 
-/// Up to `items` instances, beginning with match number `start`.
+/// Returns up to `items` matching instances, after skipping the first `start`.
 pub async fn instance_page(
     api: &Api,
     input: &Input<'_>,

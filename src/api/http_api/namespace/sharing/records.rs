@@ -115,8 +115,8 @@ async fn commit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
         kind: ResourceKind::Config,
         name: "",
     };
-    // Only a link needs the policy check, because it changes what its namespace serves. An export
-    // bypasses no policy, because each read is also checked against its sources.
+    // Only links are checked with the policy service, because they change what a namespace serves.
+    // Exports need no check: each read is authorized against its sources too.
     if edit.target().0 == Side::Link && !input.namespace_access.allows(Action::Write, &all) {
         return Err(identity::denial_rejection(Denial::PolicyDenied));
     }

@@ -16,7 +16,7 @@ impl TempBackupDir {
         Series::open(&self.0, Identity { cluster: "c".to_owned(), node: node.to_owned() })
     }
 
-    /// One run of the schedule; returns the path of the new backup.
+    /// Writes, commits and prunes like one scheduled run. Returns the path of the new backup.
     fn back_up(&self, node: &str, index: u64, made_ms: u64, keep: usize) -> PathBuf {
         let mut series = self.open(node).unwrap();
         let staged = series.staging_path();
