@@ -48,10 +48,8 @@ impl BootstrapToken {
         candidate.len() == self.text.len() && differences == 0
     }
 
-    /// Writes the token to its file.
-    ///
-    /// # Errors
-    /// The write fails; the first administrator can then only be created from localhost.
+    /// Writes the token to its file. If that fails, the first administrator can only be created
+    /// from localhost.
     pub fn save(&self) -> io::Result<()> {
         if read_token_file(&self.path).is_some_and(|saved| saved == self.text) {
             return Ok(());

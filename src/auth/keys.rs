@@ -57,7 +57,7 @@ impl TokenKeys {
         self.rejected.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Numbers of accepted and of rejected key changes since the start.
+    /// The numbers of accepted and of rejected key changes since startup.
     pub fn counts(&self) -> (u64, u64) {
         (self.accepted.load(Ordering::Relaxed), self.rejected.load(Ordering::Relaxed))
     }

@@ -84,7 +84,7 @@ impl fmt::Debug for Signer {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claims {
     pub user: Subject,
-    /// Expiry time, in Unix seconds.
+    /// Unix time.
     pub expires_s: u64,
 }
 

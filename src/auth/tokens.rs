@@ -136,7 +136,7 @@ impl TokenCache {
         verified
     }
 
-    /// Clears the cache. Called when the signing key changes.
+    /// Called when the signing key changes.
     pub fn clear(&mut self) {
         self.young.clear();
         self.old.clear();

@@ -59,7 +59,7 @@ pub enum JobResult {
     AddressThrottled,
     /// The new hash, or `None` if [`password::validate`] rejects the password.
     Hashed(Option<String>),
-    /// The identity provider's keys have been refreshed, if possible.
+    /// The refresh of the identity provider's keys has finished, successfully or not.
     KeysRefreshed,
     Exchanged(Result<Claims, Denial>),
 }

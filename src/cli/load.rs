@@ -14,7 +14,6 @@ fn settings_error(errors: Vec<SettingError>) -> FatalError {
     FatalError::new(exit::SETTINGS, lines.join("\n"))
 }
 
-/// The default properties file, in the `conf` directory.
 const DEFAULT_FILE: &str = "application.properties";
 
 /// Nacos' list of members, which is in the same directory as its properties file.

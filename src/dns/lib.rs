@@ -137,7 +137,6 @@ impl Dns {
         Self { readiness, ..self }
     }
 
-    /// An unpredictable random number.
     fn random(&self) -> u64 {
         self.random_count.set(self.random_count.get().wrapping_add(1));
         self.secret.hash_one(self.random_count.get())

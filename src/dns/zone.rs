@@ -107,7 +107,7 @@ impl PartialEq for ServiceLabels {
 impl Eq for ServiceLabels {}
 
 impl Zone {
-    /// Reads a domain such as `nacos` or `nacos.example.com`.
+    /// Parses a domain such as `nacos` or `nacos.example.com`.
     pub fn parse(text: &str) -> Option<Self> {
         let wire = encode_name(text).filter(|_| !text.contains('_'))?;
         // The 128-byte limit leaves space for an encoded address before the zone name.

@@ -5,7 +5,6 @@ use kube::config::{AuthInfo, Cluster, Kubeconfig, KubeconfigError};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
-/// Where Kubernetes mounts a pod's token and CA certificate.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// The source of the API server's connection settings, which are reloaded at run time.
@@ -44,7 +43,7 @@ impl From<KubeconfigError> for AccessError {
             // The parser's error quotes its input, which may include a private key.
             return Self::Kubeconfig("certificate-authority: malformed PEM".to_owned());
         }
-        // Further lines of a syntax error quote the file, which may contain credentials.
+        // Keep only the first line: the others quote the file, which may contain credentials.
         Self::Kubeconfig(error.to_string().lines().next().unwrap_or_default().to_owned())
     }
 }
@@ -69,14 +68,15 @@ impl ApiAccess {
         Ok(Self { server: format!("https://{host}:{port}"), kubeconfig: None })
     }
 
-    /// Uses the current context of a kubeconfig. The files that it names are read later.
+    /// Uses the current context of a kubeconfig. The files that it refers to are read on
+    /// connecting.
     pub fn from_kubeconfig(path: &Path) -> Result<Self, AccessError> {
         let server = Context::current(Kubeconfig::read_from(path)?)?.server;
         Ok(Self { server, kubeconfig: Some(path.to_owned()) })
     }
 
-    /// Reloads the connection settings. Fails if the server has changed, because objects that the
-    /// other cluster lacks would appear deleted.
+    /// Reloads the connection settings. Fails if the server has changed, because objects that are
+    /// missing in the new cluster would appear deleted.
     pub(super) fn load(&self) -> Result<Config, AccessError> {
         let context = match &self.kubeconfig {
             Some(path) => Context::current(Kubeconfig::read_from(path)?)?,
@@ -135,7 +135,7 @@ impl Context {
         }));
         let file = file.map_err(|error| AccessError::Kubeconfig(error.to_string()))?;
         let mut config = Config::try_from(file)?;
-        // HTTPS_PROXY and NO_PROXY do not apply.
+        // Use only the kubeconfig's proxy; ignore HTTPS_PROXY and NO_PROXY.
         config.proxy_url = self.proxy;
         // kubectl treats empty values as absent, and API servers have no basic authentication.
         let user = &mut config.auth_info;

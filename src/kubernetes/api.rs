@@ -32,12 +32,12 @@ impl Api {
         self.send(collection_request(kind, namespace).list(&ListParams::default().fields(fields)))
     }
 
-    /// Fails with 409 if the object exists.
+    /// Creates an object. Fails with 409 if it already exists.
     pub fn create(&self, kind: Kind, namespace: &str, object: &Value) -> Result<Value> {
         self.send(collection_request(kind, namespace).create(&PostParams::default(), body(object)))
     }
 
-    /// Fails with 409 unless the UID and resource version in `object` are current.
+    /// Replaces an object. Fails with 409 unless its UID and resource version are current.
     pub fn replace(&self, kind: Kind, namespace: &str, object: &Value) -> Result<Value> {
         let (collection, params) = (collection_request(kind, namespace), PostParams::default());
         self.send(collection.replace(name(object), &params, body(object)))

@@ -57,7 +57,7 @@ impl From<kube::Error> for ApiError {
     }
 }
 
-/// The message of an error and of its causes. hyper's own message is only "Connect".
+/// Joins the messages of an error and its sources, because hyper's own is only "Connect".
 pub fn format_error_chain(error: &dyn Error) -> String {
     let (mut text, mut cause) = (error.to_string(), error.source());
     while let Some(error) = cause {

@@ -36,7 +36,7 @@ pub struct Record {
     /// The side that the content was last copied from, and when, in Unix milliseconds.
     pub source: Option<Replica>,
     pub synced_ms: u64,
-    /// The key is part of a mass deletion that waits for confirmation.
+    /// Whether the key is part of a mass deletion that waits for confirmation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
 }
@@ -46,7 +46,7 @@ pub type Records = BTreeMap<ConfigId, Record>;
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Document {
     version: u32,
-    /// The nacre namespace.
+    /// The namespace in nacre, not in Kubernetes.
     namespace: String,
     /// The ID of the nacre cluster that wrote this document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -76,8 +76,8 @@ impl Record {
         Self { baseline, source: None, synced_ms: 0, paused: false }
     }
 
-    /// Returns the record for a key that moves to another resource. As after a restore, the record
-    /// permits no overwrite and no deletion.
+    /// Returns the record for a key that another `DynamicConfiguration` takes over. Its cluster ID
+    /// is reset, so that it permits no overwrite and no deletion.
     pub fn for_new_owner(&self) -> Self {
         Self::new(UNKNOWN_CLUSTER, self.baseline.digest.clone())
     }

@@ -131,7 +131,7 @@ fn stored_md5(config: &Config) -> String {
     String::from_utf8_lossy(&config.variant.md5.hex()).into_owned()
 }
 
-/// A publish that keeps the config's type, description and other attributes.
+/// Builds a publish request that keeps the config's type, description and other attributes.
 fn update_request(
     namespace: &str,
     id: &ConfigId,
@@ -155,7 +155,7 @@ fn update_request(
     request
 }
 
-/// Saves a value that is about to be replaced in Kubernetes.
+/// Builds a call that saves a copy of a value before it is replaced in Kubernetes.
 pub fn back_up(namespace: &str, (group, data_id): &ConfigId, content: String) -> Call {
     let id = (format!("{BACKUP_PREFIX}{group}"), data_id.clone());
     let request = publish_request(namespace, &id, content);

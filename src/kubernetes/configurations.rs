@@ -42,7 +42,7 @@ pub fn mirrored_object(group: &str) -> Option<(Kind, &str)> {
 }
 
 impl Configuration {
-    /// Validates the resource. The error is the message for the resource's status.
+    /// The error is the message for the resource's status.
     pub fn check(&self, namespace: &str) -> Result<(), String> {
         if let Some(error) = &self.parse_error {
             return Err(error.clone());

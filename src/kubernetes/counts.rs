@@ -5,7 +5,7 @@ use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCou
 
 #[derive(Debug)]
 pub struct SyncCounters {
-    /// Complete lists of all objects of a kind.
+    /// Number of completed list requests for all objects of a kind.
     pub lists: SharedCounter,
     pub events: SharedCounter,
     pub failures: SharedCounter,

@@ -70,7 +70,7 @@ impl ClientCache {
         Ok(client)
     }
 
-    /// Replaces references to files and to the plugin by their current content.
+    /// Replaces credential file paths and the `exec` plugin with the credentials that they yield.
     async fn inline_credentials(&mut self, user: &mut AuthInfo) -> Result<(), ApiError> {
         let read = |path: String| {
             fs::read(&path).map_err(|error| ApiError::other(format!("cannot read {path}: {error}")))

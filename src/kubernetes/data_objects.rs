@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 const EXCLUDED_TYPES: [&str; 3] =
     ["kubernetes.io/service-account-token", "helm.sh/release.v1", baseline::SECRET_TYPE];
 
-/// Names that are reserved even before the object exists. Helm may also use ConfigMaps.
+/// Name prefixes that are never synced, even if no such object exists yet. They apply to ConfigMaps
+/// too, because Helm can store releases in those.
 const RESERVED_PREFIXES: [&str; 2] = ["sh.helm.release.v1.", baseline::SECRET_PREFIX];
 
 const NAME_BYTES_MAX: usize = 253;
@@ -103,7 +104,7 @@ impl DataObject {
         Ok(Self { kind, namespace: namespace.to_owned(), manifest, data })
     }
 
-    /// Sets or removes a key. A key in `binaryData` stays there.
+    /// Sets a key, or removes it if `content` is `None`. A key in `binaryData` stays in that field.
     pub fn set(&mut self, key: &str, content: Option<&str>) {
         let is_binary = self.data.as_ref().is_some_and(|data| data.binary_data.contains_key(key));
         let field = &mut self.manifest[if is_binary { "binaryData" } else { "data" }];

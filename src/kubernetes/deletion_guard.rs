@@ -67,7 +67,7 @@ mod tests {
     use nacre_reconcile::deletions::WINDOW_MS;
     use std::ops::Range;
 
-    /// Requests these deletions, and returns how many are permitted.
+    /// Returns how many of the deletions are permitted.
     fn delete(guard: &mut DeletionGuard, numbers: Range<usize>, now_ms: u64) -> usize {
         let deletions: BTreeSet<_> = numbers.map(|number| number.to_string()).collect();
         let mut batch = deletions.iter().cloned().collect();
@@ -81,7 +81,7 @@ mod tests {
         assert_eq!(delete(&mut guard, 0..DELETIONS_MAX, 0), DELETIONS_MAX);
         assert_eq!(delete(&mut guard, 0..1, 1), 1, "a retry");
         assert_eq!(delete(&mut guard, 100..102, 1), 0);
-        assert_eq!(delete(&mut guard, 100..103, WINDOW_MS), 0, "time confirms nothing");
+        assert_eq!(delete(&mut guard, 100..103, WINDOW_MS), 0, "still paused");
         assert_eq!(guard.confirm().len(), 3);
         assert_eq!(delete(&mut guard, 100..104, WINDOW_MS), 4);
     }

@@ -34,7 +34,8 @@ impl Discovery {
             && (services.is_empty() || services.iter().any(|name| name == service))
     }
 
-    /// The status for these services. Timestamps of unchanged entries are kept.
+    /// Builds the resource's status for these services, keeping the timestamps of unchanged
+    /// entries.
     pub fn updated_status(
         &self,
         services: Vec<ServiceStatus>,
@@ -70,7 +71,7 @@ mod tests {
         discovery.spec.services = vec!["b".to_owned()];
         assert!(!discovery.selects("a", Some("prod")) && discovery.selects("b", Some("prod")));
         discovery.metadata.deletion_timestamp = Some("now".to_owned());
-        assert!(!discovery.selects("b", Some("prod")), "it is going");
+        assert!(!discovery.selects("b", Some("prod")), "terminating");
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Runs the `exec` credential plugin of a kubeconfig. `kube` would run it on the runtime's thread,
-//! without a timeout.
+//! Runs the `exec` credential plugin of a kubeconfig. `kube`'s own implementation is not used,
+//! because it blocks the runtime's thread and has no timeout.
 
 use super::limits::{EXEC_OUTPUT_BYTES_MAX, EXEC_TIMEOUT, MESSAGE_CHARACTERS_MAX};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -23,7 +23,7 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 #[serde(rename_all = "camelCase")]
 pub struct Credential {
     pub token: Option<String>,
-    /// The client certificate, in PEM format.
+    /// In PEM format.
     pub client_certificate_data: Option<String>,
     pub client_key_data: Option<String>,
     expiration_timestamp: Option<Time>,

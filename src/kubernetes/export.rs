@@ -16,14 +16,14 @@ pub const SERVICE_ANNOTATION: &str = "nacre/service";
 /// The label that tells kube-proxy to skip a slice.
 const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 
-/// Endpoints per slice: the API server's limit.
+/// The API server's limit of endpoints per slice.
 const ENDPOINTS_MAX: usize = 1_000;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct ServiceExport {
     /// `namespace/group/name` in nacre.
     pub source: String,
-    /// The lowest port of its instances, if there is one.
+    /// The lowest port of the service's instances; `None` if it has none.
     pub port: Option<u16>,
     pub slices: BTreeMap<String, ExportedSlice>,
 }
@@ -51,7 +51,6 @@ pub fn name(key: &ServiceKey) -> String {
     full.trim_end_matches('-').to_owned()
 }
 
-/// Whether an instance came from Kubernetes.
 pub fn is_imported(instance: &Instance) -> bool {
     let has_key = |key| instance.metadata.as_ref().is_some_and(|all| all.contains_key(key));
     [SETTINGS_MARK, DISCOVERY_MARK].into_iter().any(has_key)
@@ -85,7 +84,7 @@ pub fn build(key: &ServiceKey, name: &str, instances: &[Instance]) -> ServiceExp
     ServiceExport { source: it, port, slices }
 }
 
-/// Makes `object` an update of `existing`, keeping others' labels, annotations and finalizers.
+/// Makes `object` an update of `existing`, keeping foreign labels, annotations and finalizers.
 pub fn merge_existing_metadata(object: &mut Value, existing: &Metadata) {
     let metadata = &mut object["metadata"];
     metadata["uid"] = json!(existing.uid);

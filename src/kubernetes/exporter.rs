@@ -65,8 +65,8 @@ pub struct LocalState {
     next_scan_ms: Option<u64>,
     /// The services that map to each Kubernetes `namespace/name`.
     by_name: BTreeMap<String, BTreeSet<ServiceKey>>,
-    /// Kubernetes names whose endpoints may be removed, because this node has seen all of them
-    /// registered in nacre since it started.
+    /// Kubernetes names whose endpoints may be removed, because this node has seen all those
+    /// endpoints registered in nacre, or the re-registration period is over.
     complete: BTreeSet<String>,
     /// True once nacre's services have been listed. Until then, all of them would appear deleted.
     is_listed: bool,
@@ -77,7 +77,7 @@ pub struct LocalState {
 
 enum ExportError {
     Stopped,
-    /// Another client has written, or the event for our own write has not arrived yet.
+    /// A version conflict: another client wrote the object, or the cache lacks our own last write.
     Conflict(String),
     Failed(String),
 }
@@ -263,7 +263,6 @@ impl Exporter {
         Ok(Some(found))
     }
 
-    /// The healthy instances of a service.
     fn instances(&self, key: &ServiceKey) -> Result<Vec<Instance>, ExportError> {
         let [namespace, group, service] =
             [key.namespace(), key.group(), key.service()].map(str::to_owned);
@@ -373,7 +372,7 @@ impl Exporter {
     }
 
     /// Whether endpoints may be removed. After a restart, endpoints that this process has not seen
-    /// in nacre are kept until providers have had time to re-register (the redo window).
+    /// in nacre are kept until providers have had time to re-register.
     fn may_remove_endpoints(&mut self, object: &str, export: &ServiceExport) -> bool {
         let slices = self.cache.objects.slices(object);
         let has = |address: &String| {
@@ -424,12 +423,12 @@ impl Exporter {
         slices.try_for_each(|slice| delete(api, Kind::Slice, &slice.metadata))
     }
 
-    /// Returns false after a restart while the service's providers may still re-register.
+    /// Whether a published Service may be deleted: not while its providers may still re-register.
     fn may_delete(&self, object: &str) -> bool {
         self.redo.is_over() || self.local.complete.contains(object)
     }
 
-    /// Deletes objects that no service maps to any more.
+    /// Deletes the Service and slices of a name that no nacre service maps to any more.
     fn delete(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
         if !self.may_delete(object) {
             if self.cache.objects.service(object).is_some() {

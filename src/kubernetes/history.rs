@@ -12,8 +12,8 @@ use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
 
-/// Turns planned deletions that the history does not record into conflicts, and marks which values
-/// about to be replaced are in the history.
+/// Turns a planned deletion into a conflict unless the history confirms it, and marks whether each
+/// value that is about to be replaced is in the history.
 pub fn verify(
     items: &mut [PlannedKey],
     namespace: &str,

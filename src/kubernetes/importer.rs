@@ -54,7 +54,8 @@ pub struct DiscoveryState {
     pub api: Api,
     /// The time of the next status update, if one is scheduled.
     pub report_ms: Option<u64>,
-    /// The errors of the last round, by resource. `failures` counts consecutive rounds with errors.
+    /// The errors of the last status update, by resource. `failures` counts consecutive failed
+    /// updates.
     pub errors: BTreeMap<String, ApiError>,
     pub failures: u32,
     pub problems: Vec<Problem>,
@@ -351,7 +352,7 @@ pub fn call_error(reply: &CallResult, is_create: bool) -> Option<String> {
         CallResult::Rejected(rejection) => (rejection.code, rejection.text.to_string()),
         other => return Some(format!("unexpected response: {other:?}")),
     };
-    // The service exists, but not in the replicated log, so clients have registered it.
+    // A service that exists but is not in the replicated log is ephemeral: clients registered it.
     let is_ephemeral = is_create && code == Code::ServiceAlreadyExist;
     Some(if is_ephemeral { EPHEMERAL_CONFLICT.to_owned() } else { text })
 }

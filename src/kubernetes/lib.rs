@@ -74,7 +74,7 @@ pub struct SyncSettings {
     pub export: Option<ExportSettings>,
     /// The namespaces in which resources of `nacos-controller` are reconciled.
     pub resources: Option<NamespaceMap>,
-    /// The limit of an instance's metadata, in UTF-16 units.
+    /// Maximum size of an instance's metadata, in UTF-16 units.
     pub metadata_units_max: usize,
 }
 
@@ -94,7 +94,7 @@ pub struct ExportSettings {
 
 pub struct SyncContext {
     pub tables: Arc<Tables>,
-    /// Whether authentication is enabled, so that private AI resources must be hidden.
+    /// True if authentication is enabled, which hides private AI resources.
     pub has_scopes: bool,
     pub cores: u16,
     pub epoch: Epoch,

@@ -28,7 +28,6 @@ pub const BATCH_SERVICES_MAX: usize = 1_024;
 /// Maximum consecutive steps for one service: create, configure, register instances, verify.
 pub const STEPS_MAX: usize = 8;
 
-/// How long a thread sleeps when nothing is due.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Minimum interval between scans for changes of exported services. Scans take at most
@@ -46,15 +45,15 @@ pub const DELETIONS_MAX: usize = 10;
 /// Maximum tombstones per baseline. A restore can revive a deleted key whose tombstone is gone.
 pub const TOMBSTONES_MAX: usize = 2_048;
 
-/// Uncompressed bytes of a baseline. The 1 MiB limit of its Secret is reached first.
+/// Maximum uncompressed size of a baseline. The 1 MiB limit of its Secret is reached first.
 pub const BASELINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// The newest rows of a config's history that are searched for a deletion or a replaced value.
+/// How many recent history rows of a config are searched for a deletion or a replaced value.
 pub const HISTORY_ROWS_MAX: usize = 100;
 
 pub const MESSAGE_KEYS_MAX: usize = 20;
 
-/// Bytes of the entries in the status of a resource. By default, etcd stores at most 1.5 MiB.
+/// Maximum size of a resource's status entries. By default, etcd stores at most 1.5 MiB per object.
 pub const STATUS_BYTES_MAX: usize = 512 * 1024;
 
 /// Estimated size of one status entry, excluding its names and message.
@@ -69,7 +68,7 @@ pub const DRIFT_CHECK_MS: u64 = 1_000;
 /// Maximum objects listed by name in an alert; the rest are only counted.
 pub const ALERT_OBJECTS_MAX: usize = 5;
 
-/// Characters of an error message from the API server or from an `exec` plugin.
+/// Maximum length of an error message from the API server or from an `exec` plugin.
 pub const MESSAGE_CHARACTERS_MAX: usize = 300;
 
 /// A watch that ends in less than this time is reopened with backoff.
@@ -87,7 +86,7 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub const RETRY_AFTER_SECONDS_MAX: u64 = 60;
 
-/// How long the kubeconfig and the files that it names are cached.
+/// How long the kubeconfig and the files that it refers to are cached.
 pub const RELOAD_INTERVAL_MS: u64 = 1_000;
 
 /// An `exec` plugin is killed if it exceeds this run time or [`EXEC_OUTPUT_BYTES_MAX`].

@@ -89,7 +89,7 @@ impl NamespaceMap {
         self.wildcard != Wildcard::None
     }
 
-    /// The namespaces to watch: the whole cluster (`None`), or each listed one.
+    /// A single `None` stands for the whole cluster.
     pub fn scopes(&self) -> Vec<Option<String>> {
         match self.wildcard {
             Wildcard::None => self.explicit.keys().cloned().map(Some).collect(),

@@ -95,7 +95,7 @@ impl ObjectCache {
         self.mark_affected(&object, touched);
     }
 
-    /// Adds the Services or `DynamicConfiguration`s that depend on `object` to `touched`.
+    /// Adds the Services or `DynamicConfiguration`s that depend on `object` to `affected`.
     fn mark_affected(&self, object: &Object, touched: &mut BTreeSet<String>) {
         let metadata = object.metadata();
         let all_of = |kind| {
@@ -160,7 +160,6 @@ mod tests {
         assert_eq!(affected_keys(|all| cache.put(slice("a-1", "a", "x"), all)), [""; 0]);
         assert_eq!(affected_keys(|all| cache.put(slice("a-1", "a", "y"), all)), ["n/a"]);
         assert_eq!(cache.slices("n/a").count(), 1);
-        // The slice moves to another Service.
         assert_eq!(affected_keys(|all| cache.put(slice("a-1", "b", "y"), all)), ["n/a", "n/b"]);
         assert_eq!((cache.slices("n/a").count(), cache.slices("n/b").count()), (0, 1));
         assert_eq!(affected_keys(|all| cache.remove(Kind::Slice, "n/a-1", all)), ["n/b"]);

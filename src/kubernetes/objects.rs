@@ -70,7 +70,6 @@ pub struct ServiceSpec {
     pub selector: BTreeMap<String, String>,
 }
 
-/// A port of a service or of a slice.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Port {
@@ -108,7 +107,7 @@ pub struct Endpoint {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Conditions {
-    /// An endpoint without this field is ready.
+    /// `None` means that the endpoint is ready.
     pub ready: Option<bool>,
 }
 
@@ -291,7 +290,6 @@ impl Kind {
         }
     }
 
-    /// The path of a collection, in one namespace or in all.
     pub fn path(self, namespace: Option<&str>) -> String {
         DynamicObject::url_path(&self.resource(), namespace)
     }
@@ -363,7 +361,6 @@ impl Metadata {
 }
 
 impl Slice {
-    /// Returns the `namespace/name` of the slice's Service.
     pub fn service_key(&self) -> Option<String> {
         let name = self.metadata.labels.get(SERVICE_NAME_LABEL)?;
         Some(format!("{}/{name}", self.metadata.namespace))

@@ -27,22 +27,22 @@ pub enum Action {
         target: Replica,
         forced: bool,
     },
-    /// Deleted on one side, and `syncDeletion` is off.
+    /// Do nothing: the key was deleted on one side, but `syncDeletion` is off.
     Keep,
     Conflict(Conflict),
-    /// Part of a mass deletion that waits for confirmation.
+    /// The key is part of a mass deletion that waits for confirmation.
     Paused,
     Failed(String),
 }
 
-/// One key, as read on both sides.
+/// One key's state in nacre and in Kubernetes, and the action planned for it.
 #[derive(Debug, Clone)]
 pub struct PlannedKey {
     pub id: ConfigId,
     pub observed: Observation<String>,
     pub record: Option<Record>,
     pub action: Action,
-    /// The config's history is known to contain the value in Kubernetes.
+    /// Whether the value in Kubernetes was found in the config's history.
     pub is_in_history: bool,
 }
 

@@ -179,7 +179,7 @@ fn common_metadata(metadata: &Metadata, protocol: &str) -> Pairs {
     meta.into_iter().chain(protocol).chain(others).collect()
 }
 
-/// Builds metadata from the mark and the pairs that fit in `units_max`. A key's first value wins.
+/// Builds metadata from the import marker and the pairs that fit. A key's first value wins.
 fn limit_metadata<'a>(
     (mark, object): (&str, &str),
     pairs: impl Iterator<Item = &'a (String, String)>,
@@ -302,7 +302,7 @@ mod tests {
         assert_eq!(addresses(&with(r#""nacos.io/service-port":"77""#).unwrap()), ["10.0.0.1:77"]);
         assert_eq!(with(r#""nacos.io/service-sync":"false""#), None);
         let own = service(r#","labels":{"nacre/owner":"x"}"#, PORTS);
-        assert_eq!(build(&own, slices.iter(), &rules()), None, "it came from here");
+        assert_eq!(build(&own, slices.iter(), &rules()), None, "exported by nacre");
     }
 
     #[test]

@@ -94,7 +94,7 @@ impl Importer {
             });
         }
         services.sort_by_key(|service| service.ready);
-        // `managedFields` repeats the key and the field names of each entry.
+        // Names count three times, because the entry's key and `managedFields` repeat them.
         let omitted = truncate(&mut services, |service| {
             3 * (service.service_name.len() + service.group_name.len()) + service.message.len()
         });

@@ -10,7 +10,6 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// Runs until the process exits.
 pub fn run(runtime: &Runtime, watches: &[Arc<Watch>], counts: &SyncCounters) {
     // Operations isolate their own panics; this guard covers tasks that libraries spawn.
     for failures in 1.. {

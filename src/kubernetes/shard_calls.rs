@@ -107,6 +107,6 @@ async fn execute(job: Job, shard_client: &ShardClient, refresh_term: &dyn Fn()) 
     for reply in pending {
         replies.push(reply.await);
     }
-    // The thread may have ended.
+    // Sending fails only if the reconciler thread has ended.
     let _ = job.reply_to.try_send(replies);
 }

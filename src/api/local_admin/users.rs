@@ -13,7 +13,6 @@ use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use serde_json::{Value, json};
 use std::fmt::Display;
 
-/// The length of a password hash as Nacos stores it.
 const HASH_LENGTH: usize = 60;
 
 /// All users with their roles, ordered by name.

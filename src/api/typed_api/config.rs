@@ -36,7 +36,6 @@ use nacre_shards::validate::read::{ReadParams, ReadResult};
 use nacre_transport::grpc::Status;
 use std::pin::pin;
 
-/// The field numbers of `content` in `GetConfigResponse` and `WatchConfigResponse`.
 const GET_CONTENT_FIELD: u32 = 1;
 const WATCH_CONTENT_FIELD: u32 = 2;
 

@@ -19,7 +19,7 @@ const SHARED_BYTES_MIN: usize = 4 << 10;
 type Contents = BodyCache<(ConfigKey, Option<usize>), Weak<Entry>>;
 
 thread_local! {
-    /// The cache of decoded contents, shared by the typed API and the HTTP API.
+    /// Shared by the typed API and the HTTP API.
     static CONTENTS: Contents = Contents::default();
 }
 

@@ -43,7 +43,6 @@ impl Feeds {
         Rc::new(Self { shard_client, watched: RefCell::default() })
     }
 
-    /// Ends the streams of all services with this error.
     pub fn end_all(&self, rejection: &CallError) {
         let feeds: Vec<_> = self.watched.borrow().values().filter_map(Weak::upgrade).collect();
         feeds.iter().for_each(|feed| feed.publish(Err(rejection.clone())));

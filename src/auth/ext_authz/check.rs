@@ -26,7 +26,7 @@ pub enum Protocol {
 pub struct Principal {
     /// The user name; empty if client authentication is off.
     pub name: Box<str>,
-    /// The user's roles, separated by commas.
+    /// Comma-separated.
     pub roles: Box<str>,
 }
 

@@ -30,7 +30,6 @@ pub struct ProviderMetadata {
     pub authorization_url: String,
     pub token_url: String,
     pub userinfo: Option<String>,
-    /// Whether the client secret is sent in the body of the token request.
     pub is_secret_in_body: bool,
     keys: Vec<Key>,
 }

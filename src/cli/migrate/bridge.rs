@@ -20,14 +20,13 @@ use std::time::Duration;
 /// Request timeout. A server that exceeds it is considered unreachable.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Interval of retrying a server that is unreachable at startup.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Timeout of `bridge-resolve` while the bridge makes no progress.
 const RESOLVE_TIMEOUT_MS: u64 = 60_000;
 const RESOLVE_POLL: Duration = Duration::from_millis(100);
 
-/// The state file that stores the last resolved addresses of the old server.
+/// The state file with the last resolved addresses of the old server.
 const OLD_ADDRESSES_FILE: &str = "old-addresses.json";
 
 /// The options of `nacre bridge`.
