@@ -98,7 +98,6 @@ async fn edit_instances(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::ok_reply(input.version))
 }
 
-/// Whether the caller may read the resource. Always true if authentication is disabled.
 fn may_read(api: &Api, input: &Input<'_>, resource: &Resource<'_>) -> bool {
     api.is_allowed(input, Action::Read, resource)
 }

@@ -126,8 +126,7 @@ pub(super) async fn create_first_administrator(api: &Api, input: &Input<'_>) -> 
     }
 }
 
-/// Rejects a second first administrator. As in Nacos, the status is 409 in v1; other versions get
-/// 200 with code 409 in the body.
+/// Reports that an administrator exists: HTTP 409 in v1, else 200 with code 409, as in Nacos.
 fn admin_exists_reply(version: Version) -> Reply {
     const TEXT: &str = "have admin user cannot use it.";
     nacre_node::audit::mark_failed();

@@ -98,7 +98,6 @@ impl Input<'_> {
         self.form.get(name).filter(|value| !value.trim().is_empty())
     }
 
-    /// Returns the parameter `name`, falling back to the parameter `alias`.
     pub fn get_or_alias(&self, name: &str, alias: &str) -> Option<&str> {
         self.get(name).or_else(|| self.get(alias))
     }

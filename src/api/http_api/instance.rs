@@ -72,7 +72,6 @@ pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::ok_reply(input.version))
 }
 
-/// Changes only the given fields.
 pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.name()?, input.address()?);
     let enabled = match input.flag("enabled")? {
@@ -223,7 +222,6 @@ pub(super) fn require_quorum(api: &Api) -> Result<(), CallError> {
     }
 }
 
-/// The `ephemeral` parameter, or the default from the switches.
 fn is_ephemeral(api: &Api, input: &Input<'_>) -> Result<bool, CallError> {
     let flag = input.flag("ephemeral")?;
     Ok(flag.unwrap_or_else(|| api.tables.switches().load().default_instance_ephemeral))

@@ -356,8 +356,7 @@ pub(super) mod prelude {
     pub use nacre_node::rate_limit::Point;
     pub use nacre_node::telemetry::histogram::HttpRequest;
 
-    /// For routes that need no permission in Nacos. `permissions::required_auth` adds nacre's
-    /// rules.
+    /// Marks a route that is open in Nacos; `permissions::required_auth` still protects it.
     pub const NO_PERMISSION: Access = None;
     pub const READ: Access = Some((Action::Read, Scope::Open));
     pub const WRITE: Access = Some((Action::Write, Scope::Open));

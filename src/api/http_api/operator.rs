@@ -1,5 +1,4 @@
-//! Nacos' naming switches (runtime settings), and their effects on the API (`ops.md` 8, `naming.md`
-//! 13).
+//! Nacos' switches (runtime settings) and their effects on the API (`ops.md` 8, `naming.md` 13).
 //!
 //! `overriddenServerStatus` and `limitedUrlMap` apply to v1 only, as in Nacos. The routes that set
 //! switches are exempt, so that the status `DOWN` can be reverted.

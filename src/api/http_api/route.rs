@@ -11,8 +11,7 @@ use nacre_shards::config::function_mode::Module;
 use nacre_transport::http1::Method;
 use std::collections::HashMap;
 
-/// The server list route of the address server. It is the only route outside the context path, and
-/// matches any two segments that no other route matches.
+/// The address server's route, outside the context path. Matches any otherwise unmatched `/a/b`.
 pub const PRODUCT_LIST: &str = "/{product}/{cluster}";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -208,8 +207,7 @@ fn matches_pattern(row: &'static str, path: &str) -> bool {
 #[derive(Debug)]
 pub enum RouteMatch {
     Route(&'static Route),
-    /// The path exists, but not for this method. Holds the route table and the path's indexes in
-    /// it.
+    /// The path exists only for other methods. Holds the table and the indexes of those routes.
     OtherMethods(&'static [Route], Vec<usize>),
     NotFound,
 }

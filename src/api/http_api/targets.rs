@@ -58,8 +58,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
             TargetFilter { namespace: named("namespaceId"), service: named("serviceName") }
         }
     };
-    // Buffer all chunks (one per query, each starting with a comma), because any query can still
-    // change the response status.
+    // Buffer the comma-prefixed chunks, because a later query can still change the status.
     let (mut chunks, mut bytes) = (Vec::<Bytes>::new(), 0);
     let (mut unsent, mut is_denied) = (UnsentBytes::default(), false);
     for core in 0..api.info.cores {

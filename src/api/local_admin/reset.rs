@@ -81,9 +81,8 @@ pub(super) enum Encryption {
 }
 
 impl Encryption {
-    /// Determines the key service: the configured one, or else that of the existing store. The
-    /// fallback is needed because the node may have been started with a flag that this command
-    /// lacks.
+    /// Returns the configured key service, or else that of the existing store, because the node may
+    /// have been started with a flag that this command lacks.
     pub(super) fn find(data: &Path, configured: Option<&Kms>) -> Self {
         if let Some(kms) = configured {
             return Self::On(kms.clone());

@@ -38,8 +38,7 @@ const BACKLOG: i32 = 16;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time limit for the client to read the next part of a response. It is long because a backup
-/// client may be waiting for its disk.
+/// Timeout for the client to read part of a response; long, as a backup client waits for its disk.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pause after an accept that failed for lack of descriptors.
@@ -107,7 +106,6 @@ pub async fn serve(listener: UnixListener, handler: AdminHandler, until: impl Fu
     }
 }
 
-/// A permit for one of the [`ADMIN_CLIENTS_MAX`] concurrent clients.
 struct ClientPermit(Rc<Cell<usize>>);
 
 impl Drop for ClientPermit {

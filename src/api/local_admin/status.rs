@@ -26,8 +26,7 @@ const NEAR_PERCENT: u64 = 80;
 const THIS_NODE: &str = "this node";
 const UNREACHABLE: &str = "DOES NOT ANSWER";
 
-/// Collects the status of a running node. The JSON field `fine` is false if something needs
-/// attention.
+/// Collects a running node's status. The JSON field `fine` is false if something needs attention.
 pub async fn collect_status(handler: &AdminHandler) -> Value {
     let context = &handler.context;
     let mut cores = Vec::new();
@@ -203,8 +202,7 @@ fn limits_json(
         limits.push(limit_json("commands waiting", counters.queue_items, QUEUE_ITEMS_MAX as u64));
         let bytes_max = QUEUE_BYTES_MAX as u64;
         limits.push(limit_json("bytes of commands waiting", counters.queue_bytes, bytes_max));
-        // The reserve is the usage and the free space is the limit, so the ratio rises as the disk
-        // fills.
+        // Report reserve / free space as the utilization, which rises as the disk fills.
         let reserve = settings.reserve_bytes;
         limits.push(limit_json("reserve of free bytes", reserve, counters.free_bytes));
     }

@@ -68,7 +68,6 @@ fn check_name(parts: [&String; 3]) -> Result<(), CommandError> {
     if is_long { Err(CommandError::cannot_run("the name is blank or too long")) } else { Ok(()) }
 }
 
-/// Describes the service, by querying its owner core.
 async fn describe_service(handler: &AdminHandler, key: ServiceKey) -> CommandResult {
     let map = nacre_shards::key::CoreMap { cores: handler.context.node.cores };
     let query = Inspection::Service { service: key.clone() };

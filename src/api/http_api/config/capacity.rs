@@ -83,7 +83,7 @@ pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(response::in_envelope(input.version, &json))
 }
 
-/// Changes the given values and keeps the others.
+/// Sets the limits that the request specifies, and keeps the others.
 pub async fn set_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (scope, id) = quota_target(api, input)?;
     let mut sizes =

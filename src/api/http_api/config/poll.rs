@@ -154,7 +154,6 @@ fn requested_timeout(input: &Input<'_>) -> Result<Option<i64>, CallError> {
     Ok(Some(timeout))
 }
 
-/// Keeps the items that the policy service allows.
 async fn filter_by_policy(
     api: &Api,
     input: &Input<'_>,

@@ -182,8 +182,7 @@ async fn gray_release_merge_base(
     let changes =
         changes.filter(|row| row.operation != Operation::Insert && seen.insert(row.md5.0));
     let numbers: Vec<_> = changes.map(|row| row.number).collect();
-    // If the history is unavailable, assume one empty version, so that every line counts as
-    // changed.
+    // Without the history, assume one empty version, so that every line counts as changed.
     let replaced =
         history_contents(api, &entry.key, &numbers).await?.unwrap_or(vec![String::new()]);
     Ok(Some(MergeBase { text, replaced }))

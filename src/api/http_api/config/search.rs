@@ -285,8 +285,7 @@ fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Cal
     Ok(Filter { data_id, group, ..filter.ignoring_case() })
 }
 
-/// Builds an export's filter from `ids` if given, otherwise from the list parameters except the
-/// content pattern.
+/// Builds an export's filter: by `ids` if given, else like a list's but ignoring content.
 pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> {
     let mut filter = parse_filter(api, input, false)?;
     filter.content = Pattern::default();

@@ -83,7 +83,6 @@ pub fn publish_request(input: &Input<'_>) -> Result<ConfigPublishRequest<'static
     Ok(request)
 }
 
-/// The content from the parameter, or from an uploaded file.
 fn content_from_request(input: &Input<'_>) -> Result<String, HandlerError> {
     if let (None, Some(file)) = (input.get("content"), input.file("content")) {
         let text = encoding::decode_text(&file.content);

@@ -177,8 +177,7 @@ mod tests {
         Key::Namespace { namespace: namespace.into(), lists_checks: false, reader: None }
     }
 
-    /// Sends one concurrent request per revision. Returns the numbers of builds and failed
-    /// requests.
+    /// Requests the revisions concurrently. Returns the numbers of builds and failed requests.
     async fn run_request_burst(
         revisions: impl Iterator<Item = u64>,
         fails: bool,

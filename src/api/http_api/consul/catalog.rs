@@ -24,8 +24,7 @@ use std::collections::BTreeSet;
 /// Interval at which a blocking query checks its namespace for changes.
 const POLL_INTERVAL_MS: u64 = 250;
 
-/// A namespace's revision has the epoch of the sharing rules above this bit, and the number of
-/// service changes below it.
+/// A namespace's revision is `(sharing rules epoch << EPOCH_SHIFT) + service changes`.
 const EPOCH_SHIFT: u32 = 40;
 
 /// Work units per instance and per byte of its metadata; see [`wait_for_budget`].

@@ -26,8 +26,7 @@ pub enum Format {
     Check,
 }
 
-/// Whether only instances with a Dapr sidecar are listed. A Dapr call fails if it picks an instance
-/// without a sidecar.
+/// Whether to list only instances with a Dapr sidecar. Dapr calls to other instances fail.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SidecarFilter {
     Optional,

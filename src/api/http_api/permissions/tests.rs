@@ -44,7 +44,6 @@ fn user_management_requires_an_administrator() {
     }
 }
 
-/// The permission target of each route must be a resource of the route's own module.
 #[test]
 fn route_targets_match_their_module() {
     for row in ROWS

@@ -13,8 +13,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-/// The directory for a backup that is being written or deleted, so that numbered directories are
-/// always complete.
+/// Directory for a backup being written or deleted, so that numbered ones are always complete.
 const STAGING: &str = ".staging";
 
 /// Locked during a run, because a node on a copy of the data directory would use the same series.
@@ -150,8 +149,7 @@ impl Series {
 }
 
 impl Drop for Series {
-    /// Deletes the staged files of a failed backup. If that fails, the next [`Series::open`]
-    /// reports it.
+    /// Deletes the staged files of a failed backup. The next [`Series::open`] reports any error.
     fn drop(&mut self) {
         let _ = self.clear_staging();
         // Unlock explicitly, because a forked child may still hold a copy of the descriptor.
@@ -164,8 +162,7 @@ fn create_directory(path: &Path) -> Result<(), FileError> {
     created.map_err(FileError::wrapper("create", path))
 }
 
-/// Returns the manifest if `path` holds a complete backup and nothing else. Does not follow
-/// symbolic links.
+/// Returns the manifest if `path` holds a complete backup and nothing else. Rejects symlinks.
 fn read_complete_manifest(path: &Path) -> Option<Manifest> {
     let size = |name| fs::symlink_metadata(path.join(name)).ok().filter(fs::Metadata::is_file);
     let is_backup = fs::symlink_metadata(path).ok()?.is_dir()
