@@ -1,5 +1,5 @@
-//! Unmodified SDKs in five languages against the real server: each test is one property of one SDK,
-//! named `sdk::property`. See `sdk/README.md`.
+//! Runs unmodified SDKs in five languages against the real server. Each test checks one property of
+//! one SDK, and is named `sdk::property`. See `sdk/README.md`.
 
 mod agent;
 mod ai;

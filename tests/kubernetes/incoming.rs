@@ -92,7 +92,7 @@ fn other_instances_of_an_imported_service_keep_their_health_checks() {
     register("before");
     for service in ["before", "after"] {
         kube.add_service(service, &["192.0.2.1"]);
-        until("it is imported", || {
+        until("the Service is imported", || {
             healthy_addresses(port, "prod", service).contains(&"192.0.2.1:8080".to_owned())
         });
     }

@@ -12,7 +12,7 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// Listens on a loopback address. `is_proxy`: connections start with an HTTP `CONNECT`.
+    /// Listens on a loopback address. With `is_proxy`, clients must start with an HTTP `CONNECT`.
     pub fn start(ip: &str, target_port: u16, is_proxy: bool) -> Self {
         let listener = TcpListener::bind((ip, 0)).expect("a free port");
         let address = listener.local_addr().expect("its address");

@@ -118,7 +118,6 @@ impl Namespace {
         list["items"].as_array().cloned().unwrap_or_default()
     }
 
-    /// Creates a Service with one slice.
     pub fn add_service(&self, name: &str, addresses: &[&str]) {
         self.add(SERVICES, name, service_manifest());
         self.add(SLICES, &format!("{name}-1"), slice_manifest(name, addresses));
@@ -167,7 +166,7 @@ pub fn service_manifest() -> Value {
     json!({"metadata": {"labels": {"app": "shop"}}, "spec": {"ports": [{"port": 80}]}})
 }
 
-/// A slice of a service with port 8080. Endpoints whose address ends with `!` are not ready.
+/// An EndpointSlice with port 8080. Endpoints whose address ends with `!` are not ready.
 pub fn slice_manifest(service: &str, addresses: &[&str]) -> Value {
     let endpoint = |text: &&str| {
         let address = text.trim_end_matches('!');

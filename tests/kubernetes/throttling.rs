@@ -50,7 +50,7 @@ fn start_proxy(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> RequestTime
     arrivals
 }
 
-/// The time between the first request and a later one.
+/// Waits for request `number` (from 0), and returns how long after the first request it arrived.
 fn time_to_request(arrivals: &RequestTimes, number: usize) -> Duration {
     until("the request arrives", || arrivals.lock().unwrap().len() > number);
     let arrivals = arrivals.lock().unwrap();

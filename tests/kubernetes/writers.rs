@@ -1,5 +1,5 @@
-//! All config writers together: no acknowledged change is undone by another writer without a
-//! conflict or an explicit overwrite. `NACRE_WRITERS_SEED` selects another sequence of steps.
+//! Runs all kinds of config writers together, and checks that none undoes an acknowledged change
+//! without a conflict or an explicit overwrite. `NACRE_WRITERS_SEED` selects the sequence of steps.
 //!
 //! A change appends a unique line to the content that its writer last saw, which is often outdated.
 //! So each version in the history must keep the lines of its predecessor. The bridge and the

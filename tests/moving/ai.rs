@@ -163,7 +163,7 @@ fn private_mcp_server_is_never_public_during_an_import() {
         ["nacre-ai-content", "nacre-ai-record", "mcp-server", "mcp-tools", "mcp-server-versions"];
     assert_eq!(groups, expected);
 
-    // Simulates an interruption: only the first writes exist, and the others are not recorded.
+    // Simulates an interrupted import: only the first three configs exist, and no state was saved.
     written[3..].iter().for_each(|config| remove_config(&new, config));
     std::fs::remove_dir_all(new.home().join("state")).expect("remove the state");
     let (text, exit) = import(&old.address(), &new, &[]);
@@ -471,7 +471,7 @@ fn bridge_does_not_copy_private_mcp_endpoints_to_nacos() {
 
     post(&new, "/v3/client/ai/mcp", &[name, ("serverSpecification", &second)]);
     let endpoint = [name, ("address", "127.0.0.1"), ("port", "82")];
-    // Renews the endpoint, because its mirror takes almost as long to expire as it would.
+    // Renews the endpoint on each poll, or it could expire while the test waits for the mirror.
     let mirrors = || {
         post_with(&new, "/v3/client/ai/mcp/endpoints", &endpoint, &[("X-Nacos-Client-Id", "x")]);
         count(&old, "weather::2")
@@ -501,7 +501,7 @@ fn create_with_endpoints(server: &Server, name: &str, scope: &str, port: &str) {
     until("both are listed", || endpoint_counts(server, name) == [1, 1]);
 }
 
-/// The number of persistent and ephemeral endpoints; see [`create_with_endpoints`].
+/// The number of persistent and ephemeral endpoints; see [`create_mcp_with_endpoints`].
 fn endpoint_counts(server: &Server, name: &str) -> [usize; 2] {
     ["fixed", "live"].map(|version| {
         let service = format!("{name}::{version}");

@@ -13,7 +13,7 @@ fn has_content(server: &Server, data_id: &str, expected: &str) -> bool {
 }
 
 fn wait_for_sync(bridge: &Bridge, configs: u64) {
-    until("all is in sync", || {
+    until("all configs are in sync", || {
         let status = bridge.status();
         status["configs"] == configs
             && status["configs_differ"] == 0
@@ -44,7 +44,7 @@ fn check_configs_sync_both_ways(old: &Server, address: &str) {
     publish(old, "from-old", "1");
     publish(&new, "from-new", "1");
     let bridge = Bridge::start(address, &new);
-    until("each has the other's", || {
+    until("each server has the other's config", || {
         has_content(&new, "from-old", "1") && has_content(old, "from-new", "1")
     });
     for number in 2..6 {
@@ -54,7 +54,7 @@ fn check_configs_sync_both_ways(old: &Server, address: &str) {
         until("it is copied", || has_content(to, "from-old", &content));
     }
     remove(&new, "from-new");
-    until("a removal as well", || content(old, "from-new").is_none());
+    until("the removal is copied", || content(old, "from-new").is_none());
     let namespaces = data(&new, "/v3/admin/core/namespace/list", &[]);
     assert!(namespaces.to_string().contains("\"dev\""), "{namespaces}");
     wait_for_sync(&bridge, 1);
@@ -71,12 +71,12 @@ fn a_difference_without_a_baseline_is_a_conflict_until_a_user_resolves_it() {
     assert!(
         has_content(&old, "a", "of the old server") && has_content(&new, "a", "of the new server")
     );
-    until("it is counted", || bridge.file("metrics").contains("nacre_bridge_conflicts 1\n"));
+    until("the conflict is counted", || bridge.file("metrics").contains("nacre_bridge_conflicts 1\n"));
     assert_eq!(bridge.resolve(&[]).1, 1);
 
     // A resolution is rejected if the content changed after the user saw the conflict.
     publish(&old, "a", "changed again");
-    until("a new id", || !bridge.resolve(&[]).0.contains(conflict["id"].as_str().unwrap()));
+    until("the conflict has a new ID", || !bridge.resolve(&[]).0.contains(conflict["id"].as_str().unwrap()));
     assert_eq!(bridge.resolve(&["--keep", "new", conflict["id"].as_str().unwrap()]).1, 1);
     let (text, exit) = bridge.resolve(&["--keep", "new", "--all"]);
     assert!(exit == 0 && has_content(&old, "a", "of the new server"), "{text}");
@@ -156,7 +156,7 @@ fn a_restore_of_the_new_server_does_not_roll_the_old_one_back() {
     run_ok(Command::new(binary()).arg("restore").arg(&backup).arg("--data").arg(&data));
     new.start_again();
     bridge.conflicts(2);
-    until("what is missing comes back", || has_content(&new, "created", "1"));
+    until("the missing config is restored", || has_content(&new, "created", "1"));
     assert!(has_content(&old, "changed", "2") && content(&old, "deleted").is_none());
 }
 
@@ -251,7 +251,7 @@ fn configs_are_copied_back_to_a_wiped_old_server() {
     wait_for_sync(&bridge, 1);
     old.kill();
     let empty = Server::spawn_on(old.http_port(), &[]);
-    until("it is back", || content(&empty, "kept").is_some());
+    until("the config is copied back", || content(&empty, "kept").is_some());
     assert!(has_content(&new, "kept", "1"));
 }
 
@@ -328,7 +328,7 @@ fn attributes_are_copied_and_never_erased() {
     let mut bridge = Bridge::start(&old.address(), &new);
     wait_for_sync(&bridge, 1);
     tag("first");
-    until("they are copied", || bridge.log().contains("update on the new server"));
+    until("the tags are copied", || bridge.log().contains("update on the new server"));
     wait_for_sync(&bridge, 1);
     assert_eq!(tags(&new), "first");
 
@@ -367,7 +367,7 @@ fn legacy_baseline_without_attributes_is_upgraded() {
 
 #[test]
 fn config_sync_is_disabled_for_a_shared_database() {
-    // Two servers on one database list the same row ids, as do two new ones after the same writes.
+    // Simulates a shared database: after the same writes, two new servers list the same row IDs.
     let (old, new) = (Server::start(), Server::start());
     publish(&old, "a", "1");
     publish(&new, "a", "not seen yet");

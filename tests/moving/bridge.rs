@@ -63,7 +63,8 @@ fn the_mirror_beside_a_grpc_client_on_nacos_is_removed_through_another_cluster()
     let held = proxy.hold("DELETE /nacos/v1/ns/instance?");
     let _after = register_grpc_client(&old, "s", 1);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
-    // Nacos deletes the override in the cluster of the instance that this request removes.
+    // Removing an instance also deletes its override on Nacos, so the bridge must first move the
+    // mirror to another cluster.
     until("the mirror has left the client's cluster", || removed()["enabled"] == false);
     drop(handle);
     until("only the client is left", || removed().is_null() && ports(&old, "s") == Some(vec![1]));
@@ -73,33 +74,33 @@ fn check_instances_are_mirrored(old: &Server, address: &str) {
     let new = Server::start();
     let first = register_grpc_client(old, "known", 1);
     let bridge = Bridge::start(address, &new);
-    until("a service from before", || ports(&new, "known") == Some(vec![1]));
+    until("an existing service is mirrored", || ports(&new, "known") == Some(vec![1]));
     let second = register_grpc_client(&new, "known", 2);
-    until("the other way", || ports(old, "known") == Some(vec![1, 2]));
+    until("the old server has a mirror", || ports(old, "known") == Some(vec![1, 2]));
     let other = register_grpc_client(&new, "unknown", 3);
-    until("a new service", || ports(old, "unknown") == Some(vec![3]));
+    until("a new service is mirrored", || ports(old, "unknown") == Some(vec![3]));
     assert_eq!(ports(&new, "known"), Some(vec![1, 2]));
 
     // A client that moves to the new server replaces its mirrored copy.
     let moved = register_grpc_client(&new, "known", 1);
-    until("one of each", || ports(&new, "known") == Some(vec![1, 2]));
+    until("each instance is listed once", || ports(&new, "known") == Some(vec![1, 2]));
     drop(first);
-    until("seen from the old side", || ports(old, "known") == Some(vec![1, 2]));
+    until("the moved client is mirrored back", || ports(old, "known") == Some(vec![1, 2]));
 
     for client in [moved, second, other] {
         drop(client);
     }
     for service in ["known", "unknown"] {
         for server in [old, &new] {
-            until("nothing is left", || ports(server, service) == Some(vec![]));
+            until("no instance is left", || ports(server, service) == Some(vec![]));
         }
     }
     // No instance reappears in later rounds.
     let rounds = bridge.status();
     assert_eq!(rounds["old"]["answers"], true, "{rounds}");
-    until("all is equal", || bridge.status()["instances_differ"] == 0);
+    until("no instances differ", || bridge.status()["instances_differ"] == 0);
     let log = bridge.log();
-    assert!(!log.contains("returned invalid JSON"), "each answer was understood: {log}");
+    assert!(!log.contains("returned invalid JSON"), "a response was not parsed: {log}");
     assert_eq!((ports(old, "known"), ports(&new, "known")), (Some(vec![]), Some(vec![])));
 }
 
@@ -135,23 +136,23 @@ fn restarts_remove_no_instances_on_the_other_side() {
         old.kill();
         until("the bridge notices", || bridge.status()["old"]["answers"] == false);
         let before = polls.load(Ordering::Relaxed);
-        until("and the list stays", || polls.load(Ordering::Relaxed) > before + 100);
+        until("the list is polled 100 more times", || polls.load(Ordering::Relaxed) > before + 100);
         // An empty server at the same address, like Nacos after a restart.
         let empty = Server::spawn_on(old.http_port(), &[]);
-        until("the bridge sees it", || bridge.status()["old"]["answers"] == true);
-        until("the new side's instance is there again", || {
+        until("the bridge reconnects", || bridge.status()["old"]["answers"] == true);
+        until("the new server's instance is mirrored again", || {
             ports(&empty, "held").is_some_and(|ports| ports.contains(&2))
         });
         let again = connect(&empty);
         let instance = client::instance("10.0.0.1", 1, &[("zone", "a"), ("is", "again")]);
         again.register(&ServiceName::public("held"), &instance).expect("register");
-        until("the bridge has seen that it is back", || {
+        until("the new registration is mirrored", || {
             let list = get(&new, "/v1/ns/instance/list", &[("serviceName", "held")]);
             list.is_some_and(|list| list.contains("again"))
         });
         stop.store(true, Ordering::Relaxed);
         drop(again);
-        until("an end after it counts", || ports(&new, "held") == Some(vec![2]));
+        until("a later disconnect removes the mirror", || ports(&new, "held") == Some(vec![2]));
     });
     drop(publishers);
 }
@@ -172,9 +173,10 @@ fn a_server_that_hangs_does_not_stall_the_other() {
         assert_eq!(ports(&new, "held"), Some(vec![1, 2]));
         status["old"]["answers"] == false && status["lag_ms"].as_u64() < Some(9_000)
     });
-    // After a restart, the instance would be retained for two minutes.
+    // The new server must not be treated as restarted, or the instance would be retained for two
+    // minutes.
     drop(stopped);
-    until("the deregistration counts", || bridge.status()["new"]["instances"] == 0);
+    until("the bridge sees the disconnect", || bridge.status()["new"]["instances"] == 0);
 }
 
 #[test]
@@ -191,12 +193,12 @@ fn bridge_exits_after_the_new_server_takes_over_the_old_address() {
         address.target_port.store(new.http_port(), Ordering::Relaxed);
         until("the bridge notices", || bridge.status()["one_server"] == true);
         let before = polls.load(Ordering::Relaxed);
-        until("the list stays", || polls.load(Ordering::Relaxed) > before + 100);
+        until("the list is polled 100 times", || polls.load(Ordering::Relaxed) > before + 100);
         stop.store(true, Ordering::Relaxed);
     });
     let moved = register_grpc_client(&new, "held", 1);
-    until("the bridge has ended", || bridge.child.try_wait().expect("look").is_some());
-    assert_eq!(bridge.child.wait().expect("its end").code(), Some(0));
+    until("the bridge exits", || bridge.child.try_wait().expect("poll the bridge").is_some());
+    assert_eq!(bridge.child.wait().expect("an exit status").code(), Some(0));
     assert_eq!(ports(&new, "held"), Some(vec![1, 2]), "each client once");
     drop((moved, publishers));
 }
@@ -224,7 +226,7 @@ fn restarted_bridge_uses_saved_address_after_the_name_is_repointed() {
 fn the_bridge_waits_for_a_server_that_starts_later() {
     let (new, port) = (Server::start(), free_port());
     let bridge = Bridge::spawn(&format!("127.0.0.1:{port}"), &new, &[]);
-    until("it waits", || bridge.log().contains("waiting"));
+    until("the bridge waits", || bridge.log().contains("waiting"));
     let _late = Server::spawn_on(port, &[]);
-    until("it has begun", || bridge.status()["old"]["answers"] == true);
+    until("the bridge connects", || bridge.status()["old"]["answers"] == true);
 }

@@ -52,9 +52,9 @@ fn ten_thousand_configs_are_imported_exactly_once() {
     // An import that is killed midway resumes where it stopped.
     let mut first =
         import_command(&old.address(), &new).stdout(Stdio::null()).spawn().expect("import");
-    until("some configs have come", || config_count(&new, "dev") > 100);
+    until("some configs are imported", || config_count(&new, "dev") > 100);
     first.kill().and_then(|()| first.wait()).expect("kill the import");
-    assert!(config_count(&new, "dev") < CONFIGS, "it was killed in the middle");
+    assert!(config_count(&new, "dev") < CONFIGS, "the import finished before the kill");
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(text.contains(&equal) && exit == 0, "{text}");
 
@@ -182,7 +182,7 @@ fn errors_name_the_bad_address_or_file() {
         exit == 2 && text.contains("namespace devv does not exist; available: public"),
         "{text}"
     );
-    assert!(get(&new, "/v3/admin/core/state", &[]).is_some(), "the server still answers");
+    assert!(get(&new, "/v3/admin/core/state", &[]).is_some(), "the server still responds");
 }
 
 #[test]
@@ -228,11 +228,11 @@ fn interrupted_import_never_leaves_an_old_version_current() {
             .stdout(Stdio::null())
             .spawn()
             .expect("import");
-        until("it has begun or ended", || config_count(&new, "public") > before || before == 60);
+        until("the import writes a config", || config_count(&new, "public") > before || before == 60);
         output(
             std::process::Command::new("sh").args(["-c", &format!("kill {signal} {}", child.id())]),
         );
-        child.wait().expect("its end");
+        child.wait().expect("an exit status");
         assert!(signal == "-KILL" || !names.iter().any(is_former));
     }
     let (text, exit) = import(&old.address(), &new, &[]);
@@ -295,7 +295,7 @@ fn second_import_detects_deletions_on_the_old_server() {
         (0, Some("good".into()), None),
         "{text}"
     );
-    assert!(content(&new, "own").is_some(), "what no import has brought stays");
+    assert!(content(&new, "own").is_some(), "a config that was not imported is kept");
     let page = [("pageNo", "1"), ("pageSize", "9")];
     assert_eq!(data(&new, "/v3/auth/permission/list", &page)["totalCount"], 0);
     let (text, exit) = import(&old.address(), &new, &[]);
@@ -341,7 +341,7 @@ fn an_address_that_leads_to_the_new_server_is_rejected() {
     let new = Server::start();
     let (text, exit) = import(&Proxy::new(&new).address(), &new, &[]);
     assert!(exit == 2 && text.contains("is the new server itself"), "{text}");
-    assert!(!text.contains("HTTP 4"), "no server has reported it: {text}");
+    assert!(!text.contains("HTTP 4"), "the error is not an HTTP error: {text}");
 }
 
 #[test]

@@ -85,7 +85,8 @@ fn is_held(server: &Server, port: u64) -> bool {
     instance(server, port)["metadata"]["nacre.bridge.hold"].is_string()
 }
 
-/// Starts a bridge from a Nacos 2.x on which an operator has disabled port 1, and port 2 drains.
+/// Starts a bridge from a Nacos 2.x with two disabled instances: port 1 was disabled by an
+/// operator, and port 2 by its own client, which is draining.
 fn bridge_disabled_clients(old: &Server, new: &Server) -> Bridge {
     post(old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     put(old, INSTANCE_PATH, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
@@ -95,7 +96,7 @@ fn bridge_disabled_clients(old: &Server, new: &Server) -> Bridge {
     bridge
 }
 
-/// Restarts the clients of [`bridge_disabled_clients`] on the new server.
+/// Moves the two disabled clients to the new server, where they register as enabled.
 fn switch_disabled_clients(old: &Server, new: &Server) {
     for port in [1, 2] {
         delete(old, INSTANCE_PATH, &instance_params(&port.to_string(), &[]));
@@ -142,7 +143,7 @@ fn hold_is_reported_and_kept_if_the_override_may_have_expired() {
     let mut bridge = bridge_disabled_clients(&old, &new);
     bridge.kill();
     switch_disabled_clients(&old, &new);
-    // In this state, the bridge was stopped long ago.
+    // This state file simulates a bridge that was stopped long ago.
     std::fs::write(bridge.state().join("holds.json"), include_str!("recorded/holds.json")).unwrap();
     bridge.start_again();
     until("the override is found", || state(&new, 1) == json!([false, false, 5.0]));
@@ -171,7 +172,7 @@ fn hold_outlasts_its_mirror_only_while_the_client_is_on_nacos() {
     bridge.kill();
     post(&new, INSTANCE_PATH, &instance_params("3", &[LONG_TTL]));
     delete(&new, INSTANCE_PATH, &instance_params("1", &[]));
-    // The removal of this override shows that a cleanup has run since.
+    // When this unused override disappears, the metadata cleanup has run.
     put(&new, INSTANCE_PATH, &instance_params("4", &[]));
     until("only one override is left", || {
         let provenance = data(&new, "/v3/admin/ns/instance/provenance", &[("serviceName", "s")]);
@@ -274,7 +275,8 @@ fn a_mirror_that_an_http_client_may_share_is_never_deregistered() {
     for port in ["1", "2"] {
         delete(&new, INSTANCE_PATH, &instance_params(port, &[]));
     }
-    // The first client has stopped. The second has switched, and the mirror took its registration.
+    // The first client has stopped. The second has moved to the old server, where its heartbeats
+    // renew the mirror.
     let wait = |what, is_done: &dyn Fn() -> bool| {
         until(what, || {
             put(&old, HEARTBEAT_PATH, &instance_params("2", &[]));
@@ -446,7 +448,7 @@ fn a_restored_server_does_not_revive_a_retired_instance() {
     new.start_again();
     let bridge = Bridge::start(&old.address(), &new);
     delete(&old, INSTANCE_PATH, &persistent_params("1", &[]));
-    until("it is retired", || bridge.log().contains("delete on the new server"));
+    until("the deletion is copied", || bridge.log().contains("delete on the new server"));
     wait_for_sync(&bridge, 0);
 
     new.kill();
@@ -509,7 +511,7 @@ fn metadata_up_to_the_limit_is_copied() {
             .iter()
             .all(|port| instance(&new, *port)["metadata"]["k"] == metadata[*port as usize - 1]["k"])
     });
-    assert_eq!(bridge.status()["new"]["instances"], 0, "an unmarked mirror is no client");
+    assert_eq!(bridge.status()["new"]["instances"], 0, "an unmarked mirror is not a client");
     delete(&old, INSTANCE_PATH, &instance_params("2", &[]));
     until("it is gone on both", || instance(&new, 2).is_null() && instance(&old, 2).is_null());
 }
@@ -540,18 +542,19 @@ fn persistent_instances_sync_both_ways() {
     delete(&old, INSTANCE_PATH, &persistent("9"));
     post(&new, INSTANCE_PATH, &persistent("2"));
     let mut bridge = Bridge::start(&address, &new);
-    until("the way back", || instance(&old, 2)["ephemeral"] == false);
+    until("the instance is copied back", || instance(&old, 2)["ephemeral"] == false);
     bridge.conflicts(1);
-    assert!(instance(&old, 9).is_null(), "what was removed after the import does not come back");
+    assert!(instance(&old, 9).is_null(), "a removed instance was recreated");
     assert_eq!(bridge.resolve(&["--keep", "old", "--all"]).1, 0);
 
     put(&old, INSTANCE_PATH, &[persistent("1"), vec![("weight", "3")]].concat());
-    until("an edit", || instance(&new, 1)["weight"] == 3.0);
+    until("the edit is copied", || instance(&new, 1)["weight"] == 3.0);
     delete(&new, INSTANCE_PATH, &persistent("2"));
-    until("a removal", || instance(&old, 2).is_null());
+    until("the removal is copied", || instance(&old, 2).is_null());
     until("all is in sync", || bridge.status()["configs_differ"] == 0);
 
-    // Without a revision, a removal that the bridge did not observe may be data loss.
+    // Instances have no revision, so a removal while the bridge was down could be data loss. It
+    // must become a conflict.
     bridge.kill();
     delete(&old, INSTANCE_PATH, &persistent("1"));
     bridge.start_again();

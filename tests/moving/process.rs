@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 
-/// `nacre bridge` with the default state directory, below the new server's home.
+/// Builds a `nacre bridge` command whose default state directory is below the new server's home.
 pub fn command(old: &str, new: &Server, more: &[&str]) -> Command {
     let mut command = Command::new(binary());
     command.args(["bridge", old, "--to", &new.address()]).args(more);
@@ -69,7 +69,6 @@ impl Bridge {
         log.lines().find_map(|line| line.strip_prefix("state directory: ")).expect("a line").into()
     }
 
-    /// Waits for this many conflicts, and returns them.
     pub fn conflicts(&self, count: usize) -> Vec<Value> {
         let mut status = Value::Null;
         until("the conflicts are listed", || {
@@ -115,7 +114,7 @@ pub struct Proxy {
     requests: Arc<Rules>,
 }
 
-/// What the proxy does in one direction.
+/// How the proxy delays and rewrites the traffic in one direction.
 #[derive(Default)]
 struct Rules {
     hold: Mutex<Option<HoldRule>>,
@@ -133,8 +132,8 @@ impl Proxy {
         Self::replacing(server, &[])
     }
 
-    /// Makes a server look like Nacos 2.x: no 3.x paths, cluster ID or knowledge of mirrors.
-    /// The server stores their mark as `nacos.bridge`.
+    /// Makes a server look like Nacos 2.x: no 3.x paths, cluster ID or support for mirrors. The
+    /// server stores the mirror marker as `nacos.bridge`.
     pub fn as_2_x(server: &Server) -> Self {
         let proxy = Self::replacing(
             server,
@@ -156,7 +155,6 @@ impl Proxy {
         *self.requests.replacements.lock().expect("not poisoned") = replacements;
     }
 
-    /// Applies the replacements to responses.
     pub fn replacing(server: &Server, replacements: Replacements) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = listener.local_addr().expect("an address").port();

@@ -106,7 +106,7 @@ fn check_full_import(version: &str, recording: &'static str) {
         &new,
         &[&logins[..], &["--to-password-file", theirs.as_str()]].concat(),
     );
-    assert_eq!(old.unmatched.try_iter().next(), None, "nobody has recorded an answer: {text}");
+    assert_eq!(old.unmatched.try_iter().next(), None, "no recorded response: {text}");
     assert!(exit == 0 && text.contains(&format!("(Nacos {version})")), "{text}");
     assert!(text.contains("4 configs equal, 0 differ, 0 missing"), "{text}");
     assert!(text.contains("copied: 4 configs, 1 beta releases"), "{text}");

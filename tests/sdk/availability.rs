@@ -1,5 +1,5 @@
-//! Real SDKs provide single-instance services through rolling restarts, the rebalancing after them
-//! and a partition. No instance may disappear from a list, and no acknowledged write may be lost.
+//! Real SDKs register single-instance services, while the cluster goes through rolling restarts,
+//! rebalancing and a partition. No instance may disappear, and no acknowledged write may be lost.
 //!
 //! Set `NACRE_AVAILABILITY` for a longer run (`docs/instance-availability.md`).
 
@@ -131,7 +131,7 @@ fn restart_and_partition(bed: &mut Testbed, plan: &Plan, started_at: Instant) {
     for node in NODES.into_iter().cycle().take(plan.restarts) {
         report(bed, &format!("restarting node {node}"));
         let next = Instant::now() + RESTART_INTERVAL;
-        assert!(bed[node].terminate().success(), "node {node} shuts down in order");
+        assert!(bed[node].terminate().success(), "node {node} shuts down cleanly");
         bed[node].start();
         wait_until("the restarted node to be ready", || bed[node].endpoint().is_ready());
         pause(next.saturating_duration_since(Instant::now()));

@@ -95,7 +95,7 @@ pub fn driver_dir(sdk: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("target/sdk").join(sdk)
 }
 
-/// A running SDK. Dropping it kills the process, and the connection ends.
+/// An SDK driver process. Dropping it kills the process, which closes its connections.
 pub struct SdkDriver {
     sdk: String,
     _child: Process,
@@ -146,7 +146,7 @@ impl SdkDriver {
 
     fn launch(sdk: &str, mut command: Command, environment: &[(String, String)]) -> Self {
         let home = Directory::new(sdk);
-        let stderr = File::create(home.path().join("stderr")).expect("make the judge's stderr");
+        let stderr = File::create(home.path().join("stderr")).expect("create the stderr file");
         let mut child = command
             .current_dir(home.path())
             .env("HOME", home.path())
@@ -156,7 +156,7 @@ impl SdkDriver {
             .stdout(Stdio::piped())
             .stderr(stderr)
             .spawn()
-            .expect("start the judge");
+            .expect("start the SDK driver");
         let stdin = child.stdin.take().expect("a piped stdin");
         let stdout = BufReader::new(child.stdout.take().expect("a piped stdout"));
         let (sender, lines) = sync_channel(LINES_MAX);
@@ -171,12 +171,12 @@ impl SdkDriver {
         request["id"] = id.into();
         request["op"] = op.into();
         writeln!(self.stdin, "{request}").unwrap_or_else(|error| {
-            panic!("{} takes no requests: {error}\n{}", self.sdk, self.stderr())
+            panic!("cannot write to {}: {error}\n{}", self.sdk, self.stderr())
         });
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let Some(line) = self.next_line(deadline) else {
-                panic!("{} gave no answer to {request}\n{}", self.sdk, self.stderr())
+                panic!("{} did not respond to {request}\n{}", self.sdk, self.stderr())
             };
             if line["event"].is_string() {
                 self.pushes.push_back(line);
@@ -256,7 +256,7 @@ impl SdkDriver {
             let (sdk, stderr) = (&self.sdk, self.stderr());
             assert!(
                 Instant::now() < deadline,
-                "{sdk} looks for {expected:?} in {service}, last found {result:?}\n{stderr}"
+                "{sdk} expected {expected:?} in {service}, last found {result:?}\n{stderr}"
             );
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -265,7 +265,7 @@ impl SdkDriver {
     pub fn wait_for_outage(&mut self) {
         let deadline = Instant::now() + TIMEOUT;
         while self.call_ok("status", json!({}))["up"] != false {
-            assert!(Instant::now() < deadline, "{} never missed its server", self.sdk);
+            assert!(Instant::now() < deadline, "{} did not detect the outage", self.sdk);
             std::thread::sleep(POLL_INTERVAL);
         }
     }
@@ -315,7 +315,7 @@ impl SdkDriver {
         loop {
             let Some(push) = self.pushes.pop_front().or_else(|| self.next_line(deadline)) else {
                 panic!(
-                    "{} waits to be told {what}, was last told {last:?}\n{}",
+                    "{} was not notified of {what}; last push: {last:?}\n{}",
                     self.sdk,
                     self.stderr()
                 )
@@ -348,7 +348,7 @@ impl SdkDriver {
             Ok(line) => Some(line),
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => {
-                panic!("{} ended by itself\n{}", self.sdk, self.stderr())
+                panic!("{} exited unexpectedly\n{}", self.sdk, self.stderr())
             }
         }
     }

@@ -53,7 +53,8 @@ impl Scenario {
         self.last_reads.insert(writer, (id, self.current_content(id)))
     }
 
-    /// Randomly returns one of the writer's own configs, or `None`.
+    /// Randomly decides whether the writer deletes one of its configs, and returns that config's
+    /// ID.
     fn pick_for_deletion(&mut self, writer: &str) -> Option<String> {
         let deleted =
             self.private.values().filter(|(.., wants_registration)| !wants_registration).count();
@@ -145,7 +146,7 @@ impl Scenario {
         }
     }
 
-    /// Overwrites the version whose diff was shown in the previous step, or just now.
+    /// Clones a config from staging with a CAS on the content read in this or the previous step.
     fn clone_from_staging(&mut self) {
         if self.random.below(2) == 0 {
             self.swap_last_read("clone");
