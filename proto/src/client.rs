@@ -70,7 +70,6 @@ pub struct Instance {
 }
 
 impl Instance {
-    /// An instance with the values that most clients send.
     pub fn new(ip: &str, port: u16) -> Self {
         Self { ip: ip.into(), port: port.into(), ..Self::default() }
     }

@@ -62,8 +62,7 @@ codes! {
 
     /// The server is still starting.
     InvalidServerStatus = 300, "";
-    /// The connection is not registered. Clients reconnect on this code, so use it for nothing
-    /// else.
+    /// The connection is not registered. Reserved for this case, because clients reconnect on it.
     UnRegister = 301, "";
     NoHandler = 302, "";
     /// HTTP only: the write must be sent to another node.

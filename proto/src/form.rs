@@ -5,7 +5,7 @@ use crate::scan::Scanner;
 
 /// A struct read from a JSON object. Absent members keep their `Default`, which matches Jackson's.
 pub(crate) trait FromJsonObject<'a>: Default {
-    /// Reads the value of one JSON field, or skips it if the field is unknown.
+    /// Reads the value of the JSON field `name` into the struct, or skips it if it is unknown.
     fn member(&mut self, name: &str, scan: &mut Scanner<'a>) -> Result<(), ParseError>;
 }
 

@@ -225,8 +225,7 @@ impl Kind {
         self as usize
     }
 
-    /// Whether the response depends on this node's services and instances. True for all naming
-    /// requests except registrations and deregistrations.
+    /// Whether the response depends on this node's services: any naming request but (de)register.
     pub const fn reads_service_state(self) -> bool {
         matches!(self.module(), Module::Naming)
             && !matches!(self, Kind::Instance | Kind::BatchInstance | Kind::PersistentInstance)

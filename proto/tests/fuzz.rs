@@ -106,8 +106,7 @@ fn is_non_object_error(error: &ParseError, tree: &Value) -> bool {
     !tree.is_object() && !tree.is_null() && error.reason() == "an object was expected"
 }
 
-/// Asserts that the body starts with valid JSON. Like Jackson, our parser allows trailing bytes, a
-/// byte order mark and out-of-range numbers.
+/// Like Jackson and our parser, allows trailing bytes, a byte order mark and huge numbers.
 fn assert_starts_with_json(body: &[u8]) {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let mut reader = serde_json::Deserializer::from_slice(body);

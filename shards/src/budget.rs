@@ -17,8 +17,7 @@ use usage::{Amount, Usage};
 /// Below this percentage of the memory capacity, state may grow without restriction.
 const STATE_PERCENT: u64 = 50;
 
-/// Up to this percentage of the capacity, small namespaces may grow, and users and namespaces may
-/// be created.
+/// Up to this percentage of capacity, small namespaces may grow and users or namespaces be added.
 const RESERVE_PERCENT: u64 = 60;
 
 /// Up to this share of the capacity, clients with few subscriptions and listeners may add more.
@@ -27,8 +26,7 @@ const WATCH_PERCENT: u64 = 70;
 /// Up to this share of the capacity, connections are accepted and large messages are buffered.
 const BUFFER_PERCENT: u64 = 75;
 
-/// A namespace counts as small while its stored data and its instances each use at most this
-/// percentage of the capacity.
+/// Maximum percentage of the capacity for a small namespace's stored data, and for its instances.
 const SMALL_NAMESPACE_PERCENT: u64 = 3;
 
 /// A connection with fewer subscriptions or listeners than this may add more until memory use

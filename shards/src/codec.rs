@@ -102,7 +102,7 @@ impl<'a> Reader<'a> {
         bytes.try_into().map_err(|_| "truncated data")
     }
 
-    /// Checks that no bytes are left.
+    /// Fails if any input is left unread.
     pub fn finish(self) -> Result<(), DecodeError> {
         if self.0.is_empty() { Ok(()) } else { Err("unexpected trailing bytes") }
     }

@@ -18,18 +18,18 @@ use std::sync::Arc;
 /// Number of batches that may wait for one core before they are merged.
 const BATCHES_MAX: usize = 64;
 
-/// Used on the Raft core; empty on all others.
+/// The Raft core's pending messages to the other cores. Empty on every other core.
 #[derive(Debug, Default)]
 pub struct CoreNotifier {
     changes: Vec<VecDeque<Arc<[ConfigChange]>>>,
     replies: VecDeque<(Core, CoreReply)>,
-    /// Lock notices that wait for queue capacity. Bounded by the waiters of the receiving core.
+    /// Lock notifications that wait for queue capacity. Bounded by the number of lock waiters.
     notices: VecDeque<(Core, CoreReply)>,
     /// Per core: whether a notification that its services changed is pending.
     services_changed: Vec<bool>,
     /// False if `changes`, `notices` and `services_changed` have nothing to send.
     has_changes: bool,
-    /// The sum of the permission and sharing rule epochs when the cores were last notified.
+    /// The sum of the permission epoch and the sharing rule epoch at the last notification.
     epoch: u64,
 }
 
@@ -85,8 +85,8 @@ impl CoreNotifier {
         !self.replies.is_empty() || self.has_changes
     }
 
-    /// Sends as many messages as `credit` allows, and reduces it accordingly. Returns true if some
-    /// changes have to wait.
+    /// Sends as many messages as each core's `credit` (free queue capacity) allows, and deducts
+    /// them from it. Returns true if some changes are still pending.
     pub fn drain(&mut self, credit: &mut [usize], sent: &mut Vec<Effect>) -> bool {
         for (core, waits) in self.services_changed.iter_mut().enumerate() {
             if *waits && credit[core] > 0 {
@@ -171,12 +171,12 @@ mod tests {
         let mut notifier = CoreNotifier::new(2);
         assert!(!notifier.has_pending());
         notifier.queue_configs(&Arc::from([]), 0);
-        assert!(!notifier.has_pending(), "nothing changed, nobody is told");
+        assert!(!notifier.has_pending(), "no change, no notification");
         notifier.queue_configs(&Arc::from([]), 1);
         assert_eq!(
             drain_sizes(&mut notifier, &mut [1, 1]),
             (vec![(0, 0), (1, 0)], false),
-            "rights"
+            "a new epoch notifies all cores"
         );
         notifier.queue_configs(&Arc::from([config_change("a", true, None)]), 1);
         notifier.queue_reply(Core(1), CoreReply::Confirmed);

@@ -56,7 +56,7 @@ pub struct Deliveries {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ConfigCounters {
     pub queries: u64,
-    /// Publishes and removals that were proposed.
+    /// Config publish commands that were proposed; `removes` counts the proposed removals.
     pub publishes: u64,
     pub removes: u64,
     pub listens: u64,
@@ -67,14 +67,14 @@ pub struct ConfigCounters {
     pub repeated: u64,
     /// Notifications not sent again because of [`crate::limits::NOTIFICATION_REPEATS_MAX`].
     pub repeats_exhausted: u64,
-    /// Listeners, polls and fuzzy watches left without a result because this node could not confirm
-    /// in time that its configs are current.
+    /// Listeners, polls and fuzzy watches that got no result, because this node could not confirm
+    /// in time that its configs are up to date.
     pub withheld: u64,
-    /// Requests that reached [`crate::limits::DEFERRED_CONTEXTS_PER_CORE_MAX`] or
-    /// [`crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX`], and rounds over
-    /// [`crate::limits::CONFIGS_PER_ROUND_MAX`].
+    /// Overflows of [`crate::limits::DEFERRED_CONTEXTS_PER_CORE_MAX`],
+    /// [`crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX`] or
+    /// [`crate::limits::CONFIGS_PER_ROUND_MAX`] while verifying that configs are up to date.
     pub verify_overflows: u64,
-    /// Proposals rejected when they were applied: CAS, capacity, gray variants.
+    /// Proposals rejected at apply time: CAS mismatch, capacity limit or gray variant limit.
     pub rejected: u64,
     /// Proposals that failed to commit (disk error, no leader, full queue); error 503.
     pub commit_failures: u64,
@@ -132,16 +132,16 @@ pub struct ServiceCounts {
     pub heartbeats: usize,
     /// Subscriptions of polling clients.
     pub pollers: usize,
-    /// Since the start: instances that became unhealthy for lack of heartbeats, and those removed.
+    /// Total instances that became unhealthy for lack of heartbeats; `expired` counts removed ones.
     pub timed_out: u64,
     pub expired: u64,
-    /// Since the start: UDP pushes sent and acknowledged, and pollers dropped for missing acks.
+    /// Totals of UDP pushes sent and acknowledged, and of pollers dropped for missing acks.
     pub datagrams: u64,
     pub datagrams_acknowledged: u64,
     pub pollers_dropped: u64,
     /// Events in the journal, which exists only while it has a reader.
     pub events: usize,
-    /// Since the start: journal readers that were rejected, and those that missed events.
+    /// Totals of event journal readers that were rejected, and of those that missed events.
     pub readers_rejected: u64,
     pub readers_behind: u64,
 }

@@ -36,7 +36,7 @@ pub enum Request {
     Changes,
     /// Schedule a digest comparison.
     Compare,
-    /// Fetch local clients' publications in these slots of this core, skipping `after` slots.
+    /// Fetch local clients' publications in `slots`, skipping the first `after` of those slots.
     Slots { slots: Vec<u16>, after: u32 },
     /// Fetch a page of the publications changed since the last such request, for the `instances`
     /// file. The reply is [`Reply::Done`] if changes were not recorded and a snapshot is required.
@@ -60,12 +60,12 @@ pub enum Request {
     Query { to: u64, query: Bytes },
     /// The response to a forwarded call; `None` if forwarding failed.
     CallResponse { call: u32, response: Option<Bytes> },
-    /// Another node has departed or returned. While it is away, a client's registration replaces
-    /// that node's instance at the same address.
+    /// Another node has departed or returned. While it is departed, a client's registration
+    /// replaces that node's instance with the same address.
     Departed { peer: Peer, is_departed: bool },
-    /// Remove another node's publications, in services from this position on.
+    /// Remove another node's publications that are within `scope`, from service position `from` on.
     Purge { peer: Peer, from: u32, scope: PurgeScope },
-    /// A request about one of this core's links.
+    /// A request about one of this core's replication links.
     Link(LinkRequest),
 }
 
@@ -82,27 +82,27 @@ pub enum PurgeScope {
     WithinLossLimit,
     /// All instances except those with [`crate::naming::version::Flags::SLOW_REDO`].
     ExceptSlowRedo,
-    /// All instances in these slots, whose core link stays down.
+    /// All instances in a range of slots whose core link has been down for the retention time.
     Slots(SlotRange),
     All,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reply {
-    /// The items, the digests after them if a comparison is due, and calls to forward.
+    /// The changed items, the resulting digests if a comparison is due, and calls to forward.
     Changes {
         items: Items,
         digests: Option<Digests>,
         calls: Vec<ForwardedCall>,
     },
-    /// For [`Request::Changes`]: the state of links, and calls to forward.
+    /// Reply to [`Request::Changes`] when core links are in use: link states, and calls to forward.
     Reports {
         reports: Vec<LinkReport>,
         calls: Vec<ForwardedCall>,
     },
     Link(LinkReply),
-    /// Items, and where to continue; for [`Request::Slots`], [`Request::Published`] and
-    /// [`Request::Retained`].
+    /// A page of items and the position of the next page. Reply to [`Request::Slots`],
+    /// [`Request::Published`] and [`Request::Retained`].
     Slots {
         items: Items,
         next: Option<u32>,
@@ -166,8 +166,8 @@ pub struct Members {
 }
 
 impl Members {
-    /// The node responsible for a client, if it is not this one. Uses rendezvous hashing: when a
-    /// node joins or leaves, only the clients that it gains or loses move.
+    /// The node responsible for an HTTP client; `None` if it is this node. With rendezvous hashing,
+    /// a joining or leaving node moves only the clients that it gains or loses.
     pub fn remote_owner(&self, ip: &str, port: i32) -> Option<u64> {
         let client = address_hash(ip, port);
         let node = *self.nodes.iter().max_by_key(|node| splitmix64(client ^ splitmix64(**node)))?;
@@ -205,7 +205,7 @@ impl Reachability {
     }
 }
 
-/// The nodes to which an HTTP client has sent its requests, in 16 bits.
+/// A 16-bit summary of the nodes that an HTTP client has contacted: this one, another, or several.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Route(u16);
 
@@ -221,13 +221,13 @@ impl Route {
         Self(2 + (splitmix64(node) % u64::from(u16::MAX - 2)) as u16)
     }
 
-    /// Combines two routes of one client; different routes give [`Route::MULTIPLE_NODES`].
+    /// Combines two routes of one client; different routes give [`Self::MULTIPLE_NODES`].
     pub fn merge(self, other: Self) -> Self {
         if self == Self::NONE || self == other { other } else { Self::MULTIPLE_NODES }
     }
 }
 
-/// A hash of an address that is the same on all nodes.
+/// Hashes an instance address. The result is the same on every node.
 pub fn address_hash(ip: &str, port: i32) -> u64 {
     ip.bytes().fold(splitmix64(port as u64), |hash, byte| splitmix64(hash ^ u64::from(byte)))
 }

@@ -53,7 +53,7 @@ pub enum Table {
     Cluster = 11,
     /// Holders and waiters of locks, and the counter of fencing tokens.
     Lock = 12,
-    /// The MD5 that each source (such as a Git directory) last applied to a config, and apply logs.
+    /// Per config, the MD5 last applied by each source (such as a Git directory); also apply logs.
     Baseline = 13,
     Change = 14,
     ApiToken = 15,
@@ -80,7 +80,7 @@ impl Table {
         Table::Sharing,
     ];
 
-    /// The only table that is not loaded into memory; queries read it from disk.
+    /// The only table that is not loaded into memory; history queries read it from disk.
     pub const DISK_ONLY: Table = Table::HistoryRow;
 }
 

@@ -108,7 +108,7 @@ impl Account {
     }
 }
 
-/// The accounts of all ledgers of a node.
+/// The resource usage of each namespace on this node, summed over all [`Ledger`]s.
 #[derive(Debug)]
 pub struct Usage {
     buckets: Box<[ArcSwap<Vec<Weak<Account>>>]>,
@@ -130,7 +130,7 @@ impl Usage {
         accounts.filter(|of| *of.namespace == *namespace).map(|account| account.amount()).sum()
     }
 
-    /// The namespaces in use on this node, including ones never created. May contain duplicates.
+    /// The namespaces with usage on this node, even if never created. May contain duplicates.
     pub fn namespaces(&self) -> Vec<Arc<str>> {
         let mut all = Vec::new();
         for bucket in &self.buckets {
@@ -198,7 +198,7 @@ impl Ledger {
         }
     }
 
-    /// Closes empty accounts and updates the total. Call it periodically.
+    /// Closes empty accounts and updates the shared total. Must be called periodically.
     pub fn flush(&mut self) {
         if std::mem::take(&mut self.has_empty_account) {
             self.accounts.retain(|_, account| account.amount() != Amount::default());

@@ -1,5 +1,5 @@
-//! Encodings of owned values: a struct is its fields in order, and an enum is its tag and then the
-//! fields of the variant. Reordering a declaration therefore changes the stored format.
+//! Binary encoding of owned values. A struct is encoded as its fields in order, and an enum as a
+//! tag followed by the variant's fields. Reordering a declaration changes the stored format.
 
 use super::{DecodeError, Reader, Writer};
 

@@ -32,7 +32,7 @@ pub struct Capacities(BTreeMap<(Scope, Box<str>), Capacity>);
 
 impl Capacities {
     pub fn get(&self, scope: Scope, id: &str) -> Option<&Capacity> {
-        // Quotas are rare, so the allocation for the look-up does not matter.
+        // Capacity limits are rarely set, so allocating a key for the lookup is acceptable.
         if self.0.is_empty() { None } else { self.0.get(&(scope, id.into())) }
     }
 

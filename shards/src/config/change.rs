@@ -97,14 +97,14 @@ encoded! {
         pub user: String,
         pub roles: Vec<String>,
         pub ip: String,
-        /// The user who has created the caller's API token.
+        /// The user who created the caller's API token, if the caller uses one.
         pub token_creator: Option<String>,
     }
 }
 
 encoded! {
     pub struct ChangeEvent {
-        /// The revision in the reply to the command that caused the transition.
+        /// The revision that was returned by the command that caused this event.
         pub revision: u64,
         pub at_ms: u64,
         pub user: String,
@@ -123,7 +123,7 @@ encoded! {
 }
 
 encoded! {
-    /// One write of a change. An absent MD5 means that the config does not exist.
+    /// One write of a change, from MD5 `base` to `md5`. `None` means the config does not exist.
     pub struct ChangeItem {
         pub group: String,
         pub data_id: String,
@@ -176,7 +176,7 @@ encoded! {
         /// All users who have saved the draft, including the author.
         pub editors: Vec<String>,
         pub comment: String,
-        /// The directory that `config apply` has submitted, or empty.
+        /// The directory from which `nacre config apply` submitted the change, or empty.
         pub source: String,
         pub digest: Digest,
         pub items: Vec<ChangeItem>,

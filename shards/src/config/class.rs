@@ -26,7 +26,7 @@ pub const AGENT_TAG: &str = "nacos.internal.config=agent";
 pub enum ConfigClass {
     /// An application's config. Bulk tools handle only this class.
     User,
-    /// A record or content of the AI registry. No config API reads or writes it.
+    /// Internal storage of the AI registry. The config APIs neither read nor write it.
     Internal,
     /// A published AI resource in Nacos' layout, which gateways read as a config.
     Projection,

@@ -1,4 +1,4 @@
-//! One config, shared by all cores: immutable, its content already escaped for JSON.
+//! An immutable config entry that all cores share. Its content is stored escaped for JSON.
 //!
 //! The escaped content is the only copy in memory. Callers that need the original (history, the
 //! HTTP API) unescape it, which takes about 1 µs per KiB.

@@ -1,4 +1,4 @@
-//! `nacos.functionMode`: which of the two modules a node serves.
+//! `nacos.functionMode`: whether a node serves the naming module, the config module or both.
 //!
 //! The mode affects only the APIs and background work. Every node stores and replicates the data
 //! of both modules, so members may have different modes, and removing the mode restores the module.

@@ -33,12 +33,12 @@ pub enum RuleKind {
     SingleLabel = 3,
     /// Several label conditions, joined by `&&` and `||`.
     MultiLabel = 4,
-    /// A stage of a change selects the client's address. Only the server creates such rules.
+    /// The current stage of a rollout selects the client's address. Only the server creates these.
     Rollout = 5,
 }
 
 impl RuleKind {
-    /// The kinds of gray releases, which users publish.
+    /// The rule kinds that users can publish: all except `Rollout`.
     const RELEASES: [Self; 4] = [Self::Beta, Self::Tag, Self::SingleLabel, Self::MultiLabel];
 
     pub fn from_name(name: &str, version: &str) -> Option<Self> {
@@ -98,7 +98,7 @@ pub struct Rule<'a> {
     pub priority: i32,
 }
 
-/// The client's properties that rules compare.
+/// The client properties that gray rules are evaluated against.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Labels<'a> {
     pub client_ip: &'a str,
@@ -116,7 +116,7 @@ pub struct ConnectionLabels<'a> {
 }
 
 impl<'a> Labels<'a> {
-    /// The labels of a client that has no connection setup.
+    /// Creates the labels of an HTTP or typed API client, which has no connection labels.
     pub fn new(client_ip: &'a str, tag: Option<&'a str>) -> Self {
         Self { client_ip, tag, connection: None }
     }

@@ -17,7 +17,7 @@ pub fn group_prefix(kind: &str) -> Option<&'static str> {
     }
 }
 
-/// The group of a version's files.
+/// The config group that holds the files of one version of an AI resource.
 pub fn version_group(prefix: &str, name: &str, version: &str) -> String {
     hash_if_too_long(
         prefix,
@@ -43,7 +43,7 @@ pub fn index_key(kind: &str, name: &str) -> (String, String) {
     )
 }
 
-/// The data ID of a file.
+/// The data ID that stores the file at `path` of an AI resource.
 pub fn data_id(path: &str) -> String {
     // The prefix `cipher-` would mark the config as encrypted.
     let is_plain = needs_no_encoding(path) && !path.starts_with("cipher-");

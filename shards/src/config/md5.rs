@@ -38,7 +38,7 @@ impl Md5 {
         Self(Hasher::digest(content.as_bytes()).into())
     }
 
-    /// Lower-case hex, as on the wire.
+    /// Returns the digest as lower-case hex digits, as sent on the wire.
     pub fn hex(self) -> Md5Hex {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut hex = [0; 32];
@@ -77,7 +77,6 @@ fn parse_hex_digit(byte: u8) -> Option<u8> {
     }
 }
 
-/// Formats a client's MD5 as hex; empty if the client has no copy.
 pub(crate) fn md5_string(md5: Option<Md5>) -> String {
     md5.map(Md5::to_hex).unwrap_or_default()
 }

@@ -1,5 +1,5 @@
-//! The sorted names of all formal (non-gray) configs. A page is found without a scan, and a scan of
-//! a million names takes tens of milliseconds.
+//! A sorted index of the names of all formal (non-gray) configs. Paging needs no scan, and a scan
+//! of a million names takes tens of milliseconds.
 //!
 //! Names are sorted by namespace, group and dataId, so the configs of a group are contiguous, as
 //! are those with a common dataId prefix. They are prefix-compressed in blocks shared by the writer
@@ -27,7 +27,7 @@ const SEPARATOR: u8 = 0;
 /// Never occurs in UTF-8, so a prefix plus this byte is an upper bound for strings with the prefix.
 const PREFIX_END: u8 = 0xff;
 
-/// The sorted names, immutable for readers. Cloning takes some 50 µs for a million names.
+/// The config name index. Readers get an immutable clone, which takes 50 µs for a million names.
 #[derive(Debug, Default, Clone)]
 pub struct Names {
     blocks: Vec<Block>,
@@ -91,7 +91,7 @@ impl Names {
         scan
     }
 
-    /// Number of names that sort before this text.
+    /// Returns the number of names that sort before `text`, a name in its joined form.
     fn position(&self, text: &[u8]) -> usize {
         let after = self.blocks.partition_point(|block| block.names.first() < text);
         let Some(at) = after.checked_sub(1) else { return 0 };
@@ -214,7 +214,7 @@ impl BlockWriter {
         self.blocks.push(Block { names: self.open.close(), items, start_index: 0 });
     }
 
-    /// Returns all blocks, with those of `rest` at the end.
+    /// Appends the unchanged blocks of `rest`, and returns all blocks with updated start indexes.
     fn finish(mut self, rest: impl Iterator<Item = Block>) -> Vec<Block> {
         if self.has_pending() {
             self.close_block();
@@ -256,7 +256,7 @@ impl Scan<'_> {
         }
     }
 
-    /// Returns the next name, in some 10 ns.
+    /// Returns the next name. Takes about 10 ns.
     pub fn step(&mut self) -> Option<Name<'_>> {
         if !self.skip() {
             return None;
@@ -277,7 +277,7 @@ impl Scan<'_> {
     }
 }
 
-/// A borrowed name in the format of a block.
+/// A borrowed config name as blocks store it: namespace, group and dataId, joined by [`SEPARATOR`].
 #[derive(Debug, Clone, Copy)]
 pub struct Name<'a> {
     text: &'a [u8],

@@ -1,4 +1,4 @@
-//! Settings of the config module. Read once at start, the same on every core.
+//! Settings of the config module. They are read once at startup.
 
 use crate::codec::{DecodeError, Reader, Writer};
 
@@ -17,8 +17,8 @@ pub struct ConfigSettings {
     pub history_entries_max: u32,
     /// `nacre.config.history.max-bytes`: maximal size of all history.
     pub history_bytes_max: u64,
-    /// `isCapacityLimitCheck` with `defaultClusterQuota`, `defaultTenantQuota`, `defaultMaxSize`;
-    /// `None`: usage is counted, but not limited.
+    /// The default quotas (`defaultClusterQuota`, `defaultTenantQuota`, `defaultMaxSize`) if
+    /// `isCapacityLimitCheck` is on. With `None`, usage is counted but not limited.
     pub quotas: Option<Quotas>,
     /// `nacos.config.push.timeout`: time to acknowledge a notification, ms.
     pub push_timeout_ms: u32,
@@ -62,19 +62,19 @@ impl ConfigSettings {
     }
 }
 
-/// The limits of the proposing node. They are part of the command because settings may differ
-/// between nodes, but a command must have the same result on each.
+/// The config limits of the node that proposes a command. They travel with the command, because
+/// settings may differ between nodes but a command must have the same result on each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     pub grays_max: u32,
-    /// Maximum history rows per config, or [`Limits::NO_HISTORY`].
+    /// Maximum history rows per config, or [`Self::NO_HISTORY`].
     pub history_entries_max: u32,
     pub history_bytes_max: u64,
     /// `None`: capacity is not enforced.
     pub quotas: Option<Quotas>,
 }
 
-/// The default limits of capacity, for namespaces and groups without a quota (`config.md` 12).
+/// The default capacity limits, for namespaces and groups without their own quota (`config.md` 12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Quotas {
     pub cluster: u32,

@@ -37,7 +37,7 @@ pub struct Filter {
     pub content: Pattern,
     /// Row ids; empty for any.
     pub ids: Vec<u64>,
-    /// Leaves out the groups whose names encode an AI resource.
+    /// Whether to exclude the groups whose names encode an AI resource.
     pub hides_encoded: bool,
     /// The private configs that the caller may not see.
     pub hidden: Option<HiddenItems>,
@@ -71,7 +71,7 @@ impl Filter {
         !by_details && content.is_any() && ids.is_empty()
     }
 
-    /// Whether the formal config matches. The content is compared last.
+    /// Whether the entry's formal variant matches. The costly content comparison comes last.
     pub fn matches(&self, entry: &Entry) -> bool {
         let Some(formal) = &entry.formal else { return false };
         let name = entry.key.name();
@@ -147,12 +147,12 @@ impl FullScan {
         }
     }
 
-    /// Number of all matches, kept or not.
+    /// The total number of matches, including those beyond the limit.
     pub fn total(&self) -> usize {
         self.total
     }
 
-    /// The kept matches, in the order in which they were first published.
+    /// The matches within the limit, ordered by row id, which is their creation order.
     pub fn into_matches(self) -> Vec<Arc<Entry>> {
         self.matches.into_sorted_vec().into_iter().map(|Row(_, entry)| entry).collect()
     }

@@ -1,8 +1,8 @@
 //! Services and configs that are shared between namespaces (`docs/sharing.md`).
 //!
-//! Only [`Rules::sources`] decides what is visible in another namespace. Shared data is never
-//! stored under the linked name, so code that reads the stored state sees only a namespace's own
-//! data. Client reads go through `Tables::resolve` and `ServiceTable::find_for_client`.
+//! Only [`SharingRules::sources`] decides what is visible in another namespace. Shared data is
+//! never stored under the linked name, so the stored state has only each namespace's own data.
+//! Client reads go through `Tables::resolve` and `ServiceTable::find_for_client`.
 
 pub mod pattern;
 pub mod record;
@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The rules, written by the Raft core, and the exported services, written by their owner cores.
+/// The sharing rules, written by the Raft core, and copies of exported services from their owners.
 #[derive(Debug, Clone, Default)]
 pub struct Sharing {
     pub rules: Arc<Rules>,
@@ -31,7 +31,7 @@ pub(crate) fn service_key([namespace, group, name]: Parts<'_>) -> ServiceKey {
 }
 
 impl Sharing {
-    /// The sources of a linked service, with none selected yet. `None` if it has no source.
+    /// Creates the state for choosing among a linked service's sources. `None` if it has no source.
     pub fn source_selection(&self, key: &ServiceKey) -> Option<SourceSelection> {
         let link = self.rules.link(Kind::Service, key.parts())?;
         let keys = self.rules.sources(Kind::Service, key.parts()).map(service_key);
@@ -44,13 +44,13 @@ impl Sharing {
         (!sources.is_empty()).then(|| SourceSelection::new(sources, fallback))
     }
 
-    /// The first source of a service that has instances.
+    /// Returns the highest-priority source of a linked service that has instances.
     pub fn first_source(&self, key: &ServiceKey) -> Option<ServiceKey> {
         let mut sources = self.rules.sources(Kind::Service, key.parts()).map(service_key);
         sources.find(|source| self.copies.get(source).is_some())
     }
 
-    /// A namespace's services whose linked source has instances, filtered by `selects`.
+    /// A namespace's linked services whose source has instances and whose name `selects` accepts.
     pub fn linked_services(
         &self,
         namespace: &str,
@@ -73,7 +73,7 @@ pub struct SharingTable {
 }
 
 impl SharingTable {
-    /// `controlled` lists the namespaces whose requests need external authorization.
+    /// Creates an empty table. `controlled` lists the namespaces that need external authorization.
     pub(crate) fn new(controlled: &[String]) -> Self {
         let mut rules = Rules::default();
         rules.controlled = controlled.into();
@@ -95,7 +95,7 @@ impl SharingTable {
         self.version.load(Ordering::Acquire)
     }
 
-    /// Drop the guard within the same event-loop iteration.
+    /// Returns the current state. Drop the guard within the same event-loop iteration.
     pub fn load(&self) -> Guard<Arc<Sharing>> {
         self.current.load()
     }
@@ -108,7 +108,7 @@ impl SharingTable {
         self.load().rules.clone()
     }
 
-    /// Applies `change` and publishes the result. Retries if another core has written concurrently.
+    /// Applies `change` and swaps in the result. Retries if another core has written concurrently.
     pub(crate) fn update(&self, change: impl Fn(&mut Sharing)) {
         self.current.rcu(|current| {
             let mut next = Sharing::clone(current);

@@ -16,7 +16,7 @@ const BYTES_MAX: usize = 4_096;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PollSwitches {
-    /// `fixedDelayTime`: how long before the client's timeout a poll completes, ms.
+    /// `fixedDelayTime`: a long poll completes this many milliseconds before the client's timeout.
     pub early_ms: i64,
     /// `MIN_LONG_POOLING_TIMEOUT`: minimal hold time of a poll, ms.
     pub hold_ms_min: i64,
@@ -31,7 +31,7 @@ impl Default for PollSwitches {
 }
 
 impl PollSwitches {
-    /// The current switches, on any core. Costs one table lookup if the config does not exist.
+    /// Reads the current switches. Costs only one table lookup if their config does not exist.
     pub fn load(tables: &Tables) -> Self {
         let slot = tables.slot(SWITCHES_CONFIG.slot());
         let formal = slot.get(SWITCHES_CONFIG).and_then(|entry| entry.formal.as_ref());

@@ -39,7 +39,7 @@ fn slot_number(name: ConfigName<'_>, hash: u64) -> u32 {
 #[derive(Debug, Default, Clone)]
 pub struct Slot<E = Box<[Arc<Entry>]>, H = Box<[u64]>> {
     entries: E,
-    /// The hash of each entry, so that a lookup touches only one or two cache lines and the match.
+    /// The name hash of each entry, so that a lookup reads one or two cache lines and one entry.
     /// Comparing names instead took a fifth of the startup time with 64,000 configs.
     hashes: H,
 }
@@ -54,11 +54,11 @@ impl<E: AsRef<[Arc<Entry>]>, H: AsRef<[u64]>> Slot<E, H> {
         self.entries.as_ref()
     }
 
-    /// The index of a name, or the one at which to insert it.
+    /// Binary search: returns the index of `name`, or `Err` with the index at which to insert it.
     fn find(&self, hash: u64, name: ConfigName<'_>) -> Result<usize, usize> {
         let hashes = self.hashes.as_ref();
         let from = hashes.partition_point(|other| *other < hash);
-        // Clients can choose names with equal hashes, so there may be many.
+        // Clients can craft names with equal hashes, so search the collisions by bisection too.
         let same = hashes[from..].partition_point(|other| *other == hash);
         let found =
             self.entries()[from..from + same].binary_search_by(|entry| entry.key.name().cmp(&name));
@@ -130,7 +130,7 @@ impl Tables {
         &self.modules
     }
 
-    /// The number of changes of each namespace's services.
+    /// A revision counter per namespace, which increases when any of its services changes.
     pub fn namespace_revisions(&self) -> &Arc<NamespaceRevisions> {
         &self.namespace_revisions
     }
@@ -192,7 +192,7 @@ impl Tables {
         slot.find(hash, name).ok().map(|at| slot.entries[at].clone())
     }
 
-    /// Like [`Tables::get`], but also finds internal configs. For the store and the AI registry.
+    /// Like [`Tables::get`], but also finds internal configs. Used by storage and the AI registry.
     pub fn get_any(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
         let hash = name.hash();
         let slot = self.slot(slot_number(name, hash));
@@ -218,17 +218,15 @@ impl Tables {
         self.configs.load(Ordering::Relaxed)
     }
 
-    /// Users, roles and permissions, replicated by the same log.
     pub fn identities(&self) -> &auth::SharedIdentities {
         &self.identities
     }
 
-    /// Operator switches that come from the same log but apply only to this node.
+    /// Operator switches. They are stored in the Raft log, but apply only to this node.
     pub fn switches(&self) -> &switches::SharedSwitches {
         &self.switches
     }
 
-    /// Services and persistent instances, replicated by the same log.
     pub fn services(&self) -> &ServiceTables {
         &self.services
     }
@@ -263,7 +261,7 @@ pub struct TablesWriter {
 #[derive(Debug, Default)]
 struct NamesWriter {
     names: Names,
-    /// Names of formal configs added (`true`) or removed since the last [`NamesWriter::publish`].
+    /// Names of formal configs added (`true`) or removed since the last [`NamesWriter::flush_to`].
     changes: Vec<(ConfigKey, bool)>,
 }
 
@@ -298,7 +296,6 @@ impl TablesWriter {
         slot.find(hash, name).ok().map(|at| &slot.entries[at])
     }
 
-    /// Inserts an entry, or replaces the one with its name.
     pub fn put(&mut self, entry: Arc<Entry>) {
         let name = entry.key.name();
         let hash = name.hash();
@@ -335,7 +332,7 @@ impl TablesWriter {
         }
     }
 
-    /// Removes everything. Readers keep the old state until the next [`TablesWriter::publish`].
+    /// Removes all configs. Readers keep the old state until the next [`TablesWriter::flush_to`].
     pub fn clear(&mut self) {
         for slot in 0..ALL_SLOTS {
             if !self.slots[slot as usize].entries.is_empty() {
@@ -433,7 +430,7 @@ mod tests {
         working.clear();
         assert!(
             tables.get(config_name("d7")).is_some(),
-            "reads go on while the state is loaded anew"
+            "readers keep the old state during a reload"
         );
         working.publish(&tables);
         assert_eq!((tables.get(config_name("d7")), working.iter().count()), (None, 0));

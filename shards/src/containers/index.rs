@@ -14,7 +14,7 @@ use std::mem;
 
 const REBUILD_REMOVALS_MIN: usize = 1_024;
 
-/// Record numbers by key. Never iterated, so its behaviour does not depend on the hasher.
+/// Maps keys to record numbers. It is never iterated, so behaviour does not depend on the hasher.
 #[derive(Debug, Default)]
 pub struct Index {
     table: HashTable<IndexEntry>,
@@ -61,7 +61,7 @@ impl Index {
         self.table.is_empty()
     }
 
-    /// The record number for a key. `has_key` compares the key of each record with an equal hash.
+    /// Looks up the record number of `key`. `has_key` checks whether a candidate record matches.
     pub fn find<K>(&self, key: &K, has_key: impl Fn(u32) -> bool) -> Option<u32>
     where
         K: Hash + ?Sized,
@@ -71,8 +71,8 @@ impl Index {
         self.table.find(IndexEntry::widen_hash(hash), is_match).map(|entry| entry.number)
     }
 
-    /// Adds the number of a key that is not in the table. If the table is full and a quarter of it
-    /// was removed, it is rebuilt.
+    /// Inserts a key that is not in the table. A full table is first rebuilt if the removals since
+    /// the last rebuild exceed a quarter of its length.
     pub fn insert<K: Hash + ?Sized>(&mut self, key: &K, number: u32) {
         let is_full = self.table.len() == self.table.capacity();
         if is_full && self.removed > self.table.len() / 4 {

@@ -17,7 +17,7 @@ impl<T: Hash + Eq> Interner<T> {
         Self { records: Slab::default(), numbers: Index::new(hasher) }
     }
 
-    /// Returns the number of this value and adds a reference.
+    /// Returns the id of `value`, storing it if it is new, and increments its reference count.
     pub fn intern(&mut self, value: T) -> u32 {
         if let Some(number) = self.numbers.find(&value, |at| self.records[at].0 == value) {
             self.records[number].1 += 1;

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-/// Writes a list. Strings must be added in order.
+/// Builds a [`PackedList`]. Strings must be added in sorted order.
 #[derive(Debug, Default)]
 pub struct PackedListBuilder {
     packed: Vec<u8>,
@@ -15,7 +15,7 @@ pub struct PackedListBuilder {
 }
 
 impl PackedListBuilder {
-    /// Number of strings added since the last [`PackedListBuilder::close`].
+    /// Number of strings added since the last [`PackedListBuilder::build`].
     pub fn items(&self) -> usize {
         self.items
     }
@@ -32,7 +32,7 @@ impl PackedListBuilder {
         self.items += 1;
     }
 
-    /// Returns the list, in a buffer of exact size, and begins a new one.
+    /// Returns the list in a buffer of exact size, and resets the builder.
     pub fn close(&mut self) -> PackedList {
         let packed = Arc::from(&self.packed[..]);
         self.packed.clear();
@@ -53,7 +53,7 @@ impl PackedList {
         &rest[..len]
     }
 
-    /// A cursor before the first string.
+    /// Returns a cursor that is positioned before the first string.
     pub fn cursor(&self) -> Cursor<'_> {
         Cursor { rest: &self.0, text: Vec::new(), shared: 0 }
     }
@@ -135,7 +135,6 @@ fn common_prefix_len(one: &[u8], other: &[u8]) -> usize {
     at + one[at..].iter().zip(&other[at..]).take_while(|(left, right)| left == right).count()
 }
 
-/// Writes a LEB128 varint.
 fn put_varint(out: &mut Vec<u8>, mut number: usize) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);

@@ -1,8 +1,8 @@
 //! One node's assessment of cluster connectivity: the single source for readiness, retention,
 //! cleanup, leadership and alerts.
 //!
-//! A refused connection and a timeout mean the same here: a firewall can cause either while the
-//! member keeps serving its clients.
+//! Refused connections and timeouts are treated alike: a firewall can cause either while the member
+//! keeps serving its clients.
 
 use super::limits::{
     INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, INTERRUPTION_MS_MAX, LEADER_TRANSFER_MS,
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inbound {
     Synced,
-    /// The voter's links are being opened, or a repair is in progress.
+    /// The voter's core links are being opened, or a repair is in progress.
     Syncing,
     /// The control connection is open, but a core link is down or keeps failing.
     Failing,
@@ -59,7 +59,7 @@ pub struct ProbeResponse<'a> {
     pub report: Option<&'a AssessmentReport>,
 }
 
-/// Another voter. Learners are not assessed, because they have no clients.
+/// The observed state of another voter. Learners are not assessed, because they have no clients.
 #[derive(Debug, Clone, Copy)]
 pub struct Voter<'a> {
     pub node: u64,
@@ -73,7 +73,7 @@ pub struct AssessmentInputs<'a> {
     pub is_serving: bool,
     /// This node is not shutting down.
     pub is_running: bool,
-    /// This node is not ready because of its replicated state.
+    /// This node is unready because its replicated state is behind or has diverged.
     pub has_stale_store: bool,
     /// The leader from which this node receives heartbeats, unless it reports a lost quorum.
     pub leader: Option<u64>,
@@ -90,7 +90,7 @@ enum VoterPresence {
     Idle,
     /// The voter is serving, according to itself or a peer, but its instances do not arrive.
     Missing,
-    /// No sign of the voter: it is dead, or serves clients behind a partition.
+    /// No node receives anything from the voter: it is dead, or serves clients behind a partition.
     Lost,
 }
 
@@ -103,15 +103,15 @@ pub struct Assessment {
     pub visibility: Visibility,
     /// Every voter is serving, and this node has its current instances.
     pub is_synced: bool,
-    /// The serving voters whose instances have not arrived for a while.
+    /// The serving voters whose instances have been missing for [`INCOMPLETE_UNREADY_MS`].
     pub missing: Vec<u64>,
-    /// The voters whose instances do not arrive, until the retention time has passed.
+    /// The voters whose instances stopped arriving less than the retention time ago.
     pub unreachable: Vec<u64>,
-    /// The voters with complete lists, if this node must send its clients to them.
+    /// If this node must redirect its clients: the voters with complete lists that can take them.
     pub replacements: Vec<u64>,
     /// The nodes that must not own health checks: they are starting, or others have a better view.
     pub excluded: Vec<u64>,
-    /// Set on the leader if another voter has links to more members.
+    /// Set on the leader: a voter that is connected to more members and should take over.
     pub better_leader: Option<u64>,
     /// This node is the leader, and every voter is serving and synced. Only then does the absence
     /// of an instance justify deleting replicated state.
@@ -124,7 +124,7 @@ pub struct Assessment {
 struct Timers {
     absent_since_ms: BTreeMap<u64, u64>,
     missing: Option<Streak>,
-    /// Whether this node has had no missing member at any time since it began to serve.
+    /// Whether this node has ever been serving with no member missing.
     was_complete: bool,
     fragmentation: Outage,
     isolation: Outage,
@@ -191,7 +191,7 @@ impl Voter<'_> {
         self.response.is_some() && matches!(self.inbound, Inbound::Synced | Inbound::Syncing)
     }
 
-    /// Whether a connection works, whichever node has opened it.
+    /// Whether a connection with the voter works in at least one direction.
     fn is_in_contact(&self) -> bool {
         self.response.is_some()
             || !matches!(self.inbound, Inbound::Disconnected | Inbound::ShutDown)
@@ -268,7 +268,7 @@ impl AssessmentInputs<'_> {
             && !self.is_majority(|voter| voter.is_in_contact())
     }
 
-    /// The voter with the most links, if it has more than this node's `links`.
+    /// The best-connected voter, if it is connected to more voters than this node is.
     fn better_leader(&self, links: u16) -> Option<u64> {
         let rank = |voter: &Voter<'_>| {
             let report = voter.report().filter(|report| report.lists != ListState::Isolated)?;
@@ -278,7 +278,7 @@ impl AssessmentInputs<'_> {
         (most > links).then_some(node)
     }
 
-    /// The state of this node's lists. `is_incomplete`: a member has been missing for a while.
+    /// The state of this node's instance lists. `is_incomplete`: a member is missing for too long.
     fn lists(&self, is_incomplete: bool) -> ListState {
         let is_active = self.is_serving && self.is_running && self.has_quorum();
         match () {
@@ -351,8 +351,8 @@ impl Assessment {
         self.timers.disagreement.is_some()
     }
 
-    /// Computes the assessment at `now_ms`. `self`, the previous one, only supplies how long each
-    /// condition has held.
+    /// Computes the assessment at `now_ms`. `self` is the previous assessment, and only supplies
+    /// how long each condition has held.
     pub fn next(&self, now_ms: u64, inputs: &AssessmentInputs<'_>) -> Self {
         let presence = |voter: &Voter<'_>| voter.presence(inputs.voters);
         let has_quorum = inputs.has_quorum();
@@ -434,7 +434,7 @@ impl Timers {
             Some((voter.node, since(self.absent_since_ms.get(&voter.node).copied(), is_absent)?))
         };
         let is_missing = inputs.any_has_presence(VoterPresence::Missing);
-        // A link that keeps reconnecting must not restart the timer.
+        // Count repairs as missing too, so that a flapping core link does not restart the timer.
         let is_repairing =
             self.missing.is_some() && inputs.any_has_presence(VoterPresence::Syncing);
         let is_resolved =

@@ -1,5 +1,5 @@
-//! Control items, which describe nodes, not publications. [`Peers`](super::peers::Peers) handles
-//! them; they never reach the owner cores. Older nodes skip unknown kinds and trailing fields.
+//! Control items: replication messages about nodes rather than publications. Only
+//! [`Peers`](super::peers::Peers) handles them. Older nodes skip unknown kinds and trailing fields.
 
 use super::Item;
 use super::item::Run;
@@ -57,9 +57,9 @@ pub enum Control {
     RelayRequest { synced: Vec<u64> },
     /// The sender is shutting down and redirects its clients.
     Shutdown,
-    /// The sender's changes follow on core links. Also repeated as the sender's heartbeat.
+    /// From now on the sender's changes arrive on core links. Also repeated as its heartbeat.
     CoreLinks,
-    /// Requests the receiver's publications from this slot on, because its changes do not arrive.
+    /// Requests the receiver's publications from slot `first` on, as its changes do not arrive.
     Poll { first: u16 },
 }
 

@@ -23,7 +23,7 @@ pub struct CoreLinks<W> {
     reports: BTreeMap<ReportKey, LinkReport>,
     /// Tasks whose link was closed while they waited.
     orphans: Vec<W>,
-    /// True if a waiting task may have a reply, so [`Self::take_replies`] should run.
+    /// True if a reply may be ready for a waiting task, so [`Self::take_replies`] should run.
     is_ready: bool,
     wants_digests: bool,
     is_stopping: bool,
@@ -41,8 +41,8 @@ enum ReportKey {
 struct Incoming {
     peer: Peer,
     slots: SlotRange,
-    /// Slots received in full on this link. If such a slot still differs, it has a publication that
-    /// this node rejects, as when two other nodes have the same HTTP client.
+    /// Slots received in full on this link. If such a slot still differs, it holds a publication
+    /// that this node rejects, for example because two other nodes have the same HTTP client.
     repaired: BTreeSet<u16>,
 }
 
@@ -141,7 +141,7 @@ impl<W> CoreLinks<W> {
         }
     }
 
-    /// Whether to collect the core's changes now. While every link is busy, changes coalesce.
+    /// Whether to collect the core's changes now. While all links are busy, changes coalesce.
     pub fn wants_changes(&self) -> bool {
         self.outgoing.is_empty() || self.outgoing.values().any(|link| link.waiter.is_some())
     }
@@ -169,12 +169,12 @@ impl<W> CoreLinks<W> {
         self.is_ready = true;
     }
 
-    /// Whether [`Self::queue_page`] or [`Self::take_replies`] may have work.
+    /// Whether [`Self::queue_repair_page`] or [`Self::take_replies`] may have work.
     pub fn has_work(&self) -> bool {
         self.is_ready || self.wants_digests
     }
 
-    /// A link that needs the next page of its repair, with the slots and the page's position.
+    /// Finds a link that is ready for a repair page. Returns its id, slots and page position.
     pub fn next_repair(&self) -> Option<(u32, &[u16], u32)> {
         self.outgoing.iter().find_map(|(link, outgoing)| {
             let (slots, after) = outgoing.repair.as_ref()?;
@@ -183,7 +183,7 @@ impl<W> CoreLinks<W> {
         })
     }
 
-    /// Queues a repair page behind the changes that it includes. `next` locates the next page.
+    /// Queues a repair page after the changes that it includes. `next` locates the next page.
     pub fn queue_page(&mut self, now_ms: u64, link: u32, items: &Items, next: Option<u32>) {
         let Some(outgoing) = self.outgoing.get_mut(&link) else { return };
         outgoing.queue.push(QueueEntry::page(items));
@@ -215,7 +215,7 @@ impl<W> CoreLinks<W> {
         self.incoming.retain(|_, link| link.peer != peer);
     }
 
-    /// The sender and the slots of a connection whose messages may be applied.
+    /// Returns the peer and the slots of an incoming connection, if its messages may be applied.
     pub fn admitted(&self, connection: u64) -> Option<(Peer, SlotRange)> {
         self.incoming.get(&connection).map(|link| (link.peer, link.slots))
     }
@@ -251,7 +251,7 @@ impl<W> CoreLinks<W> {
     }
 }
 
-/// The items and digests of a range of slots; `None` if there are none.
+/// Builds a queue entry from the items and digests within `slots`; `None` if there are none.
 fn select_range(
     core: Core,
     slots: SlotRange,

@@ -58,7 +58,7 @@ impl SlotDigests {
     }
 }
 
-/// Returns the service's slot and the publication's hash. Must be equal across nodes and versions.
+/// Returns the service's slot and the publication's hash, which must be stable across releases.
 fn fingerprint(service: &ServiceKey, client: Origin, version: u32) -> (u32, u64) {
     let (slot, hash) = slot_and_hash(service);
     let origin =

@@ -76,7 +76,7 @@ pub enum ReplicatedChange {
     FullSlot {
         items: u32,
     },
-    /// The highest revision that the sender's clients have seen; they ignore lists with lower ones.
+    /// The highest revision served to the sender's clients, which ignore lists with lower ones.
     ServedRevision {
         revision: u64,
     },
@@ -90,7 +90,7 @@ const PUT: u8 = 1;
 const PUT_BATCH: u8 = 2;
 const REMOVED: u8 = 3;
 const FULL_SLOT: u8 = 4;
-/// Older nodes skip the following kinds. The gaps in the numbering are used by `control`.
+/// Older nodes skip the item kinds below. The gaps in the numbering are used by `control`.
 const SERVED_REVISION: u8 = 7;
 const ENDED: u8 = 8;
 const CLOCK: u8 = 9;
@@ -102,7 +102,7 @@ pub fn put(
     version: u32,
     publication: &Publication,
 ) -> Vec<u8> {
-    // Only visible instances are replicated. A hidden instance leaves an empty batch.
+    // Only visible instances are replicated. If all are hidden, an empty batch is sent.
     let visible = publication.visible_hosts().count();
     let is_batch = matches!(publication, Publication::Batch(_)) || visible == 0;
     let mut writer = write_header(if is_batch { PUT_BATCH } else { PUT }, service, client);
@@ -129,7 +129,6 @@ pub fn ended(service: &ServiceKey, ip: &str, port: i32, end: Registration) -> Ve
     writer.finish()
 }
 
-/// Encodes a [`ReplicatedChange::Released`], which drops an address's retained publications.
 pub fn released(service: &ServiceKey, ip: &str, port: i32) -> Vec<u8> {
     let mut writer = Writer::with_capacity(96);
     writer.u8(RELEASED);
@@ -164,7 +163,7 @@ pub fn clock(unix_ms: u64) -> Vec<u8> {
     writer.finish()
 }
 
-/// Whether the item is for all cores: one encoded by [`served_revision`] or [`clock`].
+/// Whether the item is addressed to all cores: a served revision or a clock reading.
 pub fn is_broadcast(item: &[u8]) -> bool {
     matches!(item.first(), Some(&(SERVED_REVISION | CLOCK)))
 }

@@ -4,23 +4,23 @@ use crate::limits::{DISTRO_COMPARE_MS, MEMBER_TIMEOUT_MS};
 
 /// Minimum queue limit of one link (two messages), used if its share of
 /// [`FEED_BYTES_MAX`](crate::limits::FEED_BYTES_MAX) is less. On overflow the link is closed, and
-/// its successor repairs the slots that differ.
+/// the reopened link repairs the slots that differ.
 pub const LINK_QUEUE_BYTES_MIN: usize = 2 << 20;
 
 /// Maximum changes that a core coalesces while all its links are busy; beyond this they are queued.
 pub const LINK_COALESCED_MAX: usize = 1_024;
 
-/// Maximum concurrent link handshakes of one node: half of what a peer port accepts. Others wait.
+/// Maximum concurrent link handshakes of one node: half of the peer port's handshake limit.
 pub const LINK_HANDSHAKES_MAX: usize = 16;
 
-/// Milliseconds between heartbeats on the control connection, which carries no digests.
+/// Heartbeat interval of the control connection, which is otherwise idle once core links are used.
 pub const LINK_HEARTBEAT_MS: u64 = 1_000;
 
 /// Time allowed for a member to open its links after announcing them.
 pub const LINKS_OPEN_MS: u64 = 3_000;
 
-/// Milliseconds for which the links of a connected member may be down or failing before that is
-/// reported. Longer than [`SYNC_MS_MAX`](crate::limits::SYNC_MS_MAX), which a repair may take.
+/// How long a connected member's core links may be down or failing before this is reported. Longer
+/// than [`SYNC_MS_MAX`](crate::limits::SYNC_MS_MAX), the time that a repair may take.
 pub const LINKS_DOWN_REPORT_MS: u64 = 15_000;
 
 /// Extra retention in milliseconds per publication whose client has yet to reconnect. Assumes that
@@ -47,7 +47,7 @@ pub const REPLACEMENT_STABLE_MS: u64 = 5_000;
 /// member or a complete node.
 pub const INTERRUPTION_MS_MAX: u64 = 3_000;
 
-/// How long a voter must have more links than the leader before leadership is transferred.
+/// How long a voter must be better connected than the leader before leadership is transferred.
 /// Including a probe timeout, writes resume within 10 s.
 pub const LEADER_TRANSFER_MS: u64 = 2_000;
 
@@ -57,8 +57,8 @@ pub const RECONNECT_GRACE_MS: u64 = 15_000;
 /// The reconnect grace period, as a multiple of the time for which the node was isolated.
 pub const RECONNECT_GRACE_FACTOR: u64 = 10;
 
-/// Time allowed for an HTTP client that left one node to be replicated from another. If that node's
-/// link is broken, visibility becomes incomplete within this time.
+/// Time allowed for an HTTP client's instances to be replicated from the node that it has moved to.
+/// If the link from that node is broken, visibility becomes incomplete within this time.
 pub const HANDOVER_MS: u64 = MEMBER_TIMEOUT_MS + DISTRO_COMPARE_MS;
 
 /// A peer's revision further ahead of the local clock than this indicates a wrong clock.

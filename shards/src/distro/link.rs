@@ -1,8 +1,8 @@
 //! Core links: from cluster version 3 on, changes and repairs go directly from the core that owns a
 //! slot on one node to the core that owns it on the other.
 //!
-//! [`Peers`](super::peers::Peers) decides which links exist, and [`CoreLinks`] holds the state of
-//! those of one core. This file has the messages between the two and the tasks that do the I/O.
+//! [`Peers`](super::peers::Peers) decides which links exist, and [`CoreLinks`] holds one core's
+//! link state. This file defines the messages between those two and the I/O tasks.
 //!
 //! [`CoreLinks`]: super::core_links::CoreLinks
 
@@ -67,7 +67,7 @@ impl SlotRange {
 /// ones by their connection number; neither is reused.
 #[derive(Debug, Clone, PartialEq)]
 pub enum LinkRequest {
-    /// From now on changes go to links, and not into the reply to `Request::Changes`.
+    /// Send changes on core links from now on, instead of in the reply to `Request::Changes`.
     Enable,
     /// Starts to queue changes for a link. `is_synced` means that the peer is serving or has
     /// already received all slots.
@@ -75,11 +75,10 @@ pub enum LinkRequest {
     /// Requests a link's next message, passing the response to the previous one. The reply is
     /// deferred until there is a message or the link is closed.
     Next { link: u32, response: Option<Bytes> },
-    /// Closes an outgoing link.
     Close { link: u32 },
     /// The node is stopping: only peers that are not synced receive repairs.
     Stop,
-    /// Accepts a peer's messages about these slots on this connection, and on no earlier one.
+    /// Accepts a peer's messages for `slots` on this connection, and no longer on earlier ones.
     Admit { peer: Peer, connection: u64, slots: SlotRange },
     /// Applies a message, if its connection is still admitted.
     Receive { connection: u64, message: Bytes },
@@ -98,7 +97,7 @@ pub enum LinkReply {
     Done,
 }
 
-/// The latest state of a link, from its core to `Peers`.
+/// A link state update that the link's core reports to `Peers`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum LinkReport {
     /// A digest comparison on an outgoing link found `mismatched` differing slots.
@@ -111,7 +110,7 @@ pub enum LinkReport {
     Ended { connection: u64 },
 }
 
-/// The first byte of the response to `Control::CoreLinks`. `Differences` start with 0 or 1.
+/// The first byte of the response to `Control::CoreLinks`. A `SyncResponse` starts with 0 or 1.
 const CORE_COUNT_TAG: u8 = 2;
 
 pub fn encode_cores(map: CoreMap) -> Bytes {

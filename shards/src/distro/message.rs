@@ -25,7 +25,6 @@ impl EncodedDigests {
         self.digests.len()
     }
 
-    /// One past the last slot.
     pub fn end(&self) -> u16 {
         self.first + (self.digests.len() / DIGEST_BYTES) as u16
     }
@@ -57,7 +56,6 @@ pub fn decode(mut message: Bytes) -> Option<(Items, Option<Digests>)> {
     Some((items, Some(Digests { first, digests })))
 }
 
-/// Splits a message into one part per affected owner core.
 pub fn split(
     map: CoreMap,
     items: Items,
@@ -86,7 +84,7 @@ pub fn split(
     (0..).map(Core).zip(by_core).filter_map(part).collect()
 }
 
-/// The response to a message.
+/// The response to a replication message: the result of the digest comparison, if there was one.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Differences {
     pub has_compared: bool,
@@ -121,7 +119,7 @@ pub struct PolledPage {
 }
 
 impl PolledPage {
-    /// The first byte. The other responses start with 0, 1 or 2.
+    /// The tag byte of a polled page. The other responses start with 0, 1 or 2.
     const TAG: u8 = 3;
 
     pub fn encode(&self) -> Bytes {

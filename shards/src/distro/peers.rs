@@ -1,15 +1,15 @@
-//! Replication with all other nodes: an outgoing queue (feed) and the sender state of each.
+//! Replication with all other nodes: an outgoing `Feed` and an incoming `Sender` record for each.
 //!
 //! Like a shard, this is a pure function from (time, event) to [`PeerAction`]s. `src/node/cluster`
-//! executes them over TLS, the simulation over links that lose and delay messages.
+//! executes them over TLS; the simulation uses a network that loses and delays messages.
 //!
-//! * Changes are encoded once and queued for each node. An unreachable node has no queue: a later
-//!   digest comparison shows what it lacks, and only those slots are sent again.
-//! * A starting node first receives what the others retain of departed nodes, including its own
-//!   previous run: those clients may not have reconnected yet.
-//! * From cluster version 3 on, the cores send changes and repairs themselves: see `links`.
-//! * A node that keeps serving without a member's changes fetches its slots: see `polling`.
-//! * What a departed node has sent stays listed for a time: see `retention`.
+//! - Changes are encoded once and queued for each node. An unreachable node has no queue: a later
+//!   digest comparison shows which slots must be sent again.
+//! - A starting node first receives the publications that the others retain for departed nodes,
+//!   including its own previous run, because those clients may not have reconnected yet.
+//! - From cluster version 3 on, the cores send changes and repairs themselves: see `links`.
+//! - A node that keeps serving without a member's changes fetches its slots: see `polling`.
+//! - The publications of a departed node stay listed for a limited time: see `retention`.
 
 mod feed;
 mod job;
@@ -47,15 +47,15 @@ const STALL_MS: u64 = 1_000;
 pub enum PeerAction {
     /// Send a request to an owner core, retrying while it is busy; then call [`Peers::on_reply`].
     Request { job: u32, core: Core, request: Request },
-    /// Request the identity of the node at this address; then call [`Peers::on_hello`].
+    /// Request the identity of the node at this address; then call [`Peers::on_hello_response`].
     Hello { feed: u32, to: String },
-    /// Send a message to the node at this address; then call [`Peers::on_sent`].
+    /// Send a message to the node at this address; then call [`Peers::on_send_response`].
     Send { feed: u32, to: String, message: Bytes },
     /// Forward a core's call to the node at this address; then call [`Peers::on_call_response`].
     Call { to: String, core: Core, call: ForwardedCall },
     /// Respond to a message or a call of another node.
     Respond { number: u64, response: Bytes },
-    /// Open a core link to this peer and pass it to the core; then call [`Peers::on_connect`].
+    /// Open a core link to this peer, pass it to the core, and call [`Peers::on_link_connected`].
     Connect { link: u32, to: String, run: Run, core: Core, slots: SlotRange },
     /// Pass the connection of a requested link to this core; `None` rejects it.
     Admit { connection: u64, core: Option<Core> },
@@ -63,9 +63,9 @@ pub enum PeerAction {
     Overflowed { to: String },
     /// Log that a departed node's retention was extended because clients are still reconnecting.
     Returning { node: u64, outstanding: u32 },
-    /// Log that the removal of a node's instances is deferred because services would lose too many.
+    /// Log that a node's purge is deferred, because `services` exceed the sudden-loss limit.
     Deferred { node: u64, services: u32 },
-    /// Log that a node's publications were removed, and how many services lost a large share.
+    /// Log that a node's publications were removed, and how many services lost many instances.
     Dropped { node: u64, services: u32 },
 }
 
@@ -93,7 +93,7 @@ pub struct Peers {
     /// Outgoing queues by node address.
     feeds: BTreeMap<String, Feed>,
     senders: BTreeMap<Peer, Sender>,
-    /// True if changes are sent on core links; `links` has the outgoing ones.
+    /// True if changes are sent on core links instead of the control connection.
     uses_links: bool,
     links: BTreeMap<u32, Link>,
     jobs: BTreeMap<u32, Job>,
@@ -111,7 +111,7 @@ pub struct Peers {
     /// True if this node received every instance from its peers at startup.
     is_complete: bool,
     first_tick_ms: Option<u64>,
-    /// Until this node serves, it accepts the publications that peers retain for departed nodes.
+    /// True until this node serves. Meanwhile it accepts publications retained for departed nodes.
     is_starting: bool,
     is_stopping: bool,
     last_tick_ms: u64,
@@ -158,7 +158,7 @@ impl Peers {
         }
     }
 
-    /// The next action to execute. Must be drained after each call of another method.
+    /// Returns the next action to execute. Drain all actions after calling any other method.
     pub fn next_action(&mut self) -> Option<PeerAction> {
         self.actions.pop_front()
     }
@@ -184,7 +184,7 @@ impl Peers {
         self.send_hellos(now_ms);
     }
 
-    /// Must be called ten times a second, from startup on.
+    /// Runs timeouts, handshakes and sweeps. Must be called ten times a second, from startup on.
     pub fn tick(&mut self, now_ms: u64) {
         self.check_stall(now_ms);
         self.last_tick_ms = now_ms;
@@ -197,9 +197,9 @@ impl Peers {
         self.sweep_departed(now_ms);
     }
 
-    /// After a process stall, repeats the handshake with all nodes. Clients may have moved to them
-    /// and removed instances since; queued changes, and those that the cores report before they
-    /// notice the stall, would list these again.
+    /// After a process stall, drops all queues and repeats the handshakes. Clients may have moved
+    /// to other nodes and deregistered meanwhile; stale changes, queued here or still to be
+    /// reported by the cores, would list their instances again.
     fn check_stall(&mut self, now_ms: u64) {
         let gap_ms = now_ms - self.last_tick_ms;
         if gap_ms <= STALL_MS {
@@ -211,14 +211,14 @@ impl Peers {
         for feed in self.feeds.values_mut() {
             parked.append(&mut feed.waiting_jobs);
             feed.fail(now_ms);
-            // Invalidates the responses to earlier messages, and any repair in progress.
+            // A new feed id invalidates pending responses and any repair in progress.
             self.last_id = self.last_id.wrapping_add(1);
             (feed.number, feed.is_repairing) = (self.last_id, false);
         }
         self.resume(parked);
     }
 
-    /// Handles the response to a [`PeerAction::Hello`]; `None` if it failed.
+    /// Handles a peer's handshake response; `identity` is `None` if the request failed.
     pub fn on_hello(&mut self, now_ms: u64, feed: u32, identity: Option<PeerIdentity>) {
         self.check_stall(now_ms);
         let Some(state) = self.feed_mut(feed) else { return };
@@ -272,7 +272,7 @@ impl Peers {
         self.start_job(JobKind::Notify, [(core, Request::CallResponse { call, response })]);
     }
 
-    /// Handles a message from another node. Leads to a [`PeerAction::Respond`] with this number.
+    /// Handles a peer's message. The response follows in a [`PeerAction::Respond`] with `number`.
     pub fn on_message(&mut self, now_ms: u64, from: &Caller, number: u64, message: Bytes) {
         self.check_stall(now_ms);
         let message = message::decode(message);
@@ -297,7 +297,7 @@ impl Peers {
         self.start_job(JobKind::Apply { number, peer, digests, mismatched: Vec::new() }, steps);
     }
 
-    /// Handles a call forwarded by another node. Leads to a [`PeerAction::Respond`] with `number`.
+    /// Handles a forwarded call. The response follows in a [`PeerAction::Respond`] with `number`.
     pub fn on_call(&mut self, from: u64, number: u64, mut call: Bytes) {
         let slot = u32::from(call.try_get_u16_le().unwrap_or(0)).min(SLOTS - 1);
         let step = (self.map.core_of_slot(slot), Request::Execute { from, call });
@@ -311,9 +311,8 @@ impl Peers {
         self.mark_departed(is_match);
     }
 
-    /// Begins the shutdown: clients leave this node, which publishes their instances until they
-    /// have moved. Only starting nodes still receive repairs, because a client that has moved may
-    /// have removed an instance since.
+    /// Begins the shutdown. Clients' instances stay published until the clients have moved. Only
+    /// starting nodes still get repairs, since a repair could restore a deregistered instance.
     pub fn stop(&mut self) {
         if !std::mem::replace(&mut self.is_stopping, true) {
             self.notify_cores(|| Request::Link(LinkRequest::Stop));
@@ -360,7 +359,7 @@ impl Peers {
         }
     }
 
-    /// Records a node's identity. If it has restarted, its previous run departs.
+    /// Records a node's identity. If the node has restarted, marks its previous run as departed.
     fn set_identity(&mut self, number: u32, identity: PeerIdentity) {
         let Some(feed) = self.feed_mut(number) else { return };
         feed.identity = Some(identity);
@@ -441,7 +440,7 @@ impl Peers {
         }
     }
 
-    /// Resends the slots that differ, after what is already queued.
+    /// Starts a job that resends the mismatched `slots` after the messages that are already queued.
     fn repair(&mut self, number: u32, slots: Vec<u16>) {
         let (is_skipped, is_stopping) =
             (self.has_bug(PlantedBug::RepairIsSkipped) || self.uses_links, self.is_stopping);
@@ -488,14 +487,14 @@ impl Peers {
     /// if the message is stale or there are too many nodes.
     fn resolve_peer(&mut self, now_ms: u64, from: &Caller) -> Option<Peer> {
         let accepts_stale = self.has_bug(PlantedBug::OldLinkCounts);
-        // A message of an earlier run may arrive long after its end.
+        // A message from an earlier run of the node may arrive long after that run has ended.
         let is_outdated = |sender: &Sender| {
             sender.run.node == from.run.node && !sender.is_current(from.connection)
         };
         if self.senders.values().any(is_outdated) && !accepts_stale {
             return None;
         }
-        // Links end with the control connection under which they were admitted.
+        // A new control connection invalidates the core links admitted under the old one.
         self.revoke_links(|other| {
             other.run.node == from.run.node && other.has_reconnected(from.connection)
         });
@@ -518,7 +517,7 @@ impl Peers {
         Some(peer)
     }
 
-    /// Whether the cores are applying items of this run that did not arrive on a core link.
+    /// Whether the cores are still applying items that `run` sent on a control connection.
     fn is_applying(&self, run: Run) -> bool {
         self.jobs.values().any(|job| match job.kind {
             JobKind::Apply { peer, .. } | JobKind::ApplyPolled { peer } => {
@@ -613,8 +612,8 @@ impl Peers {
         }
     }
 
-    /// Queues a page of a long job for a node. The job ends if the node is unreachable. Returns
-    /// whether the job has to wait.
+    /// Queues one page of a repair or transfer job for a node, or ends the job if the node is
+    /// unreachable. Returns true if the job must wait for queue capacity.
     fn send_page(
         &mut self,
         number: u32,

@@ -1,5 +1,5 @@
-//! The outgoing queue for one node. Queued entries are batched into one message, because only one
-//! message is in flight: otherwise changes would wait for minutes on a slow link.
+//! The outgoing queue for one node. Only one message is in flight at a time, so queued entries are
+//! batched; otherwise changes would wait for minutes on a slow network.
 
 use crate::distro::item::{self, Items};
 use crate::distro::message::{self, EncodedDigests};
@@ -44,8 +44,8 @@ pub struct DigestSlots {
     sequence: u64,
 }
 
-/// Limits how often a repair is directly followed by another comparison. Two nodes may disagree
-/// until each has received the changes of a third one.
+/// Limits how often a repair triggers an immediate digest comparison. Without a limit, two nodes
+/// would loop while they disagree because of a third node's pending changes.
 #[derive(Debug, Default)]
 pub struct RepairRate {
     repairs: u32,
@@ -111,7 +111,7 @@ impl Queue {
                     self.bytes -= size;
                     return Some(Message { bytes: items, compared_slots: None });
                 }
-                // Digests must not be sent with changes that they do not cover.
+                // Stop before changes that are newer than their core's digests in this message.
                 QueueEntry::Changes { core, items, digests: newer }
                     if is_first
                         || bytes + size <= DISTRO_BATCH_BYTES_MAX
@@ -141,7 +141,7 @@ impl Queue {
         Some(Message { bytes: message::encode(packed, &digests), compared_slots: compares })
     }
 
-    /// Keeps the digests whose slots are consecutive. The others wait for the next message.
+    /// Keeps the digests with consecutive slots, and requeues the others for the next message.
     fn keep_consecutive(
         &mut self,
         digests: &mut Vec<(Core, u64, EncodedDigests)>,

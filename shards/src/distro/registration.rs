@@ -7,20 +7,20 @@ use super::address_hash;
 use super::item::Origin;
 use crate::key::{ClientKey, splitmix64};
 
-/// One registration of an address. For the same address, a later registration compares greater.
+/// Identifies one registration of an address. For the same address, later ones compare greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Registration(u64);
 
 /// Set in every registration id, and never in the client ids that older versions assigned.
 const MARKER_BIT: u64 = 1 << 63;
 
-/// The bits below the time: a tie-breaker for two nodes that register an address at the same time,
-/// then part of the address' hash.
+/// The number of low bits below the timestamp. They hold a tie-breaker for two nodes that register
+/// an address at the same time, and part of the address hash.
 const TIME_SHIFT: u32 = 20;
 const ADDRESS_MASK: u64 = 0xfff;
 
 impl Registration {
-    /// The latest time that fits, in the year 2248.
+    /// The latest timestamp that fits in an id, in the year 2248.
     pub const MS_MAX: u64 = (MARKER_BIT - 1) >> TIME_SHIFT;
 
     pub fn new(at_ms: u64, ip: &str, port: i32, node: u64) -> Self {
@@ -32,7 +32,7 @@ impl Registration {
         Self(MARKER_BIT | time | low | address & ADDRESS_MASK)
     }
 
-    /// A client's registration. `None` if it has a connection, or an older version assigned its id.
+    /// An HTTP client's registration id; `None` for gRPC clients and ids from older versions.
     pub fn from_client(client: ClientKey) -> Option<Self> {
         let (slot, generation) = match client {
             ClientKey::Heartbeats { slot, generation } => (slot, generation),
@@ -88,7 +88,7 @@ mod tests {
         assert_eq!(at(ms, 1).at_ms(), ms);
         let client = at(ms, 1).client();
         let Origin { core, slot, generation } =
-            Origin::from_client(client, Core(3)).expect("its own");
+            Origin::from_client(client, Core(3)).expect("a local client");
         let remote = ClientKey::Remote { peer: Peer(1), core, slot, generation };
         assert_eq!([client, remote].map(Registration::from_client), [Some(at(ms, 1)); 2]);
         let older = ClientKey::Remote { peer: Peer(1), core, slot: 70_000, generation };

@@ -1,5 +1,5 @@
-//! Decides when the publication of a disconnected client expires. [`decide`] is the only place for
-//! this decision; `docs/instance-availability.md` shows it as a table.
+//! Decides when the publication of a disconnected client expires. Only [`decide_expiry`] makes this
+//! decision; `docs/instance-availability.md` shows it as a table.
 
 use super::PurgeScope;
 use super::control::{Expiry, RetentionStage};
@@ -12,7 +12,7 @@ use crate::naming::version::Flags;
 /// How much of the cluster this node can reach. A missing client may be on an unreachable member.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Visibility {
-    /// No member may have clients that this node does not know of.
+    /// This node has the instances of every member that may have clients.
     #[default]
     Complete,
     /// Some member is unreachable from every node in this node's quorum.
@@ -35,14 +35,14 @@ pub enum Cause {
     SuddenLoss,
     /// An HTTP client that can use other nodes has stopped sending heartbeats.
     HeartbeatTimeout { timeout_ms: u64 },
-    /// An HTTP client was dropped by its node, so another node may have taken it over. If that
-    /// node is unreachable, the client turns to the quorum within its heartbeat timeout.
+    /// An HTTP client was dropped by its node, so another node may have taken it over. If that node
+    /// is unreachable, the client fails over to the quorum within its heartbeat timeout.
     Handover { timeout_ms: u64 },
     /// A repair has revealed that a gRPC client has left its node, possibly for another one.
     Repair,
 }
 
-/// The inputs of [`decide`] that describe one publication.
+/// The inputs of [`decide_expiry`] that describe one retained publication.
 #[derive(Debug, Clone, Copy)]
 pub struct Retained {
     pub cause: Cause,
@@ -117,7 +117,7 @@ impl Retained {
 /// run. All times are measured from the node's last message, or from the end of startup.
 #[derive(Debug, Clone, Copy)]
 pub struct Departure {
-    /// The publications that are still listed.
+    /// Which of the node's publications are still listed.
     stage: RetentionStage,
     guards_loss: bool,
     /// Progress of the clients that register again; `None` until the publications were counted.
@@ -140,7 +140,7 @@ impl Departure {
 
     pub const LAST_RUN: Self = Self { guards_loss: false, ..Self::NODE };
 
-    /// Continues the schedule of the peer that has relayed the publications.
+    /// Continues the expiry schedule that a peer has relayed along with the publications.
     pub fn relayed(expiry: Expiry) -> Self {
         let (left_ms, elapsed_ms) = (u64::from(expiry.left_ms), u64::from(expiry.elapsed_ms));
         let is_extended = expiry.stage != RetentionStage::SlowRedo && left_ms > DISTRO_EXPIRY_MS;
@@ -159,7 +159,7 @@ impl Departure {
     }
 
     /// Exports the schedule for a starting peer. Older releases read only the remaining times; a
-    /// time above one interval signals that clients are still returning.
+    /// time above `DISTRO_EXPIRY_MS` signals that clients are still reconnecting.
     pub fn expiry(&self, elapsed_ms: u64) -> Expiry {
         let is_returning = self.returns.is_some_and(ReconnectProgress::may_continue);
         let extra_ms = if is_returning { DISTRO_EXPIRY_MS + 1 } else { 0 };
@@ -180,7 +180,7 @@ impl Departure {
         self.returns.is_some_and(ReconnectProgress::has_many_outstanding)
     }
 
-    /// Returns the inputs of [`decide`] that determine when `stage` ends.
+    /// Returns the inputs of [`decide_expiry`] that determine when `stage` ends.
     fn retained(&self, stage: RetentionStage, elapsed_ms: u64) -> Retained {
         let is_guarded = self.guards_loss && stage != RetentionStage::All;
         Retained {
@@ -201,7 +201,7 @@ impl Departure {
         let ends = |stage: RetentionStage| {
             self.stage <= stage && self.retained(stage, elapsed_ms).has_expired(conditions)
         };
-        // Heartbeats fail until the other nodes have noticed the departure.
+        // Do not count the failure detection time, during which clients' heartbeats cannot succeed.
         let idle_ms = elapsed_ms.saturating_sub(MEMBER_TIMEOUT_MS);
         let is_idle_due = self.idle_sweep_ms.is_some_and(|at_ms| elapsed_ms >= at_ms)
             && Retained::new(Cause::HeartbeatTimeout { timeout_ms: 1 }, idle_ms)

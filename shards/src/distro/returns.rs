@@ -17,7 +17,7 @@ impl ReconnectProgress {
     /// Initial state for a wait relayed by another node. Any first count is treated as progress.
     pub const UNCOUNTED: Self = Self { outstanding: u32::MAX, is_waiting: true };
 
-    /// Starts from a first count. Waits only if at least [`RECONNECTING_MIN`] publications remain.
+    /// Starts tracking. Expiry is postponed only for at least [`RECONNECTING_MIN`] publications.
     pub fn new(outstanding: u32) -> Self {
         Self { outstanding, is_waiting: outstanding >= RECONNECTING_MIN }
     }
@@ -26,7 +26,7 @@ impl ReconnectProgress {
         *self = Self::new(self.outstanding);
     }
 
-    /// Whether another count could postpone the expiry.
+    /// Whether reconnecting clients may still postpone the expiry.
     pub fn may_continue(self) -> bool {
         self.is_waiting
     }
@@ -56,7 +56,7 @@ mod tests {
         let mut times = (1..).map(|interval| interval * DISTRO_EXPIRY_MS);
         let end_ms = times.find(|ms| !returns.record_count(outstanding(*ms as u32 / 1000), *ms));
         assert!(!returns.may_continue());
-        end_ms.expect("it ends") as u32 / 1000
+        end_ms.expect("the wait ends") as u32 / 1000
     }
 
     #[test]

@@ -1,5 +1,4 @@
-//! Checks commands against the memory budget and the quotas before they are proposed, whichever
-//! API they come from and whichever store they go to.
+//! Checks every command against the memory budget and the quotas before it is proposed.
 
 use crate::budget::BudgetRejection;
 use crate::budget::usage::Amount;
@@ -36,7 +35,7 @@ const REPLACED_COPIES: u64 = 4;
 /// Total temporary memory that commands which free memory may use beyond the budget.
 const RELEASE_RESERVE_BYTES: u64 = 4 << 20;
 
-/// The commands of this node that were admitted and have no outcome yet.
+/// Tracks the memory and quota reserved by this node's admitted commands that are still in flight.
 #[derive(Debug, Default)]
 pub struct Admission {
     by_namespace: BTreeMap<Box<str>, Amount>,
@@ -44,7 +43,7 @@ pub struct Admission {
     temporary_bytes: u64,
 }
 
-/// The memory and quota that an admitted command holds until [`Admission::release`].
+/// The memory and quota that an admitted command holds until [`AdmissionControl::release`].
 #[derive(Debug, Default)]
 pub struct Reservation {
     namespace: Box<str>,
@@ -69,7 +68,7 @@ impl Admission {
         tables: &Tables,
         encoded: &[u8],
     ) -> Result<Reservation, Result<CommandReply, CommitError>> {
-        // The store rejects a command that cannot be decoded.
+        // Admit an undecodable command; the state machine will reject it.
         let Ok(command) = Command::decode(encoded) else { return Ok(Reservation::default()) };
         let budget = tables.budget();
         let reject = |rejection| Err(CommitError::Rejected(budget.count_rejection(rejection)));
@@ -138,8 +137,8 @@ impl Admission {
         }
     }
 
-    /// Checks the Nacos capacity limits that applying skips: those of gray variants and gray-only
-    /// configs. They cannot be checked while applying, or old logs would replay differently.
+    /// Checks Nacos' capacity limits for gray variants and gray-only configs. The state machine
+    /// cannot check them, because old logs would then replay differently.
     fn check_capacity(
         &self,
         tables: &Tables,
@@ -164,7 +163,7 @@ impl Admission {
     }
 }
 
-/// Checks an encoded batch against the published tables, without proposing it. Fails with the
+/// Checks an encoded batch against the readers' tables, without proposing it. Fails with the
 /// rejection or commit error that proposing it would produce.
 pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<CommandReply, CommitError>> {
     Admission::default().admit(tables, encoded)?;
@@ -274,7 +273,7 @@ fn batch_impact<'a>(tables: &Tables, batch: &Batch<'a>) -> Impact<'a> {
     Impact::Namespace { namespace: batch.namespace, growth: total, replaced_bytes: replaced }
 }
 
-/// Approvals, pauses and rollbacks are always admitted, so that a full node can stop a rollout.
+/// Approvals, pauses and rollbacks are always admitted, so rollouts can stop when memory is low.
 fn change_impact<'a>(tables: &Tables, command: &ChangeCommand<'a>) -> Impact<'a> {
     let (namespace, changes) = (command.namespace(), tables.changes());
     let find = |id| changes.get(namespace, id).cloned().unwrap_or_default();

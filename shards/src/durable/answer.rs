@@ -9,7 +9,7 @@ use std::borrow::Cow;
 /// The reply to one command. The proposer receives it once the command is on disk and applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CommandReply {
-    /// The command was applied. `revision` counts the changes of the whole state.
+    /// The command was applied. `revision` is the resulting revision of the whole replicated state.
     Done {
         revision: u64,
     },

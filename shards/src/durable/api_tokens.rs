@@ -1,4 +1,4 @@
-//! The resource kind of API tokens. They stay in the Raft log with an external database.
+//! The replicated state of API tokens. It stays in the Raft log even with an external database.
 
 use crate::auth::api_token::{ApiToken, ApiTokens, TOKENS_MAX};
 use crate::codec::fields::Field;

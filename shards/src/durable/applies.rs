@@ -15,7 +15,7 @@ pub struct ApplyLogEntry<Text> {
     pub number: u64,
     /// The config group that the apply was limited to; empty for all groups.
     pub group: Text,
-    /// Identifies the names and contents of the files.
+    /// A digest of the names and contents of the applied files.
     pub digest: Md5,
     /// The version-control commit of the files; empty if unknown.
     pub revision: Text,

@@ -140,7 +140,7 @@ impl Applies {
         self.0.get(namespace).and_then(|all| all.get(source)).map_or(&[], |log| log)
     }
 
-    /// Rejects an apply if the source has applied other files since the client read the log.
+    /// Rejects an apply if the source has applied different files since the client read the log.
     pub fn check(
         &self,
         namespace: &str,

@@ -27,7 +27,7 @@ const CLAIM: u8 = 3;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Batch<'a> {
     pub namespace: &'a str,
-    /// The source whose [baselines](super::baseline) the batch records. Empty: none.
+    /// The source whose [baselines](super::baseline) the batch updates; empty if there is none.
     pub source: &'a str,
     /// The entry that the batch adds to the source's [apply log](super::applies).
     pub apply: Option<ApplyLogEntry<&'a str>>,
@@ -154,7 +154,7 @@ impl<'a> Batch<'a> {
         counts: ConfigCounts,
         added: isize,
     ) -> Result<(), CommandReply> {
-        // Check each new config against the quota as if all others had already been added.
+        // Check each new config against the quota as if the batch's other configs already existed.
         let others = ConfigCounts {
             total: counts.total.saturating_add_signed(added - 1),
             in_namespace: counts.in_namespace.saturating_add_signed(added - 1),

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// The share of the selected listeners that must have the new content.
 const DELIVERED_PERCENT_MIN: u64 = 95;
 
-/// How far the share of lost instances among selected addresses may exceed the control group's.
+/// How much the instance loss ratio of the selected addresses may exceed that of the control group.
 const LOSS_MARGIN: f64 = 0.2;
 
 /// How long instances must stay lost to cause a rollback. Longer than a client's reconnect.
@@ -40,7 +40,7 @@ encoded! {
     }
 }
 
-/// Counts one address's listeners on the configs of a change, except those served a gray release.
+/// Counts one client address's listeners on a change's configs, excluding those on a gray release.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ListenerCounts {
     pub total: u32,
@@ -85,7 +85,7 @@ impl Observation {
     }
 }
 
-/// Lost instances of a group of addresses. An address without instances counts as one instance.
+/// Instance losses among the selected or control addresses. An address without any counts as one.
 #[derive(Debug, Default)]
 struct InstanceLoss {
     total: u64,
@@ -163,7 +163,7 @@ impl RolloutGate {
         (self.baked_ms >= bake_ms && self.loss_ms == 0).then(|| next_stage(change, observed))
     }
 
-    /// Updates the duration of a confirmed instance loss. Describes the loss if one is possible.
+    /// Updates the duration of a confirmed instance loss. Describes the loss if one is suspected.
     fn check_instances(
         &mut self,
         change: &Change,
@@ -188,8 +188,8 @@ impl RolloutGate {
         })
     }
 
-    /// An address that no longer listens has lost all its instances: any that are still listed are
-    /// retained, or wait for their heartbeat timeout.
+    /// Counts the lost instances of `samples`. An address that stopped listening counts as fully
+    /// lost: its remaining instances are merely retained or await their heartbeat timeout.
     fn instance_loss(
         &self,
         change: &Change,
@@ -212,7 +212,7 @@ impl RolloutGate {
     }
 }
 
-/// The reason why the current stage does not pass its gates.
+/// Returns why the current stage fails its health gates, or `None` if it passes them.
 fn blocking_reason(
     change: &Change,
     observed: &Observation,

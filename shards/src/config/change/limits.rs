@@ -1,4 +1,4 @@
-//! Limits of changes and policies. Commands depend on them, so they must be equal on all nodes.
+//! Limits of config changes and policies. They affect how commands apply, so all nodes must agree.
 
 use crate::budget::Budget;
 
@@ -7,7 +7,7 @@ pub const ITEMS_MAX: usize = 100;
 /// Maximum open changes (drafts and rollouts) per namespace.
 pub const OPEN_MAX: usize = 100;
 
-/// Maximum rollouts per namespace. The leader queries all nodes for each, once a second.
+/// Maximum concurrent rollouts per namespace. Each costs one query to every node per second.
 pub const ROLLOUTS_MAX: usize = 10;
 
 /// Maximum number and size of a namespace's closed changes. The newest, and the newest completed
@@ -15,8 +15,8 @@ pub const ROLLOUTS_MAX: usize = 10;
 pub const CLOSED_MAX: usize = 100;
 pub const CLOSED_BYTES_MAX: u64 = 16 << 20;
 
-/// The size limit of closed changes that this node puts in its commands. It leaves most of the
-/// namespace's storage to its configs.
+/// The size limit for a namespace's closed changes, which this node includes in the commands that
+/// it proposes. The limit leaves most of the namespace's storage for configs.
 pub fn closed_bytes_max(budget: &Budget, namespace: &str) -> u64 {
     let quota = budget.storage_quota(namespace).unwrap_or(u64::MAX);
     CLOSED_BYTES_MAX.min(quota / 10).min(budget.state_limit() / 100)

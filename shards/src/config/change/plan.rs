@@ -9,7 +9,7 @@ use crate::key::DEFAULT_GROUP;
 pub const ALL_ADDRESSES: u64 = 1 << 48;
 
 encoded! {
-    /// The total number of addresses that have the new content in a stage.
+    /// How many client addresses, in total, are served the new content in a stage.
     #[derive(Copy, PartialOrd, Ord)]
     pub enum StageSize {
         Clients { count: u32 } = 1,
@@ -48,8 +48,8 @@ encoded! {
 }
 
 encoded! {
-    /// The client addresses at the start of a stage. They are replicated, so that a new leader also
-    /// detects the clients that were lost before its election.
+    /// A sample of client addresses at the start of a stage. It is replicated, so that a new leader
+    /// also detects clients that were lost before its election.
     #[derive(Default)]
     pub struct Baseline {
         pub selected: Vec<AddressSample>,
@@ -58,7 +58,7 @@ encoded! {
 }
 
 impl Stage {
-    /// Creates a stage from the fields of an API, where 0 means absent.
+    /// Creates a stage from API fields. Exactly one of `clients` and `percent` must be nonzero.
     pub fn new(clients: u32, percent: u32, bake_seconds: u32) -> Result<Self, String> {
         let size = match (clients, percent) {
             (count @ 1.., 0) => StageSize::Clients { count },
@@ -73,7 +73,7 @@ impl Stage {
 }
 
 impl ServiceName {
-    /// A blank group is the default one.
+    /// Trims both names. A blank group means `DEFAULT_GROUP`.
     pub fn new(group: &str, name: &str) -> Self {
         let group = if group.trim().is_empty() { DEFAULT_GROUP } else { group.trim() };
         Self { group: group.to_owned(), name: name.trim().to_owned() }
@@ -88,7 +88,7 @@ impl StageSize {
         }
     }
 
-    /// The lowest rollout threshold that selects this stage's number of the sorted `positions`.
+    /// The lowest threshold that selects this many addresses, given their sorted `positions`.
     pub fn threshold(self, positions: &[u64]) -> u64 {
         let count = match self {
             Self::Percent { percent } if percent >= 100 || positions.is_empty() => {
@@ -128,7 +128,7 @@ impl Plan {
     }
 }
 
-/// The position of an address in a change's rollout order. It must be equal in all releases.
+/// Hashes an address to its position in a change's rollout order. Must be stable across releases.
 pub fn position(change: u64, ip: &str) -> u64 {
     let mut hasher = Md5Hasher::default();
     hasher.update(&change.to_be_bytes());

@@ -16,7 +16,7 @@ encoded! {
         /// If empty, any user with write permission may approve.
         pub approver_roles: Vec<String>,
         pub bypass_roles: Vec<String>,
-        /// Users who may write directly.
+        /// Users who may write the configs directly, without approval.
         pub exempt_users: Vec<String>,
     }
 }
@@ -131,7 +131,7 @@ impl<'a> Review<'a> {
         }
     }
 
-    /// Whether roles decide who approves, so that an approver needs only read permission.
+    /// Whether every policy lists approver roles. If so, an approver needs only read permission.
     pub fn has_approver_roles(&self) -> bool {
         !self.policies.is_empty() && self.policies.iter().all(|it| !it.approver_roles.is_empty())
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StoredChange {
     pub change: Change,
-    /// The encoded batch command with the items.
+    /// The encoded batch command that performs the change's writes.
     pub batch: Bytes,
     /// The batch that restores the old contents, so that diffs and reverts need no history.
     pub undo: Bytes,
@@ -75,7 +75,7 @@ impl ChangeTable {
         self.namespaces.values().flat_map(|all| all.changes.values())
     }
 
-    /// Whether the command that returned this revision may have caused a transition.
+    /// Whether the command that returned `revision` may have caused a state transition of a change.
     pub fn may_have_transitions(&self, revision: u64) -> bool {
         revision <= self.revision
     }

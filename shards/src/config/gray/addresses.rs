@@ -23,7 +23,7 @@ pub fn normalize(addresses: &str) -> Result<String, AddressError> {
 /// Whether the list contains the client. Also accepts unnormalized lists stored by other servers.
 pub(super) fn contains(addresses: &str, client: &str) -> bool {
     let address = parse(client);
-    // Parse only for IPv6, since an IPv4 address has a single spelling.
+    // Compare parsed addresses only for IPv6, since an IPv4 address has a single spelling.
     let is_equal = |text: &str| {
         (text.contains(':') || client.contains(':')) && address.is_some() && parse(text) == address
     };

@@ -1,4 +1,4 @@
-//! Search patterns: exact text, or text with `*` wildcards.
+//! Patterns for config searches.
 
 use memchr::memmem::Finder;
 
@@ -90,8 +90,7 @@ impl Pattern {
         }
     }
 
-    /// Whether a string matches: the first and last segment at its ends, the others between them in
-    /// order. Each segment costs at most the string's length, about 10 ns for a name.
+    /// Whether `text` matches the pattern. Takes linear time per segment, about 10 ns for a name.
     pub fn matches(&self, text: &str) -> bool {
         self.matches_bytes(text.as_bytes())
     }

@@ -1,4 +1,4 @@
-//! Search in the sorted names, for filters whose matches are contiguous in each group.
+//! Range search in the name index, for filters whose matches are contiguous within each group.
 
 use super::Filter;
 use super::pattern::NameRange;

@@ -18,7 +18,7 @@ pub struct NameScan<'a> {
     /// If there are at most this many matches, all of them are returned.
     all_max: usize,
     all: Vec<ConfigKey>,
-    /// If there are more matches, only those in this range are returned.
+    /// If there are more than `all_max` matches, only those in this range are returned.
     page: Range<usize>,
     page_keys: Vec<ConfigKey>,
 }
@@ -32,8 +32,8 @@ pub enum ScanResult {
 }
 
 impl<'a> NameScan<'a> {
-    /// Finds all matches if there are at most `all_max`, else those in the range `page`. `None`:
-    /// the filter compares more than names.
+    /// Creates a scan that returns all matches if there are at most `all_max`, else those in
+    /// `page`. Returns `None` if the filter compares more than names.
     pub fn new(
         filter: &'a Filter,
         tables: &Tables,

@@ -40,12 +40,12 @@ fn full_scan_applies_every_criterion() {
         let walk = |keep| FullScan::run(tables, keep, |entry| filter.matches(entry));
         let (names, first) = (walk(usize::MAX).into_matches(), walk(3));
         assert_eq!(first.total(), names.len());
-        assert_eq!(first.into_matches(), names[..names.len().min(3)], "a page is the first of all");
+        assert_eq!(first.into_matches(), names[..names.len().min(3)], "a limit keeps the first matches");
         names.iter().map(|entry| entry.key.name().data_id.to_owned()).collect::<Vec<_>>()
     };
     let any = Filter::default;
     assert_eq!(found(any()).len(), 21, "no gray variants");
-    assert_eq!(found(any())[0], "d0", "in the order of their rows");
+    assert_eq!(found(any())[0], "d0", "sorted by row id");
     assert_eq!(found(Filter { data_id: Pattern::wildcard("d1*"), ..any() }).len(), 11);
     assert_eq!(found(Filter { data_id: Pattern::exact("d1"), ..any() }), ["d1"]);
     assert_eq!(

@@ -1,4 +1,4 @@
-//! Patterns of groups and names, in which one `*` stands for any text.
+//! Group and name patterns of exports and links. A single `*` matches any text.
 
 pub fn matches(pattern: &str, text: &str) -> bool {
     match pattern.split_once('*') {
@@ -7,7 +7,7 @@ pub fn matches(pattern: &str, text: &str) -> bool {
     }
 }
 
-/// Whether some text matches both patterns. These may have any number of `*`.
+/// Whether some string matches both patterns. Here, patterns may contain any number of `*`.
 pub fn overlap(left: &str, right: &str) -> bool {
     match (prefix_and_suffix(left), prefix_and_suffix(right)) {
         (None, None) => left == right,

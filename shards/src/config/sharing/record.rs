@@ -1,14 +1,14 @@
-//! Exports and links as they are stored (`docs/formats.md`), with their limits.
+//! The stored form of namespace exports and sharing links (`docs/formats.md`), and their limits.
 
 use crate::codec::fields::{Field, encoded, named};
 use crate::codec::{DecodeError, Reader};
 use crate::config::sharing::pattern;
 
-/// Maximum exports, and maximum links, per namespace. Resolving a name compares it with each.
+/// Limit on exports, and on links, per namespace. Name resolution scans them linearly.
 pub const PER_NAMESPACE_MAX: usize = 64;
-/// Maximum exports, and maximum links, per cluster. Each change copies the index of all of them.
+/// Limit on exports, and on links, per cluster. Every edit copies the index of all records.
 pub const RECORDS_MAX: usize = 8_192;
-/// Maximum consumer namespaces of one export. A change of an exported config visits each.
+/// Maximum consumer namespaces of one export. Each change of an exported config visits them all.
 pub const CONSUMERS_MAX: usize = 2_000;
 /// Maximum consumer namespaces, summed over all exports.
 pub const ALL_CONSUMERS_MAX: usize = 65_536;
@@ -82,7 +82,7 @@ encoded! {
         pub mode: Mode,
         pub min_available: u32,
         pub stable_seconds: u32,
-        /// Whether the link may supply configs that an approval policy of its namespace covers.
+        /// Whether the link may serve configs that its namespace's approval policies cover.
         pub bypasses_approval: bool,
     }
 }

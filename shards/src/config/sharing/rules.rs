@@ -1,4 +1,4 @@
-//! The table of all exports and links, which resolves a name to its sources.
+//! The table of all exports and sharing links, which resolves a linked name to its sources.
 
 use crate::config::class::{ConfigClass, MCP_SERVICE_GROUP};
 use crate::config::sharing::pattern::{overlap, specificity};
@@ -21,12 +21,11 @@ pub struct Rules {
     pub(crate) links: ByNamespace<Link>,
     /// Increases with each change on this node.
     epoch: u64,
-    /// By namespace hash slot: the last epoch in which its configs' sources may have changed.
+    /// The last epoch in which a namespace's config sources may have changed, by namespace slot.
     config_epochs: BTreeMap<u32, u64>,
     /// The namespaces that external authorization controls on this node.
     pub(super) controlled: Arc<[String]>,
-    /// For each namespace that links to one under external authorization: the last epoch in which
-    /// it may have gained a source.
+    /// The last epoch in which each namespace may have gained an externally authorized source.
     authorization_epochs: BTreeMap<String, u64>,
 }
 
@@ -56,7 +55,7 @@ impl Rules {
         self.links.get(namespace).map_or(&[], Vec::as_slice)
     }
 
-    /// In no particular order.
+    /// Iterates over all exports, in no particular order.
     pub fn exports(&self) -> impl Iterator<Item = &Arc<Export>> {
         self.exports.values().flatten()
     }
@@ -91,7 +90,7 @@ impl Rules {
         self.matching_exports(kind, name).next().is_some()
     }
 
-    /// The sources of a name in priority order: those that its link lists and that export the name.
+    /// The sources of a linked name, by priority. Only sources with a matching export are included.
     pub fn sources<'a>(&'a self, kind: Kind, name: Parts<'a>) -> impl Iterator<Item = Parts<'a>> {
         let [consumer, group, item] = name;
         let sources = self.link(kind, name).into_iter().flat_map(|link| &link.sources);
@@ -100,7 +99,7 @@ impl Rules {
         )
     }
 
-    /// The linked names in the namespace `consumer` that have this source.
+    /// The linked names in the namespace `consumer` that have `source` among their sources.
     pub fn dependents_in<'a>(
         &'a self,
         kind: Kind,
@@ -122,14 +121,14 @@ impl Rules {
         found
     }
 
-    /// The linked names in all namespaces that have this source.
+    /// The linked names in all namespaces that have `source` among their sources.
     pub fn dependents<'a>(&'a self, kind: Kind, source: Parts<'a>) -> Vec<Parts<'a>> {
         let exports = self.matching_exports(kind, source);
         let consumers: BTreeSet<_> = exports.flat_map(|export| &export.consumers).collect();
         consumers.into_iter().flat_map(|it| self.dependents_in(kind, source, it)).collect()
     }
 
-    /// The namespaces from which a namespace may receive data.
+    /// The namespaces that export services or configs to `consumer` through one of its links.
     pub fn source_namespaces(&self, kind: Kind, consumer: &str) -> BTreeSet<&str> {
         let links = self.links_of(consumer).iter().filter(|link| link.header.kind == kind);
         links
@@ -159,8 +158,8 @@ impl Rules {
         self.config_epochs.get(&slot_of(namespace)).is_some_and(|changed| *changed > epoch)
     }
 
-    /// Whether a namespace may have gained a source under external authorization after `epoch`.
-    /// Subscriptions from before then were not authorized for that source.
+    /// Whether a namespace may have gained an externally authorized source after `epoch`. Older
+    /// subscriptions were not authorized for that source.
     pub(crate) fn needs_authorization(&self, namespace: &str, epoch: u64) -> bool {
         self.authorization_epochs.get(namespace).is_some_and(|changed| *changed > epoch)
     }
@@ -176,8 +175,8 @@ impl Rules {
             .collect()
     }
 
-    /// Computes a namespace's entry in `authorization_epochs`. Any change of its links counts,
-    /// because removing one can activate a less specific one.
+    /// Computes a namespace's entry in `authorization_epochs`. Any change of its links advances the
+    /// entry, because removing a link can activate a less specific one.
     fn authorization_epoch(&self, previous: &Self, consumer: &str) -> Option<u64> {
         let (old, new) = (previous.controlled_exports(consumer), self.controlled_exports(consumer));
         let is_old = |new: &&Header| {

@@ -1,4 +1,4 @@
-//! Config reads that follow links to other namespaces. Other [`Tables`] methods ignore links.
+//! Config reads that follow sharing links to other namespaces. Other [`Tables`] methods do not.
 
 use super::{Slot, Tables};
 use crate::config::entry::Entry;
@@ -68,7 +68,7 @@ impl Tables {
         Some(self.resolve(name, |_| false)?.entry().clone())
     }
 
-    /// The configs that any client of a name may be served, in order of precedence.
+    /// The configs that may be served for `name`, depending on the client's labels, by precedence.
     pub fn candidates(&self, name: ConfigName<'_>) -> Vec<Arc<Entry>> {
         let (sharing, parts) = (self.sharing.load(), [name.namespace, name.group, name.data_id]);
         let names = std::iter::once(parts).chain(sharing.rules.sources(Kind::Config, parts));
@@ -83,7 +83,7 @@ impl Tables {
         self.slot(name.slot()).get(name).is_some_and(|entry| entry.formal.is_some())
     }
 
-    /// The linked names that resolve to `source`, as no higher-priority config has formal content.
+    /// The linked names that resolve to `source`, for lack of a higher-priority formal config.
     pub fn names_resolving_to(&self, rules: &Rules, source: ConfigName<'_>) -> Vec<ConfigKey> {
         let source = [source.namespace, source.group, source.data_id];
         let mut names = rules.dependents(Kind::Config, source);
@@ -94,7 +94,7 @@ impl Tables {
         names.into_iter().map(|name| ConfigKey::from_valid(config_name(name))).collect()
     }
 
-    /// A config's own name, and the linked names that are served from it.
+    /// All names under which a config is served: its own, and linked names that resolve to it.
     pub fn served_names(&self, key: ConfigKey) -> Vec<ConfigKey> {
         let mut names = self.names_resolving_to(&self.sharing.rules(), key.name());
         names.push(key);

@@ -99,7 +99,7 @@ fn followers_that_lose_each_other_become_unready_after_a_delay() {
     cluster.run_for(2 * STEP_MS);
     assert_eq!(cluster.readiness(), [true, false, false]);
     assert_eq!(cluster.nodes[1].missing, [2]);
-    assert_eq!(cluster.nodes[1].polled(), [0; 0], "a complete node has its clients");
+    assert_eq!(cluster.nodes[1].polled(), [0; 0], "a complete node takes over its clients");
     assert_eq!(cluster.nodes[0].better_leader, None);
     cluster.blocked.clear();
     cluster.run_for(STEP_MS);

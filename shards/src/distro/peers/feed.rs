@@ -10,7 +10,7 @@ use crate::limits::{FEED_BYTES_MAX, HELLO_RETRY_MS};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// The node that responds at an address.
+/// A peer's identity and startup state, from its handshake response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerIdentity {
     pub run: Run,
@@ -54,7 +54,7 @@ pub struct Feed {
     /// The peer run that has announced its shutdown; cleared when a later run connects.
     pub shut_down: Option<Run>,
     pub next_relay_request_ms: u64,
-    /// The node has accepted core links since the last handshake.
+    /// Whether the peer has accepted core links since the last handshake.
     pub has_links: bool,
     pub next_heartbeat_ms: u64,
     pub poll: PollCursor,
@@ -95,7 +95,6 @@ impl Feed {
         self.state = ConnectionState::Idle;
     }
 
-    /// Marks the node as unreachable and clears its queue.
     pub fn fail(&mut self, now_ms: u64) {
         self.state = ConnectionState::Down { until_ms: now_ms + HELLO_RETRY_MS };
         (self.identity, self.has_links, self.next_heartbeat_ms) = (None, false, 0);
@@ -123,7 +122,7 @@ impl Feed {
         }
     }
 
-    /// Like [`Feed::queue_changes`], but does not wait for the retained publications to be sent.
+    /// Like [`Feed::queue_changes`], but also before the retained publications have been sent.
     pub fn queue(&mut self, batch: QueueEntry) {
         if self.is_down() {
             return;
@@ -151,13 +150,13 @@ impl Feed {
         self.repair_rate.allows_comparison(now_ms)
     }
 
-    /// Whether a long job should wait before it queues more.
+    /// Whether a repair or transfer job should wait before it queues another page.
     pub fn is_full(&self) -> bool {
         self.queue.bytes() >= FEED_BYTES_MAX / 2
     }
 
-    /// Records a response. Returns whether to resend the differing slots: not if a repair was
-    /// queued after the digests, or every queued comparison would trigger another repair.
+    /// Records a digest comparison, and returns whether to repair the differing slots. Digests
+    /// older than the last repair are ignored, or each of them would trigger another repair.
     pub fn on_compared(&mut self, response: &Differences) -> bool {
         let Some(compares) = self.compared_slots.take().filter(|_| response.has_compared) else {
             return false;

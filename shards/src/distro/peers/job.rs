@@ -19,15 +19,15 @@ pub enum JobKind {
     CollectChanges,
     /// Notify cores; no result is needed.
     Notify,
-    /// Apply a message of another node, and respond.
+    /// Apply another node's message, then send the response.
     Apply { number: u64, peer: Peer, digests: Option<Digests>, mismatched: Vec<u16> },
-    /// Read a page of slots for a node that polls, and respond.
+    /// Read a page of slots for a polling node, and send it as the response.
     Poll { number: u64, slots: SlotRange },
     /// Apply a page that this node has polled.
     ApplyPolled { peer: Peer },
-    /// Execute a call of another node, and respond.
+    /// Execute a call that another node has forwarded, then send the response.
     Execute { number: u64 },
-    /// Send a starting node the retained publications of one departed node, then of the rest.
+    /// Send a starting node the retained publications of `source`, then continue the transfer.
     SendRetained { retained_transfer: RetainedTransfer, source: (Peer, Run), left_ms: u32 },
     /// Resend the slots that differ.
     Repair { feed: u32, slots: Vec<u16> },

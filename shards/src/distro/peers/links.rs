@@ -1,12 +1,12 @@
 //! Decides which [core links](crate::distro::link) exist, under these ordering rules:
 //!
-//! 1. Links are opened only after the peer has acknowledged [`Control::CoreLinks`]. That item
-//!    follows the retained publications and every change that was sent on the control connection,
-//!    so none of those can overwrite what a link has delivered.
-//! 2. A core applies messages only of a connection that was admitted. Admission and revocation
-//!    reach it in order with the peer's departure and return.
-//! 3. A peer is in contact only while its links cover all slots. Its other slots may hold the new
-//!    registration of a retained instance, so nothing expires until then.
+//! - Links are opened only after the peer has acknowledged [`Control::CoreLinks`]. That item
+//!   follows the retained publications and every change sent on the control connection, so none of
+//!   those can overwrite what a link has delivered.
+//! - A core applies only the messages of admitted connections. It receives admissions and
+//!   revocations in order with the peer's departure and return.
+//! - A peer is in contact only while its links cover all slots. An uncovered slot may hold the new
+//!   registration of a retained instance, so nothing expires until then.
 
 use super::sender::Sender;
 use super::{PeerAction, Peers};
@@ -70,7 +70,7 @@ impl Peers {
         self.notify_link(core, LinkRequest::Admit { peer, connection, slots });
     }
 
-    /// Stops accepting messages on the links of these senders.
+    /// Stops accepting messages on the core links of the senders that `is_match` selects.
     pub(super) fn revoke_links(&mut self, is_match: impl Fn(&Sender) -> bool) {
         let mut revoked = Vec::new();
         for (peer, sender) in self.senders.iter_mut().filter(|(_, sender)| is_match(sender)) {
@@ -113,7 +113,7 @@ impl Peers {
         if self.feed_mut(number).is_none_or(|feed| feed.has_links) {
             return;
         }
-        // Removes the links from before the feed failed.
+        // Remove the links that were created before the feed last failed.
         self.update_links(now_ms);
         if let Some(feed) = self.feed_mut(number) {
             feed.has_links = true;
@@ -160,7 +160,7 @@ impl Peers {
         }
     }
 
-    /// Replaces a closed link by one with a new number.
+    /// Schedules a reconnect: replaces a closed link with a new one that has a new id.
     fn retry_link(&mut self, now_ms: u64, number: u32) {
         let Some(link) = self.links.remove(&number) else { return };
         // Send a heartbeat now, to find out whether the whole peer is down.
@@ -174,14 +174,14 @@ impl Peers {
         self.notify(std::iter::once((core, Request::Link(request))));
     }
 
-    /// The address and run of the peer of a link, while its feed has links.
+    /// Returns the address and run of a link's peer; `None` if its feed has failed since.
     fn peer_of_link(&self, link: &Link) -> Option<(String, Run)> {
         let mut feeds = self.feeds.iter();
         let (address, feed) = feeds.find(|(_, feed)| feed.number == link.feed && feed.has_links)?;
         Some((address.clone(), feed.identity?.run))
     }
 
-    /// Handles a core's reply that it is ready for the connection of a link.
+    /// Connects or admits a link once its core has confirmed that it is ready.
     pub(super) fn on_link_reply(&mut self, core: Core, reply: LinkReply) {
         match reply {
             LinkReply::Admitted { connection } => {

@@ -16,7 +16,7 @@ use crate::key::SLOTS;
 use crate::limits::DISTRO_COMPARE_MS;
 use bytes::Bytes;
 
-/// The position of a feed in its member's slots.
+/// The next slot to poll from a member, and when that poll is due.
 #[derive(Debug, Default)]
 pub struct PollCursor {
     first: u16,
@@ -39,7 +39,7 @@ impl Peers {
         }
     }
 
-    /// Reads the page that starts at `first`. It ends with the slots of that slot's owner core.
+    /// Handles a peer's poll: reads the slots from `first` to the end of their owner core's range.
     pub(super) fn on_poll(&mut self, number: u64, first: u16) {
         // A stopping node's clients may have moved, and removed their instances since.
         if self.is_starting || self.is_stopping || u32::from(first) >= SLOTS {
@@ -52,7 +52,7 @@ impl Peers {
         self.start_job(kind, [(core, Request::Slots { slots, after: 0 })]);
     }
 
-    /// Responds to a poll. `next` is the number of slots in `items`, if they are not all.
+    /// Responds to a poll. For a partial page, `next` is the number of slots that `items` covers.
     pub(super) fn respond_to_poll(
         &mut self,
         number: u64,
@@ -64,7 +64,7 @@ impl Peers {
         self.actions.push_back(PeerAction::Respond { number, response });
     }
 
-    /// Applies a page, except for the slots that a core link delivers.
+    /// Applies a polled page, except for the slots that a working core link already delivers.
     pub(super) fn on_polled(&mut self, now_ms: u64, number: u32, mut page: PolledPage) {
         let Some((address, feed)) = self.feeds.iter_mut().find(|(_, it)| it.number == number)
         else {

@@ -1,5 +1,5 @@
-//! Supplies the assessment with the state of each member's links, and removes the publications of
-//! departed nodes and of links that stay down when their retention ends.
+//! Reports each member's replication state to the assessment, and purges the publications of
+//! departed nodes and of failed core links when their retention ends.
 
 use super::job::JobKind;
 use super::{PeerAction, Peers};
@@ -106,7 +106,7 @@ impl Peers {
         }
     }
 
-    /// Starts the due purges of departed nodes' publications, and of slots without a link.
+    /// Starts the purges that are due, for departed nodes and for slots whose core link stays down.
     pub(super) fn sweep_departed(&mut self, now_ms: u64) {
         let conditions = match () {
             () if self.senders.len() > SENDERS_RETAINED_MAX => Conditions::default(),

@@ -11,7 +11,7 @@ use crate::limits::{
 
 const TICK_MS: u64 = 100;
 
-/// Node 1 of three, with one core that has nothing to report.
+/// The node under test: node 1 of three. It has one core, which never reports changes.
 struct Node {
     peers: Peers,
     now_ms: u64,
@@ -163,7 +163,7 @@ impl Node {
 fn an_unreachable_member_is_retained_for_the_retention_time() {
     let mut node = Node::serving();
     node.make_unreachable(3);
-    let expiry_ms = node.expiry_ms().expect("it expires");
+    let expiry_ms = node.expiry_ms().expect("the member expires");
     assert_eq!(expiry_ms, UNREACHABLE_RETENTION_MS);
 }
 

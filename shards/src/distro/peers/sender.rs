@@ -1,4 +1,4 @@
-//! What this node tracks about one run (incarnation) of a peer that has sent it messages.
+//! The inbound replication state of one run (incarnation) of a peer.
 
 use crate::distro::Digests;
 use crate::distro::control::{Expiry, RetainedEnd};
@@ -37,7 +37,7 @@ pub struct Sender {
     pub is_departed: bool,
     /// The node has announced its shutdown, so it stays departed although its messages arrive.
     pub is_stopping: bool,
-    /// The node's publications are being removed. Further messages count as from a new sender.
+    /// The node's publications are being purged. Any further message creates a new `Sender`.
     pub is_dropped: bool,
     pub links_since_ms: Option<u64>,
     /// Start of the period in which the node has been connected without working links.
@@ -71,7 +71,7 @@ impl Sender {
         }
     }
 
-    /// A departed sender whose publications a peer relays.
+    /// Creates the state of a departed node whose publications are relayed by another peer.
     pub fn departed(run: Run, now_ms: u64, expiry: Expiry) -> Self {
         Self {
             departure: Departure::relayed(expiry),
@@ -92,7 +92,7 @@ impl Sender {
 
     /// Records that these slots were polled, which postpones their expiry like a comparison.
     pub fn on_polled(&mut self, slots: SlotRange) {
-        // Polls do not replace the links, so the node is assessed as lacking them.
+        // Polling is no substitute for core links, so keep assessing the node as lacking them.
         self.links_since_ms.get_or_insert(0);
         self.compared_ms[usize::from(slots.first)..usize::from(slots.end)]
             .fill(Some(self.last_seen_ms));
@@ -107,7 +107,6 @@ impl Sender {
         connection >= self.connection
     }
 
-    /// Returns true if `connection` differs from that of the sender's previous message.
     pub fn has_reconnected(&self, connection: u64) -> bool {
         connection != self.connection
     }
@@ -116,7 +115,7 @@ impl Sender {
         self.links_since_ms.is_some() && !self.is_dropped && (!self.is_departed || self.is_stopping)
     }
 
-    /// Records an admitted link. Changes of its slots may have been lost.
+    /// Records an admitted link. Its slots count as unsynced, because changes may have been lost.
     pub fn add_link(&mut self, now_ms: u64, connection: u64, slots: SlotRange) {
         self.links.retain(|(_, other)| !other.overlaps(slots));
         self.links.push((connection, slots));
@@ -148,7 +147,7 @@ impl Sender {
         self.links_down_ms.is_some_and(|since_ms| now_ms >= since_ms + LINKS_DOWN_REPORT_MS)
     }
 
-    /// Returns, once, a range of slots whose publications have expired because their link is down.
+    /// Takes the next range of slots whose publications have expired because their link is down.
     pub fn take_expired_slots(&mut self, now_ms: u64, conditions: Conditions) -> Option<SlotRange> {
         if !self.has_links_down(now_ms) {
             return None;
@@ -163,7 +162,7 @@ impl Sender {
         Some(SlotRange { first: first as u16, end: end as u16 })
     }
 
-    /// Records which slots of a link differ, if the connection is one of its links.
+    /// Records a digest comparison on a core link. Ignored if the link belongs to another sender.
     pub fn on_verified(&mut self, connection: u64, mismatched: &[u16]) {
         if let Some(&(_, slots)) = self.links.iter().find(|(other, _)| *other == connection) {
             self.record_comparison(slots.first, slots.count(), mismatched);

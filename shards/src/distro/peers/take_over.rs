@@ -27,7 +27,7 @@ pub struct RetainedTransfer {
 
 impl Peers {
     /// Returns `None` while a starting node must keep waiting, otherwise whether it has all
-    /// instances. `waited_ms` is the time since it began to send.
+    /// instances. `waited_ms` is the time since it started replicating.
     pub fn initial_sync_status(&self, waited_ms: u64) -> Option<InstanceSync> {
         let (mut synced, mut has_all) = (Vec::new(), true);
         let longest_ms = self.retention_ms.max(TAKE_OVER_MS);
@@ -99,7 +99,7 @@ impl Peers {
         }
     }
 
-    /// Sends a starting node the publications of all nodes that it has no connection from.
+    /// Sends a starting node the publications of all nodes except those that it has `synced` with.
     fn relay(&mut self, to: Peer, synced: &[u64]) {
         let Some(Sender { run, address, .. }) = self.senders.get(&to) else { return };
         // Ignore the request until the initial transfer is done; the starting node repeats it.
@@ -210,7 +210,7 @@ impl Peers {
         others
     }
 
-    /// The [`Peer`] id of a node that a peer reports as departed; `None` if it is connected here.
+    /// Records a node that a peer reports as departed. Returns `None` if it is connected here.
     fn departed_peer(&mut self, now_ms: u64, run: Run, expiry: Expiry) -> Option<Peer> {
         let same = self.senders.iter().find(|(_, sender)| sender.run == run);
         if let Some((peer, sender)) = same {

@@ -25,11 +25,11 @@ fn message_on_older_connection_is_ignored() {
     assert!(is_accepted(&mut peers, 1, 5));
     assert!(!is_accepted(&mut peers, 1, 4));
     assert!(is_accepted(&mut peers, 2, 7), "the node has started again");
-    assert!(!is_accepted(&mut peers, 3, 6), "nor that of another run");
-    assert!(!is_accepted(&mut peers, 1, 5), "nor that of one that was heard before");
+    assert!(!is_accepted(&mut peers, 3, 6), "old connection, unknown run");
+    assert!(!is_accepted(&mut peers, 1, 5), "old connection, previous run");
 }
 
-/// Clients may have moved during the stall, and the cores may not have noticed it yet.
+/// Queued changes are stale after a stall, because clients may have moved to other nodes.
 #[test]
 fn stall_repeats_handshake_with_all_nodes() {
     let mut peers = Peers::new(ONE_CORE, 0, UNREACHABLE_RETENTION_MS);
@@ -40,15 +40,15 @@ fn stall_repeats_handshake_with_all_nodes() {
             if let PeerAction::Hello { feed, .. } = action { Some(feed) } else { None }
         })
     };
-    let first = next_hello(&mut peers).expect("a greeting");
+    let first = next_hello(&mut peers).expect("a Hello action");
     let identity =
         PeerIdentity { run: Run { node: 2, incarnation: 1 }, is_settled: true, serves: true };
     let late_ms = 10 * STALL_MS;
     peers.on_hello(late_ms, first, Some(identity));
     assert_eq!(next_hello(&mut peers), None);
-    assert!(peers.mismatched_slots() == [("other".to_owned(), None)], "the answer does not count");
+    assert!(peers.mismatched_slots() == [("other".to_owned(), None)], "late response is ignored");
     peers.tick(late_ms + HELLO_RETRY_MS);
-    let second = next_hello(&mut peers).expect("another greeting");
+    let second = next_hello(&mut peers).expect("a second Hello action");
     peers.on_hello(late_ms + HELLO_RETRY_MS, second, Some(identity));
     assert!(peers.mismatched_slots() == [("other".to_owned(), Some(0))]);
 }
@@ -124,7 +124,7 @@ fn links_are_revoked_before_departure_and_admitted_after_return() {
     requests.retain(|request| !matches!(request, Request::Purge { .. }));
     let revoke = Request::Link(LinkRequest::Revoke { peer });
     assert_eq!(requests, [revoke, Request::Departed { peer, is_departed: true }]);
-    assert!(is_rejected(&mut peers), "while it is gone");
+    assert!(is_rejected(&mut peers), "while the peer is departed");
     announce(&mut peers, 2);
     peers.on_link_request(0, PEER_RUN, 21, ALL_SLOTS);
     let admit = Request::Link(LinkRequest::Admit { peer, connection: 21, slots: ALL_SLOTS });

@@ -42,7 +42,7 @@ fn single_write(data_id: &str, content: &str) -> Bytes {
     Command::Publish(publish).encode()
 }
 
-/// Each item is a data ID, the base's content, and the new content or `keep`.
+/// Each item is a data ID, the expected old content, and the new content or `keep`.
 fn encode_batch(source: &str, items: &[[&str; 3]]) -> Bytes {
     let mut builder = BatchBuilder::default();
     for [data_id, base, content] in items {
