@@ -71,11 +71,11 @@ pub struct Target {
     pub ignored: Vec<String>,
 }
 
-/// Default timeouts. Nacos' own example has 1 s and 3 s, but reading a full table may take longer.
+/// Default timeouts. Nacos' example URL has 1 s and 3 s, but reading a table may take longer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Multi-host modes of the MySQL and MariaDB drivers. Here, all use the first writable host.
+/// Multi-host modes of the MySQL and MariaDB drivers. nacre always uses the first writable host.
 const MULTI_HOST_MODES: [&str; 4] = ["loadbalance:", "replication:", "sequential:", "failover:"];
 
 /// Parameters that tune the Java driver's internals, or select behaviour that is fixed here.

@@ -33,7 +33,7 @@ use std::{fmt, io};
 pub enum Report {
     /// A full reload starts, which invalidates the rows reported earlier.
     Begin,
-    /// The current values of these rows.
+    /// The current values of loaded or changed rows.
     Rows(Vec<StoredRow>),
     Loaded,
     Changed {
@@ -60,9 +60,9 @@ pub struct Problems {
 pub enum Health {
     #[default]
     Starting,
-    /// Connected to this server.
+    /// Connected to the named server.
     Writable(String),
-    /// This server is reachable but read-only, and no other one is writable.
+    /// The named server is reachable but read-only, and no other server is writable.
     ReadOnly(String),
     Unavailable(String),
     /// A permanent error, which needs a change in the database or the settings.
@@ -82,7 +82,7 @@ impl fmt::Display for Health {
     }
 }
 
-/// The core's ends of the queues.
+/// The core's ends of the job and report channels.
 #[derive(Debug)]
 pub struct DatabaseChannels {
     pub jobs: SyncSender<Job>,
@@ -140,7 +140,7 @@ struct Worker {
     lock_timeout: Duration,
     problems: Problems,
     clock_problem: Option<String>,
-    /// The start of the current series of polls that hit a lock.
+    /// When consecutive polls began to fail with lock timeouts.
     locked_since: Option<Instant>,
     poll_time: Duration,
     check_at: Instant,
@@ -212,7 +212,7 @@ impl Worker {
         }
     }
 
-    /// Continues the verifications from this index on, and responds to those that are complete.
+    /// Continues the verifications in `syncs[index..]`, and replies to those that are complete.
     fn verify(&mut self, mut index: usize) {
         while let Some((ticket, verification)) = self.syncs.get_mut(index)
             && let Some(connection) = self.connection.as_mut().filter(|_| self.is_loaded)
@@ -311,7 +311,8 @@ impl Worker {
         let polled = self.check_clock_and_schema().and_then(|()| self.poll());
         let Some(connection) = &self.connection else { return };
         let (server, is_writable) = (connection.target.clone(), connection.is_writable);
-        // Use the shorter of the last two poll durations, so that one stall delays no later poll.
+        // Use the shorter of the last two poll times, so that one stall does not lengthen the
+        // pause.
         let elapsed = started_at.elapsed();
         let typical = std::mem::replace(&mut self.poll_time, elapsed).min(elapsed);
         let mut pause = (typical * POLL_PAUSE_FACTOR).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX);

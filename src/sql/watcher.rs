@@ -45,7 +45,7 @@ pub struct TableWatcher {
     configs: TableScan,
     grays: TableScan,
     tail: HistoryTail,
-    /// The rows of each config, as they are served.
+    /// The ids of the rows from which each config is currently served.
     slots: HashMap<ConfigKey, Vec<RowId>>,
     /// Changed configs that have not been read yet. The set survives a lost connection.
     changed: HashSet<ConfigKey>,
@@ -117,7 +117,7 @@ impl TableWatcher {
         let (mut after, mut count) = (0, CONFIGS_PER_PAGE);
         while count == CONFIGS_PER_PAGE {
             count = 0;
-            // Contents are held in their served form, and never twice: a page may have 1 GB.
+            // Convert each row as it arrives, to avoid holding contents twice: a page may be 1 GB.
             let mut ready = Vec::new();
             let page = [after.into(), CONFIGS_PER_PAGE.into()];
             session.for_each_row(sql::CONFIGS, &page, &mut |row| {
@@ -171,18 +171,18 @@ impl TableWatcher {
         Ok(deleted)
     }
 
-    /// Compares all pages without pauses, after many changes or a failover.
+    /// Restarts both table scans at full speed, after many changes or a failover.
     pub fn resync(&mut self) {
         self.configs.restart();
         self.grays.restart();
     }
 
-    /// Records a missing table, which suggests a restore: that drops and recreates the tables.
+    /// Starts the restore grace period. A missing table suggests that a restore has dropped it.
     pub fn suspect_restore(&mut self, now: Instant) {
         self.restore_until = Some(now + RESTORE_GRACE);
     }
 
-    /// Whether the next poll has known work to do.
+    /// Whether changed configs or an urgent scan are waiting for the next poll.
     pub fn is_behind(&self) -> bool {
         self.reads_configs
             && (!self.changed.is_empty() || self.configs.is_urgent() || self.grays.is_urgent())
@@ -272,7 +272,7 @@ impl TableWatcher {
         Ok(())
     }
 
-    /// Reads several configs and serves them. Returns those that need [`TableWatcher::refresh`].
+    /// Reads several configs into `sink`. Returns the keys that must be read individually.
     fn refresh_batch(
         &mut self,
         session: &mut dyn Session,
@@ -299,7 +299,7 @@ impl TableWatcher {
         Ok(singles)
     }
 
-    /// Reads and serves one config. Errors specific to it are recorded as problems, not returned.
+    /// Reads one config into `sink`. If the database rejects the read, records a problem instead.
     fn refresh(
         &mut self,
         session: &mut dyn Session,

@@ -1,4 +1,4 @@
-//! The list of members from an address server, as Nacos reads it: `ip:port` lines over HTTP.
+//! Fetches the member list from an address server: `ip:port` lines over HTTP, as in Nacos.
 
 use crate::settings::{AddressServer, text};
 use nacre_transport::outbound::http::{self, RequestError};
@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io, thread};
 
-/// Timeout of connecting, and of the whole exchange after that.
+/// The connect timeout, and also the timeout of the request that follows.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ pub enum FetchError {
     Empty,
 }
 
-/// Fetches the member list, or else reads the cached one. The flag is true for the cache.
+/// Fetches the member list, falling back to the cache. Also returns whether the cache was used.
 ///
 /// # Errors
 /// The error of the last attempt, if no list is saved.
@@ -78,7 +78,6 @@ fn fetch(server: &AddressServer) -> Result<String, FetchError> {
 }
 
 #[cfg(test)]
-// Tests may spawn threads.
 #[allow(clippy::disallowed_methods)]
 mod tests {
     use super::*;
@@ -147,7 +146,7 @@ mod tests {
         let server = serve_one_response("HTTP/1.1 200 OK\r\n\r\n10.0.0.1\n10.0.0.2\n");
         let (list, is_cached) = fetch_members(&server, &data).unwrap();
         assert_eq!((list.as_str(), is_cached), ("10.0.0.1\n10.0.0.2\n", false));
-        assert!(fetch_members(&server, &data).is_err(), "nothing is kept yet");
+        assert!(fetch_members(&server, &data).is_err(), "nothing is cached yet");
         save(&list, &data).unwrap();
         assert_eq!(fetch_members(&server, &data).unwrap(), (list, true));
         fs::remove_dir_all(&data).unwrap();

@@ -75,7 +75,7 @@ fn log_ready(settings: &Settings, has_console_port: bool, console_url: Option<&S
     );
 }
 
-/// The console's URL on the HTTP port, and on its own port.
+/// Returns the console's URLs: on the HTTP port and, if it is open, on the console port.
 fn console_urls(settings: &Settings, has_console_port: bool) -> Vec<String> {
     let scheme = if settings.tls.http.is_some() { "https" } else { "http" };
     let own = settings.console.iter().filter(|_| has_console_port);

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 const UPDATE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The overhead is the minimum of this many samples, since the allocator frees memory lazily.
+/// Memory overhead is the minimum of this many samples, since the allocator frees lazily.
 const OVERHEAD_SAMPLES: usize = 4;
 
 /// The alert stays raised for this long after a rejection.

@@ -23,14 +23,13 @@ use std::time::Duration;
 /// place, so it needs no new space on a full disk.
 const FILE_BYTES: usize = 255;
 
-/// Interval of checking the system clock, and so the delay before a correction takes effect.
+/// How often the system clock is checked, and so how long a correction may take to apply.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Offset added to the stored revision, because older releases use the stored value as their
-/// revision floor.
+/// Added to the stored revision, because older releases use that value as their revision floor.
 const REVISION_MARGIN: u64 = 240_000;
 
-/// Interval of writing the file. It bounds how far revisions can jump ahead after a reboot.
+/// How often the file is written. This bounds how far revisions can jump ahead after a reboot.
 const WRITE_EVERY_MS: u64 = 10_000;
 
 /// The file is rewritten if time or revisions have moved ahead of it by more than this.
@@ -70,7 +69,7 @@ impl ClockRecord {
     }
 }
 
-/// The machine's uptime, which does not depend on its clock. Empty if it cannot be read.
+/// The machine's boot id and uptime, which clock changes do not affect. Empty if unreadable.
 #[derive(Debug, Default)]
 struct Uptime {
     boot_id: String,
@@ -103,7 +102,7 @@ fn read(path: &Path) -> Result<Option<ClockRecord>, String> {
     }
 }
 
-/// The clock thread. Dropping this ends the thread, which writes the file once more.
+/// A handle to the clock thread. On drop, the thread writes the file once more and exits.
 #[derive(Debug)]
 pub struct ClockThread {
     pub epoch: Epoch,
@@ -118,8 +117,8 @@ impl Drop for ClockThread {
     }
 }
 
-/// Starts the clock, above the last run's revisions. File errors are only logged. If the thread
-/// cannot be created, later changes of the system clock are ignored.
+/// Starts the clock thread, with a revision floor above the previous run's revisions. File errors
+/// are only logged. If the thread cannot be created, later system clock changes are ignored.
 pub fn start(data: &Path) -> ClockThread {
     let path = data.join(FILE);
     let record = read(&path).unwrap_or_else(|reason| {
@@ -199,7 +198,7 @@ impl ClockFile {
         Self { path, epoch, record: ClockRecord::default(), written_ms: 0, has_failed: false }
     }
 
-    /// Writes the file if it does not cover `unix_ms` and the next revisions.
+    /// Writes the file if it is old, or if `unix_ms` or the revision has jumped ahead of it.
     fn write_if_due(&mut self, unix_ms: u64) {
         let age_ms = self.elapsed_ms() - self.written_ms;
         let leaps = |value: u64, written: u64| value > written + age_ms + DRIFT_MS_MAX;

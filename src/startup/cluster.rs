@@ -167,8 +167,8 @@ impl Node {
         }))
     }
 
-    /// Starts to accept connections and to probe the listed nodes. `has_data` keeps empty nodes
-    /// from bootstrapping while this one loads its store.
+    /// Starts accepting peer connections and probing the listed nodes. If `has_data` is true, empty
+    /// nodes do not bootstrap a new cluster while this node loads its store.
     pub fn listen(&self, has_data: bool) {
         self.local_node.view.borrow_mut().is_loading = has_data;
         for listener in self.listeners.take() {

@@ -16,12 +16,12 @@ use std::time::Duration;
 
 const HALT_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Why the node must not continue with its data. Set on the Raft core, read by the main thread.
+/// The reason for a fatal data error. Set on the Raft core, read by the main thread.
 #[derive(Debug, Clone, Default)]
 pub struct HaltSignal(Arc<OnceLock<String>>);
 
 impl HaltSignal {
-    /// Stops the node when it meets a command or snapshot that needs a newer binary.
+    /// Stops the node if the Raft group receives a command or snapshot that needs a newer binary.
     pub async fn watch(self, replica: Rc<ReplicaHandle>, stop: Stop) {
         loop {
             sleep(HALT_POLL_INTERVAL).await;

@@ -1,4 +1,4 @@
-//! Creates the parts of one core, on its own thread.
+//! Creates a core's I/O engine, shard and event loop, on that core's thread.
 
 use crate::settings::Settings;
 use nacre_auth::{Authenticator, Policy, worker};
@@ -37,7 +37,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::sync::Arc;
 
-/// A core's end of the message queues, while it is moved to the core's thread.
+/// One core's end of the inter-core queues, before it is moved to the core's thread.
 pub type ChannelPort = Port<CoreRequest, CoreReply>;
 
 /// Paths that serve a plain `GET` on the gRPC port, for load balancers and test tools.
@@ -81,7 +81,7 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
     let shard_client = ShardClient::new(Arc::clone(&core_waker));
     let authenticator =
         Authenticator::new(policy, Arc::clone(&tables), passwords, Arc::clone(&core_waker), epoch);
-    // Reads on a standalone node are linearizable anyway.
+    // A standalone node needs no read barrier: its reads are always linearizable.
     let read_barrier = settings.cluster.as_ref().map(|_| {
         let is_linearizable = settings.consistency.linearizable_reads;
         ReadBarrier::new(shard_client.clone(), metrics.clone(), readiness, is_linearizable)

@@ -18,7 +18,7 @@ const HOLDER_WIDTH: usize = 20;
 /// Bytes read from the lock file, which holds a process id.
 const HOLDER_BYTES_MAX: u64 = 32;
 
-/// The data directory, locked by this process until dropped or until the process ends in any way.
+/// The locked data directory. The lock is released on drop or when the process dies.
 #[derive(Debug)]
 pub struct DataDirectory {
     path: PathBuf,
@@ -63,8 +63,7 @@ impl DataDirError {
 impl DataDirectory {
     /// Creates the directory if it is missing, and locks it.
     ///
-    /// # Errors
-    /// It cannot be created or written, or another process holds the lock; the error names its id.
+    /// Fails if the directory cannot be created or written, or another process holds the lock.
     pub fn open(path: &Path) -> Result<DataDirectory, DataDirError> {
         Self::open_as(OpenerKind::Tool, path)
     }
@@ -132,8 +131,8 @@ impl DataDirectory {
 
 impl Drop for DataDirectory {
     fn drop(&mut self) {
-        // If this fails, the next start merely assumes a crash and may wait longer for its
-        // addresses.
+        // If clearing the pid fails, the next start assumes a crash and may wait longer for its
+        // ports.
         let _ = write_holder_pid(&self.lock, "");
     }
 }
@@ -144,9 +143,8 @@ fn take_lock(file: &File) -> io::Result<()> {
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Overwrites the file with text of a fixed width. Truncating it first could free its space on a
-/// full disk, and then the node could not start. If there is no space for the id, the lock is still
-/// valid.
+/// Overwrites the lock file with a fixed-width pid. Truncating could give up the file's block on a
+/// full disk and prevent startup. If there is no space for the pid, the lock is still valid.
 fn write_holder_pid(lock: &File, name: &str) -> io::Result<()> {
     let holder = format!("{name:<HOLDER_WIDTH$}\n");
     match lock.write_all_at(holder.as_bytes(), 0) {
@@ -210,7 +208,7 @@ mod tests {
             assert!(message.contains(&format!("process {};", std::process::id())), "{message}");
             drop(held);
         }
-        assert_eq!(read().len(), HOLDER_WIDTH + 1, "a start writes over what is there");
+        assert_eq!(read().len(), HOLDER_WIDTH + 1, "the file keeps its fixed width");
     }
 
     #[test]

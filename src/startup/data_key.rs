@@ -24,7 +24,7 @@ use std::time::Duration;
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Interval of checking the service's current key id.
+/// How often the key service's current key id is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Small files with secrets, which are encrypted as a whole.
@@ -158,7 +158,7 @@ fn encrypt_file(data: &Path, name: &str, cipher: &SmallFileCipher) -> io::Result
     nacre_runtime::file::write_atomic(&path, &cipher.seal(name, text)?)
 }
 
-/// Watches the key service until the sender is dropped.
+/// Polls the key service for key rotation until the returned sender is dropped.
 fn watch(
     key_store: &DataKeyStore,
     dir: &Path,

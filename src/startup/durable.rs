@@ -30,24 +30,22 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval of removing history that is too old, as in Nacos.
+/// How often expired config history is deleted; the same as in Nacos.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Interval of comparing the history index with its share of the memory.
+/// How often the size of the history index is compared with its memory limit.
 const INDEX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const DAY_MS: u64 = 86_400_000;
 
-/// The error for a cluster member without configured peers, which would serve incomplete instance
-/// lists.
+/// A cluster member must not start without peers: it would serve incomplete instance lists.
 const NO_PEERS_LISTED: &str = "the data directory belongs to a cluster, but no other member is listed; \
                         list all members in nacos.member.list or conf/cluster.conf, or use an \
                         empty data directory to run a standalone node";
 
-/// Interval of retrying to store a signing key that the group could not accept.
+/// The delay before a rejected proposal of the token signing key is retried.
 const KEY_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The threads of a node's stores.
 pub struct Stores {
     disk: StorageThreads,
     database: Option<nacre_sql::DatabaseChannels>,
@@ -72,7 +70,7 @@ pub fn check_restore(settings: &Settings) -> Result<(), FatalError> {
     Err(FatalError::new(exit::DATA, message))
 }
 
-/// Starts the threads. Call it on the main thread, since threads inherit their creator's affinity.
+/// Call this on the main thread, because threads inherit their creator's CPU affinity.
 pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
     let dir = settings.data.join(raft::DIR);
     raft::files::ballast::adjust(&dir)?;
@@ -130,7 +128,7 @@ pub async fn open(
     if cluster.is_none() && group.has_other_voters().await? {
         return Err(StoreError::Rejected(NO_PEERS_LISTED.to_owned()));
     }
-    // These steps send requests to the other cores, which exit when the node is stopped.
+    // Loading sends requests to the other cores, which exit on shutdown, so it must be cancelled.
     let loaded = run_unless_stopped(stop, async {
         let mut has_restored = saved.load().await;
         if let Some(node) = &cluster
@@ -206,8 +204,8 @@ async fn try_store_key(replica: &ReplicaHandle, policy: &Policy) -> bool {
     is_available()
 }
 
-/// Periodically removes expired history, pausing while a large clock step is unconfirmed. Only the
-/// leader sweeps the log, so that a follower's wrong clock deletes nothing.
+/// Periodically deletes expired history, except while a clock jump is unconfirmed. With the
+/// embedded store only the leader does so, so that a follower's wrong clock deletes nothing.
 pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_days: u32) {
     let mut clock = Clock::new(epoch);
     loop {

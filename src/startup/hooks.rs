@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The webhook of a node, if it has one: its queue, and the thread that sends.
+/// The event queue and the delivery thread; `None` if no webhook is configured.
 #[derive(Debug)]
 pub struct Webhook(Option<(Arc<Queue>, JoinHandle<()>)>);
 
@@ -26,7 +26,7 @@ impl Webhook {
         let queue = Queue::new(config.clone());
         let (sent, data) = (Arc::clone(&queue), settings.data.clone());
         let backlog = webhook::load_backlog(&data, &cipher);
-        // The thread is not pinned: it uses the CPU time that the cores leave.
+        // The thread is not pinned, so it can run on any idle CPU.
         let body = move || webhook::run(&sent, backlog, &data, &cipher, epoch);
         let thread = Builder::new().name("webhook".to_owned()).spawn(body)?;
         Ok(Self(Some((queue, thread))))
@@ -44,7 +44,7 @@ impl Webhook {
         }
     }
 
-    /// Waits until the current attempt has ended and the remaining events are saved.
+    /// Waits until the current delivery attempt has ended and the undelivered events are saved.
     pub fn stop(self) {
         if let Some((queue, thread)) = self.0 {
             queue.stop();

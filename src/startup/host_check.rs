@@ -1,6 +1,6 @@
 //! Checks whether this host can run the server, and suggests fixes if not.
 //!
-//! Makes no system calls: it turns a [`Host`] into messages, so every case is testable.
+//! Makes no system calls, only reads [`HostCapabilities`], so every case is testable.
 
 use crate::settings::EngineSettings;
 use crate::startup::host::Host;

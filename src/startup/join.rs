@@ -1,5 +1,5 @@
-//! The steps that a node of a cluster takes before it is ready: find or bootstrap a cluster, become
-//! a voter, catch up, and take over the ephemeral instances.
+//! Cluster startup: a node finds or bootstraps a cluster, becomes a voter, catches up, and fetches
+//! the ephemeral instances before it is ready.
 
 use crate::startup::cluster::Node;
 use crate::startup::monitor::Monitor;
@@ -40,7 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Intervals of join requests before and after the node has become a voter.
 const JOIN_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
-/// A wait that is shorter than this is not logged.
+/// Startup logs what it is waiting for only after this delay.
 const FIRST_WARNING_DELAY: Duration = Duration::from_secs(5);
 
 /// Reports what startup is waiting for, in `nacre status` and periodically in the log.
@@ -70,7 +70,7 @@ impl Drop for StartupProgress<'_> {
     }
 }
 
-/// Runs a step of startup. `None` if the node is stopped first.
+/// Awaits `step`. Returns `None` if a stop is requested first.
 pub async fn run_unless_stopped<T>(stop: &Stop, step: impl Future<Output = T>) -> Option<T> {
     let stopped = async {
         while stop.phase() == Phase::Running {
@@ -122,11 +122,10 @@ pub async fn discover_cluster(node: &Node, dir: &Path) -> io::Result<InitMode> {
     }
 }
 
-/// Joins the opened group. Returns when the node may serve clients. `has_last_run` is true if the
-/// node has loaded the instances of its previous run.
+/// Joins the cluster's Raft group, and returns when the node may serve clients. `has_last_run` is
+/// true if the node has loaded the instances of its previous run.
 ///
-/// # Errors
-/// The node must not be a member of this cluster, or its data directory cannot be written.
+/// Fails if the cluster rejects this node, or its data directory cannot be written.
 pub async fn join(
     node: &Rc<Node>,
     group: &Group<Replica>,
@@ -192,7 +191,7 @@ async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), StoreE
     }
 }
 
-/// Keeps repeating the join request, and stops the node once it must no longer be a member.
+/// Repeats the join request. Stops the node if it is removed, a duplicate, or outdated.
 async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
@@ -228,8 +227,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
 
 /// Waits until this node is a voter and may serve the replicated state.
 ///
-/// # Errors
-/// The node must not be a member of this cluster, or a marker file cannot be removed.
+/// Fails if the cluster rejects this node, or a marker file cannot be removed.
 async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError> {
     let (started_at, mut progress) = (now(), StartupProgress::new(node));
     let mut target = None;
@@ -266,8 +264,8 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
     }
 }
 
-/// The reason why a voter may not serve yet, if any. `target` is the commit index at the time when
-/// it first saw a leader.
+/// Returns why this voter may not serve yet, if at all. `target` is the commit index at the time
+/// when the node first saw a leader.
 fn not_ready_reason(
     node: &Node,
     cluster: &ClusterSurvey<'_>,

@@ -13,7 +13,6 @@ use std::time::Duration;
 /// The accept backlog of one core. The kernel limits it to `net.core.somaxconn`.
 const BACKLOG: i32 = 1_024;
 
-/// Interval of the retries while an address is in use.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Opens a listener on a reserved address. Call it once for each core that accepts.
@@ -30,8 +29,7 @@ fn bind_shared(address: SocketAddr) -> io::Result<OwnedFd> {
     Ok(shared)
 }
 
-/// Excludes other reservations of overlapping addresses in this network namespace, also while
-/// nothing listens on the address.
+/// An exclusive claim on an address in this network namespace, even while nothing listens on it.
 ///
 /// A reservation is a bound socket with SO_REUSEPORT and without SO_REUSEADDR. It receives no
 /// connections. The node's listeners can share its port, but a socket without SO_REUSEPORT cannot.
@@ -55,9 +53,9 @@ impl Reservation {
         }
     }
 
-    /// Makes one attempt. The temporary socket `exclusive` can listen only if there is no other
-    /// listener or reservation. It stays open until the reservation takes effect, so a competing
-    /// process always conflicts with one of the two.
+    /// Tries once to reserve `address`. The temporary socket `exclusive` can listen only if there
+    /// is no other listener or reservation. It stays open until the reservation takes effect, so a
+    /// competing process always conflicts with one of the two.
     fn try_acquire(address: SocketAddr) -> io::Result<Self> {
         let reserved = bind_shared(address)?;
         let exclusive = socket(address)?;

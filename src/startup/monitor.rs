@@ -81,7 +81,8 @@ impl Monitor {
         let node = self.node.clone();
         let (status, observations) = (self.group.status(), node.prober.observations());
         let cluster = node.survey(&status, &observations);
-        // Also probe moved members (seen inbound) and an unlisted leader (reported by peers).
+        // Besides the known members, probe those that connected from a new address, and any leader
+        // that peers report.
         let members = || status.members.iter().map(|(id, address, _)| (*id, address.as_str()));
         let moved = node
             .port
@@ -98,7 +99,7 @@ impl Monitor {
         self.update_readiness(&cluster, &assessment);
         self.update_leadership(&cluster, &assessment);
         self.update_budget(&cluster);
-        // A starting node has not reported its mode yet.
+        // Skip peers that are still starting: they have not reported their function mode yet.
         let serving = cluster.peers().filter(|hello| hello.is_serving);
         node.shared.tables.modules().set_peers(serving.map(|hello| hello.view.function_mode));
         self.raise_alerts(&cluster, &assessment);
@@ -143,7 +144,7 @@ impl Monitor {
         self.transfer_at = now() + TRANSFER_INTERVAL;
         let (group, to) = (self.group.clone(), to.to_owned());
         spawn(async move {
-            // A node with broken links may not learn the outcome.
+            // The transfer may succeed despite an error, because the reply can be lost.
             let error = group.transfer_leadership(&to).await.err().map(tracing::field::display);
             tracing::warn!(
                 target: "nacre::boot::keeper",
@@ -172,8 +173,8 @@ impl Monitor {
         let complete = assessment.replacements.iter().filter_map(|node| cluster.peer(*node));
         let complete = least_loaded(complete, mode);
         readiness.set_impairment(Impairment::IncompleteView, complete.is_some());
-        // Persistent instances and overrides are replicated state. A ready member has no
-        // impairment, so at least one node always keeps serving lists.
+        // A stale store also affects instance lists (persistent instances, overrides). Redirect
+        // only to a ready member, so that at least one node always keeps serving lists.
         let ready = cluster.peers().filter(|hello| readiness.has_stale_store() && hello.is_ready());
         readiness.set_replacement(complete.or_else(|| least_loaded(ready, mode)));
         self.group.set_ineligible(match self.node.shared.stop.phase() {
@@ -201,7 +202,7 @@ impl Monitor {
         if assessment.has_quorum {
             self.quorum_at = Some(now());
         }
-        // A leadership transfer is not a loss of quorum.
+        // The grace period keeps a leadership transfer from being reported as a loss of quorum.
         let grace = self.node.settings.timing.election_min();
         let has_quorum = self.quorum_at.is_some_and(|at| now() - at < grace);
         let (foreign, unreachable) = (cluster.foreign_nodes(), cluster.unreachable());

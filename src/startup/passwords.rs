@@ -19,7 +19,7 @@ use std::time::Duration;
 
 const READY_POLL: Duration = Duration::from_millis(50);
 
-/// Starts the threads. They end when the last core has dropped its [`JobSender`] and the policy.
+/// Starts the threads, unpinned. They exit when all [`JobSender`]s and the policy are dropped.
 pub fn start(
     mut files: KeyFiles,
     policy: &Arc<Policy>,
@@ -62,7 +62,6 @@ pub fn maintain_baselines(authenticator: &Authenticator, replica: Option<&Rc<Rep
     .detach();
 }
 
-/// Spawns an unpinned thread, which uses the CPU time that the cores leave.
 fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     thread::Builder::new().name(name.to_owned()).spawn(work).map(drop)
 }

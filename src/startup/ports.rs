@@ -11,14 +11,14 @@ use std::time::Duration;
 /// process only after it has exited, and a pending accept keeps its listener open until then.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The timeout after a node was killed: with a million connections the kernel needs many seconds to
-/// close them, and closes the listeners last.
+/// The wait for an address after a node was killed. With a million connections the kernel needs
+/// many seconds to close them, and closes the listeners last.
 const RELEASE_TIMEOUT_AFTER_KILL: Duration = Duration::from_secs(60);
 
 /// The timeout for the console's default port: enough for a restart, but no noticeable delay.
 const DEFAULT_CONSOLE_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// The purpose of a port, and how to choose another one.
+/// The name of a port and the setting that changes it, for error messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct PortRole {
     name: &'static str,

@@ -36,8 +36,7 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
                 redirect(&node, |_| ResetScope::Any(own as usize), None).await;
             }
             State::Impaired if replacement.is_some() => {
-                // Always redirect subscribers, the only clients that incomplete instance lists
-                // affect.
+                // Always redirect subscribers: only they are affected by incomplete instance lists.
                 redirect(&node, |_| ResetScope::Subscribers, replacement.clone()).await;
                 if backoff.is_due(own) {
                     redirect(&node, |_| ResetScope::Optional, replacement).await;
@@ -61,7 +60,7 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
     }
 }
 
-/// Sends some clients to the least loaded node if this one has many more than the others.
+/// Redirects some clients to the least loaded node if this node has many more than its peers.
 async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
     let targets = peers.filter(|hello| hello.is_balancing_target());
     let others: Vec<_> = targets.map(|hello| (hello.address.clone(), hello.clients)).collect();

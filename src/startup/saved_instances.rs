@@ -27,7 +27,7 @@ use std::{fs, io};
 /// Time after startup within which providers are expected to register again.
 pub const REDO_WINDOW: Duration = Duration::from_secs(15);
 
-/// Interval of checking whether instances of the last run have expired.
+/// How often the instances of the previous run are checked for expiry.
 const EXPIRY_POLL: Duration = Duration::from_millis(250);
 
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,8 +38,7 @@ const SNAPSHOT_PAUSE_FACTOR: u32 = 50;
 /// Maximum snapshot size. Publications that do not fit are omitted.
 const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 
-/// Minimum bytes that may be appended after a snapshot. After a larger snapshot, the limit is its
-/// size.
+/// The changes appended after a snapshot may reach this size or the snapshot's, if that is larger.
 const APPENDED_BYTES_MIN: u64 = 256 << 10;
 
 /// Publications that a core loads per request.
@@ -217,9 +216,9 @@ impl SavedInstances {
         result.inspect_err(report).ok()
     }
 
-    /// Appends one chunk for each core that has changes, so that a torn write never separates the
-    /// changes of a service. Returns the bytes written; `None` if a core has dropped changes or
-    /// they exceed `capacity`. After that or an error, only a snapshot may follow.
+    /// Appends one chunk per core with changes, so that a torn write never splits the changes of a
+    /// service. Returns the bytes written, or `None` if a core has dropped changes or they exceed
+    /// `capacity`. After `None` or an error, the next write must be a snapshot.
     async fn append(&self, capacity: u64) -> io::Result<Option<u64>> {
         let mut written = 0;
         for core in (0..self.map.cores).map(Core) {

@@ -197,7 +197,7 @@ fn spawn_background_tasks(
     .detach();
 }
 
-/// Calls `shed` on this core while the node's instance lists are incomplete.
+/// In a cluster, calls `shed` to close this core's streams while instance lists are incomplete.
 fn shed_streams_while_incomplete(shared: &NodeContext, shed: impl Fn(CallError) + 'static) {
     if shared.settings.cluster.is_some() {
         executor::spawn(shared.readiness.clone().shed_streams(shed)).detach();
@@ -253,8 +253,8 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
     shed_streams_while_incomplete(shared, move |_| xds.wake_streams());
 }
 
-/// Starts the tasks that run once for the node: the memory budget, the history for the console's
-/// charts, the removal of dead Dapr sidecars, and reloading rate limits and certificates.
+/// Starts the tasks that run on one core only: the memory and open-files monitors, metrics history,
+/// removal of dead Consul API instances, and reloading of rate limits and certificates.
 fn start_node_tasks(shared: &NodeContext, api: &Api) {
     executor::spawn(consul::remove_dead_instances(api.clone())).detach();
     let (budget, members) = (shared.tables.budget().clone(), shared.info.members.clone());
@@ -392,8 +392,8 @@ async fn open_store(
     Ok(())
 }
 
-/// Creates the core's reactor, opens its gRPC ports, and returns its HTTP listeners. Waits at both
-/// barriers even after an error, because the other cores wait for it there.
+/// Creates the core's reactor, binds its gRPC ports, and opens its HTTP and DNS sockets. Enters the
+/// startup barrier twice even after an error, because the other cores would block otherwise.
 fn open_core_io(
     core: usize,
     port: ChannelPort,

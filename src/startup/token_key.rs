@@ -19,10 +19,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Interval of checking the files, and so the time for which a replaced key may still be valid.
+/// How often the files are checked, and so how long a replaced key may remain valid.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Name of the copy in the data directory.
+/// File name of the replicated key's copy in the data directory.
 pub const FILE: &str = "token.key";
 
 /// A file's inode, size and modification time, which reveal both replacement and in-place edits.
@@ -43,7 +43,7 @@ pub fn read_saved(data: &Path, cipher: &SmallFileCipher) -> Option<Vec<u8>> {
 pub struct KeyFiles {
     keys: Arc<TokenKeys>,
     tables: Arc<Tables>,
-    /// The properties file if it may contain the key, and its stamp when it was last read.
+    /// The properties file, if the key is configured there, and its stamp at the last read.
     properties: Option<(PathBuf, Option<FileStamp>)>,
     /// The path of this node's copy of the replicated key. `written` is the key in that file.
     copy_path: PathBuf,
@@ -86,7 +86,7 @@ impl KeyFiles {
     fn reload_configured_key(&mut self) {
         let Some((path, previous)) = &mut self.properties else { return };
         let current = file_stamp(path);
-        // If the file is just being replaced, check it again later.
+        // A missing file may be in the middle of a replacement; the next poll checks again.
         if current.is_none() || current == *previous {
             return;
         }

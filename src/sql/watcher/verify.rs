@@ -1,7 +1,7 @@
 //! Brings specific configs up to date on request.
 //!
-//! A poll compares only one page, so it proves nothing about configs on other pages. A verification
-//! therefore compares the rows of its own configs, and is independent of the other tables.
+//! A poll compares only one page of a table, so configs on other pages may still be stale. A
+//! verification compares the rows of the requested configs directly.
 
 use super::{RowSink, TableWatcher};
 use crate::entry::{RowId, batch_key_values};

@@ -16,10 +16,10 @@ pub const NAME: &str = "instances";
 /// The file header. Its last digit is the format version.
 const HEADER: &[u8] = b"nacre instances 1\n";
 
-/// The length and the checksum before each payload.
+/// Size of a chunk's header: the payload's length and checksum.
 const FRAME_BYTES: usize = 8;
 
-/// Creates a file without chunks, or empties one.
+/// Creates or truncates the file, and writes only the header.
 pub fn create(path: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true).mode(FILE_MODE).open(path)?.write_all(HEADER)
