@@ -11,7 +11,8 @@ use nacre_testkit::server::{Directory, Server};
 
 const SDK: &str = "java-3.1.1";
 const DATA_ID: &str = "cipher-aes-app.yaml";
-/// Has UTF-8 characters of one to four bytes, and does not fill its last cipher block.
+/// The plaintext. It has UTF-8 characters of one to four bytes, and needs padding to a cipher
+/// block.
 const SECRET: &str = "password: \"größer 你 \u{1F600}\"\n";
 
 /// Compiles the plugin and registers it as Java's service loader expects it.

@@ -35,7 +35,7 @@ fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
         let response = http::request(&nodes.nodes[node], "POST", target).try_send();
         response.is_ok_and(|response| response.status == 200)
     };
-    until("an administrator", || post(0, "/nacos/v3/auth/user/admin?password=secret-1"));
+    until("create the admin", || post(0, "/nacos/v3/auth/user/admin?password=secret-1"));
     let login = "/nacos/v1/auth/login?username=nacos&password=secret-1";
     until("a login on each node", || (0..3).all(|node| post(node, login)));
     for driver in [&mut old, &mut new] {
@@ -55,7 +55,7 @@ fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
         assert!(nodes.nodes[node].terminate().success());
         nodes.nodes[node].start_again();
     }
-    until("both holders have moved", || {
+    until("both holders reconnect", || {
         metric(&nodes.nodes[0], "nacre_connections{module=\"lock\"}") == Some(2.0)
     });
     for (driver, key) in [(&mut old, "old"), (&mut new, "new")] {
@@ -67,7 +67,7 @@ fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
     }
 
     new.call_ok("close_lock", json!({"client": "holder"}));
-    until("a shutdown releases", || call(&mut old, "lock", "other", "new") == Ok(true));
+    until("a shutdown releases the lock", || call(&mut old, "lock", "other", "new") == Ok(true));
     drop(old);
-    until("a crash releases", || call(&mut new, "lock", "other", "old") == Ok(true));
+    until("a crash releases the lock", || call(&mut new, "lock", "other", "old") == Ok(true));
 }

@@ -37,7 +37,7 @@ pub fn every_method_works(sdk: &str) {
         .env("no_proxy", "127.0.0.1")
         .stdin(Stdio::null())
         .output()
-        .expect("run the judge");
+        .expect("run the SDK driver");
     let stdout = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(stdout.trim(), "all well", "{stderr}");

@@ -18,7 +18,7 @@ const CLI: &str = "cli-1.1.4";
 /// Seata refuses to register 127.0.0.1.
 const SEATA_IP: &str = "127.0.0.2";
 
-/// A prepared program in its own directory. It is killed when dropped.
+/// A program from `target/sdk`, running in a temporary directory. It is killed when dropped.
 struct Program {
     child: Child,
     home: Directory,

@@ -119,7 +119,7 @@ pub fn gets_no_push_after_unsubscribe(sdk: &str) {
     provider.register("fence", &first);
     unsubscriber.wait_push("fence", &instance_set(&[&first]));
     let pushes = unsubscriber.take_pushes("orders");
-    assert!(pushes.is_empty(), "told after it unsubscribed: {pushes:?}");
+    assert!(pushes.is_empty(), "notified after unsubscribing: {pushes:?}");
 }
 
 pub fn is_removed_on_disconnect(sdk: &str) {
@@ -140,10 +140,9 @@ pub fn reregisters_after_restart(sdk: &str) {
     check_redo(sdk, |_| ());
 }
 
-/// Like [`reregisters_after_restart`], but the server stays down until the SDK has noticed. Python
-/// 2.0.11 needs that: it treats the 301 that every server returns for the HealthCheck of an unknown
-/// connection as success. So it misses a restart between two of its checks, 5 s apart, until the
-/// application's next call.
+/// Like [`reregisters_after_restart`], but the server stays down until the SDK detects the outage.
+/// Python 2.0.11 treats error 301 (unknown connection) in a HealthCheck response as success. It
+/// thus misses a restart between two checks, 5 s apart, until the application's next call.
 pub fn reregisters_after_a_detected_outage(sdk: &str) {
     check_redo(sdk, SdkDriver::wait_for_outage);
 }
@@ -172,9 +171,9 @@ fn check_redo(sdk: &str, while_down: fn(&mut SdkDriver)) {
     survivor.wait_push("orders", &instance_set(&[&single, &newcomer]));
 }
 
-/// The Rust SDK writes a call's headers and body separately and leaves Nagle's algorithm on: unless
-/// the server sends an immediate ACK, every call waits 40 ms for a delayed one. That would affect
-/// every round, whereas other tests slow down only some.
+/// The median call is fast. The Rust SDK writes headers and body separately with Nagle's algorithm
+/// on, so each call takes 40 ms unless the server sends an immediate ACK. The best round counts,
+/// because delayed ACKs slow down every round, but concurrent tests only some.
 pub fn calls_within_a_millisecond(sdk: &str) {
     let server = Server::start();
     let mut caller = SdkDriver::connect(sdk, &server);
@@ -187,5 +186,5 @@ pub fn calls_within_a_millisecond(sdk: &str) {
             return;
         }
     }
-    panic!("the median call took {best_us} µs at best, at most {CALL_US_P50_MAX} µs is promised");
+    panic!("the median call took {best_us} µs at best; the limit is {CALL_US_P50_MAX} µs");
 }

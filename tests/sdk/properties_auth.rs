@@ -13,7 +13,7 @@ const SHORT_TTL_S: u32 = 2;
 /// Lifetime of tokens that an SDK renews during the test, in seconds.
 const RENEWED_TTL_S: u32 = 20;
 const LONG_TTL_S: u32 = 18_000;
-/// The retry interval. More frequent logins would be throttled as password guessing.
+/// More frequent logins would be throttled as password guessing.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Java retries its login every 5 s, or 60 s after a rejected request; Rust every 30 s.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(100);
@@ -30,16 +30,16 @@ pub fn logs_in_is_denied_and_recovers(sdk: &str) {
     let mut driver = SdkDriver::connect_as(sdk, &auth.server, NAME, PASSWORD);
     let instance = Instance::new(1, "guarded");
     let denied = driver.try_register("orders", &instance);
-    assert!(denied.is_err(), "{sdk} does not say that it was refused");
-    assert!(!auth.has_instances("orders"), "{sdk} registered without a right");
+    assert!(denied.is_err(), "{sdk} did not report the denial");
+    assert!(!auth.has_instances("orders"), "{sdk} registered without permission");
     auth.request_ok("POST", "permission", PERMISSION);
-    driver.try_register("orders", &instance).expect("a right counts at once");
+    driver.try_register("orders", &instance).expect("the permission applies immediately");
     assert!(auth.has_instances("orders"));
 
     let auth = AuthServer::start(SHORT_TTL_S);
     auth.request_ok("POST", "permission", PERMISSION);
     driver.add_client(&auth.server, NAME, PASSWORD);
-    until(sdk, "works with its right", || driver.try_register("orders", &instance).is_ok());
+    until(sdk, "can register", || driver.try_register("orders", &instance).is_ok());
     auth.set_password("another-one");
     let wrong = r#"nacre_passwords_total{outcome="wrong"}"#;
     if sdk.starts_with("java") {
@@ -50,7 +50,7 @@ pub fn logs_in_is_denied_and_recovers(sdk: &str) {
         let before = auth.metric(right);
         until(sdk, "logs in again", || auth.metric(right) > before);
     } else {
-        until(sdk, "is refused when its token ended", || {
+        until(sdk, "is denied after its token expires", || {
             driver.try_register("orders", &instance).is_err()
         });
         auth.set_password(PASSWORD);
@@ -59,8 +59,8 @@ pub fn logs_in_is_denied_and_recovers(sdk: &str) {
     assert!(auth.has_instances("orders"));
 }
 
-/// The SDK's password is set again, which revokes its token and closes its connection. After its
-/// next login it registers and subscribes again by itself.
+/// Resetting the user's password revokes the SDK's token and closes its connection. After its next
+/// login, the SDK registers and subscribes again by itself.
 pub fn recovers_from_a_revocation(sdk: &str) {
     let auth = AuthServer::start(RENEWED_TTL_S);
     auth.request_ok("POST", "permission", PERMISSION);
@@ -88,7 +88,7 @@ struct AuthServer {
 }
 
 impl AuthServer {
-    /// Creates a user with a role that has no permission yet.
+    /// Starts the server, and creates a user with a role that has no permission yet.
     fn start(token_s: u32) -> Self {
         let ttl = format!("nacos.core.auth.plugin.nacos.token.expire.seconds={token_s}");
         let arguments = ["-D", "nacos.core.auth.enabled=true", "-D", &ttl];

@@ -98,9 +98,9 @@ impl Clients {
             listener.wait_content(data_id, Some("one"));
         }
         wait_until_idle(server, listener);
-        assert!(writer.publish_cas(data_id, MD5_OF_ONE, "two"), "it is still what it was");
+        assert!(writer.publish_cas(data_id, MD5_OF_ONE, "two"), "the MD5 matches");
         listener.wait_content(data_id, Some("two"));
-        assert!(!writer.publish_cas(data_id, MD5_OF_ONE, "three"), "it has changed since");
+        assert!(!writer.publish_cas(data_id, MD5_OF_ONE, "three"), "the MD5 is outdated");
         assert_eq!(writer.get(data_id).as_deref(), Some("two"));
 
         self.check_beta(server, data_id);
@@ -199,7 +199,7 @@ fn wait_for_listeners(server: &Server, expected: u64) {
         if actual == Some(expected as f64) {
             return;
         }
-        assert!(Instant::now() < deadline, "{actual:?}, wanted {expected}");
+        assert!(Instant::now() < deadline, "{actual:?} listeners, expected {expected}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
@@ -213,7 +213,7 @@ fn wait_until_idle(server: &Server, listener: &mut SdkDriver) {
     let mut last = listens();
     let mut since = Instant::now();
     while since.elapsed() < QUIET_PERIOD {
-        assert!(Instant::now() < deadline, "{last:?} does not rest");
+        assert!(Instant::now() < deadline, "listen requests do not stop: {last:?}");
         std::thread::sleep(Duration::from_millis(50));
         let now = listens();
         if now != last {

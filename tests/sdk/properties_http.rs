@@ -109,7 +109,7 @@ pub fn expires_without_heartbeats(sdk: &str) {
     assert_eq!(
         consumer.query("orders"),
         instance_set(&[&instance, &lasting]),
-        "unhealthy, not gone"
+        "unhealthy, but still listed"
     );
     let gone = until(&mut consumer, &instance_set(&[&lasting]), false);
     // The last heartbeat was after the registration and before the kill.
@@ -140,8 +140,8 @@ pub fn config_operations_work(sdk: &str) {
     wait_for_long_poll(&server);
     let mut body = json!({"dataId": "lived", "group": GROUP, "tenant": ""});
     let call = |kind: &str, body: &Value| {
-        let response = other.call_raw(kind, body.to_string().as_bytes(), &[]).expect("an answer");
-        response.json().expect("answers are JSON")
+        let response = other.call_raw(kind, body.to_string().as_bytes(), &[]).expect("a response");
+        response.json().expect("a JSON response")
     };
     assert_eq!(call("ConfigQueryRequest", &body)["content"], "two");
     body["content"] = "three".into();

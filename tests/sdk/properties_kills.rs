@@ -20,12 +20,12 @@ const STABLE_PERIOD: Duration = Duration::from_secs(2);
 /// Pause between rounds of calls. The Go SDK reads a config at most five times per second.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// One client calls, registers and publishes, another subscribes and listens, a third is created
-/// while the server starts. Each kill comes during these calls. Afterwards no call fails for longer
-/// than reconnecting takes, and the subscriber gets later changes.
+/// One client registers and publishes, another subscribes and listens, and a third is created while
+/// the server starts. The server is killed during the calls. Afterwards, calls fail only until the
+/// SDK has reconnected, and the subscriber gets later changes.
 pub fn survives_server_kills(sdk: &str) {
     let kills = std::env::var("NACRE_SDK_KILLS").map_or(KILLS, |kills| {
-        kills.parse().unwrap_or_else(|_| panic!("NACRE_SDK_KILLS={kills} is no number"))
+        kills.parse().unwrap_or_else(|_| panic!("NACRE_SDK_KILLS={kills} is not a number"))
     });
     let mut server = Server::start();
     let mut worker = connect(sdk, &server);
@@ -92,7 +92,7 @@ fn call_until_stable(
             assert!(failed_for < RECONNECT_TIMEOUT, "{op} fails after {failed_for:?}: {outcome:?}");
         }
         if number == 0 && last_failure.is_none() {
-            started_tx.send(()).expect("the test waits for it");
+            started_tx.send(()).expect("the receiver is alive");
         }
         let stable_since =
             ready.get().map(|ready| last_failure.map_or(*ready, |at| at.max(*ready)));
@@ -101,7 +101,7 @@ fn call_until_stable(
         }
         thread::sleep(PAUSE);
     }
-    unreachable!("it returns or panics")
+    unreachable!("the loop returns or panics")
 }
 
 fn workload_calls(number: u32) -> [(&'static str, Value); 4] {

@@ -20,14 +20,14 @@ pub fn instances_outlive_their_client_and_a_server_crash(sdk: &str) {
     provider.register_persistent("orders", &first).expect("the first of its service");
     consumer.wait_push("orders", &instance_set(&[&first]));
     drop(provider);
-    consumer.register_persistent("orders", &second).expect("the second");
+    consumer.register_persistent("orders", &second).expect("register");
     consumer.wait_push("orders", &instance_set(&[&first, &second]));
     server.kill();
     server.start_again();
     let mut witness = SdkDriver::connect(sdk, &server);
     witness.query_until("orders", &instance_set(&[&first, &second]));
     let emptied = consumer.take_pushes("orders").iter().any(Instances::is_empty);
-    assert!(!emptied, "nobody is told an empty list because the server went away");
+    assert!(!emptied, "the outage caused a push of an empty list");
     witness.deregister_persistent("orders", &first);
     consumer.wait_push("orders", &instance_set(&[&second]));
 }
@@ -41,7 +41,7 @@ pub fn service_rejects_mixed_instance_kinds(sdk: &str) {
     let error = driver.try_register("orders", &instance).expect_err("of the other kind");
     assert!(error.contains("is persistent service"), "{error}");
     // Java treats a rejection as a server failure and reconnects.
-    until(sdk, "is back after its refusal", || driver.try_register("payments", &instance).is_ok());
+    until(sdk, "reconnects", || driver.try_register("payments", &instance).is_ok());
     // The SDK may only now start to reconnect, so retry until the request reaches the server.
     let mut error = String::new();
     until(sdk, "has sent the request", || {
@@ -53,8 +53,8 @@ pub fn service_rejects_mixed_instance_kinds(sdk: &str) {
     assert!(is_expected, "{error}");
 }
 
-/// TCP checks: an instance is unhealthy while its port is closed, healthy when it is open again,
-/// and never removed; it is kept over a crash of the server.
+/// With TCP checks, an instance is unhealthy while its port is closed and healthy when it is open.
+/// An unhealthy instance is never removed, even after a server crash.
 pub fn tcp_checks_change_health_both_ways(sdk: &str) {
     let mut server = Server::start();
     set_switch(&server, "healthCheckTimes", "1");
@@ -68,7 +68,7 @@ pub fn tcp_checks_change_health_both_ways(sdk: &str) {
     server.kill();
     server.start_again();
     let mut witness = SdkDriver::connect(sdk, &server);
-    assert_eq!(witness.query("orders"), instance_set(&[&instance]), "unhealthy, not gone");
+    assert_eq!(witness.query("orders"), instance_set(&[&instance]), "unhealthy, but listed");
     assert_eq!(witness.select("orders"), Instances::new());
     witness.subscribe("orders");
     witness.wait_health("orders", false);
@@ -83,7 +83,7 @@ pub fn http_checks_change_health_both_ways(sdk: &str) {
     let server = Server::start();
     shorten_check_interval(&server);
     let mut driver = SdkDriver::connect(sdk, &server);
-    driver.register_persistent("orders", &Instance::local(peer.port())).expect("the first");
+    driver.register_persistent("orders", &Instance::local(peer.port())).expect("register");
     // Configuring a cluster gives the service a protection threshold, under which all instances
     // are reported healthy if none is (`naming.md` 5.2). So keep a second instance healthy.
     let open = open.number();
@@ -110,7 +110,7 @@ pub fn operator_metadata_overrides_registered_metadata(sdk: &str) {
         let register = |driver: &mut SdkDriver, word: &str| {
             let instance = Instance::new(1, word);
             if persistent {
-                driver.register_persistent(service, &instance).expect("nobody has the other kind");
+                driver.register_persistent(service, &instance).expect("a new service");
             } else {
                 driver.register(service, &instance);
             }

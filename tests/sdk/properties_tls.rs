@@ -50,7 +50,7 @@ pub fn works_over_tls(sdk: &str) {
     // The consumer's list may be a stale cache, so the provider may not have reconnected yet.
     let deadline = Instant::now() + RECONNECT_TIMEOUT;
     while let Err(error) = provider.try_register("orders", &first) {
-        assert!(Instant::now() < deadline, "{sdk} does not come back: {error}");
+        assert!(Instant::now() < deadline, "{sdk} does not reconnect: {error}");
     }
     provider.deregister("orders", &first);
     provider.register("orders", &second);

@@ -23,9 +23,8 @@ struct Proxy {
 }
 
 impl Proxy {
-    /// Starts the proxy with a file of `tuning/proxies`, with its addresses replaced.
-    /// `format_address` formats an address in the file's syntax. `command` receives the new file
-    /// and its directory.
+    /// Starts the proxy with a copy of a file in `tuning/proxies` that has the test's addresses.
+    /// `format_address` uses that file's syntax. `command` receives the copy's path and directory.
     fn start(
         file: &str,
         format_address: impl Fn(&str, u16) -> String,
@@ -70,7 +69,6 @@ impl Proxy {
         driver
     }
 
-    /// Calls the typed API through the proxy.
     fn call(&self, method: &str, request: &str) {
         let (address, method) = (
             format!("127.0.0.1:{}", self.typed),

@@ -132,7 +132,7 @@ impl SdkDriver {
             }
             assert!(
                 Instant::now() < deadline,
-                "{}: {op} {request} wants {expected}, last {result:?}\n{}",
+                "{}: {op} {request}: expected {expected}, last got {result:?}\n{}",
                 self.sdk,
                 self.stderr()
             );

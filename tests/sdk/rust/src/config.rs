@@ -19,7 +19,7 @@ impl ConfigChangeListener for Listener {
     }
 }
 
-/// The config client; empty until it is connected.
+/// The config client. `service` is `None` until the `connect_config` request.
 #[derive(Default)]
 pub struct Config {
     service: Option<ConfigService>,

@@ -1,5 +1,5 @@
-//! The permission matrix of a user who may read one group, and of a revoked one, generated from the
-//! HTTP route table, the gRPC request types and the typed API's methods.
+//! Sends every HTTP route, gRPC request type and typed API method as a user who may read only one
+//! group, and as a revoked user.
 //!
 //! No response may leak a secret string that was not in its request; no request may change data.
 

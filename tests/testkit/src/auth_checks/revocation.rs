@@ -91,7 +91,7 @@ impl Sessions {
     }
 }
 
-/// Opens these streams, and reads the first message of each.
+/// Opens a stream for each typed API method, and reads its first message.
 fn typed_streams(node: &Node, methods: &[&str], token: &str) -> Vec<GrpcStream<()>> {
     let open = |method: &&str| {
         let path =
@@ -158,7 +158,7 @@ pub fn well_known_passwords_are_reported(node: &mut Node) {
     const METRIC: &str = "nacre_known_passwords";
     let status = |node: &Node| {
         let output = node.server.run_command(&["status"]);
-        assert!(output.status.success(), "a warning leaves the exit code alone");
+        assert!(output.status.success(), "a warning must not change the exit code");
         String::from_utf8_lossy(&output.stdout).contains("user nacos has a well-known password")
     };
     let console = |node: &Node, token: &str| {
