@@ -37,11 +37,11 @@ impl Sandbox {
     /// Starts the server and waits for its "nacre serves" log line.
     fn serve(&self, arguments: &[&str]) -> Server {
         let mut command = self.command();
-        let mut child = command.args(arguments).stderr(Stdio::piped()).spawn().expect("it starts");
+        let mut child = command.args(arguments).stderr(Stdio::piped()).spawn().expect("spawn");
         let mut log = BufReader::new(child.stderr.take().expect("a pipe"));
         let mut lines = String::new();
         while !lines.contains("nacre serves") {
-            assert!(log.read_line(&mut lines).expect("its log") > 0, "it ended: {lines}");
+            assert!(log.read_line(&mut lines).expect("its log") > 0, "exited: {lines}");
         }
         Server { child: Process(child), log, lines, host: self.host.clone() }
     }
@@ -67,7 +67,7 @@ impl Server {
     fn stop(mut self, signal: &str) -> (ExitStatus, String) {
         let kill = format!("kill -{signal} {}", self.child.id());
         assert!(Command::new("sh").args(["-c", &kill]).status().expect("sh").success());
-        let status = self.child.wait().expect("it ends");
+        let status = self.child.wait().expect("wait for the exit");
         let mut lines = std::mem::take(&mut self.lines);
         self.log.read_to_string(&mut lines).expect("its log");
         (status, lines)
@@ -123,7 +123,7 @@ fn serves_health_and_metrics_and_stops_gracefully() {
     let (status, log) = server.stop("TERM");
     assert_eq!(status.code(), Some(0), "{log}");
     let lines: Vec<_> = log.lines().filter(|line| !line.contains("open files")).collect();
-    assert_eq!(lines.len(), 1, "quiet but for the start: {log}");
+    assert_eq!(lines.len(), 1, "expected only the startup line: {log}");
     for part in ["version=", "http=", "grpc=", "cores=", "data=", "auth="] {
         assert!(lines[0].contains(part), "{part}: {log}");
     }
@@ -138,9 +138,9 @@ fn busy_console_port_is_fatal_only_if_configured() {
     let (status, log) = server.stop("TERM");
     assert!(status.success() && log.contains("console="), "{log}");
 
-    let occupied = TcpListener::bind((sandbox.host.as_str(), 8080)).expect("it is free again");
+    let occupied = TcpListener::bind((sandbox.host.as_str(), 8080)).expect("a free port");
     let server = sandbox.serve(&[]);
-    assert_eq!(server.get(state).status, 200, "on the HTTP port as well");
+    assert_eq!(server.get(state).status, 200, "the HTTP port serves the console too");
     let (status, log) = server.stop("TERM");
     let warnings = log.lines().filter(|line| line.contains("the console port is disabled"));
     assert!(status.success() && warnings.count() == 1, "{log}");
@@ -153,7 +153,7 @@ fn busy_console_port_is_fatal_only_if_configured() {
     assert!(server.stop("TERM").0.success());
     assert_fails(&sandbox.run(&["-D", "nacos.console.port=9848"]), 3, "gRPC");
     let server = sandbox.serve(&["-D", "nacos.deployment.type=server"]);
-    assert!(TcpListener::bind((sandbox.host.as_str(), 8080)).is_ok(), "nobody wants it");
+    assert!(TcpListener::bind((sandbox.host.as_str(), 8080)).is_ok(), "the port is unused");
     assert!(server.stop("TERM").0.success());
 }
 
@@ -219,7 +219,7 @@ fn tuning_reports_host_settings_and_exits() {
     let output = tuning("1000");
     let text = String::from_utf8(output.stdout).expect("text");
     let backlog = std::fs::read_to_string("/proc/sys/net/core/somaxconn").expect("Linux");
-    let line = text.lines().find(|line| line.contains("net.core.somaxconn")).expect("its line");
+    let line = text.lines().find(|line| line.contains("net.core.somaxconn")).expect("a line");
     assert!(line.contains(&format!("  {}  ", backlog.trim())), "{line}");
     let needs_change = text.contains("CHANGE") || text.contains("TOO LITTLE");
     assert_eq!(output.status.code(), Some(i32::from(needs_change)), "{text}");

@@ -11,7 +11,7 @@ const FIXTURE: &str = include_str!("../../src/ai/testdata/record.json");
 /// Stores the fixture record under `name`. It simulates a write that stopped after its commit:
 /// version 1.0.0 is not yet in Nacos' layout, and the deleted 0.9.0 is still there.
 fn store_interrupted_write<'a>(http: &'a Http, name: &'a str) -> Prompt<'a> {
-    // The last blob belongs to a write that stopped before its commit.
+    // The last content config is an orphan, left by a write that stopped before its commit.
     for (id, template) in [("a0", "Hi"), ("a1", "Hello"), ("a2", "Hello again"), ("ff", "Orphan")] {
         let time = if id == "ff" { 1_000 } else { 1_790_000_000_000_u64 };
         let data_id = format!("prompt.{name}.{time}-00000000000000{id}.0");
@@ -46,7 +46,7 @@ fn retried_request_completes_an_interrupted_write() {
             (None, None)
         );
         assert_eq!((prompt.content_config_count(), &prompt.record()["pending"]), (2, &Value::Null));
-        assert_eq!(prompt.release("1.0.0", "Hello").status, 409, "nothing is interrupted now");
+        assert_eq!(prompt.release("1.0.0", "Hello").status, 409, "no write is pending");
     }
 }
 

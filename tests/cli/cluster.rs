@@ -7,7 +7,7 @@ use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 
-/// A listener that reads the config only when the test calls [`wait_for_content`].
+/// Connects a listener that reads the config only when the test calls [`wait_for_content`].
 fn listen(node: &Server, ip: &str, md5: &Value) -> Client {
     let profile = Profile { client_ip: ip.to_owned(), ..Profile::module("config") };
     let client = Client::connect(node.grpc_address(), profile).expect("connect");

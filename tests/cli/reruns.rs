@@ -81,7 +81,7 @@ fn apply_rejects_skipped_or_diverged_commit() {
     commit(&cli, "other", &[("a", "3")]);
     clone_branch(&cli, "other", 9);
     cli.fails(5, APPLY, "a commit that the checkout lacks");
-    // A squash merge has the applied files, and continues the history.
+    // A squash merge contains the applied files, so it counts as a successor of the applied commit.
     commit(&cli, "squashed", &[("a", "2"), ("b", "2")]);
     commit(&cli, "next", &[("a", "4")]);
     for branch in ["squashed", "next"] {

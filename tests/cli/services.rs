@@ -42,7 +42,7 @@ fn all_pages_of_a_large_service_are_read() {
     let provider = Client::connect(server.grpc_address(), Profile::default()).unwrap();
     let instances: Vec<_> = (1..=501).map(|port| instance("10.0.0.1", port, &[])).collect();
     provider.batch_register(&ServiceName::public("orders"), &instances).unwrap();
-    until("all are listed", || cli.json("service get orders")[500]["port"] == 501);
+    until("all instances are listed", || cli.json("service get orders")[500]["port"] == 501);
 }
 
 #[test]

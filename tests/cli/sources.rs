@@ -7,7 +7,7 @@ use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::fs;
 
-/// Replaces a directory with these files of group `G`, as a pipeline's checkout does.
+/// Replaces `directory` with the given files in group `G`, like a fresh CI checkout.
 fn write_checkout(cli: &Cli, directory: &str, files: &[(&str, &str)]) {
     if cli.path(directory).exists() {
         fs::remove_dir_all(cli.path(directory)).unwrap();

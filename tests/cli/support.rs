@@ -1,4 +1,4 @@
-//! Runs the command in a working directory of its own, with only the given environment.
+//! Runs `nacre` in a temporary working directory, with only the given environment variables.
 
 use nacre_testkit::http::send_ok;
 use nacre_testkit::process::Process;
@@ -84,6 +84,7 @@ impl Cli {
         serde_json::from_str(&self.ok(&format!("{line} --json"))).expect("JSON")
     }
 
+    /// Runs `line`, and asserts its exit code and that its stderr contains `message`.
     #[track_caller]
     pub fn fails(&self, code: i32, line: &str, message: &str) {
         assert_contains(&self.exits(code, line).stderr, message);

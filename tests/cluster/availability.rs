@@ -88,8 +88,8 @@ fn a_redirected_provider_that_does_not_return_expires() {
     wait_listed(&bed, &ALL, "orders", 0);
 }
 
-/// Uses the quorum side as a timer: once it has dropped the partitioned node's instance, the
-/// retention time has passed on both sides.
+/// Once the quorum side has dropped the partitioned node's instance, the retention time has passed
+/// on both sides, so the test needs no sleep.
 #[test]
 fn only_quorum_side_of_partition_expires_remote_instances() {
     let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);
@@ -171,6 +171,6 @@ fn wiped_node_is_unready_after_full_restart_until_clients_return() {
     wait_until("a node with data", || bed[0].endpoint().is_ready());
     assert_throughout(DIGEST_CYCLE, || assert!(!bed[2].endpoint().is_ready()));
     let _provider = register_provider(&bed, 0, "orders");
-    wait_until("the empty node", || bed[2].endpoint().is_ready());
+    wait_until("the wiped node", || bed[2].endpoint().is_ready());
     assert_listed(&bed, &[2], "orders", 1);
 }

@@ -1,4 +1,4 @@
-//! Backups of members that may be behind.
+//! Backups of members whose state may be stale.
 
 use nacre_testkit::server::Directory;
 use nacre_testkit::testbed::network::Link;
@@ -32,7 +32,7 @@ fn a_partitioned_or_stopped_member_marks_its_backups_as_stale() {
     // The node has not noticed the partition yet.
     assert_eq!(back_up(&bed, isolated, "partitioned"), (Some(EXIT_STALE), true));
     wait_metric("nacre_backup_stale", |stale| stale == 1.0);
-    assert_eq!(endpoint.metric("nacre_backup_retained"), Some(2.0), "the current one is kept");
+    assert_eq!(endpoint.metric("nacre_backup_retained"), Some(2.0), "the fresh backup is kept");
     wait_for("the alert", || {
         let alert = bed[isolated].status().json["alerts"]["backup"].to_string();
         alert.contains("may be stale").then_some(()).ok_or(alert)

@@ -20,13 +20,13 @@ fn client_counts(nodes: &Nodes) -> Vec<u64> {
 fn overloaded_node_redirects_clients_to_the_least_loaded() {
     let nodes = Nodes::start(3);
     let all: Vec<_> = (0..CLIENTS).map(|_| nodes.client(0)).collect();
-    until("each node knows how many clients the others have", || {
+    until("the client counts of all nodes are reported", || {
         // Some clients may already have been redirected, and these test clients do not reconnect.
         matches!(client_counts(&nodes)[..], [0, 0, own] if own > 0)
     });
     let ports = [1, 2].map(|node| nodes.nodes[node].http_port().to_string());
     let mut redirects = Vec::new();
-    until("one is sent away", || {
+    until("a client is redirected", || {
         let pushes = all.iter().flat_map(|client| client.drain_pushes());
         redirects = pushes.filter(|push| push.kind == "ConnectResetRequest").collect();
         !redirects.is_empty()

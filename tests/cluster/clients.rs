@@ -59,7 +59,7 @@ impl Workload {
 }
 
 impl Clients {
-    /// Starts the providers, and writes the first value.
+    /// Starts the providers, and publishes the initial value of the compare-and-swap config.
     pub fn start_providers(nodes: Vec<NodeAddresses>) -> Self {
         let work = Arc::new(Workload { nodes, is_stopped: AtomicBool::new(false) });
         let written = send(work.nodes[0].http, "POST", &format!("{CONFIG_PATH}&content=first"));
@@ -82,14 +82,14 @@ impl Clients {
     /// Fails if a watcher has exited, which it does by panicking on an empty list.
     pub fn assert_watchers_running(&self) {
         let failed = self.watchers.iter().any(JoinHandle::is_finished);
-        assert!(!failed, "a watcher has ended: see its panic");
+        assert!(!failed, "a watcher has exited: see its panic");
     }
 
     /// Stops all clients, and checks that acknowledged writes form one chain to the final value.
     pub fn finish(self) {
         self.work.is_stopped.store(true, Ordering::Relaxed);
         let lists: u64 =
-            self.watchers.into_iter().map(|handle| handle.join().expect("full lists")).sum();
+            self.watchers.into_iter().map(|handle| handle.join().expect("no empty list")).sum();
         self.providers.into_iter().for_each(|handle| handle.join().expect("a provider"));
         let writers = self.writers.into_iter();
         let swaps: Vec<CasAttempt> =
@@ -174,7 +174,7 @@ fn run_watcher(work: &Workload, watcher: u64) -> u64 {
         thread::sleep(REQUEST_INTERVAL);
         let Some(client) = work.connect(&mut random) else { continue };
         let Ok(first) = client.subscribe(&service(), "") else { continue };
-        assert!(!first.hosts.is_empty(), "an empty answer after {lists} lists: {first:?}");
+        assert!(!first.hosts.is_empty(), "an empty response after {lists} lists: {first:?}");
         lists += 1;
         while work.is_running() && !client.is_closed() {
             let Ok(push) = client.next_push(REQUEST_INTERVAL) else { continue };

@@ -6,7 +6,7 @@ use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
 use std::fs;
 
-/// Kills each node in turn. The others keep serving, and it catches up after its restart.
+/// Kills each node in turn. The others keep serving, and the killed node catches up after restart.
 #[test]
 fn acknowledged_writes_reach_every_node_despite_kills() {
     let mut nodes = Nodes::start(3);
@@ -23,10 +23,10 @@ fn acknowledged_writes_reach_every_node_despite_kills() {
         nodes.nodes[victim].kill();
         let (one, other) = ((victim + 1) % 3, (victim + 2) % 3);
         let (data_id, content) = (format!("without-{victim}"), format!("said-{victim}"));
-        until("a majority takes writes", || nodes.publish(one, &data_id, &content));
-        until("the other has it", || nodes.content(other, &data_id).as_ref() == Some(&content));
+        until("the quorum accepts writes", || nodes.publish(one, &data_id, &content));
+        until("the write replicates", || nodes.content(other, &data_id).as_ref() == Some(&content));
         nodes.nodes[victim].start_again();
-        until("it catches up", || nodes.content(victim, &data_id).as_ref() == Some(&content));
+        until("the node catches up", || nodes.content(victim, &data_id).as_ref() == Some(&content));
     }
 }
 
@@ -37,10 +37,10 @@ fn minority_rejects_writes_and_serves_reads() {
     until("each node has it", || (0..3).all(|node| nodes.content(node, "kept").is_some()));
     nodes.nodes[1].kill();
     nodes.nodes[2].kill();
-    assert!(!nodes.publish(0, "kept", "alone"), "one of three is no majority");
+    assert!(!nodes.publish(0, "kept", "alone"), "one of three nodes is not a quorum");
     assert_eq!(nodes.content(0, "kept").as_deref(), Some("before"));
     nodes.nodes[1].start_again();
-    until("two of three are one", || nodes.publish(0, "kept", "after"));
+    until("the quorum is restored", || nodes.publish(0, "kept", "after"));
 }
 
 /// The node's vote is lost with its disk, so it must rejoin as a new member.
@@ -51,9 +51,9 @@ fn node_rejoins_after_disk_loss() {
     nodes.nodes[2].kill();
     fs::remove_dir_all(nodes.nodes[2].home().join("data")).expect("lose the disk");
     nodes.nodes[2].start_again();
-    until("it has everything again", || nodes.content(2, "kept").as_deref() == Some("before"));
+    until("the node catches up", || nodes.content(2, "kept").as_deref() == Some("before"));
     nodes.nodes[0].kill();
-    until("it votes", || nodes.publish(2, "kept", "after"));
+    until("the rejoined node completes the quorum", || nodes.publish(2, "kept", "after"));
 }
 
 /// The first two nodes bootstrap the group; the third joins it.
@@ -65,7 +65,7 @@ fn nodes_that_start_late_join_the_same_group() {
     nodes.nodes[1].wait();
     assert!(nodes.publish(0, "early", "here"));
     nodes.nodes[2].start_again();
-    until("it has what was written before", || nodes.content(2, "early").is_some());
+    until("the late node catches up", || nodes.content(2, "early").is_some());
 }
 
 /// A node must be stoppable while it waits, because the other nodes may never start.
@@ -74,7 +74,7 @@ fn a_node_that_waits_for_a_majority_can_be_stopped() {
     let mut nodes = Nodes::spawn(3);
     nodes.nodes[1].kill();
     nodes.nodes[2].kill();
-    until("it looks for the others", || nodes.nodes[0].log_tail().contains("looking for"));
+    until("peer discovery starts", || nodes.nodes[0].log_tail().contains("looking for"));
     assert!(nodes.nodes[0].terminate().success());
     for node in &mut nodes.nodes {
         node.respawn();
@@ -84,6 +84,6 @@ fn a_node_that_waits_for_a_majority_can_be_stopped() {
     nodes.nodes.iter_mut().for_each(Server::kill);
     nodes.nodes[0].respawn();
     let port = nodes.nodes[0].http_port();
-    until("it says that it is starting", || http::request(port, "GET", "/").try_send().is_ok());
-    assert!(nodes.nodes[0].terminate().success(), "with data, and without a majority");
+    until("the HTTP port responds", || http::request(port, "GET", "/").try_send().is_ok());
+    assert!(nodes.nodes[0].terminate().success(), "a node with data stops without a quorum");
 }

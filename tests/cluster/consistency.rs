@@ -24,7 +24,7 @@ const FREQUENT_CHECKS: &str = "nacre.cluster.state-check-interval-ms=200";
 const CHECKS_METRIC: &str = "nacre_cluster_state_checks_total";
 const MISMATCH_METRIC: &str = "nacre_cluster_state_mismatch";
 
-/// A placeholder identity. It is ignored because the files already exist and have their own.
+/// Passed when opening Raft files, but ignored because existing files have their own identity.
 const UNUSED_IDENTITY: Identity = Identity { node: 0, cluster: 0 };
 
 fn has_version(node: &Server, version: u64) -> bool {
@@ -69,7 +69,7 @@ fn cluster_version_rises_only_when_all_members_are_up_and_allow_it() {
     until("the leader reports the member that is down", || {
         nodes.nodes[..2].iter().any(|node| log(node).contains(&blocked))
     });
-    until("the version stays", || nodes.nodes[..2].iter().all(|node| has_version(node, 1)));
+    until("the version stays at 1", || nodes.nodes[..2].iter().all(|node| has_version(node, 1)));
     nodes.nodes[2].start_again();
     until("the version rises", || {
         nodes.nodes.iter().all(|node| has_version(node, SUPPORTED.into()))
@@ -177,26 +177,26 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
     alter_config(&nodes.nodes[2], "right", "wrong");
     nodes.nodes[2].respawn();
     let has_diverged = |node: &Server| metric(node, "nacre_cluster_state_diverged") == Some(1.0);
-    until("it finds that it has diverged", || has_diverged(&nodes.nodes[2]));
+    until("the node detects its divergence", || has_diverged(&nodes.nodes[2]));
     assert_eq!(metric(&nodes.nodes[2], MISMATCH_METRIC), Some(2.0));
     assert!(!is_ready(&nodes.nodes[2]) && log(&nodes.nodes[2]).contains("tables=[Config]"));
-    assert_eq!(nodes.content(2, "kept"), None, "it does not serve its copy");
+    assert_eq!(nodes.content(2, "kept"), None, "a diverged node serves no configs");
     let mut backup = Command::new(binary());
     let backup = backup.args(["backup", "backup"]).current_dir(nodes.nodes[2].home()).output();
     let report = String::from_utf8(backup.expect("run nacre").stdout).expect("text");
     assert!(report.contains("may be stale") && report.contains("diverged"), "{report}");
     for node in &nodes.nodes[..2] {
-        until("the others alert", || metric(node, MISMATCH_METRIC) == Some(1.0));
+        until("the other nodes alert", || metric(node, MISMATCH_METRIC) == Some(1.0));
         let (text, is_healthy) = status(node);
         assert!(!is_healthy && text.contains("differs from this node's"), "{text}");
         assert!(!has_diverged(node));
-        until("and stay in service", || is_ready(node));
+        until("the other nodes stay ready", || is_ready(node));
     }
     // Even with the content corrected, the divergence marker keeps the node out of service.
     assert!(nodes.nodes[2].terminate().success());
     alter_config(&nodes.nodes[2], "wrong", "right");
     nodes.nodes[2].respawn();
-    until("it is still out of service", || has_diverged(&nodes.nodes[2]));
+    until("the node is still marked as diverged", || has_diverged(&nodes.nodes[2]));
     assert!(!is_ready(&nodes.nodes[2]));
     nodes.nodes[2].kill();
     fs::remove_dir_all(nodes.nodes[2].home().join("data")).expect("remove the data");

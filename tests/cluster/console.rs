@@ -21,13 +21,13 @@ fn pages_aggregate_all_nodes_and_name_unreachable_ones() {
     provider.register(&orders, &instance("10.0.0.1", 80, &[])).expect("register");
     let subscriber = nodes.client(1);
     subscriber.subscribe(&ServiceName::public("absent"), "").expect("subscribe");
-    until("the reason is known on another node", || {
+    until("another node reports the health source", || {
         console_data(&nodes.nodes[2], "health?serviceName=orders")["rows"][0]["livesBy"]
             == "connection"
     });
     let health = console_data(&nodes.nodes[2], "health?serviceName=orders")["rows"][0].clone();
     assert_eq!(health["node"], nodes.nodes[0].address());
-    let id = health["clientId"].as_str().expect("its client");
+    let id = health["clientId"].as_str().expect("a client ID");
     until("a third node finds the client", || {
         let one = console_data(&nodes.nodes[1], &format!("clients/one?clientId={id}"));
         (&one["node"], &one["ip"]) == (&health["node"], &"127.0.0.1".into())
@@ -37,7 +37,7 @@ fn pages_aggregate_all_nodes_and_name_unreachable_ones() {
         let page = console_data(node, "clients");
         (page["rows"].as_array().map_or(0, Vec::len), page["silent"].clone())
     };
-    until("the subscriber of another node counts", || {
+    until("the subscriber on another node is counted", || {
         let page = console_data(&nodes.nodes[2], "troubles");
         let row = &page["rows"][0];
         (&row["serviceName"], &row["trouble"], &row["subscribers"])
@@ -46,7 +46,7 @@ fn pages_aggregate_all_nodes_and_name_unreachable_ones() {
     assert_eq!(clients(&nodes.nodes[2]), (2, serde_json::json!([])));
     nodes.nodes[0].kill();
     let unreachable = serde_json::json!([nodes.nodes[0].address()]);
-    until("the silent node is named", || clients(&nodes.nodes[2]) == (1, unreachable.clone()));
+    until("the dead node is listed", || clients(&nodes.nodes[2]) == (1, unreachable.clone()));
 }
 
 #[test]
@@ -107,11 +107,11 @@ fn subscriber_and_listener_lists_cover_all_nodes() {
     until("both listeners are listed", || count(path) == Some(2));
     assert_eq!(count(&format!("{path}&aggregation=false")), Some(1));
     let by_ip = "/v3/console/cs/config/listener/ip?ip=192.0.2.1";
-    assert_eq!(count(by_ip), Some(1), "it is connected to the other node");
+    assert_eq!(count(by_ip), Some(1), "the listener on the other node is found");
     drop(listeners);
 }
 
-/// Rule files are per node. One that was down is reported, and keeps its old rule.
+/// Rule files are per node. A node that is down is reported as unreachable and keeps its old rule.
 #[test]
 fn rule_update_reaches_every_reachable_node() {
     let mut nodes = Nodes::start_with(3, &["nacos.plugin.control.manager.type=nacos"]);
@@ -124,16 +124,16 @@ fn rule_update_reaches_every_reachable_node() {
         let nodes = limits["nodes"].as_array().expect("nodes");
         nodes.iter().map(|node| node["rules"][0]["maxCount"].clone()).collect()
     };
-    until("the nodes know each other", || rules(&nodes.nodes[0]).len() == 3);
+    until("all nodes report their rules", || rules(&nodes.nodes[0]).len() == 3);
     let response = put(&nodes.nodes[0], 7);
     assert_eq!((&response["silent"], &response["refused"]), (&json!([]), &json!([])), "{response}");
     // This also waits until the links between all nodes are up.
-    until("every node has it", || nodes.nodes.iter().all(|node| rules(node) == [7, 7, 7]));
+    until("all have the rule", || nodes.nodes.iter().all(|node| rules(node) == [7, 7, 7]));
     nodes.nodes[0].kill();
     let response = put(&nodes.nodes[1], 8);
     assert_eq!(response["silent"], json!([nodes.nodes[0].address()]), "{response}");
     nodes.nodes[0].start_again();
-    until("it is back, with its own rule", || {
+    until("the restarted node reports its old rule", || {
         let mut counts = rules(&nodes.nodes[1]);
         counts.sort_by_key(Value::as_i64);
         counts == [7, 8, 8]

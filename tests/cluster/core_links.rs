@@ -10,7 +10,7 @@ use nacre_testkit::wait::until;
 /// Enough services that every core link carries some.
 const SERVICES: usize = 32;
 
-/// The size of an instance's metadata, which dwarfs heartbeats and digests.
+/// The size of an instance's metadata. It is large enough to dominate the byte counters.
 const PAYLOAD_BYTES: usize = 900;
 
 fn service(number: usize) -> ServiceName {
@@ -152,7 +152,7 @@ fn switching_to_core_links_pushes_no_empty_list() {
 #[test]
 fn blocked_core_links_raise_an_alert_until_they_reconnect() {
     let mut bed = Testbed::new(3, &[STABLE_LEADER, "nacre.shards=2"]);
-    // Core links open when node 2 returns without this limit.
+    // Core links open once node 2 restarts without this version limit.
     bed[2].settings.push("nacre.cluster.max-version=2".to_owned());
     bed.start_three();
     let [provider, reader] = [0, 1].map(|node| {

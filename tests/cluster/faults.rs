@@ -38,13 +38,13 @@ fn inject_fault(nodes: &mut Nodes, random: &mut Random) -> &'static str {
         2 => {
             node.terminate();
             node.start_again();
-            "a node is restarted in order"
+            "a node is restarted gracefully"
         }
         3 => {
             signal(node, "-STOP");
             thread::sleep(length);
             signal(node, "-CONT");
-            "a node stands still"
+            "a node is frozen"
         }
         4 => {
             node.kill();
@@ -80,8 +80,8 @@ fn random_faults_cause_no_lost_write_or_empty_list() {
         nodes.nodes.iter().map(NodeAddresses::from_server).collect();
     let mut clients = Clients::start_providers(addresses.clone());
     let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
-    until("all instances are there", || all_healthy(0));
-    until("each node has written them down", || {
+    until("all instances are listed", || all_healthy(0));
+    until("each node has saved the instances", || {
         let saved =
             |node: &Server| fs::read(node.home().join("data/instances")).unwrap_or_default();
         nodes.nodes.iter().all(|node| saved(node).windows(8).any(|part| part == b"10.0.0.1"))

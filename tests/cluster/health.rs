@@ -15,7 +15,7 @@ fn without_a_quorum_status_fails_and_the_node_stays_ready() {
     bed[other].kill();
     wait_until("status to report the dead member", || bed[survivor].status().code == Some(1));
     bed[leader].kill();
-    wait_for("status to name no leader", || match bed[survivor].run(&["status"]) {
+    wait_for("status to report no leader", || match bed[survivor].run(&["status"]) {
         Err(text) if !text.contains("up, leader") => Ok(()),
         other => Err(format!("{other:?}")),
     });

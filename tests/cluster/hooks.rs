@@ -19,11 +19,11 @@ fn only_one_node_notifies_of_a_change() {
     };
     for write in 0..WRITES_PER_NODE {
         for node in 0..3 {
-            until("it is written", || {
+            until("the write is accepted", || {
                 nodes.publish(node, &format!("c{write}"), &format!("n{node}"))
             });
         }
     }
-    until("all are told", || (0..3).map(sent).sum::<usize>() >= 3 * WRITES_PER_NODE);
+    until("all events are sent", || (0..3).map(sent).sum::<usize>() >= 3 * WRITES_PER_NODE);
     assert_eq!([0, 1, 2].map(sent), [WRITES_PER_NODE; 3]);
 }

@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 
 const PORT: u16 = 8_848;
 
-/// Hosts that run one node each; removed when dropped.
+/// Network namespaces that run one node each. They are removed on drop.
 pub struct Hosts {
     /// Part of all link names and addresses, so that concurrent tests do not collide.
     number: u8,

@@ -73,7 +73,7 @@ fn node_started_from_a_copy_of_the_leaders_directory_exits() {
 #[test]
 fn a_node_does_not_start_after_an_interrupted_restore() {
     let mut bed = Testbed::new(3, &[]);
-    std::fs::create_dir_all(bed[0].data.join("raft.new")).expect("the draft of a restore");
+    std::fs::create_dir_all(bed[0].data.join("raft.new")).expect("create the staging directory");
     bed[0].start();
     assert_eq!(bed[0].wait_exit().code(), Some(5));
     assert!(bed[0].log().contains("run `nacre restore` again"));
@@ -167,8 +167,8 @@ fn a_member_that_is_restored_from_a_backup_exits_and_keeps_its_data() {
     bed[restored].start();
     let status = wait_for("the restored node to exit", || {
         assert!(!bed[restored].endpoint().is_ready(), "the restored node is ready");
-        assert!(bed[restored].endpoint().publish("app", "v3").is_err(), "it accepted a write");
-        bed[restored].try_wait().ok_or("it runs")
+        assert!(bed[restored].endpoint().publish("app", "v3").is_err(), "write accepted");
+        bed[restored].try_wait().ok_or("still running")
     });
     assert!(status.code().is_some_and(|code| code != 0), "{status}");
     let configs = bed[restored].run(&["inspect", "configs"]).expect("inspect the restored node");

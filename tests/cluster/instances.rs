@@ -19,7 +19,7 @@ fn registration_and_disconnect_propagate_to_all_nodes() {
     let sees = |expected: &[&str]| {
         for watcher in &watchers {
             let pushed = watcher.wait_service(WAIT, |info| addresses(info) == *expected);
-            assert!(pushed.is_ok(), "wants {expected:?}: {pushed:?}");
+            assert!(pushed.is_ok(), "expected {expected:?}: {pushed:?}");
         }
     };
     provider.register(&orders_service(), &instance("10.0.0.1", 80, &[])).expect("register");
@@ -41,7 +41,7 @@ fn killing_and_restarting_a_node_pushes_no_empty_list() {
     provider.register(&orders_service(), &instance("10.0.0.1", 80, &[])).expect("register");
     watcher.subscribe(&orders_service(), "").expect("subscribe");
     let pushed = watcher.wait_service(WAIT, |info| !info.hosts.is_empty());
-    pushed.expect("the instance is known on the other node");
+    pushed.expect("the instance is replicated to the other node");
 
     nodes.nodes[0].kill();
     let again = nodes.client(2);
@@ -57,7 +57,7 @@ fn killing_and_restarting_a_node_pushes_no_empty_list() {
         assert!(hosts.as_array().is_some_and(|hosts| !hosts.is_empty()), "{hosts}");
     }
     again.kill();
-    until("what is gone is gone everywhere", || {
+    until("all nodes remove the instance", || {
         [0, 1].into_iter().all(|node| {
             let client = nodes.client(node);
             client.query(&orders_service(), "", false).is_ok_and(|info| info.hosts.is_empty())

@@ -17,7 +17,8 @@ fn cluster_name(service: &str) -> String {
     format!("outbound|80||{service}.DEFAULT-GROUP.public.nacos")
 }
 
-/// Subscribes to endpoints. A `version` marks a client that has them from an earlier stream.
+/// Subscribes to endpoints. A non-empty `version` simulates a client that has cached endpoints from
+/// an earlier stream.
 fn subscribe(
     bed: &Testbed,
     node: usize,

@@ -12,7 +12,7 @@ use serde_json::json;
 
 const LINEARIZABLE: &str = "nacre.config.linearizable-reads=true";
 
-/// The result of a read: the response, or `None` for the retryable error of its API.
+/// The response to a read, or `None` if the API returned its retryable error.
 type ReadResult = Option<String>;
 
 const HTTP_PATHS: [&str; 5] = [

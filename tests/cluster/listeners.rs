@@ -50,7 +50,7 @@ fn notifications_about_unseen_content_wait_for_the_quorum() {
     assert_eq!(poll(&nodes.nodes[0], UNSEEN_MD5, false), "");
     assert_eq!(watch_status(&nodes.nodes[0]).as_deref(), Some("14"));
     assert!(poll(&nodes.nodes[0], "", true).starts_with("app"), "an application can start");
-    until("the metric counts all four", || {
+    until("four notifications are withheld", || {
         let series = r#"nacre_config_notifications_total{outcome="withheld"}"#;
         http::metric(&nodes.nodes[0], series) == Some(4.0)
     });

@@ -69,7 +69,7 @@ fn nacos_waiters_are_notified_in_order(nodes: &[TypedClient; 3]) {
     assert_eq!(holder.hold_count("RELEASE", "fifo"), Some(1));
     assert_eq!(waiters[0].wait("fifo", true), Some(0));
     assert_eq!(holder.hold_count("RELEASE", "fifo"), Some(0));
-    assert_eq!(holder.hold_count("ACQUIRE", "fifo"), None, "it would overtake the waiters");
+    assert_eq!(holder.hold_count("ACQUIRE", "fifo"), None, "waiters take precedence");
     for waiter in &waiters {
         waiter.expect_offer("fifo");
         assert_eq!(waiter.wait("fifo", true), None);
@@ -193,7 +193,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     assert_eq!(
         other_client.hold_count("RELEASE", "legacy"),
         None,
-        "it was connected before the grant"
+        "the client connected before the grant"
     );
 
     let leader = bed.leader(&[0, 1, 2]);
@@ -254,8 +254,7 @@ fn renewal_succeeds_when_the_leader_hangs_or_is_killed() {
             let response = nacos.call("RENEW", "job", &json!({}));
             assert_eq!(response["lockResult"]["reentrantCount"], 1, "{signal:?}: {response}");
         });
-        // A typed renewal detaches the lock from the Nacos connection, whose close would release
-        // it.
+        // A typed renewal detaches the lock, so closing the Nacos connection does not release it.
         assert_eq!(nodes[typed].renew("job", "a", token), Ok(token));
         if signal == Signal::STOP {
             // The former leader still believes that it is the leader when it resumes.

@@ -30,20 +30,20 @@ fn invited_node_joins_and_removed_node_exits() {
     let (output, is_done) = cluster_command(&nodes, 1, &["add", &nodes.nodes[newcomer].address()]);
     assert!(is_done, "{output}");
     nodes.nodes[newcomer].wait();
-    until("it has what was written before", || nodes.content(newcomer, "kept").is_some());
+    until("the new node catches up", || nodes.content(newcomer, "kept").is_some());
     until("all know it", || (0..4).all(|node| members(&nodes, node).len() == 4));
 
     let address = nodes.nodes[0].address();
     let (output, is_done) = cluster_command(&nodes, 2, &["remove", &address]);
     assert!(is_done, "{output}");
-    until("the others know it", || (1..4).all(|node| !members(&nodes, node).contains(&address)));
+    until("the removal spreads", || (1..4).all(|node| !members(&nodes, node).contains(&address)));
     let logs_removal =
         |nodes: &Nodes| nodes.nodes[0].log_tail().contains("was removed from its cluster");
     until("it ends", || nodes.nodes[0].wait_exit(Duration::ZERO).is_some());
     assert!(logs_removal(&nodes));
     assert!(nodes.publish(1, "kept", "after"));
     nodes.nodes[0].respawn();
-    until("it ends again", || nodes.nodes[0].wait_exit(Duration::ZERO).is_some());
+    until("the node exits again", || nodes.nodes[0].wait_exit(Duration::ZERO).is_some());
     assert!(logs_removal(&nodes));
 }
 
@@ -51,14 +51,14 @@ fn invited_node_joins_and_removed_node_exits() {
 fn two_members_are_removed_in_a_row() {
     let nodes = Nodes::start(3);
     let addresses = [0, 1].map(|node| nodes.nodes[node].address());
-    until("the first one leads", || {
+    until("node 0 is the leader", || {
         cluster_command(&nodes, 2, &["transfer-leader", &addresses[0]]).1
     });
     for address in &addresses {
         let (output, is_done) = cluster_command(&nodes, 2, &["remove", address]);
         assert!(is_done, "{output}");
     }
-    until("the last one accepts writes", || nodes.publish(2, "kept", "alone"));
+    until("the last member accepts writes", || nodes.publish(2, "kept", "alone"));
 }
 
 #[test]
@@ -72,9 +72,9 @@ fn new_node_replaces_a_member() {
     let (output, is_done) = cluster_command(&nodes, 0, &["replace", &old, &address]);
     assert!(is_done, "{output}");
     nodes.nodes[newcomer].wait();
-    until("the old one ends", || nodes.nodes[2].wait_exit(Duration::ZERO).is_some());
+    until("the old member exits", || nodes.nodes[2].wait_exit(Duration::ZERO).is_some());
     assert!(nodes.publish(newcomer, "kept", "after"));
-    until("the others know the new one", || {
+    until("the status lists the new member", || {
         let (output, _) = cluster_command(&nodes, 0, &["status"]);
         output.contains(&address) && !output.contains(&old)
     });
@@ -84,8 +84,8 @@ fn new_node_replaces_a_member() {
 fn removal_that_would_lose_the_quorum_is_rejected() {
     let mut nodes = Nodes::start(3);
     nodes.nodes[2].kill();
-    until("two of three write", || nodes.publish(0, "kept", "here"));
-    until("a removal that would end the majority is refused", || {
+    until("the quorum accepts writes", || nodes.publish(0, "kept", "here"));
+    until("a removal that would lose the quorum is rejected", || {
         let (output, is_done) = cluster_command(&nodes, 0, &["remove", &nodes.nodes[1].address()]);
         assert!(!is_done, "{output}");
         output.contains("less than a quorum")
@@ -118,7 +118,7 @@ fn invitations_are_validated_shown_cancelled_and_limited() {
 #[test]
 fn too_short_election_timeout_is_rejected() {
     let mut nodes = Nodes::spawn_with(2, vec!["nacre.raft.heartbeat-ms=500".to_owned()]);
-    until("it exits", || nodes.nodes[0].wait_exit(Duration::ZERO).is_some());
+    until("the node exits", || nodes.nodes[0].wait_exit(Duration::ZERO).is_some());
     assert!(nodes.nodes[0].log_tail().contains("at least 5 times nacre.raft.heartbeat-ms"));
 }
 
@@ -137,7 +137,7 @@ fn member_started_without_a_member_list_exits_with_an_error() {
 #[test]
 fn members_are_discovered_through_an_address_server() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let port = listener.local_addr().expect("its address").port();
+    let port = listener.local_addr().expect("the local address").port();
     let count = 3;
     let serve_list = |list: String| {
         thread::spawn(move || {
@@ -149,12 +149,12 @@ fn members_are_discovered_through_an_address_server() {
         });
     };
     let mut cluster = Nodes::with_address_server(count, port, serve_list);
-    until("a write is taken", || cluster.publish(0, "listed", "1"));
+    until("a write is accepted", || cluster.publish(0, "listed", "1"));
     until("all know it", || {
         (0..count).all(|node| cluster.content(node, "listed") == Some("1".into()))
     });
     let last = cluster.nodes.last_mut().expect("a node");
     last.kill();
     last.start_again();
-    until("it is whole again", || cluster.content(count - 1, "listed") == Some("1".into()));
+    until("the node catches up", || cluster.content(count - 1, "listed") == Some("1".into()));
 }

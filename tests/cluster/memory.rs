@@ -14,7 +14,7 @@ fn writes_through_a_large_member_are_limited_by_the_smallest() {
     nodes.nodes[2].add_variable(DATA_LIMIT, "268435456");
     nodes.nodes[2].add_arguments(&["-D", "nacre.shards=16"]);
     nodes.nodes[2].start_again();
-    until("the limit is known to the others", || {
+    until("the other nodes learn the limit", || {
         let limit = metric(&nodes.nodes[0], "nacre_memory_state_limit_bytes");
         limit.is_some_and(|bytes| bytes <= f64::from(128 << 20))
     });

@@ -26,7 +26,7 @@ fn members_fall_back_to_the_second_address_of_a_host_name() {
         (200, _) => Ok(()),
         other => Err(format!("{other:?}")),
     });
-    wait_until("both nodes list it", || {
+    wait_until("both nodes list the instance", || {
         bed.nodes.iter().all(|node| node.endpoint().instance_count("s") == Ok(1))
     });
 }

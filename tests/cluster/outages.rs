@@ -34,13 +34,13 @@ fn a_restart_pushes_no_empty_list() {
     let addresses = node_addresses(&nodes);
     let mut clients = Clients::start_providers(addresses.clone());
     let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
-    until("all instances are there", || all_healthy(0));
+    until("all instances are listed", || all_healthy(0));
     clients.start_load();
     for (round, node) in (1..).zip(&mut nodes.nodes) {
         node.terminate();
         node.start_again();
         println!("node {round} was restarted");
-        until("all nodes are whole", || all_healthy(round));
+        until("all nodes are healthy", || all_healthy(round));
         clients.assert_watchers_running();
     }
     // Panics if any watcher received an empty list.
@@ -80,11 +80,11 @@ fn port_scan_does_not_corrupt_the_log() {
             let mut stream = TcpStream::connect(to).expect("connect");
             stream.set_read_timeout(Some(CLOSE_TIMEOUT)).expect("set a timeout");
             stream.write_all(payload).expect("write");
-            stream.shutdown(std::net::Shutdown::Write).expect("say no more");
+            stream.shutdown(std::net::Shutdown::Write).expect("half-close");
             // A reset also counts as closed.
             let _ = stream.read_to_end(&mut Vec::new());
         }
-        until("they are counted", || {
+        until("the rejected connections are counted", || {
             let metrics = get_text(node.http_port(), "/metrics").expect("metrics");
             let mut lines = metrics.lines();
             let refused = lines.find(|line| line.starts_with("nacre_member_connections_refused"));

@@ -54,7 +54,8 @@ fn create_mcp_server(bed: &Testbed, node: usize) {
     assert_eq!(response.status, 200, "{response:?}");
 }
 
-/// The checks run concurrently, because each rejection is delayed by a second.
+/// Asserts that an unready node serves service lists only on admin routes. The checks run
+/// concurrently, because each rejection is delayed by a second.
 fn assert_only_operators_see_lists(bed: &Testbed, node: usize) {
     let endpoint = &bed[node].endpoint();
     std::thread::scope(|scope| {
@@ -95,7 +96,8 @@ fn assert_cli_skips(bed: &Testbed, unready: usize, ready: usize) {
     assert!(String::from_utf8_lossy(&output.stdout).contains("orders"), "{output:?}");
 }
 
-/// A subscriber that has left an unready node may have a revision up to the current time.
+/// Asserts that a new subscriber gets a higher revision: it may come from an unready node, with a
+/// revision as high as the current time.
 fn assert_new_subscriber_raises_revision(bed: &Testbed, node: usize) {
     let list = bed[node].endpoint().instance_list("orders").expect("a list");
     let moved = connect(bed, node).subscribe(&ServiceName::public("orders"), "");
@@ -146,7 +148,7 @@ fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
     let applied = || bed[leader].status().json["store"]["applied"].as_u64().expect("an index");
     let before = applied();
     let instance = nacre_client::instance("192.0.2.1", 80, &[]);
-    provider.deregister(&ServiceName::public("orders"), &instance).expect("it is still connected");
+    provider.deregister(&ServiceName::public("orders"), &instance).expect("deregister");
     wait_until("the removal of the unused override", || applied() > before);
     provider.register(&ServiceName::public("orders"), &instance).expect("register");
     wait_listed(&bed, &ALL, "orders", 1);
@@ -209,10 +211,10 @@ fn agent_leaves_an_isolated_node() {
     wait_until("a failover", || current().is_some_and(|other| other != node));
 }
 
-/// Applies `rule` in one direction between each pair of nodes, so that no node is complete.
+/// Applies `rule` from each node to the next, so that no node has a complete view of instances.
 fn check_lists_converge_in_a_ring(rule: Rule) {
     let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);
-    wait_until("the cluster version of core links and polls", || {
+    wait_until("cluster version 3", || {
         ALL.iter().all(|node| bed[*node].endpoint().metric("nacre_cluster_version") >= Some(3.0))
     });
     let providers = ALL.map(|node| register_provider(&bed, node, &format!("dead-{node}")));

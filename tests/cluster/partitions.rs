@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 const NODES: u8 = 3;
 
-/// Sets how often each host is partitioned in each direction, at a minute per round.
+/// The variable that sets how often each host is partitioned in each direction (a minute a round).
 const ROUNDS_VARIABLE: &str = "NACRE_ALL_PARTITIONS";
 
 /// Longer than an election, shorter than the retention of an unreachable node's instances.
 const PARTITION_DURATION: Duration = Duration::from_secs(5);
 
-/// The time limit for rejecting a write, even behind others that the partition blocks.
+/// The time limit for rejecting a write, even if it is queued behind other blocked writes.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(20);
 
 const FLAPS: u32 = 6;
@@ -51,12 +51,12 @@ fn majority_keeps_serving_and_all_nodes_converge() {
     until("all nodes serve", || addresses.iter().all(|node| get_text(node.http, ready).is_some()));
     let mut clients = Clients::start_providers(addresses.clone());
     let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
-    until("all instances are there", || all_healthy(0));
+    until("all instances are listed", || all_healthy(0));
     clients.start_load();
 
     let mut round = 0;
     let times =
-        std::env::var(ROUNDS_VARIABLE).ok().map(|times| times.parse().expect("a number of times"));
+        std::env::var(ROUNDS_VARIABLE).ok().map(|times| times.parse().expect("a round count"));
     let all = times.is_some();
     let directions = [Direction::Both, Direction::Out, Direction::In].repeat(times.unwrap_or(1));
     for (host_number, direction) in (1..).zip(directions) {
@@ -65,7 +65,7 @@ fn majority_keeps_serving_and_all_nodes_converge() {
             for_each_link(&hosts, victim, direction, Hosts::cut);
             let started_at = Instant::now();
             let others = || (1..=NODES).filter(|host| *host != victim);
-            until("the majority takes writes", || {
+            until("the majority accepts writes", || {
                 others()
                     .all(|host| try_publish(addresses[usize::from(host - 1)], "more", "of-them"))
             });
@@ -73,19 +73,19 @@ fn majority_keeps_serving_and_all_nodes_converge() {
             if direction == Direction::Both {
                 let isolated = addresses[usize::from(victim - 1)];
                 let started_at = Instant::now();
-                assert!(!try_publish(isolated, "fewer", "of-them"), "a minority takes no write");
+                assert!(!try_publish(isolated, "fewer", "of-them"), "minority accepted a write");
                 assert!(
                     started_at.elapsed() < REJECTION_TIMEOUT,
                     "after {:?}",
                     started_at.elapsed()
                 );
                 let read = get_text(isolated.http, "/nacos/v1/cs/configs?dataId=swapped&group=g");
-                assert!(read.is_some(), "but it is read");
+                assert!(read.is_some(), "the minority still serves reads");
             }
             sleep(PARTITION_DURATION.saturating_sub(started_at.elapsed()));
             for_each_link(&hosts, victim, direction, Hosts::heal);
             let started_at = Instant::now();
-            until("all nodes are whole", || all_healthy(round));
+            until("all nodes are healthy", || all_healthy(round));
             println!(
                 "{direction:?} of {victim}: others write after {gap:?}, whole after {:?}",
                 started_at.elapsed()
@@ -99,6 +99,6 @@ fn majority_keeps_serving_and_all_nodes_converge() {
         for_each_link(&hosts, 1, Direction::Both, Hosts::heal);
         sleep(FLAP_DURATION);
     }
-    until("all nodes are whole after a flapping link", || all_healthy(round + 1));
+    until("all nodes are healthy after a flapping link", || all_healthy(round + 1));
     clients.finish();
 }

@@ -8,7 +8,7 @@ use std::process::Command;
 
 const ALL: [usize; 3] = [0, 1, 2];
 
-/// The `sh` blocks of one section of the page, each as its lines.
+/// Returns the lines of each `sh` block in the section `title` of the disaster recovery guide.
 fn blocks(title: &str) -> Vec<Vec<String>> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/disaster-recovery.md");
     let page = fs::read_to_string(path).expect("read the page");
@@ -21,7 +21,7 @@ fn blocks(title: &str) -> Vec<Vec<String>> {
     blocks
 }
 
-/// Runs a runbook. Each block's first line names its nodes; `subject` is the affected node.
+/// Runs a runbook. Each block's first line says where it runs; `subject` is the affected node.
 fn run_runbook(bed: &mut Testbed, title: &str, subject: usize) {
     for block in blocks(title) {
         let nodes: Vec<usize> = match block[0].as_str() {

@@ -19,8 +19,8 @@ fn plaintext_and_idle_connections_are_closed() {
         // A reset is fine too, as long as the connection is closed.
         let ended = stream.read_to_end(&mut response);
         let timed_out = ended.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock);
-        assert!(!timed_out, "it is still open");
-        assert!(response.len() < 100, "an alert at most: {response:?}");
+        assert!(!timed_out, "the connection is still open");
+        assert!(response.len() < 100, "expected at most a TLS alert: {response:?}");
     }
     until("it takes writes", || nodes.publish(0, "still", "here"));
 }
@@ -34,18 +34,18 @@ fn secret_is_rotated_without_downtime() {
     for (step, secret) in (1..).zip(&steps) {
         nodes.set_secret(secret);
         let reloads = |log: String| log.matches("reloaded the cluster secret").count();
-        until("both have read it", || {
+        until("both nodes reload the secret", || {
             nodes.nodes.iter().all(|node| reloads(node.log_tail()) == step)
         });
     }
     nodes.nodes[1].kill();
     nodes.nodes[1].start_again();
-    until("both are a majority", || nodes.publish(1, "still", "here"));
+    until("the quorum is restored", || nodes.publish(1, "still", "here"));
     nodes.set_secret("short");
     let keeps_previous = |log: String| {
         log.contains("keeping the previous one error=the secret must have at least 16")
     };
-    until("a wrong one is refused", || {
+    until("the invalid secret is rejected", || {
         nodes.nodes.iter().all(|node| keeps_previous(node.log_tail()))
     });
     until("it takes writes", || nodes.publish(0, "still", "there"));

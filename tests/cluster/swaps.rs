@@ -57,9 +57,9 @@ fn lost_writes_and_wrong_responses_are_detected() {
     two.push(swap("a", "d", Outcome::Applied));
     assert!(
         check_chain("a", "c", &two).unwrap_err().contains("\"d\""),
-        "two replaced the same value"
+        "two writes replaced the same value"
     );
     two[2].outcome = Outcome::Conflict;
     assert_eq!(check_chain("a", "c", &two), Ok(()));
-    assert!(check_chain("a", "d", &two).is_err(), "d was refused");
+    assert!(check_chain("a", "d", &two).is_err(), "d was rejected");
 }

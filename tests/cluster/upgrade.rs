@@ -42,12 +42,12 @@ fn an_older_version_is_replaced_node_by_node() {
         nodes.nodes.iter().map(NodeAddresses::from_server).collect();
     let mut clients = Clients::start_providers(addresses.clone());
     let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
-    until("all instances are there", || all_healthy(0));
+    until("all instances are listed", || all_healthy(0));
     clients.start_load();
     let initial = await_supported_version(&nodes);
     let mut written = Vec::new();
     for (round, index) in (1..).zip(0..addresses.len()) {
-        // Every node, old or new, takes a write that must survive the rest of the upgrade.
+        // Every node, old or new, accepts a write that must survive the rest of the upgrade.
         for writer in 0..addresses.len() {
             let name = format!("before-{round}-through-{writer}");
             until("a write is acknowledged", || nodes.publish(writer, &name, &name));
@@ -65,7 +65,7 @@ fn an_older_version_is_replaced_node_by_node() {
         node.terminate();
         node.start_again();
         let took = started_at.elapsed();
-        until("all nodes are whole", || all_healthy(round));
+        until("all nodes are healthy", || all_healthy(round));
         println!(
             "node {round} is replaced after {took:?}, all are whole after {:?}",
             started_at.elapsed()
@@ -75,7 +75,7 @@ fn an_older_version_is_replaced_node_by_node() {
     until("the cluster version rises", || {
         nodes.nodes.iter().all(|node| cluster_version(node) == VERSION)
     });
-    until("all nodes are whole at the new version", || all_healthy(4));
+    until("all nodes are healthy at the new version", || all_healthy(4));
     let locks = TypedClient::new(nodes.nodes[0].grpc_address(), "");
     assert!(locks.acquire("k", "a", 1, 0).is_some());
     clients.finish();

@@ -42,7 +42,7 @@ impl SkewedServer {
         fs::rename(new, &self.shift).expect("set the clock");
     }
 
-    /// The `lastRefTime` that a subscriber gets after one more registration.
+    /// Registers an instance, and returns the `lastRefTime` that a subscriber then receives.
     fn revision(&self) -> i64 {
         let client = Client::connect(self.server.grpc_address(), Profile::default());
         let client = client.expect("connect");
@@ -51,7 +51,7 @@ impl SkewedServer {
         client.subscribe(&service, "").expect("subscribe").last_ref_time
     }
 
-    /// The `lastModified` of a config that is published now.
+    /// Publishes a config, and returns its `lastModified`.
     fn published_ms(&self, number: u64) -> i64 {
         let client = connect(self.server.grpc_address()).expect("connect");
         assert_eq!(publish_sized(&client, "timed", number, 100), Outcome::Done);
@@ -73,7 +73,7 @@ impl SkewedServer {
 
 fn system_time_ms() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
-    i64::try_from(now.as_millis()).expect("before the end of time")
+    i64::try_from(now.as_millis()).expect("fits in i64")
 }
 
 #[test]

@@ -27,11 +27,11 @@ pub const UNKNOWN: &str = "The write was interrupted, its outcome is unknown.";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     Done,
-    /// The condition did not hold; nothing was written.
+    /// The compare-and-swap condition failed; nothing was written.
     CasFailed,
     /// Nothing was written, for the reason given.
     Rejected(String),
-    /// No response, or a response that the outcome is unknown.
+    /// There was no response, or the server reported that the outcome is unknown.
     Unknown(String),
 }
 
@@ -73,7 +73,7 @@ fn data_key(number: u64) -> String {
     format!("key of {number}")
 }
 
-/// Publishes value `number` of a key. With a condition, the current md5 must equal it.
+/// Publishes value `number` of a key. A `condition` is the expected MD5 for compare-and-swap.
 pub fn publish(client: &Client, key: &str, number: u64, condition: Option<&str>) -> Outcome {
     publish_content(client, key, number, &generate_content(key, number), condition)
 }
@@ -105,7 +105,7 @@ pub fn remove(client: &Client, key: &str) -> Outcome {
 
 fn send_write(client: &Client, kind: &str, body: &Value) -> Outcome {
     let response = match client.call_raw(kind, body.to_string().as_bytes(), &[]) {
-        Ok(response) => response.json().expect("answers are JSON"),
+        Ok(response) => response.json().expect("a JSON response"),
         Err(error) => return Outcome::Unknown(error.to_string()),
     };
     let message = response["message"].as_str().unwrap_or_default();
@@ -117,7 +117,7 @@ fn send_write(client: &Client, kind: &str, body: &Value) -> Outcome {
             assert_eq!(response["errorCode"], 503, "{response}");
             Outcome::Rejected(message.to_owned())
         }
-        _ => panic!("a write is answered {response}"),
+        _ => panic!("unexpected write response: {response}"),
     }
 }
 
@@ -134,7 +134,7 @@ pub fn query(client: &Client, key: &str) -> Result<Option<StoredConfig>, ClientE
     }
     Ok(Some(
         parse_consistent_value(key, &response)
-            .unwrap_or_else(|| panic!("{key} is half visible: {response}")),
+            .unwrap_or_else(|| panic!("{key} has a torn value: {response}")),
     ))
 }
 

@@ -8,7 +8,7 @@ use nacre_testkit::server::Server;
 use std::fs;
 
 const DISK_BYTES: u64 = 64 << 20;
-/// Default free space that the ballast (filler) file leaves on the disk.
+/// The free space that the ballast (filler) file leaves on the disk by default.
 const FREE_BYTES: u64 = 28 << 20;
 /// More publishes than fit into the free space.
 const PUBLISHES_MAX: usize = 1_000;
@@ -30,8 +30,8 @@ fn start(mount: &Mount, reserve_bytes: u64) -> Server {
     Server::start_in(mount.home(), &["-D", &reserve], &[])
 }
 
-/// Writes resume with `resume_bytes` free. The ballast file leaves less than that, so the space
-/// that a checkpoint frees cannot end the rejections early.
+/// The store resumes writes once `resume_bytes` are free. The ballast file leaves less than that,
+/// so the space that a checkpoint frees cannot end the rejections early.
 fn check_rejects_until_space_is_freed(reserve_bytes: u64, resume_bytes: u64) {
     let Some(mount) = mount_with_ballast(resume_bytes - 1) else { return };
     let mut server = start(&mount, reserve_bytes);

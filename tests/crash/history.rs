@@ -1,8 +1,8 @@
 //! Checks whether the operations that clients saw on one key are linearizable.
 //!
-//! The general problem is exponential. Here the order of writes is known: a key has either one
-//! writer, or only writers that name the value they replace (CAS). Then a history is linearizable
-//! exactly if positions in that order never go back in real time.
+//! The general problem is exponential. Here the order of writes is known, because a key has either
+//! one writer or only compare-and-swap (CAS) writers. A history is then linearizable if and only if
+//! no operation has an earlier position in that order than one that completed before it began.
 
 use std::collections::HashMap;
 
@@ -49,7 +49,7 @@ pub fn check_linearizable(base: u64, operations: &[Operation]) -> Result<u64, St
             OperationKind::Read(number) => {
                 let position = positions.get(&number);
                 let position = position.ok_or_else(|| {
-                    format!("{number} was read, which was refused or never written")
+                    format!("{number} was read, but was rejected or never written")
                 })?;
                 placed.push((operation, *position, false));
             }
@@ -58,7 +58,7 @@ pub fn check_linearizable(base: u64, operations: &[Operation]) -> Result<u64, St
                 outcome: WriteOutcome::Done | WriteOutcome::Unknown,
                 ..
             } => {
-                // A write missing from the write order had no effect; allowed if unacknowledged.
+                // A write without a position had no effect, which is allowed if unacknowledged.
                 if let Some(position) = positions.get(&number) {
                     placed.push((operation, *position, true));
                 }
@@ -123,7 +123,7 @@ fn write_order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>
     }
     if conditional && positions.len() != applied_count + 1 {
         return Err(format!(
-            "{applied_count} writes happened; from {base}, {last} is the last reached"
+            "{applied_count} writes applied, but the chain from {base} ends at {last}"
         ));
     }
     Ok((positions, last))
@@ -149,7 +149,7 @@ fn check_real_time_order(placed: &mut [(&Operation, u64, bool)]) -> Result<(), S
         if let Some((earlier, reached)) = reached
             && (reached > *position || (*is_write && reached == *position))
         {
-            return Err(format!("{earlier:?} was over before {operation:?} began, yet is later"));
+            return Err(format!("{earlier:?} ended before {operation:?} but is ordered later"));
         }
     }
     Ok(())
@@ -171,7 +171,7 @@ fn check_failed_cas(
     let most = placed.iter().filter(after);
     let most = most.map(|(_, position, is_write)| position - u64::from(*is_write)).min();
     if expected == Some(least) && most == Some(least) {
-        return Err(format!("{lost:?} lost though its value was there all the time"));
+        return Err(format!("{lost:?} failed although its expected value was current throughout"));
     }
     Ok(())
 }
@@ -214,17 +214,17 @@ mod tests {
         let with = |reads: &[Operation]| check_linearizable(0, &[&writes[..], reads].concat());
         assert_eq!(with(&[]), Ok(2));
         assert_eq!(with(&[read(0, 5, 15), read(1, 12, 18), read(1, 25, 35)]), Ok(2));
-        assert_eq!(with(&[read(2, 60, 70)]), Ok(2), "what nobody answered need not be");
-        assert_eq!(with(&[read(2, 60, 70), read(3, 80, 90)]), Ok(3), "or may be, late");
+        assert_eq!(with(&[read(2, 60, 70)]), Ok(2), "an unacknowledged write may be lost");
+        assert_eq!(with(&[read(2, 60, 70), read(3, 80, 90)]), Ok(3), "or may apply late");
         assert!(with(&[read(1, 60, 70)]).is_err(), "an acknowledged write is lost");
-        assert!(with(&[read(3, 60, 70), read(2, 80, 90)]).is_err(), "seen, then gone");
-        assert!(with(&[read(2, 21, 25)]).is_err(), "before it was asked for");
+        assert!(with(&[read(3, 60, 70), read(2, 80, 90)]).is_err(), "a read goes backwards");
+        assert!(with(&[read(2, 21, 25)]).is_err(), "read before the write began");
         assert!(with(&[read(9, 60, 70)]).is_err(), "never written");
         let rejected =
             OperationKind::Write { number: 4, replaces: None, outcome: WriteOutcome::Rejected };
         let rejected = operation(rejected, 60, 70);
         assert_eq!(with(std::slice::from_ref(&rejected)), Ok(2));
-        assert!(with(&[rejected, read(4, 80, 90)]).is_err(), "refused, and yet there");
+        assert!(with(&[rejected, read(4, 80, 90)]).is_err(), "a rejected write is read");
     }
 
     #[test]
@@ -233,18 +233,18 @@ mod tests {
         let with = |more: &[Operation]| check_linearizable(0, &[&chain[..], more].concat());
         assert_eq!(with(&[read(0, 12, 18), read(7, 12, 30), read(3, 41, 50)]), Ok(3));
         assert!(with(&[read(7, 41, 50)]).is_err(), "an acknowledged write is lost");
-        assert!(with(&[cas(7, 5, WriteOutcome::Done, 15, 40)]).is_err(), "two won");
+        assert!(with(&[cas(7, 5, WriteOutcome::Done, 15, 40)]).is_err(), "two CAS writes won");
         assert_eq!(with(&[cas(7, 5, WriteOutcome::Unknown, 15, 0)]), Ok(3));
         assert!(with(&[cas(7, 5, WriteOutcome::Unknown, 15, 0), read(5, 60, 70)]).is_err());
         assert_eq!(with(&[cas(3, 5, WriteOutcome::Unknown, 45, 0), read(5, 60, 70)]), Ok(5));
-        assert!(with(&[cas(8, 5, WriteOutcome::Done, 45, 50)]).is_err(), "replaced what never was");
+        assert!(with(&[cas(8, 5, WriteOutcome::Done, 45, 50)]).is_err(), "8 was never written");
         assert_eq!(with(&[cas(7, 5, WriteOutcome::CasFailed, 30, 45)]), Ok(3), "3 came between");
         assert_eq!(
             with(&[cas(3, 5, WriteOutcome::CasFailed, 45, 50)]),
             Ok(3),
-            "perhaps, if nobody looks"
+            "allowed without a later read"
         );
         let alone = [cas(3, 5, WriteOutcome::CasFailed, 45, 50), read(3, 60, 70)];
-        assert!(with(&alone).is_err(), "lost to nobody");
+        assert!(with(&alone).is_err(), "the CAS failed without a competing write");
     }
 }

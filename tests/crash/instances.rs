@@ -27,7 +27,7 @@ pub fn register(client: &Client, key: &str, number: u64) -> Outcome {
     let body = body.to_string();
     match client.call_raw("PersistentInstanceRequest", body.as_bytes(), &[]) {
         Ok(response) => {
-            let response = response.json().expect("answers are JSON");
+            let response = response.json().expect("a JSON response");
             let message = response["message"].as_str().unwrap_or_default();
             write_outcome(response["resultCode"] == 200, message)
         }
@@ -52,11 +52,11 @@ fn write_outcome(done: bool, message: &str) -> Outcome {
         _ if done => Outcome::Done,
         UNKNOWN => Outcome::Unknown(message.to_owned()),
         FULL | FAILED | STOPPING => Outcome::Rejected(message.to_owned()),
-        _ => panic!("a write is answered {message}"),
+        _ => panic!("unexpected write response: {message}"),
     }
 }
 
-/// The current number of a key, or `Err` if there is no response.
+/// Returns the number stored under a key, or `Err` if there is no response.
 ///
 /// # Panics
 /// If there is more than one instance, or one without a number.
@@ -72,8 +72,8 @@ pub fn query(client: &Client, key: &str) -> Result<Option<u64>, ClientError> {
         [] => Ok(None),
         [host] => {
             let number = host["metadata"][member].as_str().and_then(|text| text.parse().ok());
-            Ok(Some(number.unwrap_or_else(|| panic!("{key} is half visible: {host}"))))
+            Ok(Some(number.unwrap_or_else(|| panic!("{key} has no number: {host}"))))
         }
-        _ => panic!("{key} is there more than once: {response}"),
+        _ => panic!("{key} has several instances: {response}"),
     }
 }

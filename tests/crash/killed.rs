@@ -16,7 +16,7 @@ const KILLS: u64 = 25;
 /// MiB on a fast machine), and startup time with it. A remainder is spread over the directories.
 const KILLS_PER_DIRECTORY: u64 = 50;
 const _: () = assert!(KILLS_PER_DIRECTORY >= KILLS);
-/// Longest time before a kill. Short, so that kills often coincide with the first checkpoint.
+/// The longest time that clients run before a kill. Short, so that kills often hit a checkpoint.
 const WORK_MS_MAX: u64 = 800;
 /// Longest time from SIGTERM to the kill; an orderly stop of the debug build takes about as long.
 const STOPPING_MS_MAX: u64 = 60;
@@ -24,9 +24,9 @@ const STOPPING_MS_MAX: u64 = 60;
 const STARTING_MS_MAX: u64 = 120;
 /// The maximum number of consecutive kills during startup.
 const STARTS_MAX: u64 = 3;
-/// Number of keys from earlier rounds that are checked after each kill. The last checks all.
+/// The number of keys from earlier rounds that are checked after each kill, except the last.
 const SPOT_CHECKS: u64 = 20;
-/// The maximum number of new keys to remember; above it, every second one is dropped.
+/// The maximum number of keys tracked for later checks. Above it, every second key is dropped.
 const TRACKED_KEYS_MAX: usize = 100_000;
 /// One in this many kills comes right after a checkpoint, while the log is being purged.
 const CHECKPOINT_KILL_PERIOD: u64 = 12;
@@ -82,7 +82,7 @@ fn acknowledged_writes_survive_sigkill() {
     }
 }
 
-/// One server that is killed again and again, and the values expected on it.
+/// A server that is killed repeatedly, and the values that it must still have.
 struct KillTest {
     random: Random,
     server: Server,

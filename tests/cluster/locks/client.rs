@@ -80,7 +80,7 @@ impl TypedClient {
         response.acquired.then_some(response.fencing_token)
     }
 
-    /// Starts a waiting call, and returns when the owner is queued.
+    /// Starts a blocking `AcquireLock` call, and returns once `owner` is in the wait queue.
     pub fn enqueue(&self, name: &str, owner: &str) -> GrpcStream<AcquireLockResponse> {
         let (lease_ms, wait_ms) = (LONG_MS, LONG_MS);
         let request = AcquireLockRequest { key: key(name), owner: owner.into(), lease_ms, wait_ms };
@@ -162,7 +162,7 @@ impl NacosClient {
         response["lockResult"]["reentrantCount"].as_u64().filter(|_| response["result"] == true)
     }
 
-    /// Sends a waiting acquire. Returns the queue position; `None` if the lock was acquired.
+    /// Sends an `ACQUIRE` with a wait time. Returns the queue position, or `None` if granted.
     pub fn wait(&self, name: &str, is_retry: bool) -> Option<u64> {
         let response =
             self.call("ACQUIRE", name, &json!({"waitTime": LONG_MS, "waiterRetry": is_retry}));

@@ -14,8 +14,8 @@ fn typed_client(server: &Server) -> TypedClient {
     TypedClient::new(server.grpc_address(), "")
 }
 
-/// Sends acquisitions from several connections until each is rejected. Returns the connections with
-/// their number of accepted requests and their rejection.
+/// Sends `ACQUIRE` requests on several connections until each gets a rejection. Returns each
+/// connection with its number of accepted requests and its rejection.
 fn acquire_until_rejected(
     node: &TypedClient,
     request: impl Fn(String) -> Value + Sync,
@@ -35,7 +35,7 @@ fn acquire_until_rejected(
     })
 }
 
-/// Publishes configs until a few thousand locks exhaust the memory budget.
+/// Publishes configs until the remaining memory budget fits only a few thousand locks.
 fn use_most_memory(server: &Server, client: &NacosClient) {
     let bytes = |name: &str| metric(server, name).expect("a memory metric");
     let free = || bytes("nacre_memory_state_limit_bytes") - bytes("nacre_memory_used_bytes");
@@ -161,7 +161,8 @@ fn run_admin_command(server: &Server, arguments: &[&str]) -> (Option<i32>, Strin
     (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Starts a node after `nacre cluster recover`. Its only lock (`lease_ms`) was released before.
+/// Starts a node after `nacre cluster recover`. A lock with a lease of `lease_ms` was acquired and
+/// released before the recovery.
 fn recovered_server(lease_ms: u32) -> Server {
     let mut server = Server::start();
     typed_client(&server).acquire("k", "a", lease_ms, 0).expect("a free lock");
@@ -197,7 +198,7 @@ fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
 #[test]
 fn locks_are_not_blocked_again_after_a_restart() {
     let mut server = recovered_server(1_000);
-    wait_until("the node commits the end", || server.log().contains("wait has ended"));
+    wait_until("the waiting period ends", || server.log().contains("wait has ended"));
     server.kill();
     server.start_again();
     assert_eq!(
