@@ -1,4 +1,4 @@
-//! HTTP/1.1 of one core: hyper on sockets that the core's executor polls.
+//! The per-core HTTP/1.1 server: hyper on sockets that the core's executor polls.
 //!
 //! Invariants: a core has at most [`limits::CONNECTIONS_MAX`] connections and at most
 //! [`limits::HEAD_BYTES_CORE_MAX`] bytes of unfinished request heads; no connection outlives its

@@ -1,4 +1,4 @@
-//! Values that the runtime passes to the shards. Neither of those crates depends on the other.
+//! Types shared by the `runtime` and `shards` crates, so that neither depends on the other.
 //!
 //! [`Core`] is the index of a core, and [`Now`] the time of one turn of its event loop. Both are
 //! `Copy`. Use [`Now::tick_ms`] for durations, because [`Now::unix_ms`] can decrease.

@@ -15,7 +15,7 @@ pub struct BodyCache(RefCell<Option<Body>>);
 
 struct Body {
     protocol: Protocol,
-    /// The type URL of the resources; it may differ for the same resources.
+    /// Part of the cache key, because the same resources can be requested under several type URLs.
     type_url: String,
     resources: Vec<Rc<Resource>>,
     bytes: Bytes,

@@ -1,8 +1,8 @@
 //! The cluster names that a reconnecting proxy already uses.
 //!
-//! A name contains the lowest port that the service had when it was first watched, so it may differ
-//! after a restart and on another node. The proxy's configuration may refer to the old name, so its
-//! stream keeps that name.
+//! A cluster name contains the lowest port that the service had when it was first watched, so it
+//! may differ after a restart and on another node. The proxy's configuration may refer to the old
+//! name, so its stream keeps that name.
 
 use super::names::ResourceNames;
 use super::service_state::ServiceState;

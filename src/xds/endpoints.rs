@@ -71,7 +71,7 @@ pub fn by_weight(instances: &[Instance]) -> Option<Endpoints> {
     if usable_instances(instances).iter().all(is_plain) {
         return None;
     }
-    // A locality's name depends only on its own instances: changing it makes clients reconnect.
+    // Name each locality after its own weight only, because renaming makes clients reconnect.
     Some(group_by_locality(instances, |instance| {
         let mut it = locality(instance);
         if instance.weight != 1.0 {
@@ -171,7 +171,7 @@ mod tests {
         all[1].healthy = false;
         assert_eq!(usable_instances(&all).len(), 2);
         all[1].enabled = false;
-        assert_eq!(usable_instances(&all).len(), 1, "one that was switched off stays out");
+        assert_eq!(usable_instances(&all).len(), 1, "disabled instances are excluded");
         assert!(from_instances(&[]).is_empty);
     }
 

@@ -28,8 +28,8 @@ pub fn split_names<'a>(message: &'a [u8], mut on_name: impl FnMut(&'a [u8])) -> 
     others
 }
 
-/// Like [`split_names`], but returns an order-independent digest of the names. An ACK repeats all
-/// names that the client has subscribed to, often thousands.
+/// Like [`split_names`], but also returns an order-independent digest of the names. This avoids
+/// decoding them for an ACK, which repeats all subscribed names, often thousands.
 pub fn digest_names(message: &[u8], hasher: &impl BuildHasher) -> (Vec<u8>, u64) {
     let mut digest = 0_u64;
     let others = split_names(message, |name| {

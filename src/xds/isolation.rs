@@ -1,7 +1,7 @@
 //! Handling of xDS streams while this node is isolated from the quorum.
 //!
-//! Streams are ended with backoff, so that clients try the other nodes. A client that arrives with
-//! resources may have newer ones than this node, and keeps each until its service changes here.
+//! Streams are ended with backoff, so that clients try the other nodes. A reconnecting client may
+//! have newer resources than this node, so each is withheld until its service changes here.
 
 use super::Xds;
 use super::limits::ISOLATION_CHECK_INTERVAL;
@@ -28,7 +28,7 @@ impl Xds {
         }
     }
 
-    /// Also records a positive result, so that the streams are woken even after a short isolation.
+    /// Whether this node is isolated. Remembers an isolation, so even a short one wakes streams.
     pub(crate) fn is_isolated(&self) -> bool {
         let is_isolated = self.readiness.is_isolated();
         self.was_isolated.update(|was_isolated| was_isolated || is_isolated);
@@ -48,7 +48,8 @@ impl Session {
         }
     }
 
-    /// Whether the client keeps the resource that it has from an earlier stream.
+    /// Whether to withhold a resource because the client's copy from an earlier stream may be
+    /// newer.
     pub fn keeps_resource(&self, watch: &Watch, entry: &Entry) -> bool {
         entry.is_resumed
             && entry.sent.is_none()
@@ -57,8 +58,8 @@ impl Session {
             && !self.has_changed(entry)
     }
 
-    /// Whether the client keeps the differing set of resources that it has from an earlier stream.
-    /// A ServiceEntry contains its endpoints, so a change of any service releases that set.
+    /// Whether to withhold a wildcard response because the client's resource set may be newer. A
+    /// ServiceEntry includes endpoints, so that set is sent as soon as any service changes.
     pub fn keeps_resource_set(&self, watch: &Watch) -> bool {
         watch.is_wildcard
             && self.xds.is_isolated()
@@ -71,7 +72,8 @@ impl Session {
     fn has_changed(&self, entry: &Entry) -> bool {
         let Some(service) = &entry.service else { return false };
         service.state().is_some_and(|state| {
-            // A watch creates an unknown service, with the current time as its revision.
+            // Watching an unknown service creates it with the current time as revision: not a
+            // change.
             let is_unknown = state.is_empty && state.revision() == service.first_seen_ms();
             !is_unknown && state.revision() + RECONNECT_MS > self.started_unix_ms
         })

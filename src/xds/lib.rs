@@ -60,7 +60,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use watch::Protocol;
 
-/// The id of the first method; the others follow in the order of `METHODS`.
+/// The ID of the first xDS method; the others follow in the order of `METHODS`.
 pub const FIRST_METHOD_ID: u8 = nacre_api::typed_api::FIRST_METHOD_ID + 32;
 
 const CLUSTER: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
@@ -130,7 +130,7 @@ pub struct XdsParams<'a> {
     pub epoch: Epoch,
 }
 
-/// All streams of one core.
+/// The xDS server of one core: the state that its streams share.
 pub struct Xds {
     services: Rc<ServiceCache>,
     catalog: Rc<ServiceCatalog>,

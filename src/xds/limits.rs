@@ -1,4 +1,4 @@
-//! Limits of xDS, with their units.
+//! Limits and intervals of the xDS server.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub const TYPES_PER_STREAM_MAX: usize = 128;
 /// clients reject messages above 4 MiB.
 pub const RESPONSE_BYTES: usize = 1 << 20;
 
-/// Listing all services may take at most 1/N of the time, where N is this value.
+/// Rate limit for listing all services: a scan of duration T runs at most once per T times this.
 pub const SCAN_TIME_DIVISOR: u32 = 50;
 
 /// Number of service list changes retained. A stream that missed more rereads the whole list.

@@ -60,7 +60,6 @@ impl ResourceNames {
         format!("outbound|{port}||{}", self.host(key))
     }
 
-    /// Parses a resource name into its service.
     pub fn service(&self, name: &str) -> Option<ServiceKey> {
         let name = match name.strip_prefix("outbound|") {
             Some(rest) => {
@@ -89,7 +88,7 @@ impl ResourceNames {
         ServiceKey::new(namespace, &group, service).ok().filter(|_| is_short && is_complete)
     }
 
-    /// The inverse of [`ResourceNames::cluster`].
+    /// The inverse of [`ResourceNames::cluster_name`].
     pub fn service_of_cluster(&self, name: &str) -> Option<ServiceKey> {
         let (port, _) = name.strip_prefix("outbound|")?.split_once("||")?;
         let port = port.parse().ok().filter(|port| *port > 0)?;

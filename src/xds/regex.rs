@@ -1,8 +1,8 @@
 //! Validates regular expressions in RE2 syntax, which Envoy and gRPC use. A client rejects all
 //! routes of a resource if one expression is invalid.
 //!
-//! `regex_syntax` parses almost the same language. What only RE2 accepts is rewritten first, and
-//! what only `regex_syntax` accepts is rejected afterwards.
+//! `regex_syntax` parses almost the same language. RE2-only syntax is rewritten before parsing, and
+//! syntax that RE2 lacks is rejected afterwards.
 
 use regex_syntax::ast::parse::ParserBuilder;
 use regex_syntax::ast::{
@@ -76,8 +76,8 @@ fn normalize(pattern: &str) -> String {
     out
 }
 
-/// Copies a class from after its `[` to before its `]`. RE2 has neither nested classes nor set
-/// operators, so their characters are escaped.
+/// Copies the contents of a character class, without its brackets. RE2 has neither nested classes
+/// nor set operators, so their characters are escaped.
 fn normalize_class(rest: &mut &str, out: &mut String) {
     let push = |token: &str, out: &mut String| {
         if matches!(token, "[" | "]" | "&" | "~" | "-") {

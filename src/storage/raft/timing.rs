@@ -22,8 +22,8 @@ impl Timing {
     /// The election timeout is at least this many heartbeat intervals.
     pub const HEARTBEATS_PER_ELECTION_MIN: u32 = 5;
 
-    /// Lower bound of the random election delay. Votes and heartbeats time out after it too, so it
-    /// bounds the round-trip time between members.
+    /// Lower bound of the random election delay. It is also the timeout of votes and heartbeats, so
+    /// the round-trip time between members must be shorter.
     pub fn election_min(self) -> Duration {
         self.election * 3 / 5
     }
@@ -34,7 +34,7 @@ impl Timing {
         self.election * 2
     }
 
-    /// How long a write waits for a leader: one election. SDKs wait 3 s for a response.
+    /// How long a write waits for a leader: enough for one election, and less than the SDKs' 3 s.
     pub fn leader_timeout(self) -> Duration {
         self.election * 11 / 5
     }

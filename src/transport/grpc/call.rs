@@ -1,4 +1,4 @@
-//! One call: its request headers, and the state of its request.
+//! Per-call state, and classification of a request by its headers.
 
 use super::compress::Encoding;
 use super::timeout;

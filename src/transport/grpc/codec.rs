@@ -42,7 +42,7 @@ pub struct Codec {
 
 impl Codec {
     pub fn new(limits: Limits) -> Self {
-        // The same fields as Nacos, in the same order.
+        // The response headers and their order match Nacos'.
         let head = [
             (":status", "200"),
             ("content-type", "application/grpc"),
@@ -61,8 +61,8 @@ impl Codec {
         }
     }
 
-    /// Sets the current time. `receive` and `check` do so too; call this before sending without
-    /// them.
+    /// Sets the current time. Needed only before a send that does not follow
+    /// [`Connection::receive`](super::Connection::receive) or a deadline check, which set it too.
     pub fn set_now(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
         self.http2.now_ms = now_ms as u32;

@@ -48,8 +48,8 @@ pub trait Service {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
-    /// A frame or a unary request is incomplete. Acknowledge it immediately (TCP_QUICKACK): some
-    /// clients send head and body as two small writes and wait for the acknowledgement in between.
+    /// A frame or a unary request is incomplete. The caller should send a TCP ACK immediately
+    /// (TCP_QUICKACK): some clients write head and body separately and wait for the ACK in between.
     pub incomplete: bool,
 }
 
@@ -67,7 +67,7 @@ pub struct Connection {
 pub const CONNECTION_BYTES_MAX: usize = 176;
 const _: () = assert!(size_of::<Connection>() <= CONNECTION_BYTES_MAX);
 
-/// The routing decision for a request. It does not borrow from the request headers.
+/// How a request is handled. Owns its data, so the request headers need not stay borrowed.
 enum Routing {
     Call { method: Method, encoding: super::compress::Encoding, timeout_ms: u32 },
     Fail(Status, String),
@@ -265,7 +265,6 @@ impl Connection {
     }
 }
 
-/// Routes the last decoded request head.
 fn route_request(codec: &mut Codec, service: &mut impl Service) -> Routing {
     match call::parse_head(&codec.http2.head, &codec.http2.atoms) {
         RequestKind::Call { path, encoding, timeout_ms } => match service.route(path) {

@@ -1,4 +1,4 @@
-//! Limits of calls: units, reasons, and what happens when they are exceeded.
+//! Limits of gRPC calls, and what happens when they are exceeded.
 
 use crate::http2;
 
@@ -13,7 +13,7 @@ pub const CORE_BODY_BYTES_MAX: usize = 320 << 20;
 /// Time limit for receiving a unary request or one message of a stream; enough for the largest
 /// message at 170 KB/s. Slower requests fail with DEADLINE_EXCEEDED.
 pub const REQUEST_MS: u32 = 60_000;
-/// Maximum length of `grpc-message` before percent-encoding; it is sent in a header list.
+/// Maximum length of `grpc-message` before percent-encoding. Clients limit the header size.
 pub const STATUS_TEXT_BYTES_MAX: usize = 1_024;
 /// The longest `grpc-timeout` that is enforced: one day. A longer timeout means no deadline.
 pub const TIMEOUT_MS_MAX: u64 = 86_400_000;

@@ -1,4 +1,4 @@
-//! The five-byte prefix of each message, and messages to send.
+//! gRPC message framing: the five-byte prefix, and outgoing messages.
 
 use bytes::Bytes;
 

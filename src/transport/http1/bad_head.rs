@@ -1,9 +1,9 @@
 //! Error messages for requests whose head cannot be parsed. hyper responds with a bare status; this
 //! module adds a body that explains what is wrong, and where.
 //!
-//! The text is found by examining the input again: bytes that hyper did not consume are still in
-//! its buffer. A consumed head with an invalid target is taken from the core's receive buffer, if
-//! no other connection has overwritten it.
+//! To find the cause, the input is parsed again: bytes that hyper did not consume are still in its
+//! buffer. A consumed head with an invalid target is read from the core's receive buffer, if no
+//! other connection has overwritten it.
 
 use crate::http1::limits::{HEAD_BYTES_MAX, LINGER_BYTES_MAX};
 use crate::http1::stream::Stream;

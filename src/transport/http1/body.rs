@@ -93,7 +93,7 @@ where
     Ok(buffered)
 }
 
-/// Reads a body of at most `bytes_max` bytes. One that declares more is rejected unread.
+/// Reads a body of at most `bytes_max` bytes. A longer declared length fails without reading.
 pub async fn read<B>(body: B, bytes_max: usize) -> Result<Bytes, BodyError>
 where
     B: Body<Data = Bytes> + Unpin,
@@ -186,7 +186,7 @@ mod tests {
         assert_eq!(&first.bytes()[..], b"abc");
         let second = block_on(read_budgeted(body(&[b"d", b"ef"]), 9, &budget));
         assert_eq!(second.map(|_| ()), Err(BodyError::OverBudget));
-        assert_eq!(budget.used_bytes(), 3, "what was refused is given back");
+        assert_eq!(budget.used_bytes(), 3, "a rejected body releases its budget");
         drop(first);
         assert_eq!(budget.used_bytes(), 0);
     }

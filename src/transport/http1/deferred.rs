@@ -15,8 +15,8 @@ pub(super) enum KeepAliveMode {
 }
 
 impl KeepAliveMode {
-    /// `None` if hyper might encode the response to this request differently than that to a
-    /// synthetic one. The connection then keeps hyper's state while it waits.
+    /// Returns `None` if a synthetic request cannot replace `request`, because hyper might encode
+    /// the response differently. The connection then keeps hyper's state while it waits.
     pub fn from_request(request: &Request) -> Option<Self> {
         let headers = request.headers();
         if request.version() != Version::HTTP_11

@@ -1,6 +1,6 @@
 //! Parameters of a request: from its query, a urlencoded body or a multipart body.
 //!
-//! If a name occurs twice, the first one wins, and the query comes before the body, as in servlets.
+//! As in Java servlets, the first value of a repeated name wins, and the query precedes the body.
 
 use bytes::Bytes;
 use memchr::{memchr, memchr2, memmem};
@@ -14,7 +14,7 @@ pub const PARAMETERS_MAX: usize = 1_024;
 /// Maximum parts per multipart body; more are rejected with 400.
 pub const PARTS_MAX: usize = 64;
 
-/// Bytes that are decoded between two yields, which takes about 0.1 ms.
+/// Bytes decoded between two yields to the executor: about 0.1 ms of work.
 pub const SLICE_BYTES: usize = 64 << 10;
 
 /// Maximum number of characters of a parameter's name that are echoed to the client.
@@ -89,7 +89,6 @@ impl FormError {
 pub struct Form<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
 impl<'a> Form<'a> {
-    /// Adds the pairs of a query or of a urlencoded body.
     pub fn add(&mut self, text: &'a [u8]) -> Result<(), FormError> {
         for pair in text.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()) {
             let (name, value) = split_once_at(b'=', pair);
@@ -100,7 +99,7 @@ impl<'a> Form<'a> {
         Ok(())
     }
 
-    /// Like [`Form::add`], but yields between slices, so large input does not block the core.
+    /// Like [`Form::add_urlencoded`], but yields regularly, so large input does not block the core.
     pub async fn add_in_slices(&mut self, mut text: &'a [u8]) -> Result<(), FormError> {
         while !text.is_empty() {
             yield_if_slice_ended().await;
@@ -127,7 +126,7 @@ impl<'a> Form<'a> {
         Ok(())
     }
 
-    /// The value for a name. A linear search: requests have about ten parameters.
+    /// Returns the first value of `name`. A linear search suffices for the usual ten parameters.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(key, _)| key == name).map(|(_, value)| &**value)
     }

@@ -8,7 +8,7 @@ use hyper::header::{self, HeaderValue};
 use nacre_runtime::executor::yield_if_slice_ended;
 use std::io::{self, Write};
 
-/// Largest body that is compressed in one step (up to 2 ms); longer ones are compressed as sent.
+/// Largest body that is compressed in one step (up to 2 ms). Larger bodies are streamed.
 const ONE_SHOT_BYTES_MAX: usize = 256 << 10;
 
 /// Bytes that are compressed in one step of a streamed body.

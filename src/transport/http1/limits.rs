@@ -1,7 +1,7 @@
 //! Limits of the HTTP/1 server of one core, and what happens when one is reached.
 
 /// Maximum connections per core. Further connections are accepted, closed immediately and counted.
-/// A 1.x client holds one or two; gRPC clients, up to a million, use the other port.
+/// A Nacos 1.x client opens one or two; gRPC clients use their own port.
 pub const CONNECTIONS_MAX: usize = 16_384;
 
 /// Connections per core that are accepted even if the memory budget is exhausted, so that probes
@@ -32,7 +32,7 @@ pub const RESPONSE_SECONDS: u16 = 60;
 pub const LINGER_SECONDS: u16 = 5;
 pub const LINGER_BYTES_MAX: usize = 1024 * 1024;
 
-/// Size of the receive buffer, one for each core: idle connections hold none.
+/// Size of the receive buffer that a core's connections share, so that idle ones need none.
 pub const READ_BYTES: usize = 8 * 1024;
 
 /// Connections accepted in a row before other tasks of the core run.
@@ -48,7 +48,7 @@ pub const ACCEPT_RETRY_MS: u64 = 100;
 pub const DRAIN_SECONDS: u16 = 5;
 
 const _: () = assert!(HEAD_BYTES_MAX <= HEAD_BYTES_CORE_MAX);
-// Every connection may have a typical head unfinished at the same time.
+// The budget must fit one typical unfinished head per connection.
 const _: () = assert!(CONNECTIONS_MAX * USUAL_HEAD_BYTES <= HEAD_BYTES_CORE_MAX);
 
 /// Upper bound of the request head size of real Nacos 1.x clients.

@@ -90,13 +90,13 @@ mod tests {
     fn wakes_only_for_the_awaited_event() {
         let readiness = Readiness::default();
         assert!(readiness.may_read() && readiness.may_write());
-        assert!(!readiness.apply(EventFlags::IN | EventFlags::OUT), "nobody waits");
+        assert!(!readiness.apply(EventFlags::IN | EventFlags::OUT), "no task is waiting");
         readiness.mark_read_blocked();
         assert!(!readiness.may_read());
         assert!(!readiness.apply(EventFlags::OUT));
         assert!(readiness.apply(EventFlags::IN | EventFlags::OUT));
         assert!(readiness.may_read());
-        assert!(!readiness.apply(EventFlags::IN), "told once");
+        assert!(!readiness.apply(EventFlags::IN), "woken only once");
         readiness.mark_drained();
         assert!(!readiness.may_read());
         readiness.mark_write_blocked();
@@ -112,7 +112,7 @@ mod tests {
             readiness.mark_read_blocked();
             assert!(readiness.apply(EventFlags::IN | end));
             readiness.mark_drained();
-            assert!(readiness.may_read(), "no more word will come");
+            assert!(readiness.may_read(), "no further event would report EOF");
             // EOF may also arrive as a separate event.
             let readiness = Readiness::default();
             readiness.mark_drained();

@@ -10,8 +10,8 @@ use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-/// A body that is complete, or whose chunks are produced while it is sent. An error in a chunk
-/// closes the connection, so the client notices that the rest is missing.
+/// A response body, either fully buffered or streamed. An error in a streamed chunk closes the
+/// connection, so the client notices that the body is truncated.
 #[derive(Default)]
 pub struct ResponseBody {
     full: Option<Bytes>,
@@ -118,7 +118,7 @@ pub fn with_type(status: StatusCode, content_type: &'static str, body: impl Into
     reply
 }
 
-/// A streamed body: each chunk is produced after the previous one was sent.
+/// Builds a streamed response. Each chunk is produced after the previous one was sent.
 pub fn streamed(
     status: StatusCode,
     content_type: &'static str,
@@ -127,8 +127,9 @@ pub fn streamed(
     new_reply(status, content_type, ResponseBody::streamed(chunks))
 }
 
-/// A placeholder for a response that takes long. The connection frees its buffers while it waits.
-/// The handler must have read the whole request body, and `reply` must not be deferred again.
+/// Wraps a slow response, such as a long poll, so that the connection can free its buffers while it
+/// waits. The handler must have read the whole request body, and `reply` must not be deferred
+/// again.
 pub fn deferred(reply: impl Future<Output = Reply> + 'static) -> Reply {
     Response::new(ResponseBody { deferred: Some(Box::pin(reply)), ..ResponseBody::default() })
 }

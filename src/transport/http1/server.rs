@@ -74,7 +74,6 @@ pub struct Server {
 }
 
 impl Server {
-    /// Creates a server for this core with at most `connections_max` concurrent connections.
     pub fn with_limit(connections_max: usize) -> Server {
         Server { table: Rc::new(ConnectionTable::new(connections_max)), tls: None }
     }
@@ -152,7 +151,7 @@ impl Server {
             increment(&self.counters().accept_errors);
             return;
         };
-        // If this fails, responses are only slower.
+        // An error is ignored: without TCP_NODELAY, responses are only slower.
         let _ = stream.set_nodelay(true);
         let stream = match &self.tls {
             None => Socket::Plain(stream),
@@ -228,7 +227,7 @@ where
     let watch = permit.state();
     let handle = |request| handle(info.clone(), request);
     let (mut stream, mut completed) = (Stream::new(stream, Rc::clone(watch)), None);
-    // Boxed, so that a suspended connection does not hold the space of hyper's state.
+    // The future is boxed, so that hyper's state is freed while the connection is suspended.
     while let Some(mut suspended) =
         Box::pin(serve_requests(stream, completed, &watches.counters, &handle)).await?
     {
@@ -299,7 +298,7 @@ async fn serve_requests<F: Future<Output = Reply>>(
         // hyper's timers must be `Send`, so `ConnectionTable` enforces deadlines instead.
         .header_read_timeout(None)
         .serve_connection(stream, service);
-    // Polled after hyper, which first has to send the responses to earlier requests.
+    // `suspend` is polled after hyper, which must first send the responses to earlier requests.
     let suspend = poll_fn(|_| match watch.is_flushed.get().then(|| deferred.take()).flatten() {
         Some(deferred) => Poll::Ready(Ok(Some(deferred))),
         None => Poll::Pending,
@@ -345,8 +344,8 @@ where
     let mut finishing = false;
     poll_fn(|cx| {
         let liveness = watch.liveness(cx.waker());
-        // A shutdown would discard the unread synthetic request, which closes the connection
-        // itself.
+        // Skip the graceful shutdown of a resumed connection: it would discard the unread synthetic
+        // request, which already has `connection: close`.
         finishing |= std::mem::take(&mut is_resumed) && liveness == Liveness::Finish;
         match liveness {
             Liveness::Expired => return Poll::Ready(Ok(())),

@@ -62,7 +62,7 @@ pub(super) struct Stream {
     has_written_all: bool,
     /// hyper's own response to an invalid head, held back until an error text is added.
     withheld: Option<Vec<u8>>,
-    /// Input that is read before the socket.
+    /// Buffered input, which is returned before any input from the socket.
     unread: Bytes,
 }
 
@@ -80,7 +80,6 @@ impl Stream {
         &self.watch
     }
 
-    /// Takes the response that was held back, if there is one.
     pub(super) fn take_withheld(&mut self) -> Option<Vec<u8>> {
         self.withheld.take()
     }
@@ -89,7 +88,7 @@ impl Stream {
         self.poll_receive(limits::READ_BYTES, |_, _| Ok(()))
     }
 
-    /// Reads at most this many bytes into the core's receive buffer and passes them to `take`.
+    /// Reads up to `bytes_max` bytes into the core's receive buffer and passes them to `consume`.
     fn poll_receive(
         &mut self,
         bytes_max: usize,
@@ -111,7 +110,8 @@ impl Stream {
                 }
                 read => read?,
             };
-            // A short read from TLS is only a short record: more may be readable already.
+            // A short read drains a plain socket, but with TLS more records may already be
+            // readable.
             if count < capacity && matches!(inner, Socket::Plain(_)) {
                 watch.readiness.mark_drained();
             }
@@ -136,7 +136,6 @@ impl Stream {
         written
     }
 
-    /// Calls `write` if the socket is writable.
     fn poll_ready<T>(
         &mut self,
         write: impl FnOnce(&mut Socket) -> io::Result<T>,

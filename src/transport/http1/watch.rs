@@ -193,7 +193,7 @@ impl ConnectionState {
         read(&mut self.table.buffer.borrow_mut())
     }
 
-    /// Records that the buffer now holds this many bytes of this connection.
+    /// Records that the shared receive buffer holds `bytes` bytes of this connection's input.
     pub(super) fn set_buffer_owner(&self, bytes: usize) {
         self.table.buffer_owner.set((self.id, bytes));
     }

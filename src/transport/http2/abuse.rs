@@ -29,8 +29,8 @@ struct Budget {
     reason: Reason,
 }
 
-/// The limits per [`FrameClass`]. A BDP estimator pings once per round trip while data flows. A
-/// client may send two WINDOW_UPDATEs per frame, and cancels at most all its open streams.
+/// The limits per [`FrameClass`]. They allow for legitimate clients, which may ping once per round
+/// trip (BDP estimation), send two WINDOW_UPDATEs per frame, and cancel all open streams.
 const BUDGETS: [Budget; 5] = [
     Budget { burst: 1_000, per_second: 100, per_message: 2, reason: Reason::ControlFlood },
     Budget { burst: 10_000, per_second: 1_000, per_message: 8, reason: Reason::IdleFrameFlood },
@@ -103,7 +103,7 @@ mod tests {
             assert_eq!(spend(&mut meter, 107), Ok(()));
         }
         assert_eq!(spend(&mut meter, 107), Err(Reason::ControlFlood));
-        assert_eq!(spend(&mut meter, u32::MAX), Ok(()), "a long silence refills all");
+        assert_eq!(spend(&mut meter, u32::MAX), Ok(()), "idling refills the bucket");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! One connection, server side, as a synchronous state machine: bytes in, frames out (RFC 9113).
 //!
-//! The caller passes the received bytes and calls [`Connection::next`] until it returns `None`. It
+//! The caller passes the received bytes to [`Connection::next_event`] until it returns `None`. It
 //! handles each event before fetching the next, so it can write responses in between.
 //!
 //! Invariants:
@@ -72,9 +72,9 @@ const SETTINGS_ACKED: u8 = 2;
 const GOING_AWAY: u8 = 4;
 const CLOSED: u8 = 8;
 const PING_SENT: u8 = 16;
-/// A frame or header block has been incomplete since `waiting_ms`.
+/// A frame or header block has been incomplete since `incomplete_since_ms`.
 const WAITING: u8 = 32;
-/// Output has been blocked since `stuck_ms`.
+/// Output has been blocked since `blocked_since_ms`.
 const OUTPUT_BLOCKED: u8 = 64;
 
 /// The server side of one HTTP/2 connection. `C` is the upper layer's per-stream state.

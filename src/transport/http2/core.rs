@@ -25,7 +25,7 @@ pub struct Core {
 }
 
 impl Core {
-    /// Creates the state. `head` and `done` are the headers and trailers of successful responses.
+    /// `head` and `ok_trailers` are the headers and trailers of successful responses.
     pub fn new(limits: Limits, head: &[(&str, &str)], done: &[(&str, &str)]) -> Self {
         Self {
             limits: limits.clamped(),

@@ -34,8 +34,8 @@ impl SendWindow {
     }
 }
 
-/// Bytes received since the last WINDOW_UPDATE. All input is consumed immediately, so no more state
-/// is needed: the layer above limits the size of bodies, not flow control.
+/// Bytes received since the last WINDOW_UPDATE. Input is consumed immediately, so the window needs
+/// no other state. Body sizes are limited by the layer above, not by flow control.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct ReceiveWindow(u32);
 
@@ -65,8 +65,8 @@ mod tests {
         let mut window = ReceiveWindow::default();
         assert!(window.take(49, 100));
         assert_eq!(window.take_window_update(100), None);
-        assert!(window.take(51, 100), "the window to its last byte");
-        assert!(!window.take(1, 100), "and not one more");
+        assert!(window.take(51, 100), "the whole window is usable");
+        assert!(!window.take(1, 100), "the window is exhausted");
         assert_eq!(window.take_window_update(100), Some(100));
         assert!(window.take(100, 100));
     }

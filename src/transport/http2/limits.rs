@@ -1,4 +1,4 @@
-//! Limits of an HTTP/2 connection: units, reasons, and what happens when they are exceeded.
+//! Limits of an HTTP/2 connection, and what happens when they are exceeded.
 
 use super::frame::FRAME_BYTES_MAX;
 
@@ -21,11 +21,11 @@ pub const HEADER_LIST_BYTES_MAX: usize = 16_384;
 pub const HEADER_BOMB_BYTES: usize = 256 * 1024;
 /// Maximum size of an encoded header block. A larger block closes the connection with GOAWAY.
 pub const HEADER_BLOCK_BYTES_MAX: usize = 16_384;
-/// Maximum frames per header block. A client that fills its frames needs two.
+/// Maximum frames per header block. With full frames, the largest block needs only two.
 pub const HEADER_BLOCK_FRAMES_MAX: u16 = 64;
-/// Maximum memory for interned header fields per core. Fields that are already interned cost
-/// nothing more, and 64 MiB are enough for 6,000 connections that fill their tables with their own
-/// short fields. A connection that would exceed the limit is closed.
+/// Maximum memory for interned header fields per core: enough for 6,000 connections that fill their
+/// tables with unique short fields. A field that is already interned costs nothing. A connection
+/// that would exceed the limit is closed.
 pub const ATOM_BYTES_MAX: usize = 64 << 20;
 /// Maximum output buffered for a connection's socket. Further DATA is queued as shared slices.
 pub const OUT_BYTES_MAX: usize = 256 * 1024;

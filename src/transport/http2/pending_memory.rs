@@ -9,7 +9,7 @@ use bytes::Bytes;
 /// Capacity that the reference count map retains when it is empty.
 const CAPACITY_MIN: usize = 64;
 
-/// A chunk of pending output. It counts in full until its last byte is sent.
+/// A chunk of pending output. Its whole size is accounted for until its last byte is sent.
 #[derive(Debug)]
 pub struct Chunk {
     bytes: Bytes,
@@ -23,7 +23,7 @@ impl Chunk {
     }
 }
 
-/// The memory of all chunks of one core.
+/// Tracks the memory of all pending chunks of one core.
 #[derive(Debug, Default)]
 pub struct PendingMemory {
     bytes: usize,

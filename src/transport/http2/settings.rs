@@ -15,8 +15,8 @@ const PARAMETER_BYTES: usize = 6;
 /// Range of SETTINGS_MAX_FRAME_SIZE.
 const FRAME_SIZES: std::ops::RangeInclusive<u32> = 16_384..=16_777_215;
 
-/// The relevant settings of the peer. The others do not matter to a server without server push that
-/// sends small heads and frames of at most the initial size.
+/// The peer's settings that affect this server. The others are irrelevant, because it never uses
+/// server push, sends only small headers, and never exceeds the initial frame size.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct PeerSettings {
     /// The smallest table size in the frame, because the peer's decoder may have shrunk to it
@@ -54,8 +54,8 @@ pub fn parse(payload: &[u8]) -> Result<PeerSettings, Reason> {
     Ok(settings)
 }
 
-/// Appends the server's SETTINGS, the same three as Nacos. A smaller header table would save
-/// little, since entries cost four bytes, and some peers ignore it.
+/// Appends the server's SETTINGS frame, with the same three parameters as Nacos. A smaller header
+/// table would save little, since entries cost four bytes, and some peers ignore it.
 pub fn write_local(out: &mut Vec<u8>, streams_max: u32) {
     let ours = [
         (MAX_CONCURRENT_STREAMS, streams_max),

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use super::flow::{ReceiveWindow, SendWindow};
 use super::pending_memory::Chunk;
 
-/// Capacity kept when most streams are closed: one bidirectional stream and one call.
+/// Minimum capacity of the stream list: one bidirectional stream and one unary call.
 const CAPACITY_MIN: usize = 2;
 /// Above this capacity, memory is released as soon as three quarters are unused.
 const SHRINK_THRESHOLD: usize = 16;
@@ -95,7 +95,7 @@ impl<C> Streams<C> {
 
     /// The position of a stream; valid until one is removed.
     pub fn position(&self, id: u32) -> Option<usize> {
-        // Most responses are for the last stream, or there are only a few streams.
+        // Fast path: most responses are for the newest stream.
         match self.list.last() {
             Some(last) if last.id == id => Some(self.list.len() - 1),
             _ => self.list.binary_search_by_key(&id, |stream| stream.id).ok(),

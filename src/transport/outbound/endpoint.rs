@@ -37,14 +37,15 @@ impl Endpoint {
         }
         let (scheme, rest) = text.split_once("://").ok_or(UrlError::NoScheme)?;
         let (rest, zone) = split_zone(rest);
-        // With an unknown scheme, the parser omits the normalization that it does for browsers.
+        // Parse with a dummy scheme, so that `url` skips the normalization that it does for
+        // browsers.
         let url = Url::parse(&format!("generic://{rest}"))?;
         let host = match url.host() {
             Some(Host::Ipv6(address)) => format!("{address}{zone}"),
             Some(host) => host.to_string(),
             None => return Err(UrlError::InvalidHost),
         };
-        // The parser percent-encodes characters that no host name can have.
+        // A `%` outside a zone ID means that the parser escaped a character invalid in host names.
         if host.is_empty() || zone.is_empty() && host.contains('%') {
             return Err(UrlError::InvalidHost);
         }
@@ -87,7 +88,7 @@ pub fn authority(host: &str, port: Option<u16>) -> String {
     }
 }
 
-/// Removes the zone from `[fe80::1%eth0]`, which the resolver supports and the parser does not.
+/// Splits the IPv6 zone ID off `[fe80::1%eth0]`: the resolver supports it, but `url` does not.
 fn split_zone(rest: &str) -> (String, &str) {
     match (rest.starts_with('['), rest.find('%'), rest.find(']')) {
         (true, Some(start), Some(end)) if start < end => {

@@ -23,7 +23,7 @@ const HEADER_BYTES_MAX: u32 = 16 * 1024;
 const FRAME_BUDGET_BYTES: usize = 32 * 1024;
 const FRAME_BUDGET_BYTES_PER_CALL: usize = 1024;
 
-/// The flow control window is one response, within these bounds. The minimum is HTTP/2's default.
+/// Bounds of the flow-control window, which is sized to one response. 65,535 is HTTP/2's default.
 const WINDOW_BYTES_MIN: usize = 65_535;
 const WINDOW_BYTES_MAX: usize = 1 << 20;
 
@@ -141,7 +141,7 @@ impl Client {
             .header(USER_AGENT, self.user_agent)
             .body(())?;
         request.headers_mut().extend(authorization.map(|value| (AUTHORIZATION, value)));
-        // A new handle may queue its stream even if the peer's stream limit is reached.
+        // A cloned `SendRequest` may queue one stream even if the peer's stream limit is reached.
         let (response, mut body) = self.sender.clone().send_request(request, false)?;
         body.send_data([&Prefix::write(message.len())[..], message].concat().into(), true)?;
         let (bytes_max, received_bytes) = (self.response_bytes_max, self.received_bytes.clone());
@@ -158,7 +158,7 @@ impl Client {
     }
 }
 
-/// Makes a single call on an open stream.
+/// Performs the HTTP/2 handshake on a connected socket and makes one unary call.
 pub async fn call_once(
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
     options: Options<'_>,

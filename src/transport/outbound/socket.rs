@@ -62,7 +62,7 @@ where
                     this.received.set(this.received.get() + count as u64);
                     return Poll::Ready(Ok(()));
                 }
-                // The waker stays registered after the future is dropped.
+                // Dropping the `readable` future is safe, because its waker stays registered.
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     ready!(pin!(this.inner.readable()).poll(cx))?;
                 }

@@ -5,8 +5,8 @@ use std::io;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::sleep;
 
-/// Connects to any address of a host. With tokio's own `connect`, an address that drops packets
-/// uses up the caller's timeout.
+/// Connects to the first address of `host` that responds. tokio's own `connect` tries them one by
+/// one, so an address that drops packets would use up the caller's timeout.
 pub async fn connect_tokio(host: &str, port: u16) -> io::Result<TcpStream> {
     let addresses = lookup_host((host, port)).await?.collect();
     connect_any(addresses, TcpStream::connect, || sleep(FALLBACK_DELAY)).await

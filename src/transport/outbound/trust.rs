@@ -1,8 +1,8 @@
 //! The CAs that are trusted to certify external services.
 //!
 //! With TLS, no credentials are sent before the server has presented a certificate for the
-//! configured host, signed by a trusted CA (RFC 4513 3.1.3, RFC 6125). [`Trust`] has no way to turn
-//! this off; a private CA is trusted by configuring its file.
+//! configured host, signed by a trusted CA (RFC 4513 3.1.3, RFC 6125). Verification cannot be
+//! disabled; to trust a private CA, configure its file.
 
 use crate::tls::{ConfigError, certificates};
 use rustls::client::WebPkiServerVerifier;
@@ -71,12 +71,12 @@ impl Trust {
         &self.roots
     }
 
-    /// The configuration for a library that makes the connection itself.
+    /// The rustls configuration, for libraries that open their own connections.
     pub fn config(&self) -> Arc<ClientConfig> {
         self.config.clone()
     }
 
-    /// Like [`Trust::config`], but verifies `address` instead of the name that the library passes.
+    /// A client configuration that verifies `address` instead of the name that the library passes.
     pub fn config_for_address(&self, address: IpAddr) -> Arc<ClientConfig> {
         let mut config = (*self.config).clone();
         let verifier = AddressVerifier { address, inner: self.verifier.clone() };

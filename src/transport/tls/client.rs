@@ -22,8 +22,8 @@ pub fn unverified_config() -> Result<Arc<ClientConfig>, ConfigError> {
     build_config(None)
 }
 
-/// Encrypts and verifies the server's certificate. A certificate that is itself a trust root passes
-/// in both modes, which supports self-signed certificates for a single server.
+/// A client configuration that verifies the server's certificate. A certificate that is itself a
+/// trust root passes in both modes, which supports self-signed certificates for a single server.
 pub fn verified_config(
     mode: VerifyMode,
     cas: Vec<CertificateDer<'static>>,
@@ -76,7 +76,7 @@ impl ServerCertVerifier for CertVerifier {
             return Ok(ServerCertVerified::assertion());
         }
         match policy.webpki.verify_server_cert(end_entity, intermediates, name, ocsp, now) {
-            // The name is checked last, so all other checks have passed.
+            // webpki checks the name last, so all other checks have passed.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) if policy.mode == VerifyMode::Ca => Ok(ServerCertVerified::assertion()),

@@ -65,7 +65,7 @@ impl Identity {
         self,
         provider: &CryptoProvider,
     ) -> Result<CertifiedKey, ConfigError> {
-        // The parser of trust anchors is the only one in rustls that reads version 1.
+        // Parse it as a trust anchor: that is the only rustls parser that accepts X.509 version 1.
         let mut parsed = RootCertStore::empty();
         let first = self.chain.first().ok_or(ConfigError::NoCertificate)?;
         parsed.add(first.clone()).map_err(|_| ConfigError::InvalidCertificate)?;
@@ -73,7 +73,7 @@ impl Identity {
         let completed = with_public_key(&self.key, public);
         let load = |key| provider.key_provider.load_private_key(key).ok();
         let key = load(self.key).or_else(|| load(completed?)).ok_or(ConfigError::UnsupportedKey)?;
-        // The anchor lacks the outer SEQUENCE of the SubjectPublicKeyInfo.
+        // Compare suffixes, because `public` lacks the outer SEQUENCE of a SubjectPublicKeyInfo.
         if key.public_key().is_some_and(|derived| !derived.ends_with(public)) {
             return Err(ConfigError::KeyMismatch);
         }
@@ -138,7 +138,8 @@ fn open_key_store(store: &[u8], password: &str) -> Result<KeyStore, ConfigError>
     if store.first() != Some(&DER_FIRST_BYTE) {
         return Err(ConfigError::NotPkcs12);
     }
-    // Relaxed, because the settings decide trust, not attributes that only Java writes.
+    // Import with the relaxed policy: the settings decide trust, not attributes that only Java
+    // writes.
     KeyStore::from_pkcs12(store, password, Pkcs12ImportPolicy::Relaxed)
         .map_err(ConfigError::StoreDecryption)
 }
@@ -165,7 +166,7 @@ fn parse_private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'stat
 
 fn decrypt_key(der: &[u8], password: &str) -> Result<PrivateKeyDer<'static>, ConfigError> {
     let encrypted = EncryptedPrivateKeyInfoRef::try_from(der).map_err(|error| {
-        // The parser fails on an algorithm that it does not know, although the structure is valid.
+        // If the structure is valid, the parser failed because it does not know the algorithm.
         match Vec::<AnyRef<'_>>::from_der(der) {
             Ok(fields) if fields.len() == 2 => ConfigError::LegacyKey,
             _ => corrupt_key_error(error),

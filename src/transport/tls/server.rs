@@ -66,7 +66,7 @@ impl ServerOptions<'_> {
             // Session tickets let reconnecting clients resume without a signature.
             config.ticketer = ring::Ticketer::new()?;
         }
-        // A `Session` keeps only the keys after the handshake.
+        // `Session` extracts the keys after the handshake and drops the rustls connection.
         config.enable_secret_extraction = true;
         Ok(config)
     }

@@ -1,4 +1,4 @@
-//! TLS of one gRPC connection, without a buffer of its own while it is idle.
+//! The TLS session of one gRPC connection. An idle session holds no buffer.
 
 mod records;
 
@@ -43,22 +43,19 @@ enum HandshakeStage {
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct ReceiveStatus {
-    /// The handshake completed in this call.
+    /// Set only by the call that completes the handshake.
     pub has_opened: bool,
-    /// The client has closed its side.
     pub has_ended: bool,
     pub is_incomplete: bool,
 }
 
 impl Session {
-    /// Starts a session. `config` must come from
-    /// [`ServerOptions::config`](super::ServerOptions::config).
+    /// `config` must enable secret extraction, as [`ServerOptions`](super::ServerOptions) does.
     pub fn new(config: Arc<ServerConfig>) -> Result<Self, Error> {
         let layer = TlsLayer::Rustls(Box::new(UnbufferedServerConnection::new(config)?));
         Ok(Self { layer, buffered: Vec::new(), stage: HandshakeStage::New })
     }
 
-    /// Whether the server has responded to the client.
     pub fn has_started(&self) -> bool {
         self.stage != HandshakeStage::New
     }
@@ -95,7 +92,7 @@ impl Session {
             TlsLayer::Records(records) => records.receive(&mut input, plain, out, &mut received),
             TlsLayer::Closed => Err(Error::HandshakeNotComplete),
         };
-        // rustls consumes no record while a handshake message is incomplete, and has no limit.
+        // rustls consumes no record while a handshake message is incomplete, so bound the buffer.
         let consumed = consumed.and_then(|consumed| match input.len() - consumed {
             ..=BUFFERED_BYTES_MAX => Ok(consumed),
             _ => Err(InvalidMessage::HandshakePayloadTooLarge.into()),
@@ -115,8 +112,7 @@ impl Session {
         Ok(received)
     }
 
-    /// Encrypts `out[start..]`. Before the handshake completes, drops it rather than send
-    /// plaintext.
+    /// Encrypts `out[start..]` in place. Before the handshake completes, those bytes are discarded.
     pub fn seal(&mut self, out: &mut Vec<u8>, start: usize) {
         if out.len() == start {
             return;

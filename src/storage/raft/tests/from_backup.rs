@@ -38,7 +38,7 @@ async fn make_backup() -> (RestoreMeta, Vec<Bytes>) {
 fn restored_group_has_backup_data_and_accepts_writes() {
     block_on(with_timeout(async {
         let (meta, chunks) = make_backup().await;
-        assert!(chunks.len() > 2, "more than one piece");
+        assert!(chunks.len() > 2, "the backup has several chunks");
         let files = SimFiles::default();
         let whole = chunks.iter().cloned().map(Ok);
         let identity = create(Arc::new(files.clone()), meta.clone(), whole).unwrap();

@@ -94,7 +94,7 @@ fn proposals_are_rejected_when_queue_is_full() {
                 Err(other) => panic!("{other}"),
             });
         }
-        assert_eq!(*rejected.borrow(), 10, "at once");
+        assert_eq!(*rejected.borrow(), 10, "rejected immediately");
         wait_until(|| *done.borrow() == QUEUE_ITEMS_MAX).await;
         let counted = group.status().counters;
         assert_eq!((counted.refused_full, counted.queue_items, counted.queue_bytes), (10, 0, 0));
@@ -133,7 +133,7 @@ fn log_is_purged_up_to_the_checkpoint() {
         wait_until(|| group.status().purged > Some(10)).await;
         let status = group.status();
         assert!(status.purged <= status.checkpointed, "{status:?}");
-        // Purged entries are removed from the file while the thread is idle.
+        // The log thread removes purged entries from the file while it is idle.
         CoreRuntime::sleep(Duration::from_millis(300)).await;
         put(&group, &[("last", "1")]).await.unwrap();
     });

@@ -72,11 +72,11 @@ fn check_acknowledged_writes(group: &Group<TestMachine>, ranges: &ExpectedRanges
 /// Repeats on one disk: start, check the contents, write, cut the power.
 async fn run_power_cuts(seed: &mut SeededRng, skips_fsync: bool) {
     let mut files = SimFiles::default();
-    // Low free space results in small slots, so that they are reused within the test.
+    // With little free space the log uses small slots, so the test covers their reuse.
     files.faults(|faults| faults.free_bytes = Some(1 << 20));
     let ranges = ExpectedRanges::default();
     for cut in 0..CUTS_PER_DISK {
-        // A low call limit makes the power cut happen while the files are being created.
+        // A low limit on I/O calls cuts the power while the files are being created.
         let calls_max = if seed.below(4) == 0 { 60 } else { 600 };
         let fails = (seed.below(3) == 0).then(|| seed.below(calls_max / 3));
         files.faults(|faults| {

@@ -48,7 +48,7 @@ impl Machine for RecordingMachine {
     }
 }
 
-/// Only loads records, into the real replicated state, which accepts this release's formats.
+/// Loads records into the real replicated state, which rejects unknown formats. Ignores commands.
 struct LoadOnlyMachine(ReplicatedState);
 
 impl Machine for LoadOnlyMachine {
@@ -83,7 +83,7 @@ fn startup_loads_all_tables_except_the_disk_only_one() {
     block_on(async {
         let files = SimFiles::default();
         let group = open_as(&files, RecordingMachine::default()).await.unwrap();
-        // Large enough that each table contains a chunk boundary.
+        // The records are large enough that each table spans several chunks.
         for table in [Table::Global, Table::DISK_ONLY, Table::Cluster].repeat(4) {
             group.propose_and_wait(vec![table as u8; CHUNK_BYTES / 2].into()).await.unwrap();
         }

@@ -13,8 +13,8 @@ enum StreamDeadline {
 }
 
 impl Connection {
-    /// The earliest time, on the clock passed to `receive`, at which [`Connection::check`] may have
-    /// work. It may be early, but never late. `None` if there is no deadline.
+    /// When to call [`Self::check_deadlines`] next, on the clock passed to `receive`. The time may
+    /// be early, but never late. `None` if there is no deadline.
     pub fn next_check(&self, codec: &Codec) -> Option<u64> {
         let now = codec.now_ms;
         let absolute = |due: u32| {
@@ -68,8 +68,9 @@ impl Connection {
         Ok(())
     }
 
-    /// Resets the streams that the peer does not read, but only if it has a working bidirectional
-    /// stream, on which a registered instance may depend. Otherwise the connection is closed.
+    /// Resets the streams that the peer does not read, to save a connection that still has a
+    /// working bidirectional stream: registered instances may depend on it. Other connections are
+    /// closed.
     fn reset_stalled(&mut self, codec: &mut Codec, out: &mut Vec<u8>, service: &mut impl Service) {
         let (stalled, others): (Vec<_>, Vec<_>) =
             self.http2.streams().iter().partition(|stream| stream.pending.is_some());
@@ -118,7 +119,7 @@ fn next_deadline(stream: &Stream<Call>, now: u32, request_ms: u32) -> StreamDead
     let age = now.wrapping_sub(call.started_ms);
     let ended = stream.has_flag(REMOTE_CLOSED);
     let unary = call.method.kind == CallKind::Unary;
-    // An open stream may stay idle indefinitely, but not within a message.
+    // A bidirectional stream may idle between messages, but each message has a time limit.
     let unfinished_since = match &call.partial {
         _ if ended => None,
         _ if unary || call.stage == CallStage::Done => Some(call.started_ms),

@@ -164,7 +164,7 @@ impl<S: Service> MessageReader<'_, S> {
         }
         let total = self.call.partial.as_ref().map_or(0, |partial| partial.total_bytes);
         if buffered == total {
-            // Only a complete unary message is still buffered here.
+            // The buffer holds a complete unary message, so further input starts a second one.
             return Err(Rejection::SecondMessage);
         }
         left = self.append(left, total)?;

@@ -169,7 +169,6 @@ impl Connection {
         }
     }
 
-    /// Responds to a non-gRPC request with an HTTP status.
     pub(super) fn respond_http(
         &mut self,
         stream: u32,

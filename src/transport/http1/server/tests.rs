@@ -265,7 +265,7 @@ fn unescaped_target_gets_400_with_the_location() {
     let _ = peer.write_all(format!("{bad}{}", "x".repeat(limits::LINGER_BYTES_MAX / 2)).as_bytes());
     assert!(
         read_to_end(&mut peer).ends_with(message),
-        "what was not read does not take the answer back"
+        "unread input must not discard the response"
     );
     core.stop();
 }
@@ -283,7 +283,7 @@ fn rejected_client_is_disconnected() {
     let mut talker = core.connect();
     let more = vec![b'x'; 16 * limits::LINGER_BYTES_MAX];
     let sent = talker.write_all(b"no request\r\n\r\n").and_then(|()| talker.write_all(&more));
-    assert!(sent.is_err(), "it is not read for ever");
+    assert!(sent.is_err(), "the server stops reading");
     core.wait_for_report(|report| report.open == 0);
     core.stop();
 }

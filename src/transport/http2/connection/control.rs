@@ -70,8 +70,8 @@ impl<C: Default> Connection<C> {
     }
 
     /// Fails if the client has left too much output unread. Acknowledgements and HEADERS are not
-    /// flow-controlled, so such a client must not trigger more of them. The socket backlog is
-    /// excluded: it was checked while in `out`, and during a download DATA may fill both.
+    /// flow-controlled, so only this check bounds them. The socket backlog is not counted: it was
+    /// checked while in `out`, and during a download DATA may fill both buffers.
     pub(super) fn check_unread_output(&self, out: &[u8]) -> Result<(), Reason> {
         let bound = limits::OUT_BYTES_MAX + limits::OUT_CONTROL_BYTES_MAX;
         if out.len() > bound { Err(Reason::Unread) } else { Ok(()) }

@@ -3,8 +3,8 @@
 use super::*;
 
 impl<C: Default> Connection<C> {
-    /// The earliest time at which [`Connection::check`] may have something to do, in milliseconds
-    /// of [`Core::now_ms`]; `None` if there is no time limit.
+    /// When to call [`Connection::check_timeouts`] next, on the clock of [`Core::now_ms`]. `None`
+    /// if no timeout is running.
     pub fn next_check(&self, core: &Core) -> Option<u32> {
         let limits = &core.limits;
         let mut due: Option<u32> = None;

@@ -69,7 +69,7 @@ impl<C: Default> Connection<C> {
         self.handle_block(frame.stream, end, false, &block, core, out)
     }
 
-    /// Handles a complete header block. It is always decoded, to keep the HPACK state in sync.
+    /// Even the block of a rejected stream is decoded, to keep the HPACK state in sync.
     fn handle_block<'i>(
         &mut self,
         id: u32,

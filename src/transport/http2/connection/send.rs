@@ -11,8 +11,8 @@ use crate::http2::stream::{
     END_QUEUED, HEAD_SENT, LOCAL_CLOSED, PendingEnd, PendingOutput, ResponseEnd,
 };
 
-/// Minimum size of a DATA frame of pending output that refills the control frame budget. Smaller
-/// frames result from windows that the peer opens by a few bytes at a time.
+/// Only queued DATA frames of at least this size refill the frame rate limiter. Otherwise a peer
+/// could earn tokens by opening its window a few bytes at a time.
 const CREDITED_FRAME_BYTES: usize = 1_024;
 
 /// Space reserved for the success trailers that usually follow a message: a few indexed fields.
@@ -310,7 +310,7 @@ fn write_block(
     out[start..start + 3].copy_from_slice(&length);
 }
 
-/// Moves `bytes` from the front of the chunks.
+/// Moves the first `bytes` bytes of the pending output to `out`.
 fn move_bytes(
     pending: &mut PendingOutput,
     mut bytes: usize,

@@ -125,7 +125,7 @@ impl Atoms {
         Some(AtomId(at))
     }
 
-    /// Drops a reference. The text stays readable until [`Atoms::sweep`].
+    /// Drops a reference. The text stays readable until [`Atoms::free_unreferenced`].
     pub fn release(&mut self, id: AtomId) {
         let atom = &mut self.atoms[id.0 as usize];
         debug_assert!(atom.references != 0 && atom.references != FREE);
@@ -135,7 +135,7 @@ impl Atoms {
         }
     }
 
-    /// Frees unreferenced atoms. Called before decoding, when the old head is no longer in use.
+    /// Call this before decoding a block, when the previous head is no longer in use.
     pub fn sweep(&mut self) {
         while let Some(at) = self.unreferenced.pop() {
             // The atom may have a reference again, or be listed twice and freed already.
@@ -189,7 +189,7 @@ impl Atoms {
         (name, value, atom.kind)
     }
 
-    /// The kind of an atom, and the length of its name and value together.
+    /// Returns an atom's kind and the total length of its name and value.
     pub fn kind_and_bytes(&self, id: AtomId) -> (FieldKind, usize) {
         let atom = &self.atoms[id.0 as usize];
         (atom.kind, atom.text.len())
@@ -226,7 +226,7 @@ mod tests {
         atoms.sweep();
         assert_eq!((atoms.len(), atoms.bytes()), (0, 0));
         let next = atoms.intern(b"c", b"d").unwrap();
-        assert_ne!(Some(next), atoms.intern(b"e", b"f"), "one slot was freed once");
+        assert_ne!(Some(next), atoms.intern(b"e", b"f"), "the slot was freed only once");
     }
 
     #[test]

@@ -1,15 +1,15 @@
 //! Caches the last decoded header block.
 //!
-//! A request head usually consists of about eight indices, and all clients of one SDK send the same
-//! ones. If a block and the entries it refers to equal the previous ones, the previous head is
-//! reused. The comparison costs a tenth of decoding.
+//! A request head usually consists of about eight HPACK indices, which are the same for all clients
+//! of one SDK. If a block and the table entries that it refers to match the cached ones, the
+//! previous head is reused. Comparing costs a tenth of decoding.
 
 use super::static_table;
 use super::table::Table;
 
 const BLOCK_BYTES_MAX: usize = 16;
 
-/// The block that the current [`Head`](super::Head) was decoded from, if it has only indices.
+/// The encoded block of the current [`Head`](super::Head), if it has only indexed fields.
 #[derive(Debug, Default)]
 pub struct BlockCache {
     block: [u8; BLOCK_BYTES_MAX],

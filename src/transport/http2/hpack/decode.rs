@@ -35,8 +35,8 @@ const SIZE_UPDATES_MAX: usize = 2;
 
 /// Decodes a whole block into `head`, which the caller has cleared.
 ///
-/// The table is updated even if `head` drops the fields, so that the states of both ends stay
-/// equal. Time is bounded by the size of the block and of the decoded list, memory by the table and
+/// The dynamic table is updated even if `head` drops the fields, so that it stays in sync with the
+/// peer. Time is bounded by the size of the block and of the decoded list, memory by the table and
 /// the limit of `head`.
 pub fn decode(
     block: &[u8],

@@ -131,7 +131,7 @@ enum PeerTable {
     TooSmall,
 }
 
-/// A connection's HPACK encoder. Only tracks which presets the peer's table holds, in six bytes.
+/// A connection's HPACK encoder. Its six bytes of state track the presets in the peer's table.
 #[derive(Debug, Clone, Copy)]
 pub struct Encoder {
     peer_table: PeerTable,
@@ -153,7 +153,7 @@ impl Encoder {
             self.peer_table = PeerTable::TooSmall;
             self.pending_size_update = Some(0);
         } else if bytes < TABLE_BYTES_INITIAL {
-            // After several changes, the next block must announce the lowest.
+            // If the size changed several times, the next block must announce the lowest one.
             let bytes = bytes as u16;
             self.pending_size_update =
                 Some(self.pending_size_update.map_or(bytes, |before| before.min(bytes)));

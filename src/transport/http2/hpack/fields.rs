@@ -1,4 +1,4 @@
-//! The decoded fields of one request, and the rules for them (RFC 9113, 8).
+//! Decoded request headers and their validation (RFC 9113, 8).
 
 use super::atoms::{AtomId, Atoms};
 use super::static_table;
@@ -80,7 +80,7 @@ pub enum HeadError {
     TooLarge,
 }
 
-/// The fields of the last decoded head or trailers on this core. Reused, so it needs no allocation.
+/// The headers or trailers that this core decoded last. Reused to avoid allocations.
 #[derive(Default)]
 pub struct Head {
     fields: Vec<FieldSource>,
@@ -117,7 +117,7 @@ impl Head {
         self.list_bytes
     }
 
-    /// Counts a field. Returns `false` if the list exceeds its limit, so that the field is dropped.
+    /// Adds a field's size to the list. Returns `false` if the limit is exceeded: drop the field.
     fn admit(&mut self, bytes: usize) -> bool {
         self.list_bytes += bytes + super::table::ENTRY_OVERHEAD_BYTES;
         self.list_bytes <= self.list_bytes_max

@@ -5,7 +5,7 @@
 //! use, are found with one table lookup; longer ones by comparing with the first word of each
 //! length.
 
-/// Bits of the code word of each byte value; the last one is EOS.
+/// Length in bits of each byte value's code word, followed by that of EOS.
 const LENGTHS: [u8; 257] = [
     13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, //
     28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28, //
@@ -26,7 +26,7 @@ const LENGTHS: [u8; 257] = [
     30,
 ];
 
-/// Bits of the longest code word, which is also that of EOS.
+/// Length in bits of the longest code word, which is EOS.
 const LENGTH_MAX: usize = 30;
 /// Bits used as index into [`HuffmanTables::short`].
 const SHORT_BITS: u32 = 8;
@@ -125,7 +125,7 @@ pub fn decode(input: &[u8], out: &mut Vec<u8>) -> Option<()> {
         }
         let (symbol, length) = if length == 0 { decode_long(ahead)? } else { (EOS, length) };
         if length > bit_count {
-            // The rest can only be padding.
+            // The remaining bits are too few for a code word, so they must be padding.
             return (bit_count < 8 && ahead == u32::MAX).then_some(());
         }
         if symbol == EOS {
@@ -136,7 +136,7 @@ pub fn decode(input: &[u8], out: &mut Vec<u8>) -> Option<()> {
     }
 }
 
-/// The symbol of a code word of more than [`SHORT_BITS`] bits.
+/// Decodes a code word longer than [`SHORT_BITS`]. Returns its symbol and length.
 fn decode_long(ahead: u32) -> Option<(u16, u32)> {
     for length in SHORT_BITS as usize + 1..=LENGTH_MAX {
         let word = ahead >> (32 - length);

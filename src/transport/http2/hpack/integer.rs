@@ -1,6 +1,6 @@
 //! Integers with an N-bit prefix (RFC 7541, 5.1).
 
-/// Bytes after the prefix. Four carry 28 bits, far more than any allowed length or index.
+/// Maximum bytes after the prefix. Four encode 28 bits, far more than any valid length or index.
 const CONTINUATION_BYTES_MAX: usize = 4;
 
 /// Reads an integer from the low `prefix_bits` bits of `input[0]` and the following bytes.

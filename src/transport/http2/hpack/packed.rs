@@ -1,8 +1,8 @@
 //! Dynamic table entries for `grpc-timeout`: a number with a unit, packed into 30 bits.
 //!
 //! Go's gRPC adds a new `grpc-timeout` to the table on every call, so the table of an idle Go
-//! client has some 70 of them. As atoms they would cost a few kilobytes a connection and an
-//! allocation a call.
+//! client has about 70 of them. Interning them as atoms would cost a few kilobytes per connection
+//! and one allocation per call.
 
 pub const NAME: &[u8] = b"grpc-timeout";
 
@@ -27,7 +27,7 @@ impl PackedTimeout {
         Some(Self(number << 3 | unit as u32))
     }
 
-    /// The text of the value, and where it starts in the array.
+    /// Formats the value right-aligned in an array. Returns the array and the start offset.
     fn render(self) -> ([u8; DIGITS_MAX + 1], usize) {
         let mut text = [0; DIGITS_MAX + 1];
         text[DIGITS_MAX] = UNITS[(self.0 & 7) as usize];
@@ -42,7 +42,6 @@ impl PackedTimeout {
         }
     }
 
-    /// Calls the closure with the text of the value.
     pub fn with_text<R>(self, f: impl FnOnce(&[u8]) -> R) -> R {
         let (text, start) = self.render();
         f(&text[start..])

@@ -1,10 +1,10 @@
-//! The dynamic table of one connection (RFC 7541, 2.3.2 and 4): four bytes an entry.
+//! The dynamic table of one connection (RFC 7541, 2.3.2 and 4), at four bytes per entry.
 
 use super::atoms::{AtomId, Atoms};
 use super::packed::PackedTimeout;
 use super::static_table;
 
-/// Added to the text size of each entry (RFC 7541, 4.1).
+/// Overhead that HPACK adds to the size of each table entry (RFC 7541, 4.1).
 pub const ENTRY_OVERHEAD_BYTES: usize = 32;
 /// The initial size of every decoder's table (RFC 9113, 6.5.2).
 pub const TABLE_BYTES_INITIAL: u16 = 4_096;

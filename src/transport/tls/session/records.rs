@@ -4,7 +4,8 @@
 //! This module replaces it after the handshake. rustls still derives every key, and encrypts and
 //! authenticates every record.
 //!
-//! Invariant: a key encrypts under each sequence number at most once, and below its suite's limit.
+//! Invariant: each key uses a sequence number at most once, and stays below the record limit of its
+//! cipher suite.
 
 use super::{EncodeState, OVERHEAD_BYTES, RECORD_BYTES_MAX, ReceiveStatus};
 use rustls::crypto::cipher::{
@@ -24,7 +25,7 @@ const CIPHERTEXT_BYTES_MAX: usize = RECORD_BYTES_MAX + 256;
 /// HTTP/2's rate limits.
 pub(super) const CONTROL_RECORDS_MAX: u8 = 32;
 
-/// The only handshake message that a client may still send. A last byte of 1 requests a response.
+/// A KeyUpdate, the only handshake message allowed now. A last byte of 1 requests a response.
 const KEY_UPDATE: [u8; 5] = [24, 0, 0, 1, 0];
 
 const WARNING: u8 = 1;
@@ -40,7 +41,7 @@ pub(super) struct Records {
     /// The maximum number of records that one key may encrypt.
     pub(super) sent_max: u64,
     control_records: u8,
-    /// The received length of a key update that spans records.
+    /// Bytes received so far of a KeyUpdate that spans several records.
     key_update_bytes: usize,
     suite: &'static Tls13CipherSuite,
     secrets: Box<KernelConnection<EncodeState>>,
@@ -193,7 +194,7 @@ impl Records {
     }
 
     fn send_alert(&mut self, level: u8, alert: AlertDescription, out: &mut Vec<u8>) {
-        // The session ends with or without the alert.
+        // Errors are ignored, because the session ends anyway.
         let _ = self.write(ContentType::Alert, &[level, alert.into()], out);
     }
 

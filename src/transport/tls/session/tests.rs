@@ -25,7 +25,7 @@ fn identity(cert: &GeneratedCert) -> Identity {
 fn server_session(server: &GeneratedCert, clients: ClientAuth, versions: &str) -> Session {
     let options =
         ServerOptions { identity: identity(server), clients, versions, ciphers: "", alpn: "h2" };
-    Session::new(Arc::new(options.config().expect("rules"))).expect("a session")
+    Session::new(Arc::new(options.config().expect("valid options"))).expect("a session")
 }
 
 fn new_client(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> ClientConnection {
@@ -70,7 +70,7 @@ fn exchange(
         for part in sent.chunks(chunk) {
             rejection = rejection.or(server.receive(part, &mut read, &mut out).err());
         }
-        assert_eq!(client_read(client, &out)?, b"", "nothing but TLS itself");
+        assert_eq!(client_read(client, &out)?, b"", "no application data");
         if let Some(rejection) = rejection {
             return Err(format!("by the server: {rejection}"));
         }
@@ -109,7 +109,7 @@ fn transfers_data_both_ways_for_any_chunk_size() {
             server.end(&mut out);
             assert!(out.starts_with(b"before"));
             assert_eq!(client_read(&mut client, &out[6..]).expect("fine records"), [8; 40_000]);
-            assert!(client.reader().read(&mut [0]).is_ok(), "the end was announced");
+            assert!(client.reader().read(&mut [0]).is_ok(), "close_notify was sent");
         }
     }
 }
@@ -216,7 +216,7 @@ fn corrupt_input_is_rejected_without_panic() {
             let _ = client_read(&mut client, &out);
         }
         server.end(&mut Vec::new());
-        assert!(server.receive(&sent, &mut read, &mut Vec::new()).is_err(), "it is over");
+        assert!(server.receive(&sent, &mut read, &mut Vec::new()).is_err(), "the session is closed");
     }
     assert!(rejected > 100, "{rejected}");
 }

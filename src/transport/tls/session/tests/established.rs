@@ -29,7 +29,7 @@ fn established_session(ciphers: &str) -> (Session, ClientConnection) {
     (server, client)
 }
 
-/// Returns the number of bytes on the wire.
+/// Checks that the client can decrypt `data`. Returns the encrypted size.
 fn send_to_server(server: &mut Session, client: &mut ClientConnection, data: &[u8]) -> usize {
     let mut out = data.to_vec();
     server.seal(&mut out, 0);
@@ -46,7 +46,8 @@ fn encrypt(client: &mut ClientConnection, data: &[u8]) -> Vec<u8> {
     sent
 }
 
-/// Sends authentic records under the client's first key. Returns the data, and whether it ended.
+/// Encrypts `records` with the client's first key. Returns the data that the server received, and
+/// whether it saw `close_notify`.
 fn receive_records(records: &[TestRecord<'_>]) -> Result<(Vec<u8>, bool), Error> {
     send_records(established_session(""), records)
 }
