@@ -36,7 +36,7 @@ fn proto_path() -> &'static str {
     concat!(env!("CARGO_MANIFEST_DIR"), "/proto/nacos_grpc_service.proto")
 }
 
-/// A protobuf field of wire type 2; everything here is shorter than 128 bytes.
+/// Encodes a length-delimited protobuf field. `content` must be shorter than 128 bytes.
 fn protobuf_field(number: u8, content: &[u8]) -> Vec<u8> {
     let mut bytes = vec![number << 3 | 2, u8::try_from(content.len()).expect("a short field")];
     bytes.extend_from_slice(content);
@@ -63,7 +63,7 @@ fn run_h2spec(server: &Server, more: &[&str]) -> (u64, u64, u64, u64) {
     let mut arguments = vec!["-h", "127.0.0.1", "-p", &port, "-P", "/health", "-o", "5"];
     arguments.extend(more);
     let (_, output) = run("h2spec", &arguments);
-    let counts = h2spec_counts(&output).unwrap_or_else(|| panic!("h2spec did not end:\n{output}"));
+    let counts = h2spec_counts(&output).unwrap_or_else(|| panic!("no h2spec summary:\n{output}"));
     assert_eq!(counts.3, 0, "h2spec {more:?} found failures:\n{output}");
     counts
 }
@@ -178,7 +178,6 @@ fn grpcurl_calls_succeed_with_the_proto_file() {
     assert!(output.contains(r#"\"errorCode\":302"#), "{output}");
 }
 
-/// No schema file is given: grpcurl gets it by reflection.
 #[test]
 fn grpcurl_finds_the_services_by_reflection() {
     if !has_tool("grpcurl") {
@@ -234,7 +233,7 @@ fn health_watcher_is_notified_of_shutdown() {
     assert!(next_status().is_some_and(|line| line.contains(r#""NOT_SERVING""#)));
     let exit = server.wait_exit(Duration::from_secs(60));
     assert!(exit.is_some_and(|status| status.success()));
-    watcher.wait().expect("its stream has ended");
+    watcher.wait().expect("grpcurl exits");
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Checks that cited pages, sections and headings, and link targets, exist.
 //!
-//! A citation is the name of a page, then numbers of its sections (`naming.md` 6.2, 8 and 9 to 11)
-//! or a heading (`architecture.md`, "Time in wheels"). On the pages of docs/wire "section 4" is one
-//! of the page itself.
+//! A citation is the name of a page, followed by section numbers (`naming.md` 6.2, 8 and 9 to 11)
+//! or a heading (`architecture.md`, "Time in wheels"). In docs/wire, "section 4" refers to the page
+//! that contains it.
 
 use super::{assert_no_violations, root};
 use std::collections::{BTreeMap, BTreeSet};
@@ -210,8 +210,8 @@ fn cited_pages_and_sections_exist() {
             violations.extend(missing.map(|what| format!("{}: {name} {what}", path.display())));
         }
     }
-    assert!(count > 200, "the source cites hundreds of sections, {count} were found");
-    assert_no_violations("pages and sections that are cited and not there", &violations);
+    assert!(count > 200, "expected hundreds of cited sections, found {count}");
+    assert_no_violations("cited pages or sections that do not exist", &violations);
 }
 
 #[test]
@@ -234,5 +234,5 @@ fn link_targets_exist() {
             }
         }
     }
-    assert_no_violations("links that lead nowhere", &violations);
+    assert_no_violations("broken links", &violations);
 }

@@ -179,7 +179,7 @@ fn modules_follow_the_layer_order() {
         let rank = |name: &str| layers.iter().position(|layer| *layer == name);
         for (module, imported) in imports(&modules(root, &sources)) {
             let Some(own_rank) = rank(&module[0]) else {
-                violations.push(format!("{root}/{} has no place in LAYERS", module[0]));
+                violations.push(format!("{root}/{} is missing from LAYERS", module[0]));
                 continue;
             };
             for other in imported.iter().filter(|other| rank(&other[0]) > Some(own_rank)) {
@@ -191,7 +191,7 @@ fn modules_follow_the_layer_order() {
             }
         }
     }
-    assert_no_violations("a folder imports only those before it in LAYERS", &violations);
+    assert_no_violations("imports that violate the order of LAYERS", &violations);
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn import_cycles_stay_small() {
         }
     }
     violations.dedup();
-    assert_no_violations("a circle of more files than CYCLE_FILES_MAX", &violations);
+    assert_no_violations("import cycles larger than CYCLE_FILES_MAX", &violations);
 }
 
 #[test]

@@ -141,7 +141,7 @@ fn transport_does_not_refer_to_nacos() {
         }
     }
     assert_no_violations(
-        "engine, http2, grpc, http1 and channels carry bytes and know no Nacos word",
+        "engine, http2, grpc, http1 and channels must not refer to the Nacos protocol",
         &violations,
     );
 }
@@ -156,7 +156,7 @@ fn shards_does_no_io() {
             }
         }
     }
-    assert_no_violations("shards has no socket, clock, thread, file or async", &violations);
+    assert_no_violations("shards must not use I/O, clocks, threads or async", &violations);
 }
 
 /// Log targets are a released interface, so they must not follow the names of crates and modules.
@@ -193,7 +193,7 @@ fn lines_and_files_are_within_length_limits() {
             }
         }
     }
-    assert_no_violations("files and lines", &violations);
+    assert_no_violations("files or lines that are too long", &violations);
 }
 
 /// Returns (name, first line, line count) of each function. Assumes rustfmt's layout: a function
@@ -251,7 +251,7 @@ fn functions_are_within_the_length_limit() {
             }
         }
     }
-    assert_no_violations("functions", &violations);
+    assert_no_violations("functions that are too long", &violations);
 }
 
 #[test]
@@ -268,7 +268,7 @@ fn every_directory_has_a_readme() {
             violations.push(format!("{} has no README.md", entry.path().display()));
         }
     }
-    assert_no_violations("rooms without a README", &violations);
+    assert_no_violations("directories without a README", &violations);
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn readme_tables_name_existing_files() {
         violations.extend(names.map(|name| format!("{}: {name}", page.display())));
     }
     assert!(found.len() > 20, "the walk found too few pages");
-    assert_no_violations("a README page lists files that are not there", &violations);
+    assert_no_violations("a README lists files that do not exist", &violations);
 }
 
 /// The changelog, the Helm chart and the image tags in examples repeat the crate's version.

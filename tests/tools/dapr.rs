@@ -1,4 +1,5 @@
-//! Dapr's own name resolver and configuration store (`dapr.md`). `dapr/main.go` has the commands.
+//! Tests Dapr's name resolver and configuration store (`dapr.md`), driven by the commands in
+//! `dapr/main.go`.
 
 use crate::tools::has_tool;
 use nacre_testkit::http::mock::StatusServer;
@@ -37,7 +38,7 @@ impl Component {
     }
 
     fn call(&mut self, command: &str) -> Result<Value, String> {
-        writeln!(self.process.0.stdin.as_mut().expect("a pipe"), "{command}").expect("it reads");
+        writeln!(self.process.0.stdin.as_mut().expect("a pipe"), "{command}").expect("write");
         self.response()
     }
 

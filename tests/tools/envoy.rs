@@ -180,14 +180,14 @@ impl Traffic {
 
     fn wait_for_requests(&self, more: u64) {
         let before = self.sent.load(Ordering::Relaxed);
-        until("requests go on", || {
+        until("more requests are sent", || {
             (self.sent.load(Ordering::Relaxed) >= before + more).then_some(())
         });
     }
 
     fn finish(self) {
         self.stop.store(true, Ordering::Relaxed);
-        let failed = self.thread.join().expect("its end");
+        let failed = self.thread.join().expect("join the thread");
         let sent = self.sent.load(Ordering::Relaxed);
         assert!(failed.is_empty(), "{} of {sent} requests failed: {:?}", failed.len(), failed[0]);
     }
@@ -202,8 +202,8 @@ pub fn change_instance(server: &Server, method: &str, port: u16, more: &str) {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Instances are added, removed and change weight and zone, and the server is killed and restarted:
-/// no request through the proxy fails.
+/// Checks that no request through Envoy fails while instances with different weights and zones are
+/// added and removed, and while the server is killed and restarted.
 fn check_serves_during_changes(api: &str) {
     if !has_tool("envoy") {
         return;
@@ -239,7 +239,7 @@ fn check_serves_during_changes(api: &str) {
     server.kill();
     traffic.wait_for_requests(100);
     server.start_again();
-    until("envoy is back", || (envoy.stat("control_plane.connected_state") == 1).then_some(()));
+    until("envoy reconnects", || (envoy.stat("control_plane.connected_state") == 1).then_some(()));
     change_instance(&server, "POST", second, "");
     envoy.wait_for_endpoints(&[(first, 1, ""), (second, 1, "")]);
     assert_eq!(modified(), before, "a restart changes no cluster");

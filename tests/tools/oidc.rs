@@ -42,7 +42,7 @@ impl Provider {
 
     fn read_line(&mut self) -> String {
         let mut line = String::new();
-        self.stdout.read_line(&mut line).expect("an answer of the provider");
+        self.stdout.read_line(&mut line).expect("a response from the provider");
         line.trim().to_owned()
     }
 
@@ -102,17 +102,17 @@ fn provider_tokens_authorize_api_calls_until_expiry_or_key_rotation() {
     };
 
     let reader = provider.request("token reader");
-    assert_eq!(query(&client, &reader, "dev"), FORBIDDEN, "the role has no rights yet");
-    assert!(permit(&reader).contains("authorization failed"), "no administrator");
+    assert_eq!(query(&client, &reader, "dev"), FORBIDDEN, "the role has no permissions yet");
+    assert!(permit(&reader).contains("authorization failed"), "not an administrator");
     let admin = provider.request("token chief");
     assert!(permit(&admin).contains("add permission ok!"));
-    assert_eq!(query(&client, &reader, "dev"), NOT_FOUND, "may read, and there is nothing");
+    assert_eq!(query(&client, &reader, "dev"), NOT_FOUND, "the read is allowed");
     assert_eq!(query(&client, &reader, "prod"), FORBIDDEN);
     let es256 = provider.request("token curve");
     assert_eq!(query(&client, &es256, "dev"), NOT_FOUND, "ES256");
 
     let wrong_audience = provider.request("token stranger");
-    assert_eq!(query(&client, &wrong_audience, "dev"), INVALID, "made for another service");
+    assert_eq!(query(&client, &wrong_audience, "dev"), INVALID, "wrong audience");
 
     // A token expires even while it is in the cache of verified tokens.
     let short_lived = provider.request("token hasty");
@@ -135,7 +135,7 @@ fn provider_tokens_authorize_api_calls_until_expiry_or_key_rotation() {
         seen
     });
     assert!(is_accepted, "the new key is fetched");
-    assert_eq!(query(&client, &reader, "dev"), INVALID, "its key was taken back");
+    assert_eq!(query(&client, &reader, "dev"), INVALID, "its key was rotated out");
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Prometheus itself: `promtool` checks the metrics, and a real server scrapes them, discovers the
-//! registered instances, and has data for every query of our dashboard and alert rules.
+//! Tests against Prometheus: `promtool` checks the metrics, and a real server scrapes them,
+//! discovers the registered instances, and has data for every query of the dashboard and alerts.
 
 use nacre_testkit::process::Process;
 use std::fs;
@@ -38,8 +38,8 @@ fn promtool_problems(server: &Server, path: &str) -> String {
         .stderr(Stdio::piped())
         .spawn()
         .expect("run promtool");
-    tool.stdin.take().expect("a pipe").write_all(body.as_bytes()).expect("it reads");
-    let output = tool.wait_with_output().expect("it ends");
+    tool.stdin.take().expect("a pipe").write_all(body.as_bytes()).expect("write");
+    let output = tool.wait_with_output().expect("promtool exits");
     let mut text = String::from_utf8_lossy(&output.stdout).into_owned();
     text.push_str(&String::from_utf8_lossy(&output.stderr));
     assert_eq!(output.status.success(), text.is_empty(), "{text}");
@@ -58,7 +58,7 @@ fn generate_events(server: &Server) -> Client {
     let publish = json!({"dataId": "d", "group": "G", "tenant": "", "content": "x"}).to_string();
     config.call_raw("ConfigPublishRequest", publish.as_bytes(), &[]).expect("publish");
     config.call_raw("ConfigQueryRequest", publish.as_bytes(), &[]).expect("query");
-    config.call_raw("NoSuchRequest", b"{}", &[]).expect("a refusal");
+    config.call_raw("NoSuchRequest", b"{}", &[]).expect("an error response");
     for path in ["/nacos/nothing", &target("tenant=")] {
         send(server, "GET", path);
     }
@@ -78,7 +78,7 @@ fn promtool_accepts_the_metrics() {
         let name = line.split(' ').next().unwrap_or_default();
         assert!(NONCONFORMING_NAMES.contains(&name), "{line}");
     }
-    assert!(!output.is_empty(), "the other page has Nacos' names, too");
+    assert!(!output.is_empty(), "the actuator page must keep Nacos' nonconforming names");
 }
 
 pub struct Prometheus {
@@ -184,7 +184,7 @@ fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
     let mut empty = dashboard_queries();
     assert!(empty.len() > 50, "{}", empty.len());
     empty.extend(alerts::series_selectors());
-    // Each node has its own series of backups in the shared directory.
+    // The nodes share the backup directory, but each retains its own backups.
     empty.push(r#"count(nacre_backup_retained{job="nacre"} == 1) == 3"#.to_owned());
     while !empty.is_empty() {
         assert!(Instant::now() < deadline, "no data: {empty:#?}\n{}", prometheus.log());
@@ -202,7 +202,7 @@ fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
         target["discoveredLabels"]["__address__"] == server.address()
             && target["labels"]["job"] == "registered"
     };
-    let labels = &targets.find(is_itself).expect("the one that is up")["discoveredLabels"];
+    let labels = &targets.find(is_itself).expect("the discovered target")["discoveredLabels"];
     assert_eq!(labels["__meta_clusterName"], "DEFAULT", "{labels}");
     assert_eq!(labels["app_kubernetes_io_name"], "shop", "{labels}");
     assert_eq!(labels["_1st_label"], "x", "{labels}");

@@ -61,7 +61,7 @@ impl Client {
         let _ = self.child.kill();
         let mut errors = String::new();
         let _ = self.child.stderr.take().expect("a pipe").read_to_string(&mut errors);
-        panic!("the client has stopped, after answers from {:?}: {errors}", self.latest);
+        panic!("the client has stopped, after responses from {:?}: {errors}", self.latest);
     }
 
     fn begin(&mut self) {
@@ -84,7 +84,7 @@ impl Client {
         {
             self.read_response();
             calls += 1;
-            assert!(calls < 1_000_000, "answers from {:?}, not {expected:?}", self.latest);
+            assert!(calls < 1_000_000, "responses from {:?}, not {expected:?}", self.latest);
         }
     }
 
@@ -114,7 +114,7 @@ fn check_discovery(tool: &str, script: &[&str]) {
     change_instance(&server, "POST", second, "&weight=3");
     client.wait_for_servers(&[first, second]);
     let share = client.response_share(second);
-    assert!((0.6..0.9).contains(&share), "{share} of the calls for 3 of 4 parts of the weight");
+    assert!((0.6..0.9).contains(&share), "the share of calls is {share}, expected about 0.75");
     change_instance(&server, "PUT", second, "&weight=2&metadata=zone%3Db");
     change_instance(&server, "POST", third, "&metadata=zone%3Db");
     client.wait_for_servers(&[first, second, third]);

@@ -1,5 +1,5 @@
-//! A private database server in a directory of its own: started, killed and restarted by a test.
-//! Rows are read and written with the database's own command line, as another server would.
+//! A temporary database server that a test can start, kill and restart. Tests read and write rows
+//! with the database's command-line client, as another Nacos server would.
 
 use crate::server::{binary, free_port};
 use crate::wait::{POLL_INTERVAL, WAIT, until};
@@ -43,7 +43,7 @@ pub enum Kind {
     PostgreSql,
 }
 
-/// A running server; killed when dropped.
+/// A MariaDB, MySQL or PostgreSQL process; killed when dropped.
 pub struct Engine {
     kind: Kind,
     home: PathBuf,
@@ -67,8 +67,7 @@ impl Engine {
         }
         static NEXT_ID: AtomicU32 = AtomicU32::new(0);
         let number = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-        // Use the system's temporary directory, since non-root users may lack access to the
-        // build's.
+        // Use the system's temporary directory, which the non-root database user can access.
         let name = format!("nacre-database-{}-{number}", std::process::id());
         let home = std::env::temp_dir().join(name);
         fs::create_dir(&home).expect("make the server's directory");
@@ -120,7 +119,7 @@ impl Engine {
         assert!(output.status.success(), "{output:?}");
         if self.kind == Kind::PostgreSql {
             let rules = fs::File::options().append(true).open(self.home.join("data/pg_hba.conf"));
-            let mut rules = rules.expect("open its rules for logins");
+            let mut rules = rules.expect("open pg_hba.conf");
             writeln!(rules, "host all all {OTHER_ADDRESS}/32 md5").expect("add a rule");
         }
     }
@@ -157,8 +156,8 @@ impl Engine {
         };
         let kind_options: &[&str] =
             if self.kind == Kind::MariaDb && is_mysql() { &MYSQL_OPTIONS } else { &[] };
-        until("the database answers", || {
-            let has_exited = |child: &mut Child| child.try_wait().expect("look at it").is_some();
+        until("the database responds", || {
+            let has_exited = |child: &mut Child| child.try_wait().expect("poll it").is_some();
             // PostgreSQL fails to start while processes of the killed server remain.
             if self.child.as_mut().is_none_or(has_exited) {
                 let path = self.home.join("log");
@@ -256,7 +255,7 @@ impl Engine {
         session
     }
 
-    /// Dumps all tables as statements that [`Engine::sql`] can restore.
+    /// Dumps all tables as statements that [`Self::sql`] can restore.
     pub fn dump(&self) -> String {
         let (home, port) = (self.home.display().to_string(), self.port.to_string());
         let output = match self.kind {
@@ -362,7 +361,7 @@ impl Engine {
     }
 
     fn command(&self, program: &str) -> Command {
-        let mut command = Command::new(find_program(program).expect("looked for before"));
+        let mut command = Command::new(find_program(program).expect("an installed program"));
         command.current_dir(&self.home).env("HOME", &self.home);
         if is_root() {
             command.uid(NOBODY).gid(NOBODY);

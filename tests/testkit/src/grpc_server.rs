@@ -75,7 +75,7 @@ impl GrpcServer {
                 }
             });
         });
-        is_ready.recv().expect("it listens");
+        is_ready.recv().expect("the server listens");
         Self { stop: Some(stop), thread: Some(thread) }
     }
 }

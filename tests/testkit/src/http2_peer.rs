@@ -71,7 +71,7 @@ impl ServerConnection {
         }
         self.flush()?;
         self.connection.release(&mut self.codec);
-        // Fails if the peer has disconnected.
+        // Ignore the error, which means that the peer has already disconnected.
         let _ = self.socket.shutdown(Shutdown::Write);
         // Drains the input: otherwise the kernel responds with a reset that overtakes our GOAWAY.
         while matches!(self.socket.read(&mut input), Ok(bytes) if bytes > 0) {}

@@ -124,5 +124,5 @@ impl Nodes {
 fn write_secret(home: &Directory, text: &str) {
     let (draft, file) = (home.path().join("draft"), home.path().join("secret"));
     fs::write(&draft, format!("{text}\n")).expect("write the secret");
-    fs::rename(draft, file).expect("show the secret");
+    fs::rename(draft, file).expect("replace the secret");
 }

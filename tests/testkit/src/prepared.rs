@@ -33,7 +33,7 @@ fn prepare(dir: &str, name: &str) -> bool {
     }
 }
 
-/// Runs a tool to its end; returns whether it succeeded, and its output.
+/// Runs a tool until it exits. Returns whether it succeeded, and its output.
 pub fn run(tool: &str, arguments: &[&str]) -> (bool, String) {
     let local = repository().join("target/tools").join(tool);
     let program = if local.exists() { local } else { PathBuf::from(tool) };

@@ -28,5 +28,5 @@ pub fn mix(number: u64) -> u64 {
 /// Reads a seed or a count from an environment variable.
 pub fn env_number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
+    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
 }

@@ -128,7 +128,7 @@ impl Server {
     pub fn send_sigterm(&self) {
         let pid = self.child.id().to_string();
         let sent = Command::new("kill").args(["-TERM", &pid]).status().expect("run kill");
-        assert!(sent.success(), "the server is there to be stopped");
+        assert!(sent.success(), "failed to send SIGTERM");
     }
 
     /// The exit status; `None` if the server still runs after `timeout`.
@@ -329,8 +329,8 @@ fn is_free(port: u16) -> bool {
     bind(&probe, &SocketAddr::from(([127, 0, 0, 1], port))).is_ok()
 }
 
-/// Takes a lock that excludes all processes in this network namespace, whichever checkout they were
-/// built in. It is released when the value is dropped or the process exits.
+/// Tries to take a lock that is shared by all test processes in this network namespace, even those
+/// of other checkouts. It is released when the value is dropped or the process exits.
 pub fn try_lock(name: &str) -> Option<UnixListener> {
     let address = unix::SocketAddr::from_abstract_name(format!("nacre-tests-{name}"));
     UnixListener::bind_addr(&address.expect("a short name")).ok()

@@ -117,7 +117,7 @@ impl Testbed {
         }
     }
 
-    /// Waits for [`Testbed::health`] and returns the cluster id.
+    /// Waits until [`Testbed::check_health`] succeeds, and returns the cluster ID.
     pub fn wait_healthy(&self, members: &[usize]) -> String {
         wait_for("a healthy cluster", || self.health(members))
     }

@@ -26,7 +26,6 @@ impl RawConnection {
         let _ = self.0.get_mut().write_all(bytes);
     }
 
-    /// Shuts down the sending direction.
     pub fn end(&mut self) {
         let _ = self.0.get_ref().shutdown(Shutdown::Write);
     }

@@ -32,7 +32,7 @@ const METHODS: [(&str, Method); 5] = [
 const ECHOED_INITIAL: &[u8] = b"x-grpc-test-echo-initial";
 const ECHOED_TRAILING: &[u8] = b"x-grpc-test-echo-trailing-bin";
 
-/// A part of a response.
+/// A queued message, end of stream or error of a response.
 enum Reply {
     Message { bytes: Vec<u8>, compressed: bool, is_last: bool },
     End,

@@ -91,7 +91,6 @@ impl Firewall {
         self.rules.clear();
     }
 
-    /// Returns the number of a connection that has just been accepted.
     pub fn accept(&mut self) -> u64 {
         self.accepted += 1;
         self.accepted - 1

@@ -30,8 +30,8 @@ const CHUNK_BYTES: usize = 16 << 10;
 const RECEIVE_BUFFER_BYTES: u32 = 256 << 10;
 /// Queueing delay that one connection can cause on a throttled link, like a router's buffer.
 const QUEUE_DELAY_MAX: Duration = Duration::from_millis(50);
-/// The proxy acknowledges TCP segments, so a node's `TCP_USER_TIMEOUT` never expires on a cut link.
-/// The proxy closes the connection after this equivalent timeout instead.
+/// How long a connection survives on a cut link. This stands in for `TCP_USER_TIMEOUT`, which never
+/// expires because the proxy acknowledges TCP segments.
 const CUT_TIMEOUT: Duration = Duration::from_secs(3);
 const CUT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -139,7 +139,7 @@ impl Network {
         self.update_listeners();
     }
 
-    /// Refuses connections to a node that has exited.
+    /// Stops listening for a node that has exited, so that connections to it are refused.
     pub fn detach(&self, node: usize) {
         self.state.lock().running.remove(&node);
         self.update_listeners();

@@ -133,7 +133,7 @@ impl Node {
     }
 
     pub fn wait_exit(&mut self) -> ExitStatus {
-        wait_for(&format!("node {} to exit", self.index), || self.try_wait().ok_or("it runs"))
+        wait_for(&format!("node {} to exit", self.index), || self.try_wait().ok_or("still running"))
     }
 
     /// Sends SIGKILL, if the node is running, and waits for its exit.

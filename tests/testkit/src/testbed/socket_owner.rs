@@ -1,5 +1,5 @@
-//! Finds the process that opened a loopback connection. All of them have the source address
-//! 127.0.0.1, so the address does not identify the node.
+//! Finds the process that opened a loopback connection. The source address cannot identify the
+//! node, because it is always 127.0.0.1.
 
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink};
 use std::fs;
