@@ -41,7 +41,7 @@ fn seeds() -> Vec<u64> {
     text.split(',').flat_map(range).collect()
 }
 
-/// Prints while the test runs; libtest would hold back `println!` until the end.
+/// Writes directly to stderr, because libtest captures `println!` until the test ends.
 fn report(text: &str) {
     let _ = std::io::stderr().write_all(format!("{text}\n").as_bytes());
 }

@@ -89,7 +89,7 @@ struct KillTest {
     context: &'static Context,
     /// The value of each long-lived key at the end of the last round.
     last_values: Vec<u64>,
-    /// The new keys of all rounds and their final values.
+    /// The keys that earlier rounds created, and their final values.
     final_values: Vec<(String, Option<u64>)>,
     stats: Stats,
 }
@@ -176,7 +176,7 @@ impl KillTest {
         }
         for new_key in observations.new_keys {
             let found = read_number(client, &new_key.key);
-            assert!(new_key.allows(found), "round {round}: {new_key:?} is found as {found:?}");
+            assert!(new_key.allows(found), "round {round}: {new_key:?} was read as {found:?}");
             self.stats.record_new_key(&new_key, found);
             self.final_values.push((new_key.key, found));
         }
@@ -189,7 +189,7 @@ impl KillTest {
         }
     }
 
-    /// Checks some of the keys that are no longer written.
+    /// Checks a random sample of the keys that earlier rounds created.
     fn spot_check(&mut self, client: &Client, keys: u64) {
         for _ in 0..keys.min(self.final_values.len() as u64) {
             let at = self.random.below(self.final_values.len() as u64) as usize;
@@ -208,7 +208,7 @@ impl KillTest {
         let text = String::from_utf8_lossy(&verified.stdout);
         assert!(verified.status.success(), "{text}");
         eprintln!("{kills} kills, {} new keys: {:?}", self.final_values.len(), self.stats);
-        assert!(self.stats.acknowledged as u64 > kills, "the clients had work to lose");
+        assert!(self.stats.acknowledged as u64 > kills, "too few acknowledged writes");
     }
 }
 

@@ -25,7 +25,7 @@ struct Node {
     group: Group<Replica>,
 }
 
-/// The readable state of each resource kind, and the revision.
+/// A text dump of each resource kind's state, and the revision.
 type Dump = (Vec<(&'static str, String)>, u64);
 
 fn directory(path: &Path) -> Arc<Directory> {
@@ -95,7 +95,7 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
     let expected = node.dump();
     assert_ne!(expected.0, empty.0, "{name}");
     let (meta, chunks) = node.backup().await;
-    // This node is never interrupted; recovered nodes must give the same results as it does.
+    // This node is never interrupted, so its results are the reference for the recovered nodes.
     let next = (node.put_examples(kind).await, node.dump(), node.backup().await.0.totals);
     node.group.stop().await;
 

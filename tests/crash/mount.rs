@@ -11,8 +11,8 @@ use std::process::Command;
 
 const BLOCK_BYTES: u64 = 4_096;
 
-/// A file system mounted at `data` in a server's directory, unmounted on drop. Create it before the
-/// server, so that it is dropped after it.
+/// A file system mounted at `data` in a server's directory, and unmounted on drop. Declare it
+/// before the server, so that the server is dropped first.
 pub struct Mount {
     home: Directory,
 }
@@ -48,7 +48,7 @@ impl Mount {
             let file = fs::File::create(below.join("image")).expect("create an image");
             file.set_len(bytes).expect("size an image");
             std::os::unix::fs::symlink(below.join("image"), image_path(data))
-                .expect("name an image");
+                .expect("link the image");
             format_image(&image_path(data))?;
             // Allocate all blocks, so that only those that are punched out later can fail.
             let mut fill = Command::new("fallocate");
@@ -69,7 +69,6 @@ impl Mount {
         result.inspect_err(|reason| skipped(reason)).ok().map(|()| mount)
     }
 
-    /// The directory to start a server in.
     pub fn home(&self) -> Directory {
         self.home.clone()
     }
@@ -78,14 +77,14 @@ impl Mount {
         self.home.path().join("data")
     }
 
-    /// Triggers a kernel file system error, as a broken disk would, which makes it read-only.
+    /// Triggers a kernel error, as a broken disk would. The file system becomes read-only.
     pub fn trigger_fs_error(&self) {
         let source = run(Command::new("findmnt").args(["-no", "SOURCE"]).arg(self.data()));
-        let source = source.expect("findmnt tells the device of a mount");
+        let source = source.expect("find the mounted device");
         let device = source.trim().trim_start_matches("/dev/");
         // Some kernels report this write as failed, because it causes the error.
         let _ = fs::write(format!("/sys/fs/ext4/{device}/trigger_fs_error"), "broken by a test");
-        assert!(fs::write(self.data().join("probe"), "x").is_err(), "it is read-only");
+        assert!(fs::write(self.data().join("probe"), "x").is_err(), "still writable");
     }
 
     /// Punches out the blocks after the last nonzero byte of a file on a [`Mount::thin`]: writing
@@ -97,7 +96,7 @@ impl Mount {
         let lost = last as u64 / BLOCK_BYTES + 1..bytes.len() as u64 / BLOCK_BYTES;
         // Lines look like `   0:        0..     129:       3328..      3457:    130:`.
         let extents = run(Command::new("filefrag").args(["-v", "-b4096"]).arg(&path));
-        let extents = extents.expect("filefrag tells where a file is");
+        let extents = extents.expect("list the file's extents");
         let numbers = |line: &str| -> Vec<u64> {
             let parts = line.split([' ', '.', ':']).filter(|part| !part.is_empty());
             parts.map_while(|part| part.parse().ok()).collect()
@@ -128,15 +127,15 @@ impl Mount {
             fs::copy(image_path(&self.data()), image_path(data)).expect("copy an image");
             mount_image(data)
         });
-        after.expect("what could be mounted once")
+        after.expect("mount the copy")
     }
 
     /// Repairs the disk as an operator would: unmount, e2fsck, mount.
     pub fn repair_disk(&self) {
         // Retry: an io_uring briefly outlives its process and keeps the admin socket open.
-        until("nobody uses the disk", || run(Command::new("umount").arg(self.data())).is_ok());
-        // A mount namespace that another test has created meanwhile keeps the broken file system
-        // mounted, and the same image file would be attached to it again.
+        until("the disk unmounts", || run(Command::new("umount").arg(self.data())).is_ok());
+        // Replace the image with a copy. A mount namespace that another test has created meanwhile
+        // keeps the broken file system mounted, and mounting the same file would reuse it.
         let copy = self.data().with_file_name("copy");
         fs::copy(image_path(&self.data()), &copy).expect("copy an image");
         fs::rename(copy, image_path(&self.data())).expect("replace an image");
@@ -176,7 +175,7 @@ fn format_image(image: &Path) -> Result<(), String> {
 
 fn mount_image(data: &Path) -> Result<(), String> {
     let image = image_path(data);
-    let image = image.to_str().expect("paths of the build are text");
+    let image = image.to_str().expect("a UTF-8 path");
     mount(&["-t", "ext4", "-o", "loop,errors=remount-ro", image], data)
 }
 

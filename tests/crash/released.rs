@@ -33,7 +33,7 @@ fn run_tool(home: &Directory, arguments: &[&str]) -> String {
 }
 
 fn assert_response_contains(server: &Server, path: &str, expected: &[&str]) {
-    let response = get_text(server.http_port(), path).expect("an answer");
+    let response = get_text(server.http_port(), path).expect("a response");
     for text in expected {
         assert!(response.contains(text), "{path}: no {text} in {response}");
     }

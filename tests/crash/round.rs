@@ -42,7 +42,7 @@ pub fn put(context: &Context, client: &Client, key: &str, number: u64) -> Outcom
     }
 }
 
-/// A key that was created in one round, and perhaps removed in the same.
+/// A key that a writer created in one round, and may have removed in that round.
 #[derive(Debug, Clone)]
 pub struct NewKey {
     pub key: String,
@@ -52,7 +52,7 @@ pub struct NewKey {
 }
 
 impl NewKey {
-    /// Whether a query may find this value after the round.
+    /// Whether `found` is a valid query result after the round, given the write outcomes.
     pub fn allows(&self, found: Option<u64>) -> bool {
         let may_be_removed = matches!(self.removed, Some(Outcome::Done | Outcome::Unknown(_)));
         match found {

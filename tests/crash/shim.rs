@@ -23,5 +23,5 @@ pub fn build_library(dir: &Path, name: &str) -> Option<String> {
 }
 
 pub fn path_string(path: &Path) -> String {
-    path.to_str().expect("paths of the build are text").to_owned()
+    path.to_str().expect("a UTF-8 path").to_owned()
 }

@@ -42,7 +42,7 @@ impl PublishedConfigs {
                 return message;
             }
         }
-        panic!("{max_writes} were not refused: {} acknowledged", self.acknowledged.len());
+        panic!("no rejection in {max_writes} writes: {} acknowledged", self.acknowledged.len());
     }
 
     pub fn acknowledged_count(&self) -> usize {
@@ -59,7 +59,7 @@ impl PublishedConfigs {
             assert!(read_number(client, *number).is_none_or(|found| found == *number));
         }
         let next = (self.acknowledged.len() + self.unknown.len()) as u64;
-        assert_eq!(read_number(client, next), None, "refused or never tried");
+        assert_eq!(read_number(client, next), None, "rejected or never sent");
     }
 }
 
@@ -68,7 +68,7 @@ fn key(number: u64) -> String {
 }
 
 fn read_number(client: &Client, number: u64) -> Option<u64> {
-    let found = query(client, &key(number)).expect("reads go on");
+    let found = query(client, &key(number)).expect("reads still work");
     found.map(|found| found.number)
 }
 

@@ -31,7 +31,7 @@ fn failed_fsync_rejects_writes_until_a_restart() {
     assert_eq!(metric(&server, "nacre_store_read_only"), 0.0);
     assert_still_serves(&server, &published);
     // fsync works again, but the store accepts writes only after a restart.
-    fs::remove_file(&fault).expect("mend fsync");
+    fs::remove_file(&fault).expect("repair fsync");
     assert_eq!(published.publish_next(&client), Outcome::Rejected(FAILED.to_owned()));
     assert_eq!(metric(&server, "nacre_store_latched"), 1.0);
     server.kill();
@@ -41,8 +41,8 @@ fn failed_fsync_rejects_writes_until_a_restart() {
     assert_eq!(published.publish_next(&client), Outcome::Done);
 }
 
-/// After a failed write the kernel keeps the page in its cache as if it were written. A start that
-/// relied on it would lose the entries after it at the next power cut.
+/// After a failed write, the kernel keeps the page cached and marks it clean. If startup trusted
+/// the cached page, the log entries after it would be lost at the next power cut.
 #[test]
 fn restart_does_not_trust_page_cache_after_failed_fsync() {
     let Some(mount) = Mount::thin(DISK_BYTES) else { return };

@@ -23,9 +23,9 @@ pub fn namespaces_and_quotas_sync_both_ways(engine: &mut Engine) {
         "INSERT INTO tenant_info (kp, tenant_id, tenant_name, tenant_desc, create_source, \
          gmt_create, gmt_modified) VALUES ('1', 'java', 'theirs', '', 'nacos', 1, 1)",
     );
-    until("their namespace is seen", || names().contains(&"theirs".to_owned()));
+    until("the external namespace appears", || names().contains(&"theirs".to_owned()));
     engine.sql("UPDATE tenant_info SET tenant_name = 'renamed' WHERE tenant_id = 'java'");
-    until("its new name is seen", || names().contains(&"renamed".to_owned()));
+    until("the new name appears", || names().contains(&"renamed".to_owned()));
     let deleted = call(&node, "DELETE", "/nacos/v1/console/namespaces?namespaceId=java", "");
     assert_eq!(deleted.text(), "true");
     assert_eq!(engine.sql("SELECT tenant_id FROM tenant_info"), ["dev"]);
@@ -71,20 +71,20 @@ pub fn users_and_permissions_sync_both_ways(engine: &mut Engine) {
          SELECT 'eve', password, TRUE FROM users WHERE username = 'bob'; \
          INSERT INTO roles (username, role) VALUES ('eve', 'reader')",
     );
-    until("their user may log in", || login(&node, "eve", "bob-secret").status == 200);
+    until("the user can log in", || login(&node, "eve", "bob-secret").status == 200);
     let eve = login(&node, "eve", "bob-secret").json()["accessToken"].as_str().unwrap().to_owned();
     let read = || {
         let target = format!("/nacos/v1/cs/configs?dataId=c&group=g&accessToken={eve}");
         call(&node, "GET", &target, "").status
     };
-    assert_eq!(read(), 404, "she may read what is not there");
+    assert_eq!(read(), 404, "the read is authorized");
     engine.sql("DELETE FROM permissions");
-    until("she may not any more", || {
-        assert!(!status(&node).contains("as during a restore"), "a deletion is no restore");
+    until("the permission is revoked", || {
+        assert!(!status(&node).contains("as during a restore"), "a deletion is not a restore");
         read() == 403
     });
     engine.sql("DELETE FROM users WHERE username = 'eve'");
-    until("she is gone", || login(&node, "eve", "bob-secret").status != 200);
+    until("the user is deleted", || login(&node, "eve", "bob-secret").status != 200);
 }
 
 pub fn restoring_the_user_tables_revokes_no_token(engine: &mut Engine) {

@@ -1,4 +1,4 @@
-//! The atomic batch as one transaction, and the approval policies that a database cannot enforce.
+//! Tests that a batch is one transaction, and that approval policies require the embedded store.
 
 use crate::database::support::*;
 use nacre_testkit::auth_checks::Node;

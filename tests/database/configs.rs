@@ -31,7 +31,7 @@ pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
     let count = engine.sql("SELECT COUNT(*) FROM config_info");
     let tags = engine.sql("SELECT COUNT(*) FROM config_tags_relation");
     assert_eq!((count, tags), (vec!["0".to_owned()], vec!["0".to_owned()]));
-    // Nacos 3 and Nacos 2 each list the history under their own name of the namespace.
+    // Nacos 3 lists the history under the tenant ID `public`, and Nacos 2 under the empty one.
     for tenant in ["public", ""] {
         let history = engine.sql(&format!(
             "SELECT op_type, content, publish_type FROM his_config_info \
@@ -54,7 +54,7 @@ pub fn external_changes_arrive_within_a_second(engine: &mut Engine) {
         let poll = listen(&node, &name, &text);
         nacos::update_config(engine, "public", &name, "changed");
         waits.push(wait_for_content(&node, &name, Some("changed")));
-        assert!(poll_response(poll).contains(&name), "who listens is told");
+        assert!(poll_response(poll).contains(&name), "the listener is notified");
         nacos::delete_config(engine, "public", &name);
         waits.push(wait_for_content(&node, &name, None));
     }
@@ -79,7 +79,7 @@ pub fn listen(node: &Server, data_id: &str, content: &str) -> RawConnection {
 }
 
 pub fn poll_response(mut poll: RawConnection) -> String {
-    poll.response().expect("an answer to the poll").text().to_owned()
+    poll.response().expect("a poll response").text().to_owned()
 }
 
 pub fn nodes_see_each_others_writes(engine: &mut Engine) {
@@ -164,13 +164,13 @@ pub fn gray_releases_sync_both_ways(engine: &mut Engine) {
 }
 
 pub fn empty_and_public_tenant_are_one_namespace(engine: &mut Engine) {
-    // Nacos 2 uses only the empty name.
+    // Nacos 2 uses only the empty tenant ID.
     nacos::insert_config(engine, "", "of-2", "one");
     let both = start_node(engine, &[]);
     assert_eq!(read_config(&both, "of-2").as_deref(), Some("one"));
     publish_ok(&both, "of-2", "two");
     let rows = engine.sql("SELECT content FROM config_info WHERE data_id = 'of-2'");
-    assert_eq!(rows, ["two", "two"], "under both names");
+    assert_eq!(rows, ["two", "two"], "one row per tenant ID");
     let replaced = "SELECT content FROM his_config_info WHERE tenant_id = '' AND op_type = 'U'";
     assert_eq!(engine.sql(replaced), ["one"], "Nacos 2 can roll it back");
     nacos::update_config(engine, "", "of-2", "three");
@@ -180,7 +180,7 @@ pub fn empty_and_public_tenant_are_one_namespace(engine: &mut Engine) {
     remove(&both, "of-2");
     assert!(engine.sql("SELECT id FROM config_info").is_empty(), "the other row is gone too");
     let kept = "SELECT content FROM his_config_info WHERE tenant_id = 'public' AND op_type = 'D'";
-    assert_eq!(engine.sql(kept), ["two"], "it can be recovered");
+    assert_eq!(engine.sql(kept), ["two"], "the history keeps the content");
     assert_eq!(publish_with(&both, "betaIps: 127.0.0.1", "dataId=beta&content=b").text(), "true");
     nacos::remove_beta(engine, "", "beta");
     wait_for_content(&both, "beta", None);
@@ -211,7 +211,7 @@ pub fn history_is_read_from_the_table(engine: &mut Engine) {
     let nid = rows[0]["id"].as_str().map_or_else(|| rows[0]["id"].to_string(), str::to_owned);
     let target = format!("/nacos/v1/cs/history?dataId=c&group=g&nid={nid}");
     let row = call(&node, "GET", &target, "").json();
-    assert_eq!(row["content"], "two", "what the last publish replaced: {row}");
+    assert_eq!(row["content"], "two", "expected the replaced content: {row}");
     // Roll back by publishing the old content again.
     publish_ok(&node, "c", row["content"].as_str().expect("a content"));
     assert_eq!(read_config(&node, "c").as_deref(), Some("two"));
@@ -269,12 +269,12 @@ pub fn rows_written_by_nacos_are_served(engine: &mut Engine) {
     }
     wait_for_content(&node, "bare", Some("again 19"));
     add("later", &format!("REPEAT('y', {LONG_CONTENT_BYTES})"));
-    until("a long one arrives", || {
+    until("the long config arrives", || {
         read_config(&node, "later").is_some_and(|text| text.len() == LONG_CONTENT_BYTES)
     });
 }
 
-/// Nacos before 2.4 writes times in the zone of its URL, which is often not the database's.
+/// Nacos before 2.4 writes times in its JDBC URL's time zone, which may not be the database's.
 pub fn servers_whose_clocks_differ_see_each_others_changes(engine: &mut Engine) {
     let both = start_node(engine, &[]);
     let shifted = |hours: i32, statements: &str| {

@@ -32,7 +32,7 @@ pub fn connections_use_the_configured_tls_mode(engine: &mut Engine) {
     assert_works(engine, "");
     let ca_file = format!("{file}{}", engine.enable_tls());
     if engine.kind() == Kind::MariaDb {
-        engine.try_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("demand encryption");
+        engine.try_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("require TLS");
     }
     // The default prefers TLS, like the Java drivers.
     assert_works(engine, "");

@@ -35,21 +35,21 @@ pub fn acknowledged_writes_survive_a_database_crash(engine: &mut Engine) {
             (0..WRITERS).map(|writer| scope.spawn(move || write(writer))).collect();
         for _ in 0..3 {
             let before = engine.sql("SELECT MAX(nid) FROM his_config_info");
-            until("writes go on", || engine.sql("SELECT MAX(nid) FROM his_config_info") != before);
+            until("new writes", || engine.sql("SELECT MAX(nid) FROM his_config_info") != before);
             engine.kill();
-            until("writes are refused", || {
+            until("writes are rejected", || {
                 publish(node, "other", "x", "").text().contains("The database is unavailable")
             });
             until("the console shows the cause", || {
                 let alerts = call(node, "GET", "/nacos/v3/console/nacre/alerts", "").json();
                 alerts["data"]["writesRejected"][0] == "database"
             });
-            assert_eq!(read_config(node, "known").as_deref(), Some("one"), "reads go on");
+            assert_eq!(read_config(node, "known").as_deref(), Some("one"), "reads work");
             let instance = "serviceName=s&ip=10.0.0.1&port=80";
             let response = call(node, "POST", "/nacos/v1/ns/instance", instance);
-            assert_eq!(response.text(), "ok", "ephemeral instances are no matter of the database");
+            assert_eq!(response.text(), "ok", "ephemeral instances need no database");
             engine.start_again();
-            until("writes are taken again", || publish(node, "other", "x", "").text() == "true");
+            until("writes resume", || publish(node, "other", "x", "").text() == "true");
         }
         drop(stop);
         for writer in writers {
@@ -63,7 +63,7 @@ pub fn acknowledged_writes_survive_a_database_crash(engine: &mut Engine) {
         let rows = engine.sql(&format!("SELECT content FROM config_info WHERE data_id = '{name}'"));
         let stored: i32 = rows[0].parse().expect("a round");
         // A write whose response was lost may have been applied.
-        assert!(stored >= last, "{name}: {stored} is there, {last} was acknowledged");
+        assert!(stored >= last, "{name}: {stored} is stored, {last} was acknowledged");
         wait_for_content(node, &name, Some(&rows[0]));
     }
 }

@@ -35,14 +35,14 @@ fn database_is_healthy_while_reachable_and_writable() {
         });
     };
     check("wrong");
-    wait_health(false, "a refused login is seen");
+    wait_health(false, "a rejected login is unhealthy");
     check("secret");
-    wait_health(true, "an answer is seen");
+    wait_health(true, "a writable database is healthy");
     engine.try_sql("SET GLOBAL read_only = 1").expect("make it a replica");
-    wait_health(false, "a replica is seen");
-    engine.try_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("demand encryption");
+    wait_health(false, "a read-only replica is unhealthy");
+    engine.try_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("require TLS");
     engine.enable_tls();
-    wait_health(true, "a server that wants encryption is asked with it");
+    wait_health(true, "a database that requires TLS is healthy");
     engine.kill();
-    wait_health(false, "its end is seen");
+    wait_health(false, "a killed database is unhealthy");
 }

@@ -1,4 +1,4 @@
-//! The statements with which a Nacos server changes its tables, with their values filled in.
+//! Helpers that mimic a Nacos server by running its SQL statements.
 
 use nacre_testkit::database::Engine;
 

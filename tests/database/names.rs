@@ -13,8 +13,7 @@ fn history_rows(node: &Server, tenant: &str, data_id: &str) -> serde_json::Value
 
 pub fn names_are_compared_exactly_under_any_collation(engine: &mut Engine) {
     if engine.kind() == Kind::MariaDb {
-        // Make all columns case-insensitive, and drop the unique keys that would reject these
-        // names.
+        // Make all columns case-insensitive, and drop the unique keys that reject these names.
         for (table, key) in [
             ("config_info", "uk_configinfo_datagrouptenant"),
             ("his_config_info", "idx_did"),

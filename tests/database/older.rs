@@ -1,4 +1,4 @@
-//! Tables of Nacos before 2.5.
+//! Compatibility with the database schemas of Nacos before 2.5.
 
 use crate::database::support::*;
 use nacre_testkit::database::{Engine, Kind};
@@ -43,7 +43,7 @@ pub fn older_nacos_schema_works_before_and_after_migration(engine: &mut Engine) 
     );
     let mut first = start_node(engine, &[]);
     assert_eq!(read_config(&first, "old").as_deref(), Some("from 1.4"));
-    assert_eq!(read_config(&first, "beta").as_deref(), Some("for some"), "a release under way");
+    assert_eq!(read_config(&first, "beta").as_deref(), Some("for some"), "an active gray release");
     let log = first.log_tail();
     assert!(log.contains("an older Nacos schema") && log.contains("new gray"), "{log}");
     // Changes sync in both directions with a server of that version.
@@ -97,7 +97,8 @@ fn stop_gray_release(node: &Server, query: &str) {
     assert_eq!(response.status, 200, "{}", response.text());
 }
 
-/// At startup, Nacos copies the old tables into `config_info_gray`.
+/// The old gray tables must stay in sync, because Nacos copies them to `config_info_gray` at
+/// startup.
 fn assert_gray_releases_in_old_tables(engine: &Engine, node: &Server) {
     let rows = |table: &str, rule: &str| {
         engine

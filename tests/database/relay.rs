@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-/// A text and its replacement, of the same length.
+/// A string to find in the node's requests, and its replacement of the same length.
 type Rewrite = Option<(&'static str, &'static str)>;
 
 pub struct Relay {

@@ -149,7 +149,7 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
 
     // Conflicting edits of a config's two rows are reported; a publish keeps both in history.
     engine.sql("UPDATE config_info SET content = CONCAT('in-', tenant_id) WHERE data_id = 'c1'");
-    until("the conflict is named", || status(&node).contains("conflicting rows"));
+    until("the conflict is reported", || status(&node).contains("conflicting rows"));
     publish_ok(&node, "c1", "resolved");
     until("the conflict is resolved", || !status(&node).contains("PROBLEMS"));
     let kept = "SELECT content FROM his_config_info WHERE content LIKE 'in-%' ORDER BY content";
@@ -193,7 +193,7 @@ pub fn invalid_rows_are_reported_and_affect_no_others(engine: &mut Engine) {
         assert!(report.contains(problem), "{problem}: {report}");
     }
     let count = || metric(&node, "nacre_database_problems");
-    until("they are counted", || count() == Some(problems.len() as f64));
+    until("the problems are counted", || count() == Some(problems.len() as f64));
     if engine.kind() == Kind::MariaDb {
         assert_eq!(read_config(&node, "large").map(|text| text.len()), Some(2_000_000));
         assert_eq!(publish(&node, "too-large", &"x".repeat(1_100_000), "").text(), "false");
@@ -221,7 +221,7 @@ pub fn a_restore_does_not_delete_configs_from_clients(engine: &mut Engine) {
     assert_eq!(read_config(&node, "c5").as_deref(), Some("dumped"));
     // The node reconnects while only some of the tables exist.
     engine.sql("DROP TABLE config_info_gray");
-    until("it adapts to the missing table", || node.log_tail().contains("older Nacos"));
+    until("the node detects the missing table", || node.log_tail().contains("older Nacos"));
     engine.sql(&dump);
     wait_for_content(&node, "c0", Some("dumped"));
     wait_for_content(&node, "new", None);

@@ -1,4 +1,4 @@
-//! Locks, and a database that responds late or not at all.
+//! Row and table locks, and a database that responds late or not at all.
 
 use crate::database::accounts::login;
 use crate::database::configs::{listen, poll_response};
@@ -59,7 +59,7 @@ pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
     drop(configs);
     engine.sql("UPDATE config_info SET content = 'after'");
     wait_for_content(&node, "c", Some("after"));
-    until("the report ends", || !status(&node).contains("is locked"));
+    until("the problem clears", || !status(&node).contains("is locked"));
 }
 
 pub fn sql_edit_never_sends_listeners_older_content(engine: &mut Engine) {
@@ -114,7 +114,7 @@ pub fn logins_work_after_a_slow_database_start(engine: &mut Engine) {
     node.terminate();
     engine.kill();
     node.respawn();
-    until("it waits for the database", || node.log_tail().contains("the database is unavailable"));
+    until("the node waits", || node.log_tail().contains("the database is unavailable"));
     engine.start_again();
     node.wait();
     let token = token.as_str().expect("a token");

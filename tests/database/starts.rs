@@ -10,7 +10,7 @@ pub fn failed_start_log(settings: &[String], more: &[&str]) -> String {
     let mut arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     arguments.extend(more.iter().flat_map(|setting| ["-D", setting]));
     let mut node = Server::spawn_on(free_port(), &arguments);
-    let status = node.wait_exit(WAIT).expect("it ends");
+    let status = node.wait_exit(WAIT).expect("the node exits");
     assert!(!status.success());
     node.log_tail()
 }
@@ -61,7 +61,7 @@ pub fn failed_startup_logs_the_cause(engine: &mut Engine) {
     // The node waits for a database that starts later.
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     let mut node = Server::spawn_on(free_port(), &arguments);
-    until("it says what it waits for", || node.log_tail().contains("the database is unavailable"));
+    until("the cause is logged", || node.log_tail().contains("the database is unavailable"));
     engine.start_again();
     node.wait();
     publish_ok(&node, "c", "one");

@@ -30,7 +30,7 @@ fn timestamps_are_written_in_the_time_zone_of_the_jdbc_url() {
         engine.sql("UPDATE config_info SET gmt_modified = '2037-01-01'");
         publish_ok(&node, "c", "two");
         let years = engine.sql("SELECT DISTINCT YEAR(gmt_modified) FROM config_info");
-        assert_eq!(years, ["2037"], "a row's time never goes back");
+        assert_eq!(years, ["2037"], "a row's timestamp never decreases");
     });
 }
 

@@ -90,17 +90,17 @@ pub enum Action {
     SleepMs(u64),
 
     // Hints for the checks.
-    /// The node is not a member until it is wiped: it must never be ready or acknowledge a write.
+    /// The node counts as a non-member until wiped: it must never be ready or acknowledge a write.
     Outsider(usize),
     /// The node may exit by itself until it is wiped.
     MayExit(usize),
-    /// When the stopped node is next ready, it must serve all writes acknowledged until now.
+    /// Once this stopped node is ready again, it must serve all writes acknowledged so far.
     RequireCurrent(usize),
     /// All nodes are stopped. The history continues from the data of the last recovery or restore.
     NewCluster,
 
     // Expectations.
-    /// Each of these nodes acknowledges a write, and all serve everything acknowledged before.
+    /// Waits until each node acknowledges a write and serves all earlier acknowledged writes.
     AwaitWrites(Vec<usize>),
     AwaitReady(usize),
     AwaitUnready(usize),
@@ -113,6 +113,6 @@ pub enum Action {
     ExpectOldVersion(usize),
     /// The node reports the highest cluster version that it supports.
     AwaitNewVersion(usize),
-    /// Exactly these nodes are a healthy cluster with all writes and all instances.
+    /// Waits until exactly these nodes form a healthy cluster with all writes and instances.
     Converge(Vec<usize>),
 }

@@ -111,7 +111,7 @@ impl History {
     }
 }
 
-/// One writer for each node, and the history that they have seen.
+/// One writer thread per node, and the history that all writers have observed.
 #[derive(Default)]
 pub struct Writers {
     history: Arc<Mutex<History>>,

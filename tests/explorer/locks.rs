@@ -31,8 +31,7 @@ struct Grant {
     token: u64,
     /// Time at which the client received the grant.
     received_at: Instant,
-    /// Earliest time for the next grant: lease expiry after the last successful request, or
-    /// release.
+    /// The earliest valid time for the next grant: when the lease expired or was released.
     held_until: Instant,
 }
 
@@ -138,7 +137,7 @@ impl Contender {
         call().map_err(|error| self.history().last_error = format!("{method}: {error}")).ok()
     }
 
-    /// Acquires the lock, renews it, and releases or abandons it. `None` when the run is over.
+    /// Acquires and renews the lock, then releases or abandons it. `None` if the run has ended.
     fn take_lock(&mut self, owner: String) -> Option<()> {
         let key = Some(Key { name: "explorer".into(), ..Key::default() });
         let acquire = AcquireLockRequest {

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use workload::{DEAD_TIMEOUT, OLD_CONTENT, Service, Workload, final_port, moved_port, port};
 
-/// Shortens the metadata cleanup period, so that a wrong cleanup shows within seconds.
+/// Shortens the metadata cleanup period, so that an incorrect cleanup is visible within seconds.
 pub const SETTINGS: [&str; 2] = [
     "nacos.naming.clean.expired-metadata.expired-time=3000",
     "nacos.naming.clean.expired-metadata.interval=500",
@@ -26,7 +26,7 @@ const WRITE_OUTAGE_MAX: Duration = Duration::from_secs(10);
 /// How long a node with incomplete lists may stay ready: 10 s plus link failure detection.
 const INCOMPLETE_MAX: Duration = Duration::from_secs(13);
 const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(10);
-/// A node that was isolated retains everything for this time after it has reconnected.
+/// A node that was isolated retains all instances for this long after it has reconnected.
 const RECONNECT_DELAY_MAX: Duration = Duration::from_secs(18);
 /// A node has a quorum if it has acknowledged a write this recently.
 const QUORUM_WINDOW: Duration = Duration::from_secs(3);
@@ -48,7 +48,8 @@ impl View {
         &self.lists[service as usize]
     }
 
-    /// Whether the node has applied the move at the start of the fault, or a later one.
+    /// Whether the node lists the providers' first port change (at the fault's start) or a later
+    /// one.
     fn has_first_move(&self, providers: &[usize]) -> bool {
         let lists = |port| self.list(Service::Moved).contains(&port);
         providers
@@ -102,13 +103,13 @@ impl Observer {
         self.workload.begin()
     }
 
-    /// Runs all checks once. `has_majority`: a majority of the members reach each other.
+    /// Runs all checks once. `has_majority` is true if a majority of members can reach each other.
     pub fn check(&mut self, has_majority: bool) {
         if let Err(error) = self.workload.move_again_if_due() {
             self.report_once(Invariant::Availability, &error);
         }
         let views: Vec<View> = (0..self.nodes.len()).filter_map(|at| self.view(at)).collect();
-        // Read after the lists: a node that is not ready closes the connections of its clients.
+        // Read the providers after the lists, because an unready node disconnects its clients.
         let providers = self.workload.connected_providers();
         for view in &views {
             self.check_instances(view, &providers);
@@ -190,7 +191,7 @@ impl Observer {
         if !views.iter().any(|view| view.has_first_move(providers)) {
             return;
         }
-        // The first move races with the closing links, so it does not show that a node is complete.
+        // The first port change races with the link failure, so it does not prove a complete view.
         let complete = views.iter().find(|view| view.is_complete(providers));
         let is_behind = |view: &View| match complete {
             Some(_) => !view.is_complete(providers),

@@ -13,7 +13,7 @@ use nacre_testkit::testbed::disk::DiskFault;
 
 const MEMBERS_MIN: usize = 3;
 const MEMBERS_MAX: usize = 5;
-/// Seeds that are a multiple of this start on the old binary and include an upgrade.
+/// Seeds that are a multiple of this value start on the old binary and include an upgrade.
 const UPGRADE_EVERY: u64 = 5;
 /// From this seed on, plans have partial network faults, wrong clocks and unequal shard counts.
 const FIRST_PARTIAL_SEED: u64 = 1_001;
@@ -65,7 +65,6 @@ struct Generator {
     actions: Vec<Action>,
 }
 
-/// Random choices.
 impl Generator {
     fn below(&mut self, end: usize) -> usize {
         self.random.below(end as u64) as usize
@@ -127,7 +126,6 @@ impl Generator {
     }
 }
 
-/// Building blocks.
 impl Generator {
     fn push(&mut self, actions: impl IntoIterator<Item = Action>) {
         self.actions.extend(actions);
@@ -147,8 +145,8 @@ impl Generator {
         self.push([Converge(self.members.clone())]);
     }
 
-    /// Emits `steps` with a fault and up to two interruptions at random positions, then heals.
-    /// Returns whether it left the steps undisturbed.
+    /// Emits `steps`, usually with a fault and up to two restarts at random positions, then heals.
+    /// Returns `true` if it added neither.
     fn emit_with_faults(&mut self, mut steps: Vec<Action>, bystanders: &[usize]) -> bool {
         let members = self.members.clone();
         let subjects: Vec<usize> =
@@ -219,7 +217,7 @@ impl Generator {
 /// A name, and the function that emits the operation.
 type Operation = (&'static str, fn(&mut Generator));
 
-/// Operations. Each begins with a healthy cluster and must end with one.
+/// Each operation in this block begins with a healthy cluster and must end with one.
 impl Generator {
     const OPERATIONS: &[Operation] = &[
         ("restart", Self::restart),
@@ -317,7 +315,7 @@ impl Generator {
         let (node, others) = self.pick_member();
         let (first, second) = (self.stop(node), self.stop(node));
         self.push([first, TakeSnapshot(node), self.start(node), AwaitReady(node)]);
-        // The member forgets acknowledged entries; Raft survives that only if all others have them.
+        // The rollback loses acknowledged entries, which is safe only if all others have them.
         self.push([AwaitWrites(self.members.clone()), second, AwaitWrites(others.clone())]);
         self.push([ApplySnapshot(node)]);
         let at = self.actions.len();

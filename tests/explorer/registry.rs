@@ -31,7 +31,7 @@ pub fn service(provider: usize) -> String {
 pub struct Registry {
     /// The server list of the clients.
     pub servers: Vec<Endpoint>,
-    /// Whether all instances have reached all nodes of the current cluster.
+    /// Whether lists are checked. Set once all instances have reached all nodes of the cluster.
     pub is_checked: bool,
     /// Whether a fault may keep a new registration from reaching all nodes.
     pub has_fault: bool,
@@ -94,7 +94,7 @@ impl SharedRegistry {
         self.0.lock().expect("no client has panicked")
     }
 
-    /// Runs `session` on one connection after another. It returns its redirect push, if any.
+    /// Reconnects in a loop and runs `session`, which returns its redirect push, if any.
     fn reconnect(&self, index: usize, mut session: impl FnMut(&Client, Ipv4Addr) -> Option<Push>) {
         let mut random = Random::new(index as u64);
         let (mut position, mut target) = (index, Value::Null);

@@ -283,8 +283,8 @@ impl Run {
         self.request = Some(command.spawn().expect("run nacre cluster"));
     }
 
-    /// Repeats a membership command until it succeeds or has taken effect, as an operator would
-    /// after losing its result. Every command must therefore be idempotent.
+    /// Repeats a membership command until it succeeds or has taken effect, as an operator would if
+    /// its outcome were unknown. Every command must therefore be idempotent.
     fn ensure_change(&mut self, via: usize, change: MembershipChange) -> Outcome {
         self.wait(Invariant::Availability, |run| {
             if let Some(request) = &mut run.request {

@@ -4,7 +4,7 @@ use std::fmt;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Invariant {
-    /// One cluster has one history and one membership.
+    /// All members agree on one history of writes and one membership.
     OneHistory,
     /// Replication makes progress on any usable link.
     Progress,

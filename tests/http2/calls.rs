@@ -96,7 +96,7 @@ fn request_is_assembled_from_single_bytes() {
 fn bidi_stream_exchanges_messages_until_both_sides_end() {
     let mut wire = TestConnection::new();
     wire.send(call(1, "/bidi"));
-    assert_eq!(wire.take_frames(), [format!("HEADERS 1 {OK_HEAD}")], "before there is a message");
+    assert_eq!(wire.take_frames(), [format!("HEADERS 1 {OK_HEAD}")], "sent before any message");
     let (one, two) = (grpc_message(b"one"), grpc_message(b"two"));
     wire.send(frame(DATA, 0, 1, &[&one[..], &two[..3]].concat()));
     assert_eq!(wire.take_events(), ["message 1 one"]);
@@ -364,7 +364,7 @@ fn unfinished_request_times_out() {
     let frames = wire.take_frames();
     assert!(frames[0].starts_with("HEADERS 3 end") && frames[0].contains("grpc-status=4"));
     assert_eq!(frames[1..], ["RST_STREAM 3 CANCEL", "RST_STREAM 5 CANCEL"]);
-    assert_eq!(wire.connection.streams(), 1, "an open stream may be silent");
+    assert_eq!(wire.connection.streams(), 1, "an open stream may be idle");
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn large_response_is_split_into_frames_and_waits_for_the_window() {
         ["(16384 bytes)"; 3].into_iter().chain(["(16383 bytes)"]).collect::<Vec<_>>()
     );
     assert_eq!(wire.connection.pending_bytes(), 100_007 - 65_535);
-    assert!(!body.is_unique(), "what waits is shared, not copied");
+    assert!(!body.is_unique(), "queued data is shared, not copied");
     wire.send(window_update(1, 40_000));
     assert!(wire.take_frames().is_empty(), "the connection has no window yet");
     wire.send(window_update(0, 10));
@@ -55,7 +55,7 @@ fn blocked_streams_are_served_round_robin() {
     wire.send([window_update(1, 1 << 20), window_update(0, 48 * 1024)].concat());
     let frames = wire.take_frames();
     let streams: Vec<&str> = frames.iter().map(|line| &line[5..6]).collect();
-    assert_eq!(streams, ["1", "3", "5"], "a frame of each");
+    assert_eq!(streams, ["1", "3", "5"], "one frame per stream");
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn buffered_pushes_keep_their_order() {
     assert_eq!(wire.push(1, b"first"), Outcome::Queued);
     assert_eq!(wire.push(1, b"second"), Outcome::Queued);
     wire.connection.finish(1, &mut wire.codec, &mut wire.out);
-    assert_eq!(wire.push(1, b"third"), Outcome::Gone, "the end is decided");
+    assert_eq!(wire.push(1, b"third"), Outcome::Gone, "the stream is finished");
     wire.take_frames();
     wire.send(window_update(1, 100));
     let frames = wire.take_frames();
@@ -105,7 +105,7 @@ fn full_socket_blocks_data_despite_open_windows() {
     connection.set_backlog(first, codec, out);
     assert!(out.is_empty());
     connection.set_backlog(first / 2, codec, out);
-    assert!(!out.is_empty(), "what the socket took makes room");
+    assert!(!out.is_empty(), "a smaller backlog allows more output");
     while connection.pending_bytes() > 0 {
         sent.extend(Decoder::new().lines(&std::mem::take(out)));
         connection.set_backlog(0, codec, out);
@@ -137,7 +137,7 @@ fn assert_closed_above_10_000_buffered_bytes(limits: nacre_transport::grpc::Limi
     assert_eq!(closed.reason, Reason::HeldTooMuch);
     assert_eq!(wire.take_frames(), ["GOAWAY 1 ENHANCE_YOUR_CALM held_too_much"]);
     assert_eq!(wire.codec.http2.counters.closed(Reason::HeldTooMuch), 1);
-    assert!(wire.try_send(window_update(1, 10)).is_err(), "over is over");
+    assert!(wire.try_send(window_update(1, 10)).is_err(), "the connection stays closed");
 }
 
 #[test]

@@ -103,7 +103,7 @@ fn feed_chunks(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Opti
             break;
         }
     }
-    // Replies, deadlines and ends in a random order must work in every state.
+    // Replies, timeouts and stream closures in random order must work in every state.
     let mut random = SeededRng(reply_seed);
     for (stream, method, text) in std::mem::take(&mut service.messages) {
         let (codec, out) = (&mut codec, &mut out);
@@ -125,7 +125,7 @@ fn feed_chunks(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Opti
     connection.release(&mut codec);
     codec.http2.atoms.sweep();
     let kept = (codec.body_bytes(), codec.http2.pending_bytes(), codec.http2.atoms.len());
-    assert_eq!(kept, (0, 0, 0), "all is given back");
+    assert_eq!(kept, (0, 0, 0), "all memory is released");
     (out, service.events, end)
 }
 
@@ -223,14 +223,14 @@ fn huffman_coding_round_trips() {
         let text = random_bytes(random, 200);
         let (mut coded, mut decoded) = (Vec::new(), Vec::new());
         huffman::encode(&text, &mut coded);
-        huffman::decode(&coded, &mut decoded).expect("what was encoded");
+        huffman::decode(&coded, &mut decoded).expect("decode");
         assert_eq!(decoded, text);
         let noise = random_bytes(random, 100);
         decoded.clear();
         if huffman::decode(&noise, &mut decoded).is_some() {
             coded.clear();
             huffman::encode(&decoded, &mut coded);
-            assert_eq!(coded, noise, "one text has one code");
+            assert_eq!(coded, noise, "the encoding is canonical");
         }
     });
 }

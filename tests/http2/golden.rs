@@ -1,4 +1,5 @@
-//! Replays of naming connections of real SDKs against Nacos (`data/*.hex`, one frame a line).
+//! Replays captured naming connections between real SDKs and Nacos (`data/*.hex`, a frame per
+//! line).
 //!
 //! The captured client bytes are the input; Nacos' messages are sent through `reply` and `push`.
 //! Every HEADERS frame and every DATA payload of a stream must then equal those of Nacos, byte for
@@ -17,7 +18,7 @@ fn from_hex(hex: &str) -> Vec<u8> {
 /// A frame as (kind, flags, stream, payload).
 type Frame = (u8, u8, u32, Vec<u8>);
 
-/// HEADERS and DATA frames, sorted by stream.
+/// Returns the HEADERS and DATA frames, sorted by stream, with adjacent DATA frames merged.
 fn parse_frames(mut bytes: &[u8]) -> Vec<Frame> {
     let mut all: Vec<Frame> = Vec::new();
     while !bytes.is_empty() {

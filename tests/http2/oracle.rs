@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
 use super::support::{RecordingService, grpc_message, test_limits};
 
-/// A small random number generator; a failed test prints its seed.
+/// A seeded random number generator, so that failures can be replayed.
 pub struct SeededRng(pub u64);
 
 impl SeededRng {

@@ -4,9 +4,8 @@ use super::support::{END_HEADERS, HEADERS, RecordingService, final_data_frame, f
 use nacre_transport::grpc::{CallKind, Codec, Connection, Message};
 use nacre_transport::http2::hpack::encode;
 
-/// Maximum memory of an idle connection with an open stream: the struct and its heap. A Java
-/// client's connection takes 320 bytes; a Go client's has seven more `grpc-timeout` entries in its
-/// HPACK table.
+/// The memory limit (struct and heap) of an idle connection with an open stream. A Java client's
+/// takes 320 bytes; a Go client's has seven more `grpc-timeout` entries in its HPACK table.
 const IDLE_BYTES_MAX: usize = 352;
 /// Maximum memory of a long-lived Go client's connection, with an HPACK table full of timeouts.
 const IDLE_FULL_TABLE_BYTES_MAX: usize = 800;
@@ -15,7 +14,7 @@ fn from_hex(hex: &str) -> Vec<u8> {
     (0..hex.len() / 2).map(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap()).collect()
 }
 
-/// Replays the client's side of a capture, answering unary calls and pushing once.
+/// Replays the client's side of a capture, echoing each message as a response or a push.
 fn replay(capture: &str, codec: &mut Codec) -> Connection {
     let mut connection = Connection::new(0);
     let (mut out, mut service) = (Vec::new(), RecordingService::default());
@@ -49,7 +48,7 @@ fn idle_connection_with_an_open_stream_stays_small() {
         assert!(total <= IDLE_BYTES_MAX, "{total}");
         let atoms = codec.http2.atoms.bytes();
         let mut others: Vec<_> = (0..100).map(|_| replay(capture, &mut codec)).collect();
-        assert_eq!(codec.http2.atoms.bytes(), atoms, "the same texts are kept once");
+        assert_eq!(codec.http2.atoms.bytes(), atoms, "equal strings are interned once");
         for other in &mut others {
             other.release(&mut codec);
         }

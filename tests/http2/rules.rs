@@ -67,8 +67,8 @@ fn connection_errors_send_goaway() {
             "PROTOCOL_ERROR",
         ),
         ("index 0", frame(HEADERS, END_HEADERS, 5, b"\x80"), "COMPRESSION_ERROR"),
-        ("an index of no table", frame(HEADERS, END_HEADERS, 5, b"\xbe"), "COMPRESSION_ERROR"),
-        ("a cut literal", frame(HEADERS, END_HEADERS, 5, b"\x40\x05ab"), "COMPRESSION_ERROR"),
+        ("an index out of range", frame(HEADERS, END_HEADERS, 5, b"\xbe"), "COMPRESSION_ERROR"),
+        ("truncated literal", frame(HEADERS, END_HEADERS, 5, b"\x40\x05ab"), "COMPRESSION_ERROR"),
         ("a table over 4096", frame(HEADERS, END_HEADERS, 5, b"\x3f\xe2\x1f"), "COMPRESSION_ERROR"),
         ("a late size update", frame(HEADERS, END_HEADERS, 5, b"\x82\x20"), "COMPRESSION_ERROR"),
     ];
@@ -83,12 +83,12 @@ fn stream_errors_keep_the_connection_open() {
     let full = (1u32 << 31) - 1;
     let itself = |stream: u32| [&stream.to_be_bytes()[..], &[7]].concat();
     let cases: &[(&str, Vec<u8>, &str)] = &[
-        ("DATA behind END_STREAM", frame(DATA, 0, 3, b"x"), "RST_STREAM 3 STREAM_CLOSED"),
-        ("HEADERS behind END_STREAM", call(3, "/unary"), "RST_STREAM 3 STREAM_CLOSED"),
+        ("DATA after END_STREAM", frame(DATA, 0, 3, b"x"), "RST_STREAM 3 STREAM_CLOSED"),
+        ("HEADERS after END_STREAM", call(3, "/unary"), "RST_STREAM 3 STREAM_CLOSED"),
         ("WINDOW_UPDATE 0", window_update(1, 0), "RST_STREAM 1 PROTOCOL_ERROR"),
         ("WINDOW_UPDATE over 2^31-1", window_update(1, full), "RST_STREAM 1 FLOW_CONTROL_ERROR"),
         ("PRIORITY of 4 bytes", frame(PRIORITY, 0, 1, &[0; 4]), "RST_STREAM 1 FRAME_SIZE_ERROR"),
-        ("a stream on itself", frame(PRIORITY, 0, 1, &itself(1)), "RST_STREAM 1 PROTOCOL_ERROR"),
+        ("a self-dependency", frame(PRIORITY, 0, 1, &itself(1)), "RST_STREAM 1 PROTOCOL_ERROR"),
         ("trailers without END_STREAM", call(1, "/bidi"), "RST_STREAM 1 PROTOCOL_ERROR"),
         (
             "pseudo-fields in trailers",
@@ -113,7 +113,7 @@ fn malformed_headers_reset_the_stream() {
         ("two methods", &[good[0], good[0], good[1], good[2]]),
         ("a status", &[good[0], good[1], good[2], (":status", "200")]),
         ("an unknown pseudo-field", &[good[0], good[1], good[2], (":x", "y")]),
-        ("a pseudo-field late", &[good[0], good[1], ("a", "b"), good[2]]),
+        ("a late pseudo-field", &[good[0], good[1], ("a", "b"), good[2]]),
         ("upper case", &[good[0], good[1], good[2], ("Te", "trailers")]),
         ("connection", &[good[0], good[1], good[2], ("connection", "close")]),
         ("transfer-encoding", &[good[0], good[1], good[2], ("transfer-encoding", "chunked")]),
@@ -122,7 +122,7 @@ fn malformed_headers_reset_the_stream() {
         ("a space at the end", &[good[0], good[1], good[2], ("a", "b ")]),
         ("an empty name", &[good[0], good[1], good[2], ("", "b")]),
         ("a space in a name", &[good[0], good[1], good[2], ("a b", "c")]),
-        ("a length that is none", &[good[0], good[1], good[2], ("content-length", "-1")]),
+        ("a negative length", &[good[0], good[1], good[2], ("content-length", "-1")]),
         (
             "two lengths",
             &[good[0], good[1], good[2], ("content-length", "0"), ("content-length", "1")],

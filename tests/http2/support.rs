@@ -137,10 +137,10 @@ impl Drop for TestConnection {
     fn drop(&mut self) {
         self.connection.release(&mut self.codec);
         if !std::thread::panicking() {
-            assert_eq!(self.codec.body_bytes(), 0, "every buffered byte is given back");
-            assert_eq!(self.codec.http2.pending_bytes(), 0, "every held byte is given back");
+            assert_eq!(self.codec.body_bytes(), 0, "request buffers are released");
+            assert_eq!(self.codec.http2.pending_bytes(), 0, "pending output is released");
             self.codec.http2.atoms.sweep();
-            assert_eq!(self.codec.http2.atoms.len(), 0, "every atom is given back");
+            assert_eq!(self.codec.http2.atoms.len(), 0, "interned strings are released");
         }
     }
 }
@@ -185,7 +185,7 @@ impl TestConnection {
     }
 
     pub fn send(&mut self, bytes: impl AsRef<[u8]>) -> Progress {
-        self.try_send(bytes).expect("the connection goes on")
+        self.try_send(bytes).expect("the connection stays open")
     }
 
     /// Sends frames until the connection closes; returns how many it accepted. Panics at 200,000.
@@ -195,7 +195,7 @@ impl TestConnection {
                 return (number, closed);
             }
         }
-        panic!("200,000 frames were borne");
+        panic!("the connection accepted 200,000 frames");
     }
 
     pub fn check_timeouts(&mut self) -> Result<(), Closed> {
@@ -274,7 +274,7 @@ impl Decoder {
         head.clear(1 << 20);
         let mut strings = DecodeBuffers::default();
         hpack::decode(block, &mut self.table, &mut self.atoms, &mut strings, &mut head)
-            .expect("our own blocks decode");
+            .expect("a valid header block");
         let mut line = String::new();
         for (name, value) in head.fields(&self.atoms) {
             let (name, value) = (String::from_utf8_lossy(name), String::from_utf8_lossy(value));

@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-/// Bearer tokens. `nacre` has the permissions that the manual lists, and `nobody` has none.
+/// Bearer tokens of the administrator and of `nacre`, which has the documented permissions.
 pub const ADMIN_TOKEN: &str = "admin-token";
 pub const NACRE_TOKEN: &str = "nacre-token";
 

@@ -142,7 +142,7 @@ fn changes_are_synced_both_ways() {
     assert!(details.contains(r#""type":"yaml""#) && details.contains("kept"), "{details}");
     sync.remove("a");
     sync.wait_for("a", None);
-    assert_eq!(sync.config("replaced.configmap.app", "a"), None, "it is in the history");
+    assert_eq!(sync.config("replaced.configmap.app", "a"), None, "the history keeps it");
     sync.publish(APP, "a", "4");
     sync.wait_for("a", Some("4"));
 }
@@ -252,7 +252,7 @@ fn overlapping_resource_inherits_an_unresolved_conflict() {
     part["spec"]["objectRefs"] = json!([{"kind": "ConfigMap", "name": "app"}]);
     sync.kube.add(CONFIGURATIONS, "part", part);
     let phase = || sync.kube.get(CONFIGURATIONS, "part")["status"]["phase"].take();
-    until("it has a status", || !phase().is_null());
+    until("the resource has a status", || !phase().is_null());
     assert_eq!((phase(), sync.data()), (json!("failed"), json!({"a": "new"})));
     sync.kube.delete(CONFIGURATIONS, "part");
     sync.wait_for_error(APP, "a", "conflict");
@@ -331,7 +331,7 @@ fn rejected_object_does_not_block_syncing_of_others() {
     let Some(sync) = SyncFixture::start("preferCluster", &json!({"a": "1"})) else { return };
     sync.kube.add(CONFIGURATIONS, "broken", json!({"spec": {"strategy": {"syncDeletion": "yes"}}}));
     sync.kube.add(MAPS, "a-frozen", json!({"immutable": true, "data": {"a": "1"}}));
-    until("it is synced", || sync.key_status("configmap.a-frozen", "a")["ready"] == true);
+    until("the first sync", || sync.key_status("configmap.a-frozen", "a")["ready"] == true);
     sync.publish("configmap.My_App", "a", "1");
     sync.publish("configmap.a-frozen", "a", "2");
     sync.wait_for_error("configmap.My_App", "a", "invalid object name");

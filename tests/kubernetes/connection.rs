@@ -54,7 +54,7 @@ fn objects_are_listed_again_after_a_lost_connection() {
     kube.api.compact();
     relay.resume();
     wait_for_instances(port, "users", &[]);
-    until("it was listed again", || counter_value(port, LIST_COUNT) > lists);
+    until("the objects are listed again", || counter_value(port, LIST_COUNT) > lists);
     assert_eq!(instance_list(port, "prod", "orders")["hosts"], before);
     assert!(healthy_addresses(port, "prod", "unlabelled").is_empty());
 }
@@ -73,7 +73,7 @@ fn imported_instances_are_kept_during_an_api_server_outage() {
     assert_eq!(healthy_addresses(port, "prod", "orders").len(), 2);
     node.kill();
     node.start_again();
-    assert_eq!(healthy_addresses(port, "prod", "orders").len(), 2, "from the first response on");
+    assert_eq!(healthy_addresses(port, "prod", "orders").len(), 2, "listed right after restart");
     kube.set_endpoints("orders", &["192.0.2.2"]);
     relay.resume();
     wait_for_instances(port, "orders", &["192.0.2.2"]);

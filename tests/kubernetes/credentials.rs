@@ -55,7 +55,7 @@ fn impersonation_limits_the_permissions() {
     wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
 }
 
-/// Uses a shell script as the plugin. `$DIR` is the test's directory.
+/// Configures a shell script as the credential plugin. `$DIR` is the test's directory.
 fn use_plugin(kube: &Namespace, script: &str) {
     let exec = json!({
         "apiVersion": "client.authentication.k8s.io/v1",

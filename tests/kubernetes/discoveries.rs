@@ -77,7 +77,7 @@ fn nacos_controller_instances_are_adopted_or_reported() {
     };
     let status =
         || kube.get(DISCOVERIES, "all")["status"]["syncStatuses"]["orders@@DEFAULT_GROUP"].take();
-    until("it is reported", || status()["message"].to_string().contains("nacos-controller"));
+    until("the conflict shows", || status()["message"].to_string().contains("nacos-controller"));
     wait_for_alert(&node, &format!("Service {}/orders", kube.name));
     kube.set_endpoints("orders", &["192.0.2.3"]);
     has(&["192.0.2.2 100.0", "192.0.2.3 100.0"]);

@@ -15,7 +15,8 @@ const NEW_CONTENT: &str = "v2";
 pub const DEAD_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const INTERVAL: Duration = Duration::from_millis(500);
-/// Time of the second move. By then, the core links of a blocked control connection are closed.
+/// The delay of the providers' second port change. By then, blocking a control connection has also
+/// closed its core links.
 const SECOND_MOVE_DELAY: Duration = Duration::from_secs(7);
 const INSTANCE_NOT_FOUND: i64 = 20_404;
 
@@ -29,7 +30,7 @@ pub enum Service {
     Disabled,
     /// Registered during the fault, and disabled if the node accepts writes.
     DisabledLater,
-    /// HTTP providers that have used every node, and die when the fault begins.
+    /// HTTP providers that have sent heartbeats to every node, and stop when the fault begins.
     Dead,
     /// HTTP providers that keep sending heartbeats, and fail over to another node on errors.
     Heartbeating,

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Run {
-    /// Fails if a client has seen a violation, or a node has exited without a reason.
+    /// Fails if a client has observed a violation, or a node has exited unexpectedly.
     pub(super) fn poll(&mut self) -> Outcome {
         let history = self.writers.history().violation.clone();
         let locks = self.contenders.history().violation.clone();
@@ -111,7 +111,7 @@ impl Run {
 
     pub(super) fn await_exit(&mut self, node: usize) -> Outcome {
         self.wait(Invariant::OneHistory, |run| match run.bed[node].is_started() {
-            true => Err(format!("node {node} is no member, but still runs")),
+            true => Err(format!("node {node} is not a member, but still runs")),
             false => Ok(()),
         })
     }
@@ -199,7 +199,7 @@ impl Run {
     fn begin_workload(&mut self) -> Outcome {
         self.clients.start();
         self.contenders.start();
-        // The probe write resolves any earlier attempt, so a retry cannot overwrite the history.
+        // The probe write flushes earlier attempts, so a retry cannot overwrite the history.
         self.wait(Invariant::Availability, |run| {
             let endpoint = run.bed[0].endpoint();
             endpoint.publish("probe", "x")?;

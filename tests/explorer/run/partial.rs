@@ -86,7 +86,7 @@ impl Run {
         })
     }
 
-    /// Compares a member's `lastRefTime` with the one at the previous convergence.
+    /// Checks that a member's `lastRefTime` has not decreased since the previous convergence.
     pub(super) fn check_revision(&mut self, node: usize) -> Outcome {
         let revision = self.wait(Invariant::Availability, |run| {
             let list = run.bed[node].endpoint().instance_list(&service(0))?;
@@ -99,8 +99,7 @@ impl Run {
         }
     }
 
-    /// Drops a node's recorded `lastRefTime` if any clock was ahead, which a wiped node cannot
-    /// know.
+    /// Drops a node's recorded `lastRefTime` if any clock was ahead: a wipe may then lower it.
     pub(super) fn forget_revision(&mut self, node: usize) {
         if self.was_clock_ahead {
             self.revisions.remove(&node);
