@@ -83,7 +83,7 @@ pub struct Settings {
     /// Prefix of HTTP paths: empty, or with a slash at the beginning and none at the end.
     pub context_path: String,
     pub data: PathBuf,
-    /// The service whose key encrypts the data directory.
+    /// The key management service that holds the encryption key of the data directory.
     pub kms: Option<Kms>,
     pub file: Option<PathBuf>,
     /// The number of shards and their CPUs; at least one of each.
@@ -125,7 +125,7 @@ pub struct Settings {
 pub struct EngineSettings {
     /// The configured engine; `None` is "auto".
     pub configured: Option<Kind>,
-    /// The engine in use. Decided when the machine is checked.
+    /// The engine in use, chosen by the host checks at startup.
     pub kind: Kind,
     /// The reason why "auto" did not choose io_uring.
     pub fallback_reason: Option<String>,
@@ -152,7 +152,7 @@ pub struct TransportSettings {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpApiSettings {
-    /// Nacos' compatibility switch for the client API of older versions.
+    /// Whether the legacy client API is served (Nacos' compatibility switch).
     pub client: bool,
     pub admin: bool,
     pub console: bool,
@@ -173,7 +173,8 @@ pub struct HttpApiSettings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsoleSettings {
     pub addresses: Vec<SocketAddr>,
-    /// The port was configured. If it is in use, startup fails; a default port is skipped instead.
+    /// True if the port was configured. Startup then fails if the port is in use; a default port is
+    /// skipped instead.
     pub is_explicit: bool,
     /// The console's path prefix, in the format of [`Settings::context_path`].
     pub context_path: String,
@@ -217,7 +218,7 @@ pub struct ConfigSettings {
     pub fuzzy_batch: usize,
     pub fuzzy_patterns_max: usize,
     pub fuzzy_matches_max: usize,
-    /// With less free space than this, writes are rejected.
+    /// Writes are rejected when the disk has less free space than this.
     pub reserve_bytes: u64,
 }
 
@@ -611,8 +612,8 @@ impl Reader<'_> {
         Some(addresses)
     }
 
-    /// The console's port is opened on the hosts of the HTTP port. If both ports are the same, no
-    /// listener is needed, because the HTTP port serves these paths too.
+    /// Reads the console's port, which is opened on the hosts of the HTTP port. If it equals the
+    /// HTTP port, no listener is needed, because that port serves the console too.
     fn read_console(&mut self, http: &[SocketAddr], others: [u16; 2]) -> Option<ConsoleSettings> {
         let configured = self.configured(&keys::CONSOLE_PORT);
         let context_path = self.context_path(&keys::CONSOLE_PATH);

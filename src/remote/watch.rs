@@ -38,7 +38,7 @@ pub fn config(session: &Session, name: &ConfigName, count: Option<u64>) -> Resul
             let path = "/v1/cs/configs/listener";
             session.client.call(|http| http.text(Method::Post, path, &pairs, &headers))?;
         }
-        // The client route returns the variant that the poll compares with, maybe a gray release.
+        // Use the client API: it returns the variant that the poll compares, maybe a gray release.
         session.client.find::<Version>("/v3/client/cs/config", &key.query_params(session))
     };
     run(count, next, |version| {

@@ -38,7 +38,7 @@ pub struct EarlierRuns {
 }
 
 impl Epoch {
-    /// Reads both clocks. Call it once per process.
+    /// Reads the monotonic and the system clock. Call it once per process.
     pub fn now() -> Self {
         Self::after_earlier_runs(EarlierRuns::default())
     }
@@ -106,7 +106,8 @@ impl ClockSync {
         Self { epoch, follower: ClockFollower::new(&epoch.time.unix_time) }
     }
 
-    /// Resynchronizes with the system clock. First calls `before` with the later of the two times.
+    /// Resynchronizes with the system clock. First calls `before` with the later of the node's time
+    /// and the system time.
     pub fn sync(&mut self, before: impl FnOnce(u64)) -> ClockStep {
         before(self.epoch.unix_ms().max(wall_ms()));
         let (at, wall_ms) = read_both_clocks();
@@ -133,7 +134,7 @@ fn read_both_clocks() -> (Instant, u64) {
     }
 }
 
-/// The machine's clock, Unix ms. For tools that have no core.
+/// The system clock in Unix ms. For tools that do not run an event loop.
 #[allow(clippy::disallowed_methods)] // Only this module reads clocks.
 pub fn wall_ms() -> u64 {
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
@@ -150,7 +151,7 @@ pub struct Clock {
 pub struct Tick {
     pub now: Now,
     /// The time since the previous iteration in ms if it exceeds [`STALL_MS`], else 0. A sleep
-    /// counts only beyond its planned end ([`Clock::after_sleep`]).
+    /// counts only beyond its planned end ([`Clock::record_sleep`]).
     pub stall_ms: u64,
 }
 
@@ -211,7 +212,7 @@ mod tests {
         assert_eq!(clock.advance(11_000), Tick { now: at(11_000), stall_ms: 0 });
         assert_eq!(clock.advance(12_001), Tick { now: at(12_001), stall_ms: 1_001 });
         assert_eq!(clock.advance(12_002), Tick { now: at(12_002), stall_ms: 0 });
-        assert_eq!(clock.advance(12_000), Tick { now: at(12_002), stall_ms: 0 }, "never back");
+        assert_eq!(clock.advance(12_000), Tick { now: at(12_002), stall_ms: 0 }, "time never goes back");
     }
 
     #[test]

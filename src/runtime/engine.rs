@@ -1,5 +1,5 @@
 //! The protocol-agnostic socket engine of one core. It accepts and closes connections, passes input
-//! to a [`Handler`], and batches the writes of each turn (one event-loop iteration).
+//! to a [`SocketHandler`], and batches the writes of each turn (one event-loop iteration).
 //!
 //! There are two implementations with the same interface: `uring` where the host allows io_uring,
 //! `epoll` everywhere else. They share the sibling modules: the slot table, send buffers, limits
@@ -7,10 +7,10 @@
 //!
 //! Invariants:
 //! * an idle connection has a small table entry and no other user memory: no buffer, no task;
-//! * every byte received before the peer's FIN is delivered before `closed`;
-//! * `closed` is called exactly once for each `accepted`, and a slot is not reused before.
+//! * every byte received before the peer's FIN is delivered before `on_closed`;
+//! * `on_closed` is called exactly once per `on_accepted`, and the slot is not reused before.
 //!
-//! It does not read a clock (time is an argument) and starts no thread. It blocks only in
+//! The engine reads no clock (time is an argument) and starts no thread. It blocks only in
 //! [`Engine::wait`], which is where a core sleeps.
 #![allow(unsafe_code)] // Each block explains why it is sound.
 
@@ -59,16 +59,16 @@ impl Kind {
     }
 }
 
-/// The configuration of an engine. [`Config::default`] suits a server.
+/// The configuration of an engine. The defaults suit a server.
 #[derive(Debug, Clone)]
 pub struct Config {
     pub kind: Kind,
     /// Maximum connections of this core. Rings are added as they fill up, each with as many slots
     /// as the open-files limit allows.
     pub connections_max: u32,
-    /// Slots of a ring, for tests; `None` takes the largest that the limits allow.
+    /// Socket slots per io_uring, set by tests. `None` uses as many as the limits allow.
     pub ring_slots: Option<u32>,
-    /// Receive buffers of a ring; a power of two.
+    /// The number of receive buffers per io_uring; a power of two.
     pub receive_buffers: u16,
     pub receive_buffer_bytes: u32,
     /// A client with more unsent bytes than this is disconnected.
@@ -96,7 +96,7 @@ pub trait Handler {
     /// The kernel accepted bytes; `backlog_bytes` are still queued. For small sends that leave no
     /// backlog the call may come late.
     fn sent(&mut self, sends: &mut Sends, socket: Socket, backlog_bytes: usize);
-    /// The connection has ended. Called exactly once per `accepted`, as the last call for `socket`.
+    /// The connection has ended. Called exactly once per socket, as the last call for it.
     fn closed(&mut self, sends: &mut Sends, socket: Socket, reason: CloseCause);
 }
 
@@ -105,7 +105,7 @@ pub struct Progress {
     pub events: usize,
     /// More events are pending, so a client that seems idle may have sent something.
     pub has_more: bool,
-    /// The descriptor given to [`Engine::watch_tasks`] is readable.
+    /// The descriptor given to [`Engine::watch_executor`] is readable.
     pub has_task_events: bool,
 }
 
@@ -174,14 +174,14 @@ impl Engine {
         self.sends().pacer.rate = rate;
     }
 
-    /// Runs one event loop iteration: sends queued data, fetches events and calls the handler.
-    /// Never blocks. `now_ms` comes from any monotonic clock. Handles at most
-    /// [`limits::EVENTS_PER_TURN_MAX`] events and one batch.
+    /// Sends queued data, fetches events and calls the handler. Never blocks. `now_ms` comes from
+    /// any monotonic clock. Stops after the batch that reaches [`limits::EVENTS_PER_TURN_MAX`]
+    /// events.
     pub fn turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
         either!(self, engine => engine.turn(now_ms, handler))
     }
 
-    /// Submits queued sends during an event loop iteration. New events wait for [`Self::turn`].
+    /// Submits queued sends in the middle of a turn. New events wait for [`Self::run_turn`].
     pub fn send_now(&mut self) {
         either!(self, engine => engine.send_now());
     }
@@ -197,7 +197,7 @@ impl Engine {
     }
 
     /// Makes [`Self::wait`] return when `descriptor` is readable; see
-    /// [`Progress::has_task_events`]. Fails at the per-user limit of epoll watches.
+    /// [`TurnProgress::has_task_events`]. Fails at the per-user limit of epoll watches.
     pub fn watch_tasks(&mut self, descriptor: OwnedFd) -> std::io::Result<()> {
         either!(self, engine => engine.watch_tasks(descriptor))
     }

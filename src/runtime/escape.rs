@@ -13,7 +13,7 @@ pub fn line(text: &str) -> Cow<'_, str> {
     escape(text, is_unsafe, |character, out| out.extend(character.escape_default()))
 }
 
-/// Escapes a program's output, except line feeds and tabs. JSON keeps its value.
+/// Escapes text for a terminal, keeping line feeds and tabs. JSON still parses to the same value.
 pub fn output(text: &str) -> Cow<'_, str> {
     let is_escaped = |character| is_unsafe(character) && !matches!(character, '\n' | '\t');
     escape(text, is_escaped, |character, out| _ = write!(out, "\\u{:04x}", u32::from(character)))

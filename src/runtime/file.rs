@@ -5,10 +5,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// The mode of every file with state: only its owner may read it.
+/// The permissions of files that hold the node's state: only the owner has access.
 pub const FILE_MODE: u32 = 0o600;
 
-/// The mode of every directory with state.
+/// The permissions of directories that hold the node's state.
 pub const DIRECTORY_MODE: u32 = 0o700;
 
 /// Replaces a file atomically and durably. The new file is created with [`FILE_MODE`]. After a disk

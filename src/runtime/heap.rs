@@ -1,4 +1,4 @@
-//! Counts the bytes of all live allocations, and limits buffers by them.
+//! Counts the bytes of all live allocations, and rejects large buffers at the memory limit.
 //!
 //! Unlike resident memory, the count covers all state and follows allocations and frees instantly.
 
@@ -31,7 +31,7 @@ pub enum RequestError {
     TooLarge,
 }
 
-/// Copies of a request while it is decoded and turned into a command.
+/// How many copies of a request exist while it is decoded and turned into a command.
 const REQUEST_COPIES: usize = 3;
 
 static ALLOCATED: AtomicIsize = AtomicIsize::new(0);
@@ -106,7 +106,7 @@ pub fn allocated() -> u64 {
     live_bytes() + RESERVED.load(Relaxed)
 }
 
-/// Sets the heap size from which buffers are rejected.
+/// Sets the heap size above which large buffers are rejected.
 pub fn set_limit(bytes: u64) {
     LIMIT.store(bytes, Relaxed);
 }

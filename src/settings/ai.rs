@@ -31,7 +31,7 @@ pub struct AiSettings {
     pub addresses: Vec<SocketAddr>,
 }
 
-/// Reads the AI registry's settings; `None` if it or the naming or config module is disabled.
+/// Reads the AI registry's settings; `None` if the registry, naming or config is disabled.
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<AiSettings> {
     if !reader.flag(&keys::AI) || settings.function_mode != FunctionMode::All {
         reader.layers.deactivate(&DEPENDENT_KEYS);

@@ -36,7 +36,7 @@ pub struct AuthSettings {
 }
 
 impl PartialEq for AuthSettings {
-    /// Compares all settings except the keys, which are secret.
+    /// Compares all settings except the signing key, which is secret.
     fn eq(&self, other: &Self) -> bool {
         let fields = |settings: &Self| {
             let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *settings;
@@ -54,8 +54,7 @@ impl PartialEq for AuthSettings {
 impl Eq for AuthSettings {}
 
 impl AuthSettings {
-    /// Builds the cores' authentication policy. `stored_key` is the local copy of the replicated
-    /// key.
+    /// Builds the authentication policy. `stored_key` is the local copy of the replicated key.
     pub fn policy(&self, stored_key: Option<Vec<u8>>) -> Policy {
         let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *self;
         let keys = Arc::new(TokenKeys::new(self.signer.clone(), stored_key));
@@ -83,7 +82,6 @@ fn external_address(settings: &Settings) -> Option<&SocketAddr> {
 }
 
 impl Settings {
-    /// Whether other machines can reach a port for clients.
     pub fn is_reachable(&self) -> bool {
         external_address(self).is_some()
     }

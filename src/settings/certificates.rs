@@ -129,7 +129,6 @@ impl Certificates {
         }
     }
 
-    /// Reloads the files when they change, as long as the node runs.
     pub async fn watch(self, port: Arc<Port>) {
         let name = port.handshakes.port;
         let mut used = self.read().ok();

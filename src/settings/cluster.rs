@@ -22,17 +22,17 @@ const LIST_CHARS_MAX: usize = 200;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterSettings {
-    /// This node's address, as it is in the list.
+    /// This node's address, spelled as in the member list.
     pub address: String,
     /// Host and HTTP port of all members, sorted.
     pub members: Vec<String>,
-    /// Addresses of the port for other nodes.
+    /// The listen addresses for connections from other nodes.
     pub listen: Vec<SocketAddr>,
     pub secret: Secret,
     /// The secret's file, if any; reloaded at run time.
     pub secret_file: Option<PathBuf>,
     pub unreachable_retention_ms: u64,
-    /// Redirect clients to nodes with fewer connections.
+    /// Whether clients are redirected to nodes with fewer connections.
     pub balances: bool,
     pub bootstrap: Policy,
     pub timing: Timing,

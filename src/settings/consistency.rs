@@ -12,7 +12,7 @@ const CHECK_INTERVAL_MS_MIN: u64 = 100;
 pub struct ConsistencySettings {
     /// The highest cluster version that this node agrees to.
     pub max_version: u16,
-    /// `None`: this node proposes no state checks.
+    /// How often this node proposes a comparison of the members' states; `None` disables it.
     pub check_interval: Option<Duration>,
     pub linearizable_reads: bool,
 }

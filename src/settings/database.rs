@@ -10,9 +10,9 @@ use std::time::Duration;
 /// A database with Nacos' tables, which holds configs, namespaces and users.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseSettings {
-    /// The servers; never empty. One of them takes writes.
+    /// The database servers; never empty. One of them is the primary.
     pub targets: Vec<Target>,
-    /// Configs of the default namespace are kept under both of its names, `''` and `public`.
+    /// Whether the default namespace's configs are stored under both names, `''` and `public`.
     pub both_names: bool,
     /// How long startup waits for an unreachable server.
     pub startup_timeout: Duration,

@@ -57,7 +57,7 @@ fn is_sparse(config: &str) -> bool {
     last.is_some_and(|(_, value)| !["false", "no", "off", "0"].contains(&value.trim()))
 }
 
-/// Whether a pattern names `path` or one of its parents, and no exclusion follows that pattern.
+/// Whether a sparse-checkout pattern matches `path` or a parent, and no exclusion follows it.
 fn is_included(patterns: &str, root: &Path, path: &Path) -> bool {
     let last = patterns.lines().rev().take_while(|line| !line.starts_with('!'));
     last.filter(|line| !line.is_empty())

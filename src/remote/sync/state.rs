@@ -31,7 +31,7 @@ pub struct Record {
     /// The MD5 when the file and the config were last equal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base: Option<String>,
-    /// The server's MD5 as seen by a diff since then; empty if the config did not exist.
+    /// The server's MD5 at the last diff after `base` was set; empty if the config did not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diffed: Option<String>,
     /// True if a pull other than the first wrote or deleted the file. Other checkouts may not have

@@ -185,7 +185,7 @@ pub fn log_no_op_apply(session: &Session, workspace: &Workspace) -> Result<(), E
     Ok(())
 }
 
-/// Records the configs that already equal their files, and claims those without an owner, or all
+/// Records baselines for the configs that equal their files. Claims those without an owner, or all
 /// with `force`. Also removes the baselines of configs that are gone from both sides.
 ///
 /// Pulled versions are recorded only by a checkout that has received them through the repository.

@@ -49,7 +49,7 @@ pub struct Workspace {
     pub sources: BTreeSet<String>,
     /// Set if the server keeps no baselines, with the reason.
     pub unsupported: Option<NoBaselines>,
-    /// Set by [`Workspace::check_order`].
+    /// Set by [`Workspace::detect_outdated_checkout`].
     pub outdated: Option<OutdatedReason>,
     candidate: Candidate,
     /// The source's log on the server, oldest first.
@@ -62,7 +62,7 @@ pub struct Workspace {
 }
 
 impl Workspace {
-    /// Locks and reads the directory, lists the server's configs and decides on each.
+    /// Locks and reads the directory, lists the server's configs and chooses an action for each.
     pub fn load(
         session: &Session,
         scope: &Scope,
@@ -84,7 +84,7 @@ impl Workspace {
             (None, Some(_)) => default_source(scope, &state)?,
             (None, None) => String::new(),
         };
-        // Read baselines after configs, so that the log includes every apply that they reflect.
+        // Read baselines after configs, so that the log has every apply that the configs reflect.
         let Baselines { unsupported, items: mut baselines, applies } =
             batch::baselines(session, group, &source)?;
         let sources = baselines.iter().map(|baseline| baseline.source.clone()).collect();
@@ -254,7 +254,7 @@ fn pair_with_server(
     Ok(kept)
 }
 
-/// Whether this is a user config, not an AI one. Reads it if that depends on its tags.
+/// Whether a config belongs to users, not to the AI registry. Fetches its tags only if needed.
 fn is_user_config(session: &Session, key: &Key) -> Result<bool, Error> {
     let is_user = |tags: &str| ConfigClass::new(&key.group, &key.data_id, tags).is_user();
     if is_user("") == is_user(AGENT_TAG) {

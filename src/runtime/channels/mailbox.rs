@@ -54,7 +54,7 @@ pub struct Port<A, T> {
     peers: Vec<Peer>,
     /// Cores that were sent messages since they were last woken.
     to_wake: Vec<Core>,
-    /// Cores that were sent replies, until their reply channel has been reported as empty again.
+    /// Cores whose reply capacity must be reported, until their reply channel is empty again.
     to_report: Vec<Core>,
 }
 

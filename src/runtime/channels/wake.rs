@@ -52,8 +52,7 @@ impl CoreWaker {
         true
     }
 
-    /// Wakes the core if it sleeps. The caller has sent a message before; the fence orders that
-    /// before the read of the flag.
+    /// Wakes the core if it sleeps. The fence orders the caller's send before the read of the flag.
     pub fn wake_if_asleep(&self) {
         fence(Ordering::SeqCst);
         // The first sender clears the flag: one system call per sleep, not per sender.

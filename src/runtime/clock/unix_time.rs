@@ -12,7 +12,7 @@ pub const CLOCK_JUMP_CONFIRM_MS: u64 = 3_600_000;
 /// Smaller backward steps are ignored. Must exceed the delay from reading a clock to publishing it.
 const SLACK_MS: u64 = 50;
 
-/// The current Unix time: read by all cores, written by one [`ClockFollower`].
+/// The current Unix time: read by all cores, written by one [`ClockTracker`].
 #[derive(Debug)]
 pub struct UnixTime {
     /// The process start time in Unix ms, according to the current setting of the system clock.
@@ -55,9 +55,9 @@ impl UnixTime {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClockStep {
     None,
-    /// Set forwards by this many ms.
+    /// The clock was set forwards by this many ms.
     Forwards(u64),
-    /// Set back by this many ms.
+    /// The clock was set back by this many ms.
     Back(u64),
 }
 

@@ -21,7 +21,7 @@ pub struct Counters {
     /// Chunks received, and their bytes.
     pub receives: u64,
     pub received_bytes: u64,
-    /// Receives that found no free buffer and were started again.
+    /// Receives that found no free buffer and were resubmitted.
     pub receive_buffer_misses: u64,
     /// Sends finished, and their bytes.
     pub sends: u64,
@@ -32,6 +32,6 @@ pub struct Counters {
     /// System calls made, and the completions they returned.
     pub enters: u64,
     pub completions: u64,
-    /// Rings that could not be created when the others were full.
+    /// Failures to add an io_uring when the existing ones were full.
     pub rings_failed: u64,
 }

@@ -33,7 +33,7 @@ const SOCKET_EVENTS: EventFlags =
 
 const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 
-/// Event data of non-socket sources. A socket's has a non-zero generation in its upper 32 bits.
+/// The epoll tokens of non-socket sources. A socket's token has a non-zero upper half (generation).
 mod source {
     pub const CORE_WAKER: u64 = 0;
     pub const TASKS: u64 = 1;
@@ -48,7 +48,7 @@ pub(super) struct Engine {
     /// Free slots below the highest one ever used.
     free: Vec<u32>,
     pub listeners: Vec<listen::Listener>,
-    /// The limit of open connections. Further ones are accepted only to be closed.
+    /// The limit of open connections. Further connections are accepted and closed immediately.
     connections_max: u32,
     /// Events that were fetched and not handled yet.
     events: VecDeque<epoll::Event>,

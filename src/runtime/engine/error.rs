@@ -5,7 +5,7 @@ use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 
-/// Each message names what is missing and the remedy.
+/// Why an engine failed to start. Each message names what is missing and the remedy.
 #[derive(Debug)]
 pub enum EngineError {
     /// `io_uring_setup` is forbidden: by a seccomp profile or by `kernel.io_uring_disabled`.

@@ -58,11 +58,11 @@ pub const BACKLOG_BYTES_MAX: usize = 12 * 1_024 * 1_024;
 /// TCP memory with copies of one list, and the kernel would drop other clients' packets.
 pub const KERNEL_UNSENT_BYTES_MAX: i32 = 64 * 1_024;
 
-/// Bytes of empty send buffers kept for reuse per core; more is returned to the allocator.
+/// Total capacity of the empty send buffers that a core pools for reuse. The rest are freed.
 pub const POOL_BYTES_MAX: usize = 512 * 1_024;
 
-/// A buffer that grew beyond this many bytes is freed, not kept. One turn's responses to a busy
-/// connection fit: a handful of lists of ten instances is 20 KiB.
+/// Send buffers larger than this are freed, not pooled. The limit fits one turn's responses to a
+/// busy connection: a few lists of ten instances take 20 KiB.
 pub const POOLED_BUFFER_BYTES_MAX: usize = 64 * 1_024;
 
 /// Initial capacity of a send buffer, in bytes: most responses of a turn fit without growing.
@@ -74,7 +74,7 @@ pub const LINGER_MS: u64 = 2_000;
 /// Milliseconds until the next accept after one failed for lack of memory or descriptors.
 pub const ACCEPT_RETRY_MS: u64 = 100;
 
-/// Connections waiting in a listener's backlog; the kernel cuts it to `net.core.somaxconn`.
+/// The listen backlog, in connections. The kernel caps it at `net.core.somaxconn`.
 pub const LISTEN_BACKLOG: i32 = 4_096;
 
 /// Milliseconds that a dropped engine waits for the kernel to release its buffers. After that the

@@ -15,7 +15,7 @@ pub(super) struct Listener {
 }
 
 /// Binds a listener that shares its port with those of other cores. Clients are refused until
-/// [`Listener::open`]. Options for accepted sockets are set here, because they are inherited.
+/// [`Listener::start_listening`]. Accepted sockets inherit the options set here.
 pub(super) fn bind_listener(address: SocketAddr) -> Result<Listener, EngineError> {
     let failed = |what| move |source| EngineError::Listen { address, what, source };
     let fd = socket(address).map_err(failed("open a socket"))?;

@@ -1,8 +1,8 @@
 //! Send buffers. A connection holds buffers only while it has data to send.
 //!
-//! What a turn writes to a connection is collected in `waiting`. When no send is pending it becomes
-//! `in_flight`, which belongs to the kernel until the completion. The memory of a `Vec` does not
-//! move with the `Vec`, so the pool itself may grow in the meantime.
+//! Writes to a connection are collected in `queued`. When no send is pending, that buffer becomes
+//! `in_flight`, which the kernel owns until the completion. Moving a `Vec` does not move its bytes,
+//! so the pool may grow in the meantime.
 
 use super::limits::{POOL_BYTES_MAX, POOLED_BUFFER_BYTES_MAX, SEND_BUFFER_BYTES};
 
@@ -17,7 +17,7 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    /// Bytes that the kernel has not taken yet.
+    /// The number of bytes that the kernel has not accepted yet.
     pub fn backlog(&self) -> usize {
         self.in_flight.len() - self.sent + self.waiting.len()
     }
@@ -46,12 +46,12 @@ impl Outboxes {
         }
     }
 
-    /// Bytes of all connections that the kernel has not taken yet.
+    /// The unsent bytes of all connections.
     pub fn outstanding(&self) -> usize {
         self.outstanding
     }
 
-    /// Assigns buffers to a connection that has none. Returns their index.
+    /// Assigns an outbox to a connection that has none. Returns its index.
     pub fn acquire(&mut self) -> u32 {
         if let Some(index) = self.free.pop() {
             return index;
@@ -65,7 +65,7 @@ impl Outboxes {
         self.boxes[index as usize].backlog()
     }
 
-    /// Lets `write` append to `waiting`; returns the backlog afterwards.
+    /// Lets `write` append to the queued bytes. Returns the new backlog.
     pub fn write(&mut self, index: u32, write: impl FnOnce(&mut Vec<u8>)) -> usize {
         let outbox = &mut self.boxes[index as usize];
         if outbox.waiting.capacity() == 0 {
@@ -104,7 +104,7 @@ impl Outboxes {
         outbox.backlog()
     }
 
-    /// Discards what is queued. The buffer of a pending send stays until [`Self::release`].
+    /// Discards the queued bytes. The buffer of a pending send stays until [`Self::release`].
     pub fn discard_waiting(&mut self, index: u32) {
         let waiting = std::mem::take(&mut self.boxes[index as usize].waiting);
         self.outstanding -= waiting.len();

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Closing {
-    /// Sends what is queued, then FIN, then awaits the peer's FIN, so that a reset does not destroy
-    /// the last response. All within [`LINGER_MS`].
+    /// Sends the queued bytes and FIN, then awaits the peer's FIN, so that a reset does not destroy
+    /// the last response. Times out after [`LINGER_MS`].
     AfterQueued,
     /// Closes immediately and drops queued bytes. Sends a reset if the peer was not reading.
     Immediately,
@@ -59,9 +59,9 @@ impl Sends {
 
     /// Queues bytes. All bytes queued for a socket until the next flush are sent together.
     ///
-    /// Returns the bytes that the kernel has not taken yet, including these; `None` if the
-    /// connection has ended (its `closed` was or will be called). If more than `backlog_bytes_max`
-    /// wait, the connection ends with [`CloseCause::BacklogFull`].
+    /// Returns the number of unsent bytes, including these; `None` if the connection has ended
+    /// (`on_closed` was or will be called). If more than `backlog_bytes_max` are unsent, the
+    /// connection ends with [`CloseCause::BacklogFull`].
     pub fn send(&mut self, socket: Socket, bytes: &[u8]) -> Option<usize> {
         self.send_with(socket, |out| out.extend_from_slice(bytes))
     }
@@ -90,7 +90,7 @@ impl Sends {
         Some(backlog)
     }
 
-    /// Bytes queued for a socket that the kernel has not taken; 0 if the connection has ended.
+    /// The number of unsent bytes of a socket; 0 if the connection has ended.
     pub fn backlog(&mut self, socket: Socket) -> usize {
         match self.table.open_entry(socket) {
             Some(entry) if entry.outbox != NO_OUTBOX => self.outboxes.backlog(entry.outbox),
@@ -98,9 +98,8 @@ impl Sends {
         }
     }
 
-    /// Ends a connection. [`Handler::closed`](crate::engine::Handler::closed) follows, with
-    /// [`CloseCause::Requested`]; nothing more is received or sent for it. No effect if it has
-    /// ended already.
+    /// Closes a connection, unless it has ended already. Nothing more is received or sent, and the
+    /// handler's `on_closed` is called with [`CloseCause::Requested`].
     pub fn close(&mut self, socket: Socket, closing: Closing) {
         let mode = match closing {
             Closing::AfterQueued => CloseMode::Graceful,
@@ -117,8 +116,8 @@ impl Sends {
         }
     }
 
-    /// Bytes queued for all sockets of this core that the kernel has not taken. A caller that sends
-    /// many messages should stop at a limit of its own and continue when `sent` reports progress.
+    /// The unsent bytes of all sockets of this core. A caller that sends many messages should stop
+    /// at a limit of its own and continue when `on_sent` reports progress.
     pub fn outstanding_bytes(&self) -> usize {
         self.outboxes.outstanding()
     }
@@ -238,7 +237,7 @@ mod tests {
         assert!(sends.outboxes.allocated_bytes() < 2_000, "{}", sends.outboxes.allocated_bytes());
         let socket = sends.table.open(7_000);
         assert_eq!(sends.send(socket, b"some"), Some(4));
-        assert_eq!(sends.send_with(socket, |_| {}), Some(4), "what waits still waits");
+        assert_eq!(sends.send_with(socket, |_| {}), Some(4), "the backlog is unchanged");
         assert!(sends.has_work());
     }
 }

@@ -1,4 +1,4 @@
-//! One small entry per slot: its connection, and which of its requests are pending.
+//! The slot table: the state of each connection, and which of its I/O operations are pending.
 
 use super::limits::RING_SLOTS_MAX;
 use std::mem::size_of;
@@ -21,9 +21,9 @@ pub enum CloseCause {
     Reset,
     /// The kernel timed out the connection, or the peer was unreachable.
     TimedOut,
-    /// [`Sends::close`](crate::engine::Sends::close) was called.
+    /// The handler closed the connection.
     Requested,
-    /// More than `backlog_bytes_max` waited for the peer to read.
+    /// The unsent bytes exceeded `backlog_bytes_max`, because the peer did not read.
     BacklogFull,
     /// Receiving failed with this errno.
     ReceiveFailed(u16),
@@ -45,15 +45,15 @@ pub(super) enum State {
     DrainingLast,
     /// A temporary file descriptor is being created, to send FIN through it.
     Finishing,
-    /// FIN is sent, the peer's is awaited.
+    /// FIN has been sent; the peer's FIN is awaited.
     Finished,
-    /// Pending requests are being cancelled; closed when the last has returned.
+    /// Pending io_uring requests are being cancelled. The socket closes when the last completes.
     Cancelling,
     /// The close request itself is pending.
     Closing,
 }
 
-/// The value of `Entry::outbox` when no send buffer is attached.
+/// The value of `SlotEntry::outbox` when no send buffer is attached.
 pub(super) const NO_OUTBOX: u32 = u32::MAX;
 
 #[derive(Debug, Clone, Copy)]
@@ -63,10 +63,10 @@ pub(super) struct Entry {
     pub outbox: u32,
     pub state: State,
     pub receiving: bool,
-    /// The receive ended for lack of a buffer and will be started again.
+    /// The receive failed because no buffer was free, and will be resubmitted.
     pub unbuffered: bool,
     pub sending: bool,
-    /// True while the socket is in the list of those with new bytes to send.
+    /// True while the socket is in the `dirty` list, because it has new bytes to send.
     pub is_dirty: bool,
     /// Sending has failed; the active receive will report the reason.
     pub write_failed: bool,
@@ -74,7 +74,7 @@ pub(super) struct Entry {
     pub reset: bool,
 }
 
-// A million idle connections cost 16 MB here.
+// At 16 bytes per entry, a million idle connections take 16 MB.
 const _: () = assert!(size_of::<Entry>() <= 16);
 
 impl Entry {
@@ -128,7 +128,6 @@ impl Table {
         (entry.generation == socket.generation && entry.state != State::Free).then_some(entry)
     }
 
-    /// The entry of this connection while the handler uses it.
     pub fn open_entry(&mut self, socket: Socket) -> Option<&mut Entry> {
         self.get(socket).filter(|entry| entry.state == State::Open)
     }

@@ -29,7 +29,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-/// After this time a waiting test has failed.
+/// How long a test waits for a condition before it fails.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The events that the handler has received for one connection.
@@ -103,7 +103,7 @@ impl Harness {
         Self { engine, record, address, start: now(), ahead_ms: 0 }
     }
 
-    /// One ring with `usable` slots, plus those reserved for rejecting connections.
+    /// Creates an engine with one ring of `usable` slots, plus those for rejecting connections.
     pub fn with_slots(kind: Kind, usable: u32) -> Self {
         let ring_slots = Some(usable + limits::REJECT_SLOTS);
         Self::new(&Config { connections_max: usable, ring_slots, ..config_for(kind) })

@@ -28,7 +28,7 @@ use std::os::fd::AsFd;
 use wait::Watch;
 
 pub(super) struct Engine {
-    /// Declared first, so that it is dropped before the buffers it may read from.
+    /// Declared first, so that the rings are dropped before the send buffers that they read.
     rings: Vec<Ring>,
     pub sends: ManuallyDrop<Sends>,
     pub listeners: Vec<listen::Listener>,
@@ -94,8 +94,8 @@ impl Engine {
         let mut progress = Progress::default();
         for offset in 0..self.rings.len() {
             let ring = (self.first_ring + offset) % self.rings.len();
-            // The kernel does only a part of the deferred work in each call. Its flag for more work
-            // can stay set when there is none, so a call without completions ends the loop.
+            // Each `enter` runs only part of the kernel's deferred work. The flag for more work can
+            // stay set when there is none, so a call without completions ends the loop.
             let has_more = loop {
                 let before = progress.events;
                 self.rings[ring].enter(&mut self.sends.counters);

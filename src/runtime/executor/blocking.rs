@@ -54,7 +54,7 @@ pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + '
     run_on_worker(|local| &local.blocking, Box::new(work)).await
 }
 
-/// Runs work on the thread for tenants' jobs. Only the scheduler in `job_sender` calls this.
+/// Runs work on the thread for tenants' jobs. Only the scheduler of those jobs calls this.
 pub async fn run_tenant_job<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     run_on_worker(|local| &local.tenant_jobs, Box::new(work)).await
 }

@@ -16,10 +16,10 @@ use std::time::Duration;
 
 pub use rustix::event::epoll::EventFlags;
 
-/// Events fetched at a time; the rest is fetched by the next poll.
+/// Maximum events per `epoll_wait` call. The next poll fetches the rest.
 const EVENTS_PER_POLL: usize = 256;
 
-/// The id of the eventfd that other threads write.
+/// The epoll token of the eventfd that other threads write to wake this one.
 const CORE_WAKER: u64 = 0;
 
 pub trait Listener {
@@ -70,7 +70,7 @@ impl Descriptors {
         self.events.replace(events);
     }
 
-    /// Wakes all waiting tasks: one that holds its own waker is dropped only after a wake-up.
+    /// Wakes all waiting tasks, because a task that holds its own waker would never be dropped.
     pub fn clear(&self) {
         let listeners = self.listeners.take();
         for listener in listeners.values() {

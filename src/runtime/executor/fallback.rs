@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::task::Poll;
 use std::time::Duration;
 
-/// How long a TCP connection may take before the next address is tried as well (RFC 8305, 5).
+/// The delay before the next address is tried in parallel (RFC 8305, section 5).
 pub const FALLBACK_DELAY: Duration = Duration::from_millis(250);
 
 /// Returns the first connection that succeeds. The next attempt starts when one fails or `delay`

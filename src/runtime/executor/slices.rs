@@ -9,8 +9,8 @@ const TIME_SLICE: Duration = Duration::from_micros(500);
 /// Number of items processed between two checks of the clock.
 const ITEMS_PER_STEP: usize = 64;
 
-/// Yields if this round's slice has ended. Call it between the steps of work that grows with the
-/// data. Every task completes at least one step per round.
+/// Yields if this round's time slice has ended. Call it between the steps of work whose duration
+/// grows with the data. Every task completes at least one step per round.
 pub async fn yield_if_slice_ended() {
     if has_slice_ended() {
         // One yield is not enough: hyper polls a pending body up to 16 times in one round.
@@ -30,7 +30,7 @@ fn has_slice_ended() -> bool {
     now >= end
 }
 
-/// Calls `each` for all items, in slices. One call may take a few microseconds.
+/// Calls `each` for all items, yielding between time slices. Each call must take only a few µs.
 pub async fn for_each<T>(items: impl IntoIterator<Item = T>, mut each: impl FnMut(T)) {
     for (index, item) in items.into_iter().enumerate() {
         if index % ITEMS_PER_STEP == ITEMS_PER_STEP - 1 {

@@ -75,7 +75,7 @@ fn dropped_timer_is_removed() {
     run(async {
         future::or(sleep(Duration::from_secs(3_600)), sleep(SHORT_SLEEP)).await;
         assert_eq!(next_timer(), None);
-        assert_eq!(future::poll_once(sleep(Duration::MAX)).await, None, "for ever is no panic");
+        assert_eq!(future::poll_once(sleep(Duration::MAX)).await, None, "must not overflow");
     })
     .unwrap();
 }

@@ -45,7 +45,7 @@ where
         if let Some(affinity) = affinity {
             sched_setaffinity(None, &affinity)?;
         }
-        // Called within the executor, so that it can spawn tasks and use timers.
+        // Call `make` inside the executor, so that it can spawn tasks and use timers.
         run_with(Some(allowed), async move { make().await })
     };
     Ok(Thread(Builder::new().name(name.to_owned()).spawn(body)?))

@@ -1,5 +1,3 @@
-//! A set of waiting tasks.
-
 use std::task::{Context, Waker};
 
 /// Wakers of tasks that wait for the same event. All are woken: if only one were and its task had

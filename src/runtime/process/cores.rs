@@ -1,4 +1,4 @@
-//! One executor per shard, each on its own thread: how many there are, and on which CPUs.
+//! Chooses the number of shards and their CPUs, and starts one executor thread per shard.
 
 use crate::executor::{self, Thread};
 use crate::heap;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 static REJECTIONS: AtomicU64 = AtomicU64::new(0);
 
-/// The current limit; an operator may raise it while the node runs.
+/// The current open-files limit. An operator may raise it while the node runs.
 pub fn limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }

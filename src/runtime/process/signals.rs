@@ -18,13 +18,13 @@ pub struct Signals {
 pub enum WaitEvent {
     /// SIGTERM or SIGINT, by number.
     Signal(i32),
-    /// The other descriptor became readable.
+    /// The descriptor passed to [`Signals::wait`] became readable.
     Other,
 }
 
 impl Signals {
-    /// Takes over the signals for the whole process. Call it before the first thread is created.
-    /// Fails if there is no free descriptor for `signalfd(2)`.
+    /// Blocks SIGTERM and SIGINT and opens a `signalfd(2)` for them. Call it before the first
+    /// thread is created. Fails if there is no free descriptor.
     pub fn take() -> io::Result<Signals> {
         // SAFETY: SIG_IGN is a valid disposition; nothing else of the process handles SIGPIPE.
         unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
@@ -44,7 +44,7 @@ impl Signals {
         if fd < 0 {
             return Err(io::Error::last_os_error());
         }
-        // SAFETY: signalfd returned this descriptor to us alone.
+        // SAFETY: signalfd returned a new descriptor, which has no other owner.
         Ok(Signals { fd: unsafe { OwnedFd::from_raw_fd(fd) } })
     }
 

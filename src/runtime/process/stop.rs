@@ -31,7 +31,7 @@ struct StopState {
     holds: AtomicUsize,
     /// One eventfd per core. Never cleared, so it stays readable after a stop request.
     requested: Box<[OwnedFd]>,
-    /// Readable when a core has ended since it was last cleared.
+    /// An eventfd that becomes readable when a core exits.
     ended: OwnedFd,
 }
 
@@ -57,7 +57,7 @@ impl Stop {
         }
     }
 
-    /// Requests `phase` from all cores. A later phase is never replaced by an earlier one.
+    /// Tells all cores to enter `phase`. A later phase is never replaced by an earlier one.
     pub fn request(&self, phase: Phase) {
         self.shared.phase.fetch_max(phase as u8, Ordering::AcqRel);
         for fd in &self.shared.requested {
@@ -91,7 +91,6 @@ impl Stop {
         RunningCore { stop: self.clone() }
     }
 
-    /// Readable when a core has ended.
     pub fn ended(&self) -> BorrowedFd<'_> {
         self.shared.ended.as_fd()
     }
@@ -130,7 +129,6 @@ pub enum StopReason {
     CoreLost,
 }
 
-/// A guard that delays shutdown; see [`Stop::hold`].
 #[derive(Debug)]
 pub struct ShutdownDelayGuard {
     stop: Stop,
@@ -142,7 +140,6 @@ impl Drop for ShutdownDelayGuard {
     }
 }
 
-/// A guard that counts a core as running; see [`Stop::running`].
 #[derive(Debug)]
 pub struct RunningCore {
     stop: Stop,
@@ -161,7 +158,7 @@ fn event_fd() -> io::Result<OwnedFd> {
     if fd < 0 {
         return Err(io::Error::last_os_error());
     }
-    // SAFETY: eventfd returned this descriptor to us alone.
+    // SAFETY: eventfd returned a new descriptor, which has no other owner.
     Ok(unsafe { OwnedFd::from_raw_fd(fd) })
 }
 
@@ -208,7 +205,7 @@ mod tests {
                 .unwrap()
             })
             .collect();
-        // SAFETY: the signal is blocked in this thread and waits for `watch` to read it.
+        // SAFETY: the signal is blocked in this thread and waits for `supervise` to read it.
         assert_eq!(unsafe { libc::raise(libc::SIGTERM) }, 0);
         assert_eq!(stop.watch(&signals).unwrap(), StopReason::Requested);
         assert_eq!(stop.phase(), Phase::Drain);
@@ -222,7 +219,7 @@ mod tests {
         let signals = Signals::take().unwrap();
         let stop = Stop::new(1).unwrap();
         drop(stop.running());
-        // The core ended before `watch` was called, so there is nothing to wait for.
+        // The core ended before `supervise` was called, so there is nothing to wait for.
         assert_eq!(stop.watch(&signals).unwrap(), StopReason::CoreLost);
         let stop = Stop::new(2).unwrap();
         let second = stop.clone();

@@ -97,7 +97,7 @@ fn eventfd_is_written_once_and_only_for_a_sleeping_core() {
     let mut count = [0; 8];
     ports[0].send_request(Core(1), 1).unwrap();
     ports[0].wake_receivers();
-    assert!(on_event.read(&mut count).is_err(), "awake: no system call was spent on it");
+    assert!(on_event.read(&mut count).is_err(), "an awake core needs no eventfd write");
     core_waker.announce_sleep();
     ports[0].wake_receivers();
     assert!(on_event.read(&mut count).is_err(), "nothing was written since");
@@ -155,7 +155,7 @@ fn no_wake_up_is_lost() {
     let start = now();
     let other = spawn(run(second, Core(0)));
     let sleeps = run(first, Core(1))() + other.join().unwrap();
-    assert!(sleeps > 0, "nobody ever slept: the test tests nothing");
+    assert!(sleeps > 0, "no core slept, so no wake-up was tested");
     assert!(now().duration_since(start) < Duration::from_secs(60));
 }
 

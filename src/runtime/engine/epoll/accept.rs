@@ -17,7 +17,7 @@ pub(super) fn open_reserve_fd() -> Option<OwnedFd> {
 }
 
 impl Engine {
-    /// Accepts a bounded number of connections. If more are pending, epoll reports it again.
+    /// Accepts a bounded number of connections. If more are pending, epoll fires again.
     pub(super) fn accept(&mut self, listener: usize, handler: &mut impl Handler) {
         if !self.sends.admit_accepts(listener) {
             return;
@@ -55,7 +55,7 @@ impl Engine {
         }
     }
 
-    /// Accepts again when the pause after a failure is over.
+    /// Re-enables the listeners when the backoff after a failed accept has expired.
     pub(super) fn resume_accepting(&mut self) {
         if self.accept_retry_ms > 0 && self.sends.now_ms >= self.accept_retry_ms {
             self.accept_retry_ms = 0;

@@ -1,4 +1,4 @@
-//! Receives bytes into the core's only buffer.
+//! Reads from sockets into the core's single receive buffer.
 
 use super::Engine;
 use crate::engine::sends::CloseMode;

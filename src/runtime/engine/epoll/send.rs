@@ -1,4 +1,4 @@
-//! Sends bytes directly, and the rest when the socket is writable again.
+//! Writes queued bytes to sockets. After `EAGAIN`, continues when the socket is writable again.
 
 use super::Engine;
 use crate::engine::sends::CloseMode;

@@ -104,8 +104,8 @@ fn ignored_graceful_close_times_out(kind: Kind) {
     bed.engine.sends().close(stalled_socket, Closing::AfterQueued);
     bed.run_until("told", |_, record| record.live.is_empty());
     let read = (&stream).read(&mut [0; 1]).unwrap();
-    assert_eq!(read, 0, "FIN came");
-    assert_eq!(bed.engine.occupied_slots(), 2, "but theirs is awaited");
+    assert_eq!(read, 0, "the client receives FIN");
+    assert_eq!(bed.engine.occupied_slots(), 2, "the clients' FINs are awaited");
     bed.ahead_ms += limits::LINGER_MS;
     bed.run_until("cut off", |engine, _| engine.occupied_slots() == 0);
     assert_eq!(bed.engine.sends().counters().linger_timeouts, 2);
@@ -157,7 +157,7 @@ fn engine_can_be_dropped_with_pending_io(kind: Kind) {
     }
     assert!(bed.engine.sends().outstanding_bytes() > 0);
     if let Inner::IoUring(engine) = &mut bed.engine.0 {
-        assert!(engine.quiesce(), "the kernel holds memory of ours");
+        assert!(engine.quiesce(), "the kernel still uses our buffers");
     }
     drop(bed);
     for mut stream in streams {

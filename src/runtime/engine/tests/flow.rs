@@ -66,7 +66,7 @@ fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
     let mut reply = [0; 8];
     other.read_exact(&mut reply).unwrap();
     assert_eq!(&reply, b"unharmed");
-    // A reset, so that the kernel does not keep what the client did not read.
+    // The server resets the connection, so that the kernel frees the unread data.
     let ended = stream.read_to_end(&mut Vec::new());
     assert_eq!(ended.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
 }
@@ -76,7 +76,7 @@ fn slow_reader_has_a_backlog_and_receives_everything(kind: Kind) {
     let (mut stream, socket) = bed.connect_pair();
     let bytes: Vec<u8> = (0..8_000_000_u32).map(|i| (i % 251) as u8).collect();
     bed.engine.sends().send(socket, &bytes);
-    // The kernel does not take all of it at once; the rest is the backlog.
+    // The kernel accepts only part of the data; the rest is the backlog.
     for _ in 0..50 {
         let now = bed.now_ms();
         bed.engine.turn(now, &mut bed.record);
@@ -135,7 +135,7 @@ fn receive_is_rearmed_after_buffer_exhaustion() {
         record.logs.values().all(|seen| seen.bytes.len() == bytes.len())
     });
     assert!(bed.record.logs.values().all(|seen| seen.bytes == bytes));
-    assert!(bed.engine.sends().counters().receive_buffer_misses > 0, "the test tests nothing");
+    assert!(bed.engine.sends().counters().receive_buffer_misses > 0, "buffers never ran out");
 }
 
 /// With input on many sockets at once, each receive may lack a buffer a few times, but the total of

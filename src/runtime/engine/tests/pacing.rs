@@ -1,4 +1,4 @@
-//! Accepts of an overloaded core.
+//! Tests how an overloaded core slows down its accepts.
 
 use super::*;
 use crate::engine::limits::{ACCEPTS_IN_FLIGHT, OVERLOADED_ACCEPT_INTERVAL_MS};

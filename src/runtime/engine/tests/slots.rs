@@ -1,4 +1,4 @@
-//! Slots: bursts, full tables, several rings, reuse.
+//! Tests of slot allocation: connection bursts, full tables, several rings and slot reuse.
 
 use super::*;
 use crate::engine::limits::{ACCEPTS_IN_FLIGHT, SLOT_GAP_MAX};
@@ -88,10 +88,10 @@ fn waker_and_task_events_always_end_a_sleep(kind: Kind) {
         while engine.turn(0, &mut record).events > 0 {}
         writer.write_all(b"x").unwrap();
         engine.wait(0, Some(TIMEOUT));
-        assert!(engine.turn(0, &mut record).has_task_events, "told which");
+        assert!(engine.turn(0, &mut record).has_task_events, "task events are reported");
         assert_eq!((&tasks).read(&mut [0; 8]).unwrap(), 1);
     }
-    assert!(now().duration_since(start) < TIMEOUT, "slept over a wake-up");
+    assert!(now().duration_since(start) < TIMEOUT, "a wake-up was missed");
 }
 
 fn connection_churn_keeps_slots_dense(kind: Kind) {

@@ -1,4 +1,4 @@
-//! Accepts connections: one-shot accepts into kernel-chosen slots, never more than are free.
+//! Accepts connections into kernel-chosen slots, with at most one pending accept per free slot.
 //!
 //! Accepts are pending on one ring at a time, the first with free slots. If all are full, they use
 //! the reserved slots, and new connections are counted and closed immediately.

@@ -1,5 +1,5 @@
-//! Receive buffers: one memory region per ring, shared with the kernel by a descriptor ring.
-//! A buffer is ours from the completion that names it until [`ReceiveBuffers::recycle`].
+//! Provided buffers for receives: one memory region per io_uring, shared by a descriptor ring. The
+//! engine owns a buffer from the completion that names it until [`ReceiveBuffers::recycle`].
 
 use io_uring::types::BufRingEntry;
 use std::io;

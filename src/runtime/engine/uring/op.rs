@@ -1,4 +1,4 @@
-//! The tag of a request: its kind, its slot, and the generation of that slot.
+//! The `user_data` of an io_uring request: its operation, its slot and the slot's generation.
 
 use crate::engine::limits::RING_SLOTS_MAX;
 
@@ -21,7 +21,7 @@ pub(super) enum Op {
     Ignored = 9,
 }
 
-/// `op` in bits 56–59, `index` in bits 32–51, `generation` in bits 0–31.
+/// Packed as `op` in bits 56–59, `index` in bits 32–51 and `generation` in bits 0–31.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Tag {
     pub op: Op,

@@ -50,7 +50,7 @@ impl Engine {
         }
     }
 
-    /// The multishot receive has ended: no buffer was free, or the connection is over.
+    /// Handles the end of a multishot receive: no buffer was free, or the connection has ended.
     fn receive_ended(&mut self, socket: Socket, result: i32) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = false;
@@ -85,9 +85,9 @@ impl Engine {
         }
     }
 
-    /// Re-arms receives that found no buffer. So that most of them now find one, a ring re-arms at
-    /// most half as many as it has buffers, and only while it has no completions. Re-arming all at
-    /// once would cost n² receives for a burst on n sockets.
+    /// Re-arms receives that failed with ENOBUFS: at most half as many as the ring has buffers, and
+    /// only while it has no completions, so that most now get a buffer. Re-arming all together
+    /// would cost n² receives for a burst on n sockets.
     pub(super) fn resume_receives(&mut self) {
         for ring in 0..self.rings.len() {
             if self.rings[ring].unbuffered.is_empty() || self.rings[ring].has_completions() {

@@ -51,7 +51,7 @@ pub(super) enum WakeMode {
     /// The core sleeps in this ring, and the kernel's task work runs inside the core's own system
     /// calls. This is the cheapest mode, but another ring cannot poll such a ring.
     Direct,
-    /// The core sleeps in another ring, which polls the descriptor of this one.
+    /// The core sleeps in another ring, which polls this ring's descriptor.
     ByDescriptor,
 }
 
@@ -212,9 +212,9 @@ impl Ring {
         drop(submission);
         if queued > 0 || due {
             counters.enters += 1;
-            // GETEVENTS: deferred task work runs only in such a call. A failure (EBUSY, EINTR,
-            // EAGAIN) leaves the queue as it is for the next turn.
-            // SAFETY: no argument is passed, the ring is ours.
+            // Deferred task work runs only with GETEVENTS. A failure (EBUSY, EINTR, EAGAIN) leaves
+            // the queue as it is for the next turn.
+            // SAFETY: no argument pointer is passed, and this thread owns the ring.
             let _ = unsafe {
                 let flags = EnterFlags::GETEVENTS.bits();
                 self.uring.submitter().enter::<libc::sigset_t>(queued as u32, 0, flags, None)
@@ -236,9 +236,9 @@ impl Ring {
         drop(submission);
         if queued > 0 {
             counters.enters += 1;
-            // Not `submit`: it would also make the kernel receive new input, which would delay the
+            // `IoUring::submit` would also make the kernel receive new input, which would delay the
             // last of many pushes. After a failure the queue stays as it is for the next turn.
-            // SAFETY: no argument is passed, the ring is ours.
+            // SAFETY: no argument pointer is passed, and this thread owns the ring.
             let _ = unsafe {
                 let flags = EnterFlags::empty().bits();
                 self.uring.submitter().enter::<libc::sigset_t>(queued as u32, 0, flags, None)
@@ -269,7 +269,7 @@ impl Ring {
         self.in_flight
     }
 
-    /// Copies completions out; the slice is empty when there are none.
+    /// Moves completions into `batch`. Returns the filled part, which is empty if there are none.
     pub fn reap<'b>(&mut self, batch: &'b mut [MaybeUninit<cqueue::Entry>]) -> &'b [cqueue::Entry] {
         let completions = self.uring.completion().fill(batch);
         for completion in completions.iter() {
@@ -284,8 +284,8 @@ impl Ring {
         completions
     }
 
-    /// Cancels all requests and waits for their last completions, so that the kernel holds no
-    /// address in our memory. Returns false if that took too long.
+    /// Cancels all requests and waits for their last completions, so that the kernel no longer uses
+    /// our buffers. Returns false on a timeout.
     pub fn quiesce(&mut self) -> bool {
         let mut batch = [const { MaybeUninit::uninit() }; 64];
         let timeout = Timespec::new().sec(DROP_WAIT_MS / 1_000);
@@ -318,7 +318,7 @@ impl AsFd for Ring {
 impl Drop for Ring {
     fn drop(&mut self) {
         if !self.quiesce() {
-            // The kernel may still write to these: leak them rather than corrupt memory.
+            // The kernel may still write to the buffers: leak them rather than corrupt memory.
             return;
         }
         let _ = self.uring.submitter().unregister_buf_ring(BUFFER_GROUP);

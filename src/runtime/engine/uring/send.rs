@@ -36,8 +36,8 @@ impl Engine {
         let Some(rest) = sends.outboxes.next_chunk(entry.outbox) else { return };
         entry.sending = true;
         let length = u32::try_from(rest.len()).unwrap_or(u32::MAX);
-        // Not MSG_WAITALL: after 128 waits for room in the socket the kernel moves the rest of such
-        // a send to a worker thread, one for each slow reader.
+        // MSG_WAITALL is not used: after 128 waits for socket buffer space, the kernel moves the
+        // rest of such a send to a worker thread, one for each slow reader.
         let send = Send::new(Fixed(index), rest.as_ptr(), length).flags(libc::MSG_NOSIGNAL).build();
         // SAFETY: the bytes are in the outbox's `in_flight` buffer, which is neither changed nor
         // freed before `on_send` clears `sending`.

@@ -67,7 +67,8 @@ impl Engine {
         [self.sends.next_timeout(), retry].into_iter().flatten().min()
     }
 
-    /// Arms a poll for each watch without one. Busy cores need this too, or tasks would not run.
+    /// Arms a poll for each descriptor without one. Busy cores need this too, or tasks would
+    /// starve.
     pub(super) fn arm_watches(&mut self) {
         for (number, watch) in self.watches.iter_mut().enumerate() {
             let Some(watch) = watch.as_mut().filter(|watch| !watch.armed) else { continue };
@@ -88,7 +89,7 @@ impl Engine {
         number
     }
 
-    /// Adds a ring to the descriptor through which the first ring polls all others.
+    /// Adds a ring to the epoll instance through which the first ring polls all others.
     pub(super) fn watch_ring(&mut self, ring: &Ring) -> Result<(), EngineError> {
         let failed = |source: rustix::io::Errno| EngineError::Kernel {
             what: "wait for several rings",
