@@ -24,7 +24,6 @@ fn tuning_file(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tuning").join(file)
 }
 
-/// A temporary path that no other process uses.
 fn temp_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()))
 }
@@ -62,7 +61,7 @@ impl ConfinedServer {
         let mut log = BufReader::new(child.stderr.take().expect("a pipe"));
         let mut lines = String::new();
         while !lines.contains("nacre serves") {
-            assert!(log.read_line(&mut lines).expect("its log") > 0, "it ended: {lines}");
+            assert!(log.read_line(&mut lines).expect("its log") > 0, "exited: {lines}");
         }
         Self { child, host, data, log: lines }
     }

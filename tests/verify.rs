@@ -95,7 +95,7 @@ fn intact_directory_verifies_and_is_not_modified() {
     assert_eq!(report["state"]["families"]["config"]["records"], 100);
     assert_eq!(report["state"]["applied"], report["log"]["last"]);
     assert!(output_text(&data.run_command(&["inspect"])).contains("commands: 100"));
-    assert_eq!(read().map(Result::unwrap), before, "looking changes nothing");
+    assert_eq!(read().map(Result::unwrap), before, "the commands modified a file");
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn garbage_is_reported_without_a_crash() {
 fn missing_or_locked_directory_exits_with_2() {
     let data = DataDir::new("none");
     assert_eq!(data.run_command(&["verify"]).status.code(), Some(2), "no directory");
-    assert!(!data.0.exists(), "and none is made");
+    assert!(!data.0.exists(), "the directory was created");
     fs::create_dir_all(&data.0).unwrap();
     assert_eq!(data.run_command(&["verify"]).status.code(), Some(2), "no files");
     data.run_node();

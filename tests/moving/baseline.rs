@@ -367,7 +367,7 @@ fn legacy_baseline_without_attributes_is_upgraded() {
 
 #[test]
 fn config_sync_is_disabled_for_a_shared_database() {
-    // Simulates a shared database: after the same writes, two new servers list the same row IDs.
+    // Simulates a shared database: after the same writes, two fresh servers list the same row IDs.
     let (old, new) = (Server::start(), Server::start());
     publish(&old, "a", "1");
     publish(&new, "a", "not seen yet");

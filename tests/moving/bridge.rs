@@ -63,8 +63,8 @@ fn the_mirror_beside_a_grpc_client_on_nacos_is_removed_through_another_cluster()
     let held = proxy.hold("DELETE /nacos/v1/ns/instance?");
     let _after = register_grpc_client(&old, "s", 1);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
-    // Removing an instance also deletes its override on Nacos, so the bridge must first move the
-    // mirror to another cluster.
+    // Nacos deletes a removed instance's override, so the mirror must move to another cluster
+    // first.
     until("the mirror has left the client's cluster", || removed()["enabled"] == false);
     drop(handle);
     until("only the client is left", || removed().is_null() && ports(&old, "s") == Some(vec![1]));
@@ -173,8 +173,7 @@ fn a_server_that_hangs_does_not_stall_the_other() {
         assert_eq!(ports(&new, "held"), Some(vec![1, 2]));
         status["old"]["answers"] == false && status["lag_ms"].as_u64() < Some(9_000)
     });
-    // The new server must not be treated as restarted, or the instance would be retained for two
-    // minutes.
+    // The bridge must not assume that the new server restarted, or it would keep the instance.
     drop(stopped);
     until("the bridge sees the disconnect", || bridge.status()["new"]["instances"] == 0);
 }

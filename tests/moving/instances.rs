@@ -553,8 +553,8 @@ fn persistent_instances_sync_both_ways() {
     until("the removal is copied", || instance(&old, 2).is_null());
     until("all is in sync", || bridge.status()["configs_differ"] == 0);
 
-    // Instances have no revision, so a removal while the bridge was down could be data loss. It
-    // must become a conflict.
+    // Without a revision, a removal while the bridge was down may be data loss, so it is a
+    // conflict.
     bridge.kill();
     delete(&old, INSTANCE_PATH, &persistent("1"));
     bridge.start_again();

@@ -50,7 +50,6 @@ pub fn content(server: &Server, data_id: &str) -> Option<String> {
     get(server, "/v1/cs/configs", &[("dataId", data_id), ("group", "G")])
 }
 
-/// Removes a config of the default namespace.
 pub fn remove(server: &Server, data_id: &str) {
     delete(server, "/v3/admin/cs/config", &[("dataId", data_id), ("groupName", "G")]);
 }

@@ -64,7 +64,6 @@ pub fn survives_server_kills(sdk: &str) {
     }
 }
 
-/// Starts one SDK process with both a naming and a config client.
 fn connect(sdk: &str, server: &Server) -> SdkDriver {
     let mut driver = SdkDriver::connect(sdk, server);
     driver.call_ok("connect_config", json!({"server": server.address()}));

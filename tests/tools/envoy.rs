@@ -193,7 +193,6 @@ impl Traffic {
     }
 }
 
-/// Calls the HTTP API for an instance of `orders`.
 pub fn change_instance(server: &Server, method: &str, port: u16, more: &str) {
     let query = format!("serviceName=orders&ip=127.0.0.1&port={port}&ephemeral=false{more}");
     let target = format!("http://{}/nacos/v1/ns/instance?{query}", server.address());

@@ -104,7 +104,7 @@ fn typed_clients_register_query_and_are_notified() {
     assert_eq!(registered, Ok(json!({"leaseMs": 30_000})));
     let first = watcher.until(|response| ports(response) == [80]);
     let list = "/nacos/v1/ns/instance/list?serviceName=orders";
-    let seen = get_text(server.http_port(), list).expect("the same over HTTP");
+    let seen = get_text(server.http_port(), list).expect("the list over HTTP");
     assert!(seen.contains(r#""ip":"192.0.2.1","port":80"#), "{seen}");
 
     let held = Stream::open(&server, NAMING, "HoldInstance", &instance(81));
@@ -114,7 +114,7 @@ fn typed_clients_register_query_and_are_notified() {
 
     let after = json!({"service": {"name": "orders"}, "afterRevision": first["revision"]});
     let mut resumed = Stream::open(&server, NAMING, "Subscribe", &after);
-    assert_eq!(ports(&resumed.next()), [80], "a newer state than that");
+    assert_eq!(ports(&resumed.next()), [80], "a state newer than afterRevision");
     let found = call(&server, NAMING, "QueryInstances", &orders).expect("the instances");
     assert_eq!(found["instances"][0]["healthy"], true);
     assert_eq!(call(&server, NAMING, "RenewLease", &instance(80)), Ok(json!({})));
@@ -134,15 +134,15 @@ fn python(dir: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-/// An example of `proto/README.md` registers, is notified, and recovers after a server restart.
-/// `client` is its command, without arguments.
+/// Checks that an example client from `proto/README.md` registers, is notified, and recovers after
+/// a server restart. `client` is its command, without arguments.
 fn check_survives_restart(mut client: Command) {
     let mut server = Server::start();
     let address = server.grpc_address().to_string();
     client.args([&address, "orders", "192.0.2.1", "80"]);
     let mut child = client.stdout(Stdio::piped()).spawn().expect("run the example");
     let mut lines = BufReader::new(child.stdout.take().expect("a pipe")).lines();
-    // Returns the lines before the match.
+    // Reads up to a line that starts with `text`, and returns the lines before it.
     let mut until = |text: &str| {
         let mut before = Vec::new();
         for line in lines.by_ref().map_while(Result::ok) {
@@ -151,7 +151,7 @@ fn check_survives_restart(mut client: Command) {
             }
             before.push(line);
         }
-        panic!("the example said {before:?}, and never {text}");
+        panic!("the example printed {before:?}, but not {text}");
     };
     until("instances: 192.0.2.1:80");
     server.kill();
@@ -161,7 +161,7 @@ fn check_survives_restart(mut client: Command) {
     let is_empty = |line: &String| line.starts_with("instances:");
     assert!(!before.iter().any(is_empty), "a restart empties no list: {before:?}");
     child.kill().expect("end the example");
-    child.wait().expect("its end");
+    child.wait().expect("reap the example");
 }
 
 fn check_python_example(schema: &str, script: &str) {
@@ -239,7 +239,7 @@ fn typed_clients_publish_conditionally_and_watch() {
     let update = watcher.next();
     assert_eq!((&update["content"], &update["md5"]), (&json!("a: 1"), &first));
     let second = publish("a: 2", &first).expect("the condition holds")["md5"].clone();
-    let error = publish("a: 3", &first).expect_err("it does not hold any more");
+    let error = publish("a: 3", &first).expect_err("the MD5 is outdated");
     assert!(error.contains("Aborted"), "{error}");
     let got = call(&server, CONFIG, "GetConfig", &json!({"key": key})).expect("the content");
     assert_eq!(
@@ -262,7 +262,7 @@ fn typed_clients_watch_events_and_resume() {
     let has_events = |response: &Value| response["events"] != json!([]);
     let kinds = json!(["INSTANCE_REGISTERED", "INSTANCE_REMOVED"]);
     let mut watcher = Stream::open(&server, EVENTS, "WatchEvents", &json!({"kinds": kinds}));
-    assert!(!has_events(&watcher.next()), "what changes from now on");
+    assert!(!has_events(&watcher.next()), "no past events are sent");
     let held = Stream::open(&server, NAMING, "HoldInstance", &instance(80));
     let told = watcher.until(has_events);
     let event = &told["events"][0];
@@ -277,7 +277,7 @@ fn typed_clients_watch_events_and_resume() {
     let told = resumed.until(has_events);
     assert_eq!(told["events"][0]["kind"], "INSTANCE_REMOVED", "{told}");
     assert_eq!(told["lost"], false, "{told}");
-    let error = call(&server, EVENTS, "WatchEvents", &json!({"resume": "x"})).expect_err("no");
+    let error = call(&server, EVENTS, "WatchEvents", &json!({"resume": "x"})).expect_err("invalid");
     assert!(error.contains("InvalidArgument") && error.contains("resume"), "{error}");
 }
 

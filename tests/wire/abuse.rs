@@ -67,7 +67,7 @@ fn time_until_closed(server: &Server, opening: &[u8], flood: &impl Fn(u32) -> Ve
         number += CHUNK_FRAMES;
         sent = peer.send(&chunk);
     }
-    assert!(number < FRAMES_MAX, "the server bears it for ever");
+    assert!(number < FRAMES_MAX, "the server never closed the connection");
     let elapsed = started_at.elapsed();
     peer.expect_close(WAIT).unwrap();
     elapsed
@@ -111,7 +111,7 @@ impl WellBehavedClient {
     /// The p99 latency of the health checks from the previous call until `extra` from now.
     fn p99_latency(&self, extra: Duration) -> Duration {
         let deadline = Instant::now() + extra;
-        let mut all = vec![self.latencies.recv_timeout(WAIT).expect("it goes on")];
+        let mut all = vec![self.latencies.recv_timeout(WAIT).expect("a latency sample")];
         while Instant::now() < deadline {
             all.extend(self.latencies.recv_timeout(WAIT));
         }
@@ -277,7 +277,7 @@ fn subscriber_with_zero_window_uses_bounded_memory_and_is_dropped() {
     let deadline = Instant::now() + WAIT;
     let mut stream = 5;
     while !has_ended(&mut peer) {
-        assert!(Instant::now() < deadline, "it is dropped");
+        assert!(Instant::now() < deadline, "the peer was not disconnected");
         let _ = peer.send_unary(stream, "HealthCheckRequest", b"{}");
         stream += 2;
         std::thread::sleep(REQUEST_INTERVAL);
@@ -340,12 +340,12 @@ fn malformed_grpc_message_fails_only_its_call() {
     };
     let before = server.anonymous_bytes();
     assert_eq!(status(with(|bytes| bytes[1..5].fill(0xff))), 8, "a length of 4 GiB");
-    assert_eq!(status(with(|bytes| bytes[0] = 1)), 13, "compressed without saying how");
+    assert_eq!(status(with(|bytes| bytes[0] = 1)), 13, "compressed without an encoding");
     assert_eq!(status(with(|bytes| bytes[0] = 7)), 13, "a flag that does not exist");
     assert_eq!(status(with(|bytes| bytes.extend([0; 5]))), 13, "a second message");
     assert_eq!(status(with(|bytes| bytes.truncate(4))), 13, "an unfinished prefix");
     assert_eq!(status(with(|bytes| bytes.truncate(12))), 13, "an unfinished message");
-    assert_eq!(status(with(|bytes| bytes[9] = 0xff)), 13, "a type that is no UTF-8");
+    assert_eq!(status(with(|bytes| bytes[9] = 0xff)), 13, "a type that is not UTF-8");
     assert!(server.anonymous_bytes().saturating_sub(before) < GROWTH_BYTES_MAX);
     client.health_check().unwrap();
 }
@@ -407,7 +407,7 @@ fn one_connection_that_pipelines_does_not_starve_others() {
     started_rx.recv_timeout(WAIT).expect("the greedy client is served");
     let served = (0..NORMAL_CLIENT_CALLS).try_for_each(|_| honest.health_check().map(drop));
     is_served.store(true, Ordering::Relaxed);
-    greedy.join().expect("the greedy one is answered as well");
+    greedy.join().expect("the greedy client gets all responses");
     served.expect("the honest client is served meanwhile");
 }
 

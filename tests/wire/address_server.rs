@@ -58,7 +58,7 @@ fn list_is_created_read_and_deleted() {
         request(&server, "DELETE", &delete_target("10.0.0.2,%5Bfe80::1%5D:9")),
         reply(200, deleted)
     );
-    assert_eq!(request(&server, "GET", list), reply(200, ""), "known, and of no servers");
+    assert_eq!(request(&server, "GET", list), reply(200, ""), "an existing, empty list");
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn invalid_addresses_are_named_in_the_error() {
         assert!(status == 400 && is_named, "{status} {text}");
     }
     let nothing = "product=as_nobodys not found.";
-    assert_eq!(request(&server, "GET", "/as_nobodys/c"), reply(404, nothing), "nothing was made");
+    assert_eq!(request(&server, "GET", "/as_nobodys/c"), reply(404, nothing), "nothing was created");
     assert_eq!(send(&server, "PUT", NODES_PATH).status, 405);
 }
 

@@ -260,14 +260,14 @@ fn plaintext_directory_is_encrypted_at_startup() {
     let path = format!("{CONFIG_PATH}&content={SECRET}");
     assert_eq!(crate::wire::auth::send(&server, "POST", &path, "", &token).status, 200);
     let dir = data_dir(&server);
-    until("the key of tokens is copied", || dir.join("token.key").exists());
-    let key = fs::read(dir.join("token.key")).expect("the key of tokens");
+    until("the token key is saved", || dir.join("token.key").exists());
+    let key = fs::read(dir.join("token.key")).expect("the token key");
     server.terminate();
     assert!(!leaking_files(&dir, &[SECRET.as_bytes()]).is_empty());
     server.add_arguments(&["-D", &service.kms_setting()]);
     server.start_again();
     let read = crate::wire::auth::send(&server, "GET", CONFIG_PATH, "", &token);
-    assert_eq!(read.text(), SECRET, "also with the token of before");
+    assert_eq!(read.text(), SECRET, "the old token is still valid");
     server.kill();
     assert_eq!(leaking_files(&dir, &[SECRET.as_bytes(), &key]), [] as [PathBuf; 0]);
     server.start_again();

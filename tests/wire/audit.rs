@@ -324,8 +324,8 @@ fn logins_and_credential_baselines_are_not_recorded() {
         assert_eq!(auth.send("POST", path, "username=hidden", "a.b.c").status, 403);
     }
     assert!(records.take().is_empty());
-    // Write once more, so that the earlier proposal of the first administrator's credential
-    // baselines has been applied.
+    // The server proposed the administrator's credential baselines earlier. This write ensures that
+    // the proposal has been applied.
     auth.create_user("reader", "dev:*:*", "r");
     assert!(!auth.server.log().contains("switch/batch"), "{}", auth.server.log());
 }

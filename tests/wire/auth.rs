@@ -81,8 +81,8 @@ pub fn log_in(server: &Server, user: &str, password: &str) -> String {
 }
 
 pub fn grpc(client: &Client, kind: &str, body: &Value, headers: &[(&str, &str)]) -> Value {
-    let response = client.call_raw(kind, body.to_string().as_bytes(), headers).expect("an answer");
-    response.json().expect("answers are JSON")
+    let response = client.call_raw(kind, body.to_string().as_bytes(), headers).expect("a response");
+    response.json().expect("a JSON response")
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn user_changes_apply_immediately_and_survive_a_restart() {
     let users = send(&auth.server, "GET", &format!("/nacos/v3/auth/user/list?{page}"), "", &admin);
     let page_json = users.json();
     assert_eq!(page_json["data"]["totalCount"], 2);
-    assert!(!users.text().contains("$2a$"), "no hash leaves: {page_json}");
+    assert!(!users.text().contains("$2a$"), "a password hash leaked: {page_json}");
     for (method, target, form) in [
         ("GET", "/nacos/v3/auth/user/list?pageNo=1&pageSize=9", ""),
         ("POST", "/nacos/v3/auth/user", "username=x&password=y"),
@@ -230,7 +230,7 @@ fn authentication_bypass_attempts_fail() {
     }
     let list = "/nacos/v1/ns/service/list?serviceName=mine&groupName=G&namespaceId=dev&pageNo=1\
                 &pageSize=9";
-    assert_eq!(send(server, "GET", list, "", &bob).status, 403, "a list is of the whole group");
+    assert_eq!(send(server, "GET", list, "", &bob).status, 403, "listing needs the whole group");
 }
 
 #[test]
@@ -248,7 +248,7 @@ fn password_guessing_is_throttled() {
     let texts: Vec<_> = (0..10).map(|_| guess()).collect();
     assert!(texts.iter().all(|text| text.contains("User not found")), "{texts:?}");
     let is_throttled = (0..60).any(|_| guess().contains("too many failed logins"));
-    assert!(is_throttled, "as many as one likes");
+    assert!(is_throttled, "guesses are not throttled");
 }
 
 /// The signing key exists once the server is ready, even if authentication was disabled before.
@@ -303,7 +303,7 @@ fn long_polls_and_row_ids_are_authorized_per_config() {
         send_with(server, "POST", &path, lines, form.as_bytes())
     };
     let all = record("prod") + &record("dev");
-    assert_eq!(poll(&all, &dev).text(), "d%02G%02dev%01\n", "the rest is left out");
+    assert_eq!(poll(&all, &dev).text(), "d%02G%02dev%01\n", "forbidden configs are omitted");
     assert_eq!(poll(&all, admin).text(), "d%02G%02prod%01d%02G%02dev%01\n");
     let started_at = std::time::Instant::now();
     for token in ["", &*dev] {
@@ -317,7 +317,7 @@ fn long_polls_and_row_ids_are_authorized_per_config() {
     let delete = format!("{configs}?delType=ids&ids={id}&tenant=dev");
     assert_eq!(send(server, "DELETE", &delete, "", &dev).status, 403);
     assert_eq!(send(server, "GET", &prod_config, "", admin).text(), "x");
-    assert_eq!(send(server, "GET", list, "", &dev).status, 403, "administrators'");
+    assert_eq!(send(server, "GET", list, "", &dev).status, 403, "only for administrators");
 }
 
 #[test]

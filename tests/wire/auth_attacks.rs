@@ -103,7 +103,7 @@ fn first_administrator_is_created_only_once() {
     let responses: Vec<Response> = std::thread::scope(|scope| {
         let create = || post(&server, "/nacos/v3/auth/user/admin", "", "");
         let threads: Vec<_> = (0..4).map(|_| scope.spawn(create)).collect();
-        threads.into_iter().map(|thread| thread.join().expect("an answer")).collect()
+        threads.into_iter().map(|thread| thread.join().expect("a response")).collect()
     });
     let codes: Vec<_> = responses.iter().map(|response| response.json()["code"].clone()).collect();
     assert_eq!(codes.iter().filter(|code| **code == 0).count(), 1, "{codes:?}");
@@ -159,7 +159,8 @@ fn credentials_are_accepted_in_query_body_and_headers() {
     }
 }
 
-/// Signatures for commercial servers (`auth.md` 10) neither grant nor deny access.
+/// Access key signatures, which only commercial Nacos uses (`auth.md` 10), neither grant nor deny
+/// access.
 #[test]
 fn access_key_signatures_are_ignored() {
     let auth = AuthServer::start();
@@ -286,12 +287,12 @@ fn headers_and_path_spellings_do_not_bypass_authorization() {
     }
 }
 
-/// CVE-2021-29442: requests of scanners add nothing to the Raft log, and the node starts again.
+/// CVE-2021-29442: unauthenticated scanner requests must not be logged in Raft or break a restart.
 #[test]
 fn scanner_requests_do_not_reach_the_raft_log() {
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let form = "username=x&password=y";
-    until("a key", || {
+    until("the token key is stored", || {
         post(&server, LOGIN, form, "").status == 403
             && metric(&server, "nacre_store_commands_total") >= 1.0
     });
@@ -429,7 +430,7 @@ fn namespaces_are_isolated() {
     ] {
         fixture.try_http(query);
     }
-    // Changes in `prod` are not pushed either: the next push is of the user's own namespace.
+    // Changes in `prod` are not pushed either: the next push must be for the user's own namespace.
     fixture.publish("prod", "again");
     fixture.publish("dev", "again");
     fixture.collect_pushes();

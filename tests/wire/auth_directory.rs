@@ -15,7 +15,7 @@ pub const LOGIN: &str = "/nacos/v1/auth/users/login";
 /// The LDAP result code for users who are locked out.
 const UNWILLING_TO_PERFORM: u8 = 53;
 
-/// Users in two subtrees, and one name that exists twice.
+/// The LDAP entries: users in two subtrees, including a name that exists twice.
 const USERS_LDIF: &str = "\
 dn: dc=example,dc=org
 objectClass: dcObject
@@ -113,7 +113,7 @@ impl Slapd {
         let conf = home.path().join("slapd.conf");
         fs::write(&conf, settings).expect("write its settings");
         let ldif = home.path().join("people.ldif");
-        fs::write(&ldif, entries).expect("write its people");
+        fs::write(&ldif, entries).expect("write the entries");
         let mut add = Command::new("slapadd");
         let added = add.arg("-q").arg("-f").arg(&conf).arg("-l").arg(&ldif).output();
         let added = added.expect("run slapadd");
@@ -176,7 +176,7 @@ fn ldap_users_log_in_alongside_local_users() {
         post(server, LOGIN, &format!("username={user}&password={password}"), "")
     };
 
-    // Local users remain: the local administrator `nacos` and the directory's user `nacos` differ.
+    // Local users still log in. The local administrator `nacos` is not the LDAP user `nacos`.
     log_in(server, "nacos", "first-secret");
     let other = login("nacos", "of-the-directory");
     assert_eq!(other.json()["username"], "LDAP_nacos", "{}", other.text());
@@ -195,7 +195,7 @@ fn ldap_users_log_in_alongside_local_users() {
     let with_password = format!("{list}&username=bob&password=bobs-own");
     assert_eq!(auth.send("GET", &with_password, "", "").status, 200);
 
-    // Users of the directory have no local password.
+    // LDAP users have no local password, and wrong or crafted credentials are rejected.
     for (user, password) in [
         ("LDAP_bob", "nacos"),
         ("LDAP_bob", "bobs-own"),
@@ -233,7 +233,7 @@ fn ldap_users_log_in_alongside_local_users() {
     log_in(server, "nacos", "first-secret");
     assert_eq!(auth.send("GET", list, "", &token).status, 200, "a token needs no directory");
     slapd.start_again();
-    until("the directory", || login("bob", "bobs-own").status == 200);
+    until("LDAP recovers", || login("bob", "bobs-own").status == 200);
 }
 
 fn login_status(server: &nacre_testkit::server::Server, user: &str, password: &str) -> u16 {

@@ -9,7 +9,7 @@ use nacre_testkit::server::{Directory, Server};
 use std::path::PathBuf;
 use std::process::Command;
 
-/// A directory with a CA, and an LDAP server certificate that it has signed.
+/// A temporary directory with a CA and an LDAP server certificate signed by it.
 struct TestCa(Directory);
 
 impl TestCa {
@@ -121,8 +121,8 @@ fn ldaps_requires_a_trusted_certificate() {
     let other = TestCa::for_names("IP:127.0.0.1");
     let other_name = format!("ldaps://localhost:{}", slapd.port);
     for (url, ca, case) in [
-        (&url, Some(&other), "an authority nobody named"),
-        (&url, None, "an authority this machine does not know"),
+        (&url, Some(&other), "a different CA is trusted"),
+        (&url, None, "the CA is not in the system trust store"),
         (&other_name, Some(&ca), "a certificate for another name"),
     ] {
         let server = start_server(url, ca);

@@ -50,7 +50,7 @@ fn signing_key_is_rotated_at_run_time() {
     let issued = log_in(&server, "nacos", "first-secret");
 
     write_key(&home, &STANDARD.encode(keys[1]));
-    until("another key", || list(&server, &tokens[1]).status == 200);
+    until("the new key applies", || list(&server, &tokens[1]).status == 200);
     // Repeat to reach every core. Tokens verified before the rotation must be rejected too.
     for _ in 0..8 {
         assert!(is_bad_token(&list(&server, &tokens[0])) && is_bad_token(&list(&server, &issued)));
@@ -62,7 +62,7 @@ fn signing_key_is_rotated_at_run_time() {
         write_key(&home, bad);
         let series = r#"nacre_token_keys_total{outcome="refused"}"#;
         until_metric(&server, series, index as f64 + 1.0);
-        assert_eq!(list(&server, &tokens[1]).status, 200, "the key before it counts on");
+        assert_eq!(list(&server, &tokens[1]).status, 200, "the previous key stays valid");
     }
     let log = fs::read_to_string(home.path().join("log")).expect("a log");
     assert!(log.contains("failed to reload the token signing key"), "{log}");
@@ -80,13 +80,12 @@ fn generated_key_is_stored_with_owner_only_access() {
     let text = fs::read_to_string(&file).expect("the key");
     let key = STANDARD.decode(text.trim()).expect("Base64");
     assert!(key.len() >= 64 && key.iter().any(|byte| *byte != key[0]));
-    // Removing the Raft log removes the users, but the key has its own file, so tokens still
-    // verify.
+    // Removing the Raft log removes the users, but not the key file, so tokens still verify.
     let status = auth.server.terminate();
     assert!(status.success(), "{status}");
     remove_raft_log(&data.join("raft"));
     auth.server.start_again();
-    until("a key", || !is_bad_token(&list(&auth.server, &auth.admin)));
+    until("the key is loaded", || !is_bad_token(&list(&auth.server, &auth.admin)));
     let response = list(&auth.server, &auth.admin);
     assert_eq!((response.status, &response.json()["message"]), (403, &FORBIDDEN.into()));
 }

@@ -92,7 +92,7 @@ fn grpc_case(kind: Kind) -> Option<(&'static str, Value, bool)> {
         Kind::ConfigQuery => ("config", config, false),
         Kind::ConfigBatchListen => ("config", listen, false),
         Kind::ConfigFuzzyWatch => ("config", watch, false),
-        other => panic!("what does {other:?} need?"),
+        other => panic!("no test case for {other:?}"),
     })
 }
 
@@ -154,7 +154,7 @@ fn is_public(path: &str) -> bool {
         || path == "/v3/admin/core/ops/readiness"
 }
 
-/// Routes with a resource of their own (`auth.md` 3.1): no permission on a namespace covers them.
+/// Whether a route has a dedicated resource (`auth.md` 3.1), which no namespace permission covers.
 fn has_own_resource(path: &str) -> bool {
     const PARTS: [&str; 15] = [
         "/auth/",
@@ -259,7 +259,7 @@ fn every_http_route_checks_its_permission() {
                 let target = format!("{}?{QUERY}{more}", row.path_with("/nacos"));
                 let response = http.request_with(method, &target, lines, b"");
                 if row.label == CompatibilityLabel::Inner {
-                    assert_eq!(response.status, 410, "{method} {target}: only nodes ask that");
+                    assert_eq!(response.status, 410, "{method} {target} is internal");
                     continue;
                 }
                 let allowed = should_allow(row, method, *caller);

@@ -56,7 +56,6 @@ fn wait_for_push(client: &Client, kind: &'static str) {
     client.wait_push(WAIT, kind, |push| push.kind == kind).unwrap();
 }
 
-/// Asserts that no push of these kinds arrives, although other clients are notified.
 fn assert_no_push(clients: &[Client], kinds: &[&str]) {
     let deadline = Instant::now() + QUIET;
     while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
@@ -65,7 +64,7 @@ fn assert_no_push(clients: &[Client], kinds: &[&str]) {
             let pushes = client.drain_pushes();
             let pushes: Vec<_> =
                 pushes.iter().filter(|push| kinds.contains(&&*push.kind)).collect();
-            assert!(pushes.is_empty(), "told without a right: {pushes:?}");
+            assert!(pushes.is_empty(), "notified without permission: {pushes:?}");
         }
     }
 }
@@ -196,7 +195,7 @@ fn long_polls_are_notified_only_while_permitted() {
         fixture.set_read_permission(false);
         publish(&writer, &fixture.writer, "d", "two");
         let responses: Vec<_> =
-            polls.into_iter().map(|poll| poll.join().expect("an answer")).collect();
+            polls.into_iter().map(|poll| poll.join().expect("a response")).collect();
         let texts: Vec<_> =
             responses.iter().map(|response| (response.status, response.text())).collect();
         assert_eq!(texts[..2], [(200, ""), (200, "")]);
@@ -264,7 +263,7 @@ fn udp_pollers_are_notified_only_while_permitted() {
         let lines = format!("user-agent: Nacos-Java-Client:v1.4.8\r\naccessToken: {token}\r\n");
         let list = send_with(&fixture.auth.server, "GET", &target, &lines, b"");
         assert_eq!(list.status, 200, "{}", list.text());
-        assert!(receives_datagram(&socket), "one after the poll");
+        assert!(receives_datagram(&socket), "a push follows the poll");
         socket
     });
     let [reader, permitted] = &sockets;
@@ -272,7 +271,7 @@ fn udp_pollers_are_notified_only_while_permitted() {
     register(&writer, &fixture.writer, "s", 2);
     assert!(receives_datagram(permitted));
     reader.set_read_timeout(Some(QUIET)).expect("set a timeout");
-    assert!(!receives_datagram(reader), "told without a right");
+    assert!(!receives_datagram(reader), "notified without permission");
 }
 
 fn receives_datagram(socket: &UdpSocket) -> bool {
