@@ -16,7 +16,7 @@ pub const TYPES_PER_STREAM_MAX: usize = 128;
 /// clients reject messages above 4 MiB.
 pub const RESPONSE_BYTES: usize = 1 << 20;
 
-/// Rate limit for listing all services: a scan of duration T runs at most once per T times this.
+/// After listing all services, a core pauses this many times as long as the listing took.
 pub const SCAN_TIME_DIVISOR: u32 = 50;
 
 /// Number of service list changes retained. A stream that missed more rereads the whole list.

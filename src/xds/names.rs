@@ -95,7 +95,6 @@ impl ResourceNames {
         self.service(name).filter(|key| self.cluster(key, port) == name)
     }
 
-    /// The cluster that the route configuration with this name targets.
     pub fn target(&self, routes: &str) -> RouteTarget {
         if routes.ends_with(ROUTES_SUFFIX) { RouteTarget::Proxy } else { RouteTarget::Plain }
     }

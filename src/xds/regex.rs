@@ -130,7 +130,7 @@ fn starts_repetition(text: &str) -> bool {
 
 #[derive(Default)]
 struct Re2Subset {
-    /// For each enclosing repetition, the product of its count and those around it.
+    /// One entry per enclosing repetition: its count multiplied by the counts of all outer ones.
     products: Vec<u32>,
 }
 

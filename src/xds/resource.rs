@@ -1,4 +1,4 @@
-//! A resource: a name, a version that depends on its content alone, and its encoded content.
+//! Encoded xDS resources, with versions derived from their content.
 
 use ahash::RandomState;
 use bytes::Bytes;
@@ -35,7 +35,7 @@ impl Version {
 #[derive(Debug)]
 pub struct UnnamedResource {
     fields: Vec<u8>,
-    /// The resource under the most recently requested name: nearly all clients use the same name.
+    /// The last result of [`Self::with_name`], cached because nearly all clients use the same name.
     cached: RefCell<Option<Rc<Resource>>>,
 }
 
@@ -67,7 +67,6 @@ impl Resource {
     }
 }
 
-/// Appends `length` as a protobuf varint.
 fn write_length(out: &mut Vec<u8>, mut length: usize) {
     while length >= 0x80 {
         out.push(length as u8 | 0x80);

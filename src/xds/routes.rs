@@ -1,5 +1,5 @@
-//! Listeners and routes. A listener is an API listener for proxyless gRPC clients and opens no
-//! port; proxies have their own listeners and may fetch routes from here.
+//! Listeners and routes. Only API listeners for proxyless gRPC clients are served, and they open no
+//! port. Proxies define their own listeners, but may fetch their routes from nacre.
 
 use super::resource::{Resource, UnnamedResource};
 use nacre_proto::standard::Message;

@@ -20,8 +20,8 @@ use std::sync::{Arc, LazyLock};
 /// The tag of configs with route rules; case and hyphens are ignored.
 const TAG: &str = "virtualservice";
 
-/// The last valid rules of each config, shared by all cores. A core reads configs only while it
-/// serves routes, so it may have missed the valid version before an invalid one.
+/// The last valid rules of each config. Shared by all cores, because a core reads configs only
+/// while it serves routes and may have missed the valid version that preceded an invalid one.
 static LAST_VALID: LazyLock<ArcSwap<HashMap<ConfigKey, Arc<RouteRules>>>> =
     LazyLock::new(ArcSwap::default);
 
@@ -81,7 +81,7 @@ impl RuleCache {
         ServiceKey::new(namespace, key.group(), key.service()).ok()
     }
 
-    /// Reads the changed configs. Returns whether the rules have changed.
+    /// Returns whether the rules have changed.
     fn scan(&self) -> bool {
         let inner = &mut *self.inner.borrow_mut();
         let mut has_changed = false;
@@ -189,7 +189,7 @@ async fn scan_loop(weak: Weak<RuleCache>) {
             signal.is_some()
         });
         if streams.is_empty() {
-            // Release the tables, which may be replaced meanwhile.
+            // Drop the slot references, so that they do not keep replaced slots alive.
             cache.inner.borrow_mut().seen.clear();
             return;
         }

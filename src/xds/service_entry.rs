@@ -46,8 +46,9 @@ pub fn dns_host(name: &str) -> Option<String> {
     is_host.then(|| labels.join("."))
 }
 
-/// The services whose host collides with another's, ignoring case. Istio would merge their
-/// endpoints. The service whose name is closest to the host keeps it, on every node.
+/// Returns the services that need a [`unique_host`]: their host collides with another's, ignoring
+/// case, and Istio would merge their endpoints. On every node, the service whose name is closest to
+/// the host keeps it.
 pub fn displaced_services(
     names: &ResourceNames,
     services: &BTreeSet<ServiceKey>,
@@ -110,7 +111,7 @@ pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> 
     };
     let body = Any::pack(SERVICE_ENTRY, &entry);
     let wrapped = istio::Resource { metadata: Some(metadata), body: Some(body) };
-    // The version excludes the creation time, so that it does not cause a resend.
+    // Reuse the bare entry's version, so that a different creation time does not cause a resend.
     let wrapped = Resource { content: wrapped.encode_to_vec().into(), ..bare.clone() };
     EncodedEntry { bare: Rc::new(bare), wrapped: Rc::new(wrapped) }
 }
@@ -122,8 +123,8 @@ fn locality(instance: &Instance) -> String {
     present.collect::<Vec<_>>().join("/")
 }
 
-/// An instance's labels: its cluster, and metadata that are valid Kubernetes labels, keys
-/// lowercased.
+/// An instance's labels: its cluster, and each metadata entry (key lowercased) that is a valid
+/// label.
 fn labels(instance: &Instance) -> BTreeMap<String, String> {
     let pairs = instance.metadata.iter().flatten();
     let pairs = pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.clone()));

@@ -18,7 +18,6 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-/// One core's cache of the service names.
 pub struct ServiceCatalog {
     shard_client: ShardClient,
     tables: Arc<Tables>,
@@ -45,7 +44,7 @@ pub struct ServiceList {
 }
 
 impl ServiceList {
-    /// Number of the latest change, for [`ServiceList::changes_since`].
+    /// The sequence number of the latest change, for [`ServiceList::changes_since`].
     pub fn latest(&self) -> u64 {
         self.latest
     }
@@ -62,7 +61,7 @@ impl ServiceList {
         Some(self.changes.iter().skip(skip))
     }
 
-    /// Whether another service holds this service's host name in Istio.
+    /// Whether this service lost its Istio host name to another service in a collision.
     pub fn is_displaced(&self, names: &ResourceNames, key: &ServiceKey) -> bool {
         let find = || {
             let displaced = service_entry::displaced_services(names, &self.names);
@@ -139,7 +138,7 @@ impl ServiceCatalog {
         Some(names)
     }
 
-    /// Notifies the streams if `is_new`. Returns whether any stream is left.
+    /// Notifies the streams if `has_changed`. Returns whether any stream is left.
     fn notify(&self, is_new: bool) -> bool {
         let mut streams = self.streams.borrow_mut();
         streams.retain(|signal| {
@@ -201,7 +200,7 @@ mod tests {
     #[test]
     fn since_returns_unseen_changes_while_they_are_retained() {
         let mut list = ServiceList::default();
-        assert!(list.update(BTreeSet::new()), "that there are none is news at first");
+        assert!(list.update(BTreeSet::new()), "the first scan is a change, even if empty");
         assert!(!list.update(BTreeSet::new()));
         let seen = list.latest();
         assert!(list.update(names(0..2)) && list.update(names(1..2)));
@@ -211,7 +210,7 @@ mod tests {
         assert_eq!(changes(seen), Some(vec![true, true, false]));
         assert_eq!(changes(list.latest()), Some(vec![]));
         assert!(list.update(names(0..2 * LIST_CHANGES_MAX)));
-        assert!(list.changes_since(seen).is_none(), "too many: all names are read");
+        assert!(list.changes_since(seen).is_none(), "the changes are no longer retained");
         assert!(list.changes.len() <= LIST_CHANGES_MAX);
     }
 }

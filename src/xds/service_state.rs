@@ -17,7 +17,7 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// The application protocol of instances, from their metadata.
+/// The application protocol of instances, from their metadata key `protocol`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum AppProtocol {
     #[default]
@@ -27,7 +27,6 @@ pub enum AppProtocol {
 }
 
 impl AppProtocol {
-    /// Parses the value of the metadata key `protocol`.
     fn from_metadata(text: &str) -> Self {
         match text.to_ascii_lowercase().as_str() {
             "grpc" | "grpcs" | "tri" | "triple" | "http2" | "h2" | "h2c" => Self::Grpc,
@@ -65,8 +64,7 @@ pub struct ServiceState {
 }
 
 impl ServiceState {
-    /// `earlier` is the previous state. The port is fixed while the service is watched, since the
-    /// cluster name depends on it.
+    /// Keeps the port of the `previous` state, because the cluster name depends on it.
     pub fn new(
         key: &ServiceKey,
         view: Arc<View>,
@@ -125,8 +123,7 @@ impl ServiceState {
         other.as_ref().unwrap_or(&self.endpoints).named(name)
     }
 
-    /// Returns the `ServiceEntry`, or `None` if the service has no port yet or its name cannot be a
-    /// host name. `since` is the time at which the service was first seen, in Unix milliseconds.
+    /// Returns `None` if the service has no port yet or its name cannot be a host name.
     pub fn entry(
         &self,
         names: &ResourceNames,

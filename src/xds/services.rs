@@ -14,7 +14,6 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 
-/// The watched services of one core.
 pub struct ServiceCache {
     shard_client: ShardClient,
     names: ResourceNames,
@@ -39,7 +38,7 @@ pub struct WatchedService {
     cache: Weak<ServiceCache>,
 }
 
-/// [`SERVICES_PER_CORE_MAX`] is reached.
+/// The core already watches [`SERVICES_PER_CORE_MAX`] services.
 #[derive(Debug)]
 pub struct TooManyServicesError;
 
@@ -110,8 +109,7 @@ impl WatchedService {
         self.first_seen_ms.get()
     }
 
-    /// Interns a resource name of this service, so that streams share the common names'
-    /// allocations.
+    /// Interns a resource name, so that streams share one allocation of the common names.
     pub fn intern(&self, name: &str) -> Rc<str> {
         let state = self.state.borrow();
         let names = [Some(&self.key_text), state.as_ref().map(|state| &state.cluster_name)];
@@ -210,9 +208,9 @@ mod tests {
             };
             let all: Result<Vec<_>, TooManyServicesError> =
                 (0..SERVICES_PER_CORE_MAX).map(watch).collect();
-            let all = all.expect("there is room");
+            let all = all.expect("within the limit");
             assert!(watch(SERVICES_PER_CORE_MAX).is_err(), "one too many");
-            assert!(watch(0).is_ok(), "one that is followed already");
+            assert!(watch(0).is_ok(), "already watched");
             drop(all);
             assert_eq!(services.len(), 0);
         });

@@ -80,7 +80,6 @@ impl ServiceUses {
     }
 }
 
-/// The result of resolving an entry to a resource.
 enum Lookup {
     /// The resource is not known yet or is withheld. The client keeps its current version.
     Unknown,
@@ -155,8 +154,8 @@ impl Session {
         self.uses.hasher()
     }
 
-    /// Watches the destinations of this entry's route rules, whose cluster names the routes
-    /// contain.
+    /// Watches the destinations of an entry's route rules, because routes contain their cluster
+    /// names.
     fn watch_destinations(&mut self, at: usize, key: &Rc<str>) -> Outcome<()> {
         let xds = Rc::clone(&self.xds);
         let Some(service) = xds.names.service(key) else { return Ok(()) };
@@ -214,7 +213,6 @@ impl Session {
         }
     }
 
-    /// Unsubscribes from changes of the service if no entry uses it any more.
     fn unsubscribe(&self, service: &WatchedService) {
         if !self.uses_service(service) {
             service.unsubscribe(&self.signal);
@@ -285,7 +283,7 @@ impl Session {
                 continue;
             }
             if self.watches[at].kind == Kind::ServiceEntry {
-                // The host of a service depends on the names of the others.
+                // A new or removed service can change the host of another through a name collision.
                 self.watches[at].mark_all_dirty();
             }
             let changes = match &changes {
@@ -319,11 +317,12 @@ impl Session {
             return Lookup::Absent;
         }
         if !self.access.may_read(&for_service(&service.key)) {
-            // Keep what was sent, so a two-step role change does not drop a proxy's clusters.
+            // Do not withdraw a sent resource: access may be lost only briefly during a role
+            // change.
             if entry.sent.is_some() && !self.access.is_hidden(&service.key) {
                 return Lookup::Unknown;
             }
-            // A client keeps endpoints that a response omits, even those from an earlier stream.
+            // Send an empty list, because a client keeps the endpoints that a response omits.
             if watch.kind == Kind::Endpoints && may_be_private(&service.key) {
                 let empty = endpoints::from_instances(&[]).assignment.encode_to_vec();
                 return Lookup::Present(UnnamedResource::new(empty).named(key));
@@ -395,8 +394,8 @@ impl Session {
         Lookup::Present(UnnamedResource::new(routes.encode_to_vec()).named(name))
     }
 
-    /// The cluster name of a destination that the client may not read. It has port 0, like that of
-    /// a service that does not exist, unless the client kept the cluster when it lost access.
+    /// The cluster name of a destination that the client may not read: the name sent before it lost
+    /// access, if any. Otherwise the name has port 0, as if the service did not exist.
     fn hidden_cluster(&self, key: &ServiceKey) -> String {
         let watches = self.watches.iter().filter(|watch| watch.kind == Kind::Cluster);
         let mut sent = watches.filter_map(|watch| watch.entries.get(key.text())?.sent.as_ref());
@@ -412,7 +411,7 @@ impl Session {
                     || !watch.dirty.is_empty()
                     || !watch.removed.is_empty()
                     || !watch.initial_versions.is_empty();
-                // A request can wake the stream before it has applied the result of a scan.
+                // A request can wake the stream before it has applied the latest service list.
                 let is_loaded =
                     !watch.is_wildcard || self.xds.catalog.list().is_current(self.last_list_change);
                 if watch.kind != kind || !is_due || !is_loaded {
@@ -469,7 +468,7 @@ impl Session {
             self.xds.is_warming_up() || (may_name_clusters && !self.withhold_time_left().is_zero());
         let differs = watch.initial_version_sum.is_some_and(|sum| sum != watch.version_sum);
         if differs && (must_wait || self.keeps_resource_set(watch)) {
-            // The client has a resource that this node lacks so far, or names differently.
+            // The client may have a resource that this node lacks so far, or names differently.
             self.is_withholding.update(|is_withholding| is_withholding || must_wait);
             return None;
         }

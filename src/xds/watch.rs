@@ -137,7 +137,7 @@ impl Watch {
         self.initial_version_sum.is_some() || !self.initial_versions.is_empty()
     }
 
-    /// Marks the entries that the client has from an earlier stream. Follows the first request.
+    /// Marks the entries that the client has from an earlier stream. Call after the first request.
     pub fn mark_resumed_entries(&mut self) {
         for (name, entry) in &mut self.entries {
             entry.is_resumed =

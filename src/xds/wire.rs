@@ -84,8 +84,8 @@ impl Session {
         }
     }
 
-    /// Handles a state-of-the-world request. The resource names are stripped from `request`; they
-    /// are in `message`, and `digest` is their digest.
+    /// Handles a state-of-the-world request. `request` lacks the resource names; they are read from
+    /// the raw `message` only if their `digest` has changed.
     fn on_sotw_request(
         &mut self,
         request: DiscoveryRequest,

@@ -89,8 +89,8 @@ fn replaced_file_keeps_its_acl_and_does_not_inherit_default_acl() {
     const ACCESS: &str = "system.posix_acl_access";
     let (server, home) = start();
     publish(&server, "a", "new");
-    // The ACL in xattr format: version 2, then tag, permissions and ID for each of
-    // u::rw-,u:4001:r--,g::---,m::r--,o::---
+    // The ACL u::rw-,u:4001:r--,g::---,m::r--,o::--- in xattr format: version 2, then the tag,
+    // permissions and ID of each entry.
     let entries = [(1_u16, 6_u16, !0_u32), (2, 4, 4001), (4, 0, !0), (16, 4, !0), (32, 0, !0)];
     let mut acl = 2_u32.to_le_bytes().to_vec();
     for (tag, permissions, id) in entries {

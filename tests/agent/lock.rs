@@ -48,8 +48,8 @@ for prompt, keys in [(b'name?', b'alice\n'), (b'hello alice', b'\x03')]:
 sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
 "#;
 
-/// Writes the test scripts, and makes commands run in their own session, because the test process
-/// may have a terminal or ignore signals.
+/// Writes the test scripts. Also runs commands in a new session with default signal handlers, so
+/// that they inherit neither the test's terminal nor its ignored signals.
 fn prepare_scripts(mut home: AgentEnv) -> AgentEnv {
     home.wrapper = vec!["setsid", "env", "--default-signal"];
     home.write("hold", HOLD_SCRIPT);

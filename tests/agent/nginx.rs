@@ -50,7 +50,7 @@ impl Nginx {
         Self { agent, port }
     }
 
-    /// Waits until the only worker has exactly these upstreams.
+    /// Also waits until the workers with the old config have exited.
     fn wait_for(&self, ports: &[u16]) {
         let ports = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(" ");
         until(&format!("nginx uses {ports}"), || {
@@ -60,7 +60,8 @@ impl Nginx {
         });
     }
 
-    /// Replaces the only upstream. The second signal ends the drain, so no timing is involved.
+    /// Replaces the only upstream. A second SIGTERM ends the old agent's drain, so no sleep is
+    /// needed.
     fn redeploy(&self, home: &AgentEnv, (mut old, old_port): (Agent, u16)) -> (Agent, u16) {
         let (new, port) = home.start_application("--drain 1h");
         self.wait_for(&[old_port.min(port), old_port.max(port)]);

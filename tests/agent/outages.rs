@@ -99,7 +99,7 @@ fn a_lost_service_does_not_block_the_updates_of_its_group() {
     change_instance(&empty, "POST", "127.0.0.1", 3);
     let agent = home.start(line);
     home.wait_for("ports", "13");
-    // The agent logs the loss when the server stops withholding the empty list.
+    // The agent would log the data loss only once the server stops withholding the empty list.
     let log = agent.log();
     let before_update = log.split("file written").next().unwrap();
     assert!(!before_update.contains("may have lost its data"), "{log}");

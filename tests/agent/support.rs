@@ -26,7 +26,7 @@ pub fn delete(server: &Server, data_id: &str) {
     request(server, "DELETE", &format!("cs/configs?dataId={data_id}&group=DEFAULT_GROUP"));
 }
 
-/// Registers or deregisters an instance of `orders` that outlives the test.
+/// Registers (POST) or deregisters (DELETE) an instance of `orders` that needs no heartbeats.
 pub fn change_instance(server: &Server, method: &str, ip: &str, port: u16) {
     change_service_instance(server, "orders", method, ip, port);
 }
@@ -84,7 +84,7 @@ pub fn assert_contains(text: &str, part: &str) {
     assert!(text.contains(part), "expected {part:?} in:\n{text}");
 }
 
-/// Repeats a request on another thread. The request panics if it fails.
+/// Repeats a request on another thread. The request closure must panic on failure.
 pub struct BackgroundLoad {
     is_stopped: Arc<AtomicBool>,
     count: Arc<AtomicUsize>,

@@ -52,7 +52,7 @@ fn permission_can_be_limited_to_one_resource() {
         (&listed["totalCount"], &listed["pageItems"][0]["promptKey"]),
         (&json!(1), &json!(own.1))
     );
-    // These routes take the name from the content, so the handler checks it.
+    // This route reads the resource name from the skill card, so its handler checks the permission.
     let card = json!({ "name": "one-skill", "skillMd": "---\nname: one-skill\ndescription: d\n---\nText" });
     let reply = user.post("/v3/admin/ai/skills/draft", &[("skillCard", &card.to_string())]);
     assert_eq!(reply.status, 403, "{reply:?}");

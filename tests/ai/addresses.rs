@@ -23,7 +23,7 @@ pub fn release_server(http: &Http, name: &str, version: &str, endpoint: &str) ->
     try_release(http, name, version, endpoint, false).data().as_str().unwrap().to_owned()
 }
 
-/// The versions that gateways see.
+/// Reads the server's versions from the config that gateways watch.
 pub fn listed_versions(http: &Http, id: &str) -> Value {
     let file = config_json(http, "mcp-server-versions", &format!("{id}-mcp-versions.json"));
     file.map_or(json!([]), |file| member_values(&file["versionDetails"], "version"))

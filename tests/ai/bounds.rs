@@ -46,7 +46,7 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
         call(&http.grpc(), "ReleaseMcpServerRequest", &body)["errorCode"].take()
     };
     assert_eq!(release(&reader, "denied", 500_000), 403);
-    assert_eq!(limit_hit_count(&admin, "parsed_bytes"), 0, "it was denied before it was parsed");
+    assert_eq!(limit_hit_count(&admin, "parsed_bytes"), 0, "denied before parsing");
     assert_eq!(release(&admin, "large", 500_000), 413);
     assert_eq!(limit_hit_count(&admin, "parsed_bytes"), 1);
 
@@ -56,7 +56,7 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
 
     let search = [("resourceType", "mcp"), ("sourceId", "mcp-registry-protocol")];
     assert_eq!(admin.post("/v3/admin/ai/import/search", &search).status, 503);
-    // The config API accepts any content in Nacos' layout.
+    // The config API does not validate content, so the limit must also apply when it is read.
     admin.set_config("agent", "a", &large);
     assert_eq!(admin.get("/v3/admin/ai/a2a", &[("agentName", "a")]).status, 503);
     assert_eq!(limit_hit_count(&admin, "memory"), 2);

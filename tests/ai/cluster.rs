@@ -46,7 +46,7 @@ fn assert_served(nodes: &[Http], key: &str, version: &str, template: &str) {
     }
 }
 
-/// The template of a published version. Writes first, so that the node is up to date.
+/// Returns a published version's template. A no-op write first brings the node up to date.
 fn served_template(http: &Http, key: &str, version: &str) -> String {
     assert_eq!(
         send_with_retry(http, "POST", "/publish", &[("promptKey", key), ("version", version)]),

@@ -6,7 +6,6 @@ use serde_json::{Value, json};
 
 const CONFIG: &str = "/v3/admin/cs/config";
 
-/// The groups of the rows of a page or an array, sorted.
 fn groups(list: &Value) -> Vec<String> {
     let rows = list.as_array().or(list["pageItems"].as_array()).expect("a list");
     let mut groups: Vec<_> =
@@ -245,7 +244,7 @@ fn the_naming_routes_hide_the_endpoints_of_a_private_mcp_server() {
     };
     assert_eq!([&other, &owner].map(is_named), [false, true]);
 
-    // A list of the group's names is filtered before it is paged.
+    // Private services are filtered out before pagination.
     assert_eq!(other.post("/v1/ns/instance", &[&open[..], &[group]].concat()).status, 200);
     let first = [namespace, group, ("pageNo", "1"), ("pageSize", "1")];
     until("both are listed", || owner.get("/v2/ns/service/list", &first).data()["count"] == 2);

@@ -3,7 +3,7 @@
 use crate::ai::support::*;
 use serde_json::{Value, json};
 
-/// A test handle for one prompt: the HTTP client to use, and the prompt key.
+/// An HTTP client and the key of the prompt that it operates on.
 pub struct Prompt<'a>(pub &'a Http, pub &'a str);
 
 impl Prompt<'_> {

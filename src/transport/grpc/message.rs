@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-/// Size of the message prefix: a flag byte and a four-byte length.
+/// A compression flag byte and a four-byte length.
 pub const PREFIX_BYTES: usize = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -31,7 +31,6 @@ impl BodyBudget {
         Self { left: Rc::new(Cell::new(bytes)), total: bytes }
     }
 
-    /// Total size of the bodies that are currently buffered.
     pub fn used_bytes(&self) -> usize {
         self.total - self.left.get()
     }

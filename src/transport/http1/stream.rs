@@ -32,7 +32,6 @@ impl Socket {
         }
     }
 
-    /// Flushes buffered TLS output.
     fn flush(&mut self) -> io::Result<()> {
         match self {
             Self::Plain(_) => Ok(()),

@@ -41,7 +41,7 @@ impl PendingMemory {
         self.bytes
     }
 
-    /// Whether a shared body is counted already.
+    /// Whether this shared body is already tracked, so that another chunk of it costs nothing.
     pub fn contains(&self, body: &Bytes) -> bool {
         self.references.contains_key(&buffer_key(body))
     }

@@ -147,7 +147,7 @@ impl Session {
         }
     }
 
-    /// Sends `close_notify`. Later calls have no effect.
+    /// Closes the session. Later calls have no effect.
     pub fn end(&mut self, out: &mut Vec<u8>) {
         match std::mem::replace(&mut self.layer, TlsLayer::Closed) {
             TlsLayer::Records(mut records) => records.close(out),

@@ -67,7 +67,7 @@ impl Socket {
         read
     }
 
-    /// Detects and rejects plain HTTP by its first byte.
+    /// Detects plain HTTP by its first byte.
     fn reject_plaintext(&mut self) -> io::Result<()> {
         let mut first = [0];
         let count = self.stream.sock.peek(&mut first)?;

@@ -46,7 +46,6 @@ pub struct Atoms {
 }
 
 impl Atoms {
-    /// An empty table that will hold at most `bytes_max` bytes of text and records.
     pub fn new(bytes_max: usize) -> Self {
         Self {
             atoms: Vec::new(),

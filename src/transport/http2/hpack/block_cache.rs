@@ -26,7 +26,7 @@ fn dynamic_index(byte: u8) -> Option<usize> {
 }
 
 impl BlockCache {
-    /// Clears the cache. Call it before the head changes.
+    /// Must be called before the head changes.
     pub fn clear(&mut self) {
         self.bytes = 0;
     }
