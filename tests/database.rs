@@ -14,7 +14,6 @@ fn with_tables(kind: Kind, test: impl FnOnce(&mut Engine)) {
     }
 }
 
-/// Defines each test once per database engine.
 macro_rules! for_each_engine {
     ($($name:ident)*) => {
         mod mariadb {

@@ -21,7 +21,7 @@ fn request(nodes: &Nodes, node: usize, method: &str, target: &str) -> Option<Str
     http::request(&nodes.nodes[node], method, &format!("/nacos{target}")).try_send().ok()?.ok_text()
 }
 
-/// The numbers of healthy and of unhealthy instances.
+/// Returns the numbers of healthy and unhealthy instances.
 fn health(nodes: &Nodes, node: usize, service: &str) -> [usize; 2] {
     let target = format!("/v3/admin/ns/instance/list?serviceName={service}");
     let body = request(nodes, node, "GET", &target).unwrap_or_default();

@@ -17,8 +17,7 @@ fn cluster_name(service: &str) -> String {
     format!("outbound|80||{service}.DEFAULT-GROUP.public.nacos")
 }
 
-/// Subscribes to endpoints. A non-empty `version` simulates a client that has cached endpoints from
-/// an earlier stream.
+/// Subscribes to endpoints. A non-empty `version` simulates a client with cached endpoints.
 fn subscribe(
     bed: &Testbed,
     node: usize,

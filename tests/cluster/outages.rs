@@ -43,7 +43,6 @@ fn a_restart_pushes_no_empty_list() {
         until("all nodes are healthy", || all_healthy(round));
         clients.assert_watchers_running();
     }
-    // Panics if any watcher received an empty list.
     clients.finish();
 }
 

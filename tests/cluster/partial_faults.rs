@@ -54,8 +54,7 @@ fn create_mcp_server(bed: &Testbed, node: usize) {
     assert_eq!(response.status, 200, "{response:?}");
 }
 
-/// Asserts that an unready node serves service lists only on admin routes. The checks run
-/// concurrently, because each rejection is delayed by a second.
+/// The checks run concurrently, because the unready node delays each rejection by a second.
 fn assert_only_operators_see_lists(bed: &Testbed, node: usize) {
     let endpoint = &bed[node].endpoint();
     std::thread::scope(|scope| {

@@ -41,7 +41,6 @@ const SETTINGS: [&str; 6] = [
     "nacre.store.reserve-bytes=1000000",
 ];
 
-/// Prints how to repeat the run when the test fails.
 struct ReplayHint {
     seed: u64,
     kills: u64,

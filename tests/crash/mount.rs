@@ -163,7 +163,7 @@ fn image_path(data: &Path) -> PathBuf {
     data.with_file_name("image")
 }
 
-/// The mount point of the tmpfs with the image of a [`Mount::thin`].
+/// The mount point of the tmpfs that holds the image of a [`Mount::thin`].
 fn backing_dir(data: &Path) -> PathBuf {
     data.with_file_name("below")
 }

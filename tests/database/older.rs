@@ -97,8 +97,7 @@ fn stop_gray_release(node: &Server, query: &str) {
     assert_eq!(response.status, 200, "{}", response.text());
 }
 
-/// The old gray tables must stay in sync, because Nacos copies them to `config_info_gray` at
-/// startup.
+/// Nacos copies the old gray tables to `config_info_gray` at startup, so they must be current.
 fn assert_gray_releases_in_old_tables(engine: &Engine, node: &Server) {
     let rows = |table: &str, rule: &str| {
         engine

@@ -29,7 +29,6 @@ const PAUSE_MS_MAX: u64 = 150;
 struct Grant {
     owner: String,
     token: u64,
-    /// Time at which the client received the grant.
     received_at: Instant,
     /// The earliest valid time for the next grant: when the lease expired or was released.
     held_until: Instant,

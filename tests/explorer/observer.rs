@@ -48,8 +48,7 @@ impl View {
         &self.lists[service as usize]
     }
 
-    /// Whether the node lists the providers' first port change (at the fault's start) or a later
-    /// one.
+    /// Whether the node lists the providers' first port change, or a later one.
     fn has_first_move(&self, providers: &[usize]) -> bool {
         let lists = |port| self.list(Service::Moved).contains(&port);
         providers

@@ -259,7 +259,6 @@ impl Run {
         self.command(node, &["backup", &self.backup_path()])
     }
 
-    /// Runs a command that must succeed.
     fn command(&mut self, node: usize, arguments: &[&str]) -> Outcome {
         self.bed[node].run(arguments).map(drop).map_err(|output| {
             Invariant::Availability.violated(format!("{arguments:?} on node {node}: {output}"))

@@ -1,5 +1,4 @@
-//! Replays captured naming connections between real SDKs and Nacos (`data/*.hex`, a frame per
-//! line).
+//! Replays captured traffic between real SDKs and Nacos (`data/*.hex`, one frame per line).
 //!
 //! The captured client bytes are the input; Nacos' messages are sent through `reply` and `push`.
 //! Every HEADERS frame and every DATA payload of a stream must then equal those of Nacos, byte for

@@ -71,7 +71,6 @@ pub fn grpc_message(bytes: &[u8]) -> Vec<u8> {
     [&[0][..], &(bytes.len() as u32).to_be_bytes(), bytes].concat()
 }
 
-/// Builds a DATA frame with one message and END_STREAM.
 pub fn final_data_frame(stream: u32, bytes: &[u8]) -> Vec<u8> {
     frame(DATA, END_STREAM, stream, &grpc_message(bytes))
 }

@@ -13,8 +13,7 @@ impl Generator {
     pub(super) const NETWORK_FAULT: Operation = ("network fault", Self::network_fault);
     pub(super) const WRONG_CLOCK: Operation = ("wrong clock", Self::wrong_clock);
 
-    /// Picks a network fault that affects the link between `node` and `peer`, or all links of
-    /// `node`.
+    /// Picks a fault of the link between `node` and `peer`, or of all links of `node`.
     pub(super) fn partial_fault(&mut self, node: usize, peer: usize) -> Vec<Fault> {
         let rule = self.pick(&[Rule::DROP, Rule::REJECT]);
         let link = rule.from(node).to(peer);
