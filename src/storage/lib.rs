@@ -3,8 +3,7 @@
 //! A [`raft::Group`] runs openraft on the Raft core, the last core of a node. It replicates
 //! commands as opaque bytes and applies them to a [`raft::Machine`]. [`raft::StorageThreads`] runs
 //! the threads `raft-log`, which appends to `log.wal`, and `raft-state`, which writes checkpoints
-//! to `state.redb`. Both use [`raft::Files`], below which an [`at_rest::DataKey`] can encrypt the
-//! data.
+//! to `state.redb`. Both use [`raft::StoreFiles`], optionally encrypted by an [`at_rest::DataKey`].
 //!
 //! * [`raft::Group::propose`] reports success only after a quorum has the command on disk and this
 //!   node has applied it.

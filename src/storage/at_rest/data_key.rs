@@ -62,7 +62,7 @@ impl DataKey {
         &self.bytes
     }
 
-    /// Encrypts whole sectors. `first` is the number of the first one in its file.
+    /// Encrypts whole sectors in place. `first` is the first sector's number within the file.
     pub fn encrypt_sectors(&self, first: u64, sectors: &mut [u8]) {
         self.sectors.encrypt_area(sectors, SECTOR_BYTES, first.into(), get_tweak_default);
     }
@@ -93,7 +93,7 @@ impl DataKey {
         Ok([&nonce[..], &sealed].concat())
     }
 
-    /// Decrypts the output of [`DataKey::seal`]; `None` if it was modified or has another key.
+    /// Reverses [`DataKey::seal`]. `None` if the data was modified, or the key or `aad` differs.
     pub fn open(&self, aad: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         let (nonce, sealed) = sealed.split_first_chunk::<NONCE_LEN>()?;
         let mut plaintext = sealed.to_vec();
@@ -165,6 +165,6 @@ mod tests {
             assert_eq!(key.open(b"a", &changed), None);
             assert_eq!(key.open(b"a", &sealed[..at]), None);
         }
-        assert_ne!(key.seal(b"a", b"secret").unwrap(), sealed, "equal texts do not look equal");
+        assert_ne!(key.seal(b"a", b"secret").unwrap(), sealed, "each seal uses a new nonce");
     }
 }

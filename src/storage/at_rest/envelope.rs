@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 /// The name of the envelope file, which is stored next to the files that its key encrypts.
 pub const FILE: &str = "data.key";
 
-/// Format version; others are rejected.
+/// The envelope's format version. Files with another version are rejected.
 const FORMAT: u32 = 1;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub struct Envelope {
     pub format: u32,
     /// The socket of the key service.
     pub kms: PathBuf,
-    /// The id of the key service's key that encrypted the data key.
+    /// The id of the KMS key that encrypted the data key.
     pub key_id: String,
     pub ciphertext: Base64Bytes,
     /// Metadata that must be passed back to the service for decryption.

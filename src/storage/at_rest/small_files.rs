@@ -1,4 +1,4 @@
-//! Small files that are written as a whole.
+//! Authenticated encryption of small files that are read and written as a whole.
 
 use super::DataKey;
 use std::io;

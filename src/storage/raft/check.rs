@@ -51,7 +51,7 @@ pub struct LogReport {
     pub entries: u64,
     pub commands: u64,
     pub entry_bytes: u64,
-    /// The last membership in the log, and its entry.
+    /// The last membership in the log, and the id of its entry.
     pub membership: Option<(LogId, Membership)>,
     /// Index and term of each entry, to compare with the checkpoint.
     terms: Vec<(u64, u64)>,
@@ -83,7 +83,7 @@ pub enum CheckDepth {
     Quick,
 }
 
-/// Checks both files. Nothing is written, not even redb's repairs.
+/// Checks the log and the checkpoint. Nothing is written, not even redb's repairs.
 pub fn check_files(files: &dyn Files, thoroughness: CheckDepth) -> std::io::Result<CheckReport> {
     let mut look = CheckReport::default();
     let mut digest = Digest::default();
@@ -142,7 +142,7 @@ fn open(files: &dyn Files, name: &str) -> std::io::Result<Box<dyn StorageBackend
     }
 }
 
-/// Checks one file. If it cannot be opened, or reading it panics, that is a finding.
+/// Runs `scan` on one file, and records its problems, its error or its panic as findings.
 fn check_file(
     files: &dyn Files,
     name: &'static str,

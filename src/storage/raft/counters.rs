@@ -46,7 +46,7 @@ counters! {
     entries,
     /// Durable writes to the log: appends, votes, truncations.
     commits,
-    /// Bytes written to both files, whole pages included.
+    /// Bytes written to the log and the checkpoint file, counting whole pages.
     written_bytes,
     /// Microseconds spent in fsync; the number of fsyncs is the sum of the histogram.
     fsync_us,
@@ -69,7 +69,7 @@ counters! {
     refused_read_only,
     /// Commands rejected because of a disk error, until a restart.
     refused_latched,
-    /// Commands rejected because there is no known leader, or it is another member.
+    /// Commands rejected because this node is not the leader or knows no leader.
     refused_no_leader,
     /// Commands rejected because the log is being replayed or the group is stopping.
     refused_starting,

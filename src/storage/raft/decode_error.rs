@@ -1,4 +1,4 @@
-//! The error of all Raft encodings: the log, the checkpoint, snapshots and peer messages.
+//! Errors from decoding the log, the checkpoint, snapshots and peer messages.
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {

@@ -25,7 +25,7 @@ const BATCH_HEAD_BYTES: usize = 5;
 /// Bytes before each command: its length.
 const COMMAND_HEAD_BYTES: usize = 4;
 
-/// Packs commands into one entry, at most [`BATCH_COMMANDS_MAX`].
+/// Packs at most [`BATCH_COMMANDS_MAX`] commands into the batch of one log entry.
 pub fn pack(commands: &[Bytes]) -> Batch {
     debug_assert!(commands.len() <= BATCH_COMMANDS_MAX);
     let bytes: usize = commands.iter().map(|command| COMMAND_HEAD_BYTES + command.len()).sum();
@@ -100,7 +100,7 @@ pub struct StoredEntry {
 /// Bytes before the body of a stored entry: checksum, term, kind, length of the body.
 const ENTRY_HEAD_BYTES: usize = 17;
 
-/// Bits of a row's key that hold the number of the part.
+/// An entry is stored in parts, one per row. These low bits of a row's key number the part.
 const PART_BITS: u32 = 10;
 
 /// The size of each part of an entry except the last, chosen to fill a 32 KiB page. An entry stored
@@ -287,9 +287,7 @@ impl EntryAssembler {
         }
     }
 
-    /// The index of an incomplete entry, if there is one.
     pub fn pending(&self) -> Option<u64> {
-        // The incomplete entry's index can be derived from the key of its next row.
         (!self.bytes.is_empty()).then(|| entry_index(self.next_key))
     }
 
@@ -302,7 +300,7 @@ impl EntryAssembler {
     }
 }
 
-/// Adds a checksum over key and value to a value of the metadata table.
+/// Prefixes a metadata value with a checksum over its key and value.
 pub fn add_checksum(key: &str, value: &[u8]) -> Vec<u8> {
     let mut sealed = Vec::with_capacity(4 + value.len());
     sealed.put_u32_le(value_checksum(key, value));

@@ -9,8 +9,8 @@ use std::io;
 pub enum StoreError {
     /// The disk is full: writes are rejected until there is space again.
     Full(String),
-    /// The disk lost data or may have: writes are rejected until a restart, because a retry could
-    /// falsely succeed.
+    /// The disk may have lost data. Writes are rejected until a restart, because a retry could
+    /// falsely report success.
     Latched(String),
     /// The data on the disk is invalid or belongs to another node: the node does not start.
     Corrupt(String),

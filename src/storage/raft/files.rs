@@ -1,4 +1,4 @@
-//! The directory that holds the files: on a real disk, or simulated in tests.
+//! The directory of the log and checkpoint files: on a real disk, or simulated in tests.
 
 pub mod ballast;
 mod guard;
@@ -52,7 +52,7 @@ pub trait Files: fmt::Debug + Send + Sync {
     /// Creates an empty file, replacing one of the same name.
     fn create(&self, name: &str) -> io::Result<Box<dyn StorageBackend>>;
 
-    /// Renames a finished file, atomically and durably.
+    /// Renames a file atomically, and syncs the directory.
     fn publish(&self, from: &str, to: &str) -> io::Result<()>;
 
     fn remove(&self, name: &str) -> io::Result<()>;
@@ -180,7 +180,7 @@ impl Files for ReadOnlyDirectory {
     }
 }
 
-/// A file accessed at offsets. It needs no lock, because the data directory is locked.
+/// An unencrypted file with positional I/O. It needs no lock, because the data directory is locked.
 #[derive(Debug)]
 pub struct PlainFile(pub File);
 

@@ -24,13 +24,13 @@ pub struct RestoreMeta {
     /// Term and index of the last entry that the backup contains.
     pub term: u64,
     pub index: u64,
-    /// Compared with the contents of the chunks before the restore is committed.
+    /// The expected totals of the chunks' records, verified before the restore is committed.
     pub totals: Totals,
     /// Address at which other members will reach this one.
     pub address: String,
 }
 
-/// Creates both files in an empty directory. Blocks, so call it only in a process without clients.
+/// Creates the log and the checkpoint in an empty directory. Blocks, so never call it on a core.
 /// Fails on a disk error, an unreadable or incomplete chunk, or contents that differ from `totals`,
 /// and may then leave unfinished files in the directory.
 pub fn create(

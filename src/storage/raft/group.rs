@@ -1,7 +1,7 @@
 //! The Raft group. A command completes when a quorum has stored it and this node has applied it.
 //!
-//! Commands that arrive while an entry is being written form the next entry, so they share one
-//! fsync and openraft's cost for an entry.
+//! Commands that arrive while an entry is being written are batched into the next entry, so they
+//! share one fsync and openraft's per-entry overhead.
 
 mod admission;
 mod consistency;
@@ -145,9 +145,8 @@ struct Inner<M: Machine> {
 
 impl<M: Machine> Group<M> {
     /// Opens the files, loads the checkpoint into the machine, replays the log after it, and joins
-    /// the group. In a group of one, everything acknowledged is applied when this returns, and this
-    /// node is the leader. If its disk is full, it is read-only until there is space. Call it once,
-    /// on the Raft core.
+    /// the group. A sole voter is the leader and has applied all acknowledged commands on return;
+    /// if its disk is full, it is read-only until there is space. Call it once, on the Raft core.
     ///
     /// Fails without modifying anything on a disk error, corruption, or another node's files.
     pub async fn open(
@@ -351,7 +350,7 @@ fn open_error(error: std::io::Error) -> StoreError {
     StoreError::Rejected(format!("failed to open the store: {error}"))
 }
 
-/// Records the init mode of a new data directory before its files exist. Returns their IDs.
+/// Writes the marker file for the init mode, and returns the identity for new store files.
 fn init_markers(settings: &Settings) -> std::io::Result<Identity> {
     match settings.init_mode {
         InitMode::Standalone | InitMode::Existing => generate_identity(),
@@ -398,7 +397,7 @@ fn check_continuity(
 }
 
 impl<M: Machine> Inner<M> {
-    /// The effective membership: the last one in the log, committed or not.
+    /// Returns the last membership in the log, committed or not.
     fn membership(raft: &OpenRaft<M>) -> Arc<StoredMembership> {
         raft.metrics().borrow_watched().membership_config.clone()
     }
@@ -429,8 +428,8 @@ impl<M: Machine> Inner<M> {
         })
     }
 
-    /// In a group of one, applies all entries of the log. An entry on this node's disk is committed
-    /// there, so nothing has to be written first. Returns whether it is a group of one.
+    /// Applies the whole log if this node is the sole voter, and returns whether it is. Every entry
+    /// on a sole voter's disk is committed, so nothing has to be written first.
     async fn replay_as_sole_voter(&self) -> Result<bool, StoreError> {
         let entries = self.log.entries_after(self.applied.last_applied()).await?;
         let alone = self.is_sole_voter_after(&entries);

@@ -9,18 +9,18 @@ pub const QUEUE_ITEMS_MAX: usize = 16_384;
 /// Maximum size of queued commands: 0.5 s of writes at 128 MiB/s. More are rejected as `Full`.
 pub const QUEUE_BYTES_MAX: usize = 64 << 20;
 
-/// Commands in one log entry. openraft's cost per entry, about 20 µs, is negligible when shared by
-/// this many; more would only delay the last replies of a batch.
+/// Maximum commands per log entry. openraft's 20 µs per entry are negligible when shared by this
+/// many; more would only delay the last replies of a batch.
 pub const BATCH_COMMANDS_MAX: usize = 1 << POSITION_BITS;
 
 /// The low bits of a command's position, which hold its offset within its log entry.
 pub const POSITION_BITS: u32 = 10;
 
-/// Bytes of commands in one log entry, unless a single command is larger.
+/// Maximum bytes of commands per log entry, unless a single command is larger.
 pub const BATCH_BYTES_MAX: usize = 1 << 20;
 
-/// Bytes of one command: the largest config that a request can carry (10 MiB), and its envelope. A
-/// larger one is rejected with [`ProposeError::TooLarge`](super::ProposeError::TooLarge).
+/// Maximum command size: the largest config in a request (10 MiB) plus its envelope. A larger one
+/// is rejected with [`ProposeError::TooLarge`](super::ProposeError::TooLarge).
 pub const COMMAND_BYTES_MAX: usize = 12 << 20;
 
 /// Commands applied before yielding to the core's other tasks: 128 µs at 2 µs each.
@@ -38,8 +38,8 @@ pub const CHECKPOINT_BYTES: usize = 8 << 20;
 /// A checkpoint is written after this time, if anything has changed.
 pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Bytes of records that may wait for the next checkpoint while one is being written. Beyond it
-/// applying pauses, so that a slow disk fills the bounded queue and not the memory.
+/// Maximum bytes of records pending while a checkpoint is being written. Above this, applying
+/// pauses, so that a slow disk causes backpressure instead of memory growth.
 pub const CHECKPOINT_WAITING_BYTES_MAX: usize = 32 << 20;
 
 /// Pending records and the retained log are each capped at the memory limit divided by this. While
@@ -75,7 +75,7 @@ pub const LOG_FREE_SLOTS_MAX: usize = if cfg!(test) { 1 } else { 8 };
 /// Time without work after which a storage thread does its maintenance.
 pub const STORAGE_IDLE: Duration = Duration::from_millis(100);
 
-/// Unfinished jobs of one storage thread. Further callers wait.
+/// Maximum unfinished jobs per storage thread. Further callers wait.
 pub const STORAGE_JOBS_MAX: usize = 64;
 
 /// Memory that redb may use for cached pages of one file, in bytes. Its default is 1 GiB. The state
@@ -84,11 +84,11 @@ pub const STORAGE_JOBS_MAX: usize = 64;
 /// order, so no written page is needed again.
 pub const STORE_CACHE_BYTES: usize = 4 << 20;
 
-/// Unused memory is returned to the system after this many commands, once their checkpoint is
-/// written. That many leave free blocks that the allocator would otherwise keep.
+/// Free memory is returned to the system after this many commands, once their checkpoint is
+/// written. The allocator would otherwise keep the blocks that they used.
 pub const RELEASE_MEMORY_COMMANDS: u64 = CHECKPOINT_COMMANDS / 4;
 
-/// Bytes appended to the log after which its thread returns unused memory once it is idle.
+/// After this many appended bytes, the log thread returns free memory when it is next idle.
 pub const RELEASE_MEMORY_LOG_BYTES: usize = 1 << 20;
 
 /// Bytes of records in one snapshot chunk, unless a single record is larger.
@@ -115,7 +115,7 @@ pub const RESERVE_BYTES: u64 = 64 << 20;
 /// above the reserve, so that the state does not flap.
 pub const REOPEN_FREE_BYTES_MIN: u64 = 8 << 20;
 
-/// Interval of checking free space, and of checking whether a read-only node can accept writes.
+/// How often free space is checked, and whether a read-only node can accept writes again.
 pub const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Backoff before retrying a member that does not respond; the last delay is repeated.

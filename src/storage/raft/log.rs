@@ -1,4 +1,4 @@
-//! openraft's log storage: recent entries are in memory, and all are in the log thread's file.
+//! openraft's log storage. All entries are in `log.wal`; recent ones are also cached in memory.
 //!
 //! Invariants: an entry is readable as soon as `append` returns. Its flush is reported after the
 //! fsync, in order. Votes and entries are written in the order in which openraft submitted them,
@@ -153,7 +153,7 @@ impl Log {
         (state.last, state.purged, state.vote)
     }
 
-    /// How long the log thread has had a write pending without finishing one.
+    /// How long the log thread has been busy without completing a write.
     pub fn stall_duration(&self) -> Duration {
         self.0
             .progress

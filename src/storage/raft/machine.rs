@@ -36,7 +36,7 @@ use std::fmt::{Debug, Display};
 use std::io;
 use std::rc::Rc;
 
-/// The error of a [`Machine`], in the type of its implementation. The group only reports it.
+/// A type-erased error of a [`Machine`]. The group only reports it.
 pub type MachineError = Box<dyn std::error::Error>;
 
 /// The replicated state machine, as the Raft core uses it.
@@ -105,7 +105,6 @@ pub struct AppliedState<M: Machine> {
     /// A checkpoint is being written or a snapshot installed.
     is_checkpointing: Cell<bool>,
     checkpoint_waiters: RefCell<WakerSet>,
-    /// Called after each checkpoint that `checkpoint_or_wait` started.
     on_checkpoint: RefCell<Option<Box<dyn Fn()>>>,
     /// Held while entries are applied or a snapshot is installed. The value is the generation of
     /// the newest [`Applier`]; older ones may no longer change the state.
@@ -143,8 +142,8 @@ impl<M: Machine> AppliedState<M> {
         }))
     }
 
-    /// Creates the applier for a new openraft instance. Waits until an older applier has finished
-    /// its current call; later calls of it fail.
+    /// Creates the applier for a new openraft instance. Waits for the previous applier's current
+    /// call to finish; all its later calls fail.
     pub async fn applier(self: &Rc<Self>) -> Applier<M> {
         let mut generation = self.apply_lock.lock().await;
         *generation += 1;
@@ -156,7 +155,7 @@ impl<M: Machine> AppliedState<M> {
         *self.on_checkpoint.borrow_mut() = Some(Box::new(callback));
     }
 
-    /// Sets the checkpoint after the files were reopened. Pending records go into the next one.
+    /// Sets the last checkpointed entry after a reopen. Pending records are kept.
     pub fn set_checkpointed(&self, checkpointed: Option<LogId>) {
         self.checkpointed.set(checkpointed);
     }
@@ -307,7 +306,7 @@ impl<M: Machine> AppliedState<M> {
     }
 }
 
-/// openraft's interface to [`AppliedState`].
+/// Implements openraft's `RaftStateMachine` for [`AppliedState`].
 pub struct Applier<M: Machine> {
     applied: Rc<AppliedState<M>>,
     generation: u64,

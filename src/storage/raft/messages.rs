@@ -1,5 +1,5 @@
-//! Requests between members and their responses, as bytes. Like the files, they do not depend on
-//! openraft's own encoding. All numbers are little-endian, and invalid input never panics.
+//! The wire encoding of requests and responses between members. It is independent of openraft's own
+//! encoding. All numbers are little-endian, and invalid input never panics.
 
 use super::DecodeError;
 use super::encoding::{
@@ -81,13 +81,13 @@ pub enum Response {
     /// `None`: the member has no digest for that entry.
     StateDigest(Option<Totals>),
     Done,
-    /// The commands were written as this entry, and it is committed.
+    /// The proposed commands are committed as the entry with this id.
     Written(LogId),
     /// Another member leads; its id, if known.
     NotLeader(Option<u64>),
-    /// The commands were not written, or may not have been, for this reason.
+    /// The proposal failed. After [`ProposeError::Interrupted`], it may still have been written.
     Rejected(ProposeError),
-    /// The request failed; the reason as a sentence.
+    /// The request failed with this error message.
     Failed(String),
     /// The sender is not in the committed membership with this id. Older leaders send no id.
     Removed(Option<LogId>),

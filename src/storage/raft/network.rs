@@ -1,4 +1,4 @@
-//! openraft's network layer, on a [`Transport`] that another part of the server provides.
+//! openraft's network layer, built on the [`Transport`] that the `node` crate implements.
 
 use super::limits::CONTROL_BYTES_MAX;
 use super::messages::{Request, Response};
@@ -85,7 +85,7 @@ pub struct Routes {
     pub duplicates: BTreeSet<(u64, String)>,
 }
 
-/// Creates a [`Peer`] for each member. Clones share their state.
+/// Creates a [`PeerClient`] for each member. Clones share their state.
 #[derive(Clone)]
 pub struct Peers(Rc<NetworkState>);
 
@@ -180,9 +180,9 @@ impl Peer {
         Ok(response)
     }
 
-    /// Sends entries or a heartbeat. openraft's timeout for this call is meant for heartbeats and
-    /// is ignored. openraft drops a heartbeat at that timeout, so it runs in a task of its own and
-    /// a late response still counts as contact with the member.
+    /// Sends entries or a heartbeat, ignoring openraft's short timeout. openraft cancels a
+    /// heartbeat at that timeout, so heartbeats run in their own task and a late response still
+    /// counts as contact with the member.
     async fn append(&self, request: AppendEntriesRequest<Types>) -> Result<Response, CallError> {
         let is_heartbeat = request.entries.is_empty();
         let (peer, request) = (self.clone(), Request::Append(request).encode());

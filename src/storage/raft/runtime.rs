@@ -1,8 +1,7 @@
 //! openraft's async runtime on our executor: tasks, timers, and channels for tasks of one thread.
 //!
-//! Nothing here leaves the executor's thread, so there are no locks and no atomics. Results of
-//! other threads arrive through [`store`](crate::raft::store). Passes openraft's own runtime test
-//! suite.
+//! Everything is thread-local, so there are no locks or atomics. Results from other threads arrive
+//! through [`store`](crate::raft::store).
 
 mod channel;
 mod instant;
@@ -176,7 +175,7 @@ mod tests {
             let (done, outcome) = oneshot_channel();
             drop(spawn(async move {
                 CoreRuntime::sleep(Duration::from_millis(1)).await;
-                done.put(7).expect("somebody waits");
+                done.put(7).expect("the receiver is alive");
             }));
             assert_eq!(outcome.await, Ok(7));
         });

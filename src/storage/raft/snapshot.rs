@@ -49,7 +49,7 @@ pub struct CheckpointReader {
 }
 
 impl CheckpointReader {
-    /// Takes an open reader, and closes it when dropped.
+    /// `reader` is the id of an open reader of the state file. It is closed on drop.
     pub fn new(store: Rc<Store>, reader: u64) -> Self {
         Self { store, reader, cursor: None, ended: false }
     }

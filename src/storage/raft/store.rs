@@ -1,10 +1,9 @@
 //! The Raft core's access to the disk: jobs are sent to the storage threads, and an eventfd
 //! (`CoreWaker`) announces their results.
 //!
-//! There are two threads, one for each file, because an append to the log must never wait for a
-//! checkpoint's fsync. A third one reads the checkpoint while it is being opened, then ends. Each
-//! thread runs its jobs in order. Nothing here blocks the core, and the threads do not access the
-//! core's data.
+//! Each file has its own thread, so that a log append never waits for a checkpoint's fsync. A
+//! temporary third thread reads the checkpoint during startup. Each thread runs its jobs in order.
+//! Nothing here blocks the core, and the threads do not access the core's data.
 
 pub(crate) mod early_open;
 mod first_error;
@@ -47,9 +46,8 @@ pub struct StoreContext {
     pub counters: Arc<Counters>,
 }
 
-/// The storage threads, started but without open files. They are spawned before the cores start,
-/// because a thread inherits the CPU affinity of its creator. This value then moves to the Raft
-/// core.
+/// The storage threads, before their files are opened. Create them before the cores start, because
+/// a thread inherits its creator's CPU affinity, then move them to the Raft core.
 #[derive(Debug)]
 pub struct StorageThreads {
     shared: StoreContext,
@@ -182,7 +180,7 @@ impl Store {
         self.first_error.borrow_mut().take();
     }
 
-    /// Runs a job on the log thread. `then` is called with its result, on this core.
+    /// Queues a job for the log thread. `on_done` is called with its result, on this core.
     pub async fn submit_log_job<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut LogFile) -> Result<T, StoreError> + Send + 'static,

@@ -47,7 +47,6 @@ fn mute_panics<T>(work: impl FnOnce() -> T) -> T {
     done
 }
 
-/// Test timeout, far longer than needed.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn with_timeout<T>(work: impl Future<Output = T>) -> T {

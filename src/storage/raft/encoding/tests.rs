@@ -90,7 +90,7 @@ fn detects_any_flipped_bit_in_entry() {
     }
     assert_eq!(read_rows(&stored).unwrap(), entry);
     stored[0].0 = first_key(10);
-    assert!(read_rows(&stored).is_err(), "in another's place");
+    assert!(read_rows(&stored).is_err(), "stored under another index");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Records a failed fsync. Shared by all files: if one lost a page, none may be written.
+/// Records a failed fsync. Shared by all files, so that one failure disables all writes.
 #[derive(Debug, Default)]
 pub struct DiskHealth {
     sync_failed: AtomicBool,
@@ -33,7 +33,6 @@ pub struct GuardedFile {
 }
 
 impl GuardedFile {
-    /// `length` selects the gauge that shows the file's length.
     pub fn new(
         inner: Box<dyn StorageBackend>,
         health: Arc<DiskHealth>,

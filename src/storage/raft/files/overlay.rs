@@ -26,7 +26,7 @@ impl Overlay {
         Ok(Self { base, base_bytes, len: AtomicU64::new(base_bytes), written: Default::default() })
     }
 
-    /// Reads from the file; zeros after its end.
+    /// Reads from the underlying file. Bytes past its end read as zeros.
     fn read_base(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let available = self.base_bytes.saturating_sub(offset).min(out.len() as u64) as usize;
         if available > 0 {
@@ -37,7 +37,7 @@ impl Overlay {
     }
 }
 
-/// Splits a range by block: (start of the block, offset in it, bytes).
+/// Splits a byte range at block boundaries. Yields (block start, offset in block, length).
 fn split_into_blocks(offset: u64, bytes: usize) -> impl Iterator<Item = (u64, usize, usize)> {
     let end = offset + bytes as u64;
     let mut at = offset;
@@ -138,8 +138,8 @@ mod tests {
         assert_eq!((bytes[139], bytes[140], bytes[149], bytes[150]), (7, 9, 9, 7));
         let mut before = [0; 200];
         overlay.base.read(4_000, &mut before).unwrap();
-        assert_eq!(before, [7; 200], "the file is as it was");
-        assert!(overlay.read(9_900, &mut [0; 200]).is_err(), "behind its end");
+        assert_eq!(before, [7; 200], "the file is unchanged");
+        assert!(overlay.read(9_900, &mut [0; 200]).is_err(), "a read past the end fails");
     }
 
     #[test]

@@ -76,7 +76,7 @@ struct EncryptedFile {
 const SECTOR: u64 = SECTOR_BYTES as u64;
 
 impl EncryptedFile {
-    /// Reads whole sectors; zeros after the end of the file.
+    /// Reads and decrypts whole sectors. Bytes past the end of the file read as zeros.
     fn read_sectors(&self, first: u64, out: &mut [u8]) -> io::Result<()> {
         let available =
             self.file.len()?.saturating_sub(first * SECTOR).min(out.len() as u64) as usize;
@@ -198,7 +198,7 @@ fn staging_path(dir: &Path) -> PathBuf {
     dir.with_extension("encrypted")
 }
 
-/// Removes the leftovers of an interrupted [`encrypt`], which may be plaintext.
+/// Removes the leftovers of an interrupted [`encrypt_directory`], which may be plaintext.
 pub fn remove_staging(dir: &Path) -> io::Result<()> {
     match fs::remove_dir_all(staging_path(dir)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),

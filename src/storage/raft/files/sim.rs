@@ -3,7 +3,7 @@
 //! memory and counts as written, later fsyncs succeed without writing it, and it is lost with the
 //! next power cut.
 
-// The disk is shared by the threads that use it.
+// The simulated disk needs a mutex, because the storage threads share it.
 #![allow(clippy::disallowed_types)]
 
 use super::Files;
@@ -17,7 +17,7 @@ const SECTOR_BYTES: usize = 512;
 
 const PAGE_BYTES: usize = 4_096;
 
-/// A directory on a simulated disk. Clones are the same directory.
+/// A directory on a simulated disk. Clones share their files.
 #[derive(Debug, Clone, Default)]
 pub struct SimFiles(Arc<Mutex<SimDisk>>);
 
@@ -29,14 +29,14 @@ struct SimDisk {
 
 #[derive(Debug, Clone, Default)]
 pub struct Faults {
-    /// Mutating calls until the power is cut; `None`: no power cut.
+    /// The number of mutating calls before a power cut; `None`: no power cut.
     pub calls_left: Option<u64>,
     /// Writes that make a file longer than this many bytes fail with a full disk.
     pub file_bytes_max: Option<u64>,
     /// Writes until the disk is full, even for overwriting; `None`: no limit.
     pub writes_left: Option<u64>,
     pub sync: Option<io::ErrorKind>,
-    /// Fsyncs until one fails, after which all succeed again; `None`: none fails.
+    /// The number of fsyncs before a single one fails; `None`: none fails.
     pub syncs_left: Option<u64>,
     pub write: Option<io::ErrorKind>,
     /// Free bytes that the file system reports; `None`: plenty.

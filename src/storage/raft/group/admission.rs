@@ -42,7 +42,7 @@ impl Admission {
 }
 
 impl<M: Machine> Inner<M> {
-    /// Records an invitation. Runs on every member, because any may be the leader at join time.
+    /// Allows `address` to join. Runs on every member, because any of them may be the leader then.
     pub(super) fn invite(
         &self,
         raft: &OpenRaft<M>,
@@ -115,7 +115,7 @@ impl<M: Machine> Inner<M> {
         located().find(is_displaced).map(|(node, _)| node)
     }
 
-    /// Confirms leadership with a quorum, then returns the committed membership without the node.
+    /// Tells a former member that it was removed, once a quorum has confirmed this leader.
     async fn confirm_removal(&self, raft: &OpenRaft<M>, node: u64) -> Outcome {
         let confirmed =
             with_timeout(RPC_TIMEOUT, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;

@@ -76,7 +76,7 @@ impl<M: Machine> Group<M> {
         self.0.applied.digests.latest()
     }
 
-    /// The state digests of these members at a log index. Members that have none are left out.
+    /// Fetches the peers' state digests at a log index. Peers that have none are omitted.
     pub async fn query_digests(
         &self,
         peers: &BTreeMap<u64, String>,
@@ -90,7 +90,7 @@ impl<M: Machine> Group<M> {
         responses.filter_map(digest).collect()
     }
 
-    /// Sends a request to all these members concurrently.
+    /// Sends a request to all `peers` concurrently, and returns the responses that arrive in time.
     async fn query(
         &self,
         peers: &BTreeMap<u64, String>,

@@ -11,7 +11,7 @@ use crate::raft::messages::Request;
 use crate::raft::types::{LogId, term_of};
 
 impl<M: Machine> Inner<M> {
-    /// Whether to reject a leader's request because its log has forked. Stays true until a restart.
+    /// Whether the leader's log contradicts applied entries. Once true, stays true until a restart.
     pub(super) fn should_reject_forked_leader(&self, request: &Request) -> bool {
         let (vote, id, entries) = match request {
             Request::Append(request) => (&request.vote, request.prev_log_id, &request.entries[..]),

@@ -1,4 +1,4 @@
-//! Forwards commands to the leader. They complete once applied here, for read-your-writes.
+//! Forwards commands to the leader. They complete once applied locally, for read-your-writes.
 
 use super::{Inner, OpenRaft};
 use crate::raft::group::ProposeError;
@@ -66,7 +66,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Waits until this member has applied a committed entry of this size, and returns its results.
+    /// Waits until this member has applied entry `id`. Its size, `bytes`, extends the timeouts.
     async fn await_applied(
         &self,
         raft: &OpenRaft<M>,
@@ -84,7 +84,7 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// Sends a batch to the leader and returns its entry's ID. `None`: not written, safe to retry.
+/// Returns the log id of the batch's entry, or `None` if it was not written and may be retried.
 async fn propose_to(leader: &Peer, batch: &Batch) -> Result<Option<LogId>, ProposeError> {
     let request = Request::Propose(batch.clone());
     match leader.call(PeerChannel::Control, &request, write_timeout(batch.0.len())).await {

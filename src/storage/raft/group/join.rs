@@ -1,4 +1,4 @@
-//! This node's own membership, and an operator's requests to the leader.
+//! Joining a cluster, and an operator's requests to invite or remove members or move the leader.
 
 use super::admission::{has_voter_at, nodes_at};
 use super::{Group, Inner};
@@ -176,7 +176,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Sends a request to a member, which may be this one.
+    /// Sends a request to a member, or handles it locally if that member is this node.
     async fn call(&self, node: u64, at: &str, request: Request) -> Result<Response, CallError> {
         if node == self.identity.node {
             return Ok(self.handle(node, &self.settings.address, request).await);

@@ -45,7 +45,7 @@ pub enum TransferError {
 
 impl<M: Machine> Group<M> {
     /// Sets or clears a reason why this node should not be the leader. While one is set, the node
-    /// hands leadership to an eligible voter whenever it has it, and declines transfers.
+    /// steps down if an eligible voter exists, and declines leadership transfers.
     pub fn set_ineligible(&self, reason: Option<&'static str>) {
         self.0.leadership.ineligible.set(reason);
     }
@@ -91,7 +91,6 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Returns the reason why this member should not be the leader, if any.
     fn ineligibility_reason(&self) -> Option<&'static str> {
         match &*self.state.borrow() {
             State::Ok if self.log.stall_duration() >= self.settings.timing.disk_timeout() => {
@@ -121,7 +120,7 @@ impl<M: Machine> Inner<M> {
             Ok(()) => {
                 tracing::info!(target: "nacre::raft::group::leadership", reason, "stepped down as leader")
             }
-            // Failure is expected in a group of one, or if all members stop or have a full disk.
+            // Expected for a sole voter, or if all other members are stopping or have a full disk.
             Err(TransferError::NoCandidate) => {}
             Err(error) => {
                 tracing::warn!(target: "nacre::raft::group::leadership", reason, %error, "failed to step down as leader")
@@ -212,9 +211,8 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// Whether the leader should send a heartbeat. Without a quorum it sends them only in every other
-/// `period`, or the followers that it still reaches would never vote for a member that can form a
-/// quorum with them.
+/// Whether the leader should send a heartbeat. A leader without a quorum skips every other
+/// `period`, so that its remaining followers time out and can elect a better connected member.
 fn is_heartbeat_due(quorum_at: Instant, period: Duration) -> bool {
     ((now() - quorum_at).as_millis() / period.as_millis()).is_multiple_of(2)
 }

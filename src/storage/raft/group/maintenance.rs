@@ -82,7 +82,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// The error with which openraft stopped by itself, which our storage has not reported.
+    /// The fatal error, if openraft has stopped for a reason other than a storage error.
     fn raft_fatal_error(&self) -> Option<StoreError> {
         let raft = self.raft.borrow();
         let metrics = raft.as_ref()?.metrics();
@@ -130,7 +130,7 @@ impl<M: Machine> Inner<M> {
         self.start_raft().await
     }
 
-    /// Reports a new checkpoint to openraft, and purges log entries beyond what is kept.
+    /// Reports a new checkpoint to openraft, and purges log entries beyond the retention limits.
     pub(super) async fn trim_log(&self) {
         let raft = self.raft.borrow().clone();
         let Some(raft) = raft.filter(|_| !self.is_trimming.replace(true)) else { return };
@@ -143,7 +143,7 @@ impl<M: Machine> Inner<M> {
                 |metrics| metrics.snapshot >= checkpointed || metrics.running_state.is_err(),
                 "checkpoint completed",
             );
-            // If openraft has not seen the checkpoint yet, the next round purges.
+            // On a timeout, the purge is left to the next call.
             let _ = reported.await;
         }
         if let Some(upto) = self.purge_point(&raft) {
@@ -153,7 +153,6 @@ impl<M: Machine> Inner<M> {
         self.is_trimming.set(false);
     }
 
-    /// Returns the highest log index that may be purged, if any.
     fn purge_point(&self, raft: &OpenRaft<M>) -> Option<u64> {
         let checkpointed = raft.metrics().borrow_watched().snapshot.index()?;
         let members = Self::membership(raft);

@@ -1,5 +1,5 @@
-//! Detects loss of quorum. openraft keeps a leader in its role, and a follower's leader in its
-//! metrics, however long they have been out of contact.
+//! Detects loss of quorum and of the leader. openraft keeps reporting the last known leader,
+//! however long it has been out of contact.
 
 use super::{Inner, OpenRaft};
 use crate::raft::limits::LEADER_POLL;
@@ -60,7 +60,7 @@ impl<M: Machine> Inner<M> {
             })
     }
 
-    /// The leader and a client for it: this node if it has a quorum, or a recently seen leader.
+    /// The leader's id and RPC client: this node if it leads a quorum, or a recently seen leader.
     pub(super) fn leader(&self, raft: &OpenRaft<M>) -> Option<(u64, Peer)> {
         let metrics = raft.metrics();
         let leader = metrics.borrow_watched().current_leader?;
@@ -73,7 +73,7 @@ impl<M: Machine> Inner<M> {
         is_live.then(|| (leader, self.peers.member(leader, &node.addr)))
     }
 
-    /// Resolves when this leader should abandon a write of this size; never in a group of one.
+    /// Resolves when this leader should abandon a write of `bytes` bytes; never for a sole voter.
     pub(super) async fn wait_for_quorum_loss(&self, raft: &OpenRaft<M>, bytes: usize) {
         if Self::membership(raft).membership().voter_ids().nth(1).is_none() {
             return pending().await;
@@ -88,14 +88,14 @@ impl<M: Machine> Inner<M> {
         .await;
     }
 
-    /// Resolves after the leader timeout, plus the time to process `bytes`, without a leader.
+    /// Resolves after no leader was seen for the leader timeout plus the time to process `bytes`.
     pub(super) async fn wait_for_leader_timeout(&self, raft: &OpenRaft<M>, bytes: usize) {
         let grace = self.settings.timing.leader_timeout() + processing_time(bytes);
         wait_until_absent_for(grace, || self.leader(raft).is_some()).await;
     }
 
-    /// Resolves when `leader` is no longer this member's leader, and a write of this size that was
-    /// sent to it should be given up. It may have been committed.
+    /// Resolves when `leader` is unreachable or replaced, so that a write of `bytes` bytes
+    /// forwarded to it should be abandoned. The write may still have been committed.
     pub(super) async fn wait_for_leader_loss(&self, raft: &OpenRaft<M>, leader: u64, bytes: usize) {
         // Allow a grace period, because a leader that has handed over still sends its responses.
         let grace = self.settings.timing.election_min();
@@ -108,7 +108,6 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// Resolves when `is_present` has been false for `grace`.
 pub(super) async fn wait_until_absent_for(grace: Duration, is_present: impl Fn() -> bool) {
     let mut absent_since = None;
     while absent_since.is_none_or(|since| now() - since < grace) {

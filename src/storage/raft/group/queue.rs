@@ -19,8 +19,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
 
-/// Why a command was not applied, as a sentence. Except for [`Interrupted`], the command was not
-/// applied and never will be.
+/// Why a proposal failed. Except after [`Interrupted`], the command will never be applied.
 ///
 /// [`Interrupted`]: ProposeError::Interrupted
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,7 +29,7 @@ pub enum ProposeError {
     TooLarge(usize),
     /// The disk is full. Reads are served; writes are accepted again once there is space.
     ReadOnly(Arc<str>),
-    /// The disk lost data or may have; an operator must check it and restart.
+    /// The disk may have lost data; an operator must check it and restart the node.
     Latched(Arc<str>),
     Starting,
     /// Another member is the leader, or there is none; the leader's id if known.
@@ -100,7 +99,7 @@ impl<M: Machine> Queue<M> {
         self.driver.borrow_mut().wake();
     }
 
-    /// Takes the commands of the next entry: all that wait, within the limits, but at least one.
+    /// Dequeues the next log entry's commands: as many as the batch limits allow, at least one.
     fn take_batch(&self) -> (Vec<Bytes>, Vec<Callback<M>>) {
         let mut items = self.items.borrow_mut();
         let (mut commands, mut callbacks) = (Vec::new(), Vec::new());
@@ -228,7 +227,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Commits and applies a batch. `None`: not written, as this member is not the active leader.
+    /// Commits and applies a batch. Returns `None` and writes nothing if not the active leader.
     pub(super) async fn write_as_leader(
         &self,
         raft: &OpenRaft<M>,

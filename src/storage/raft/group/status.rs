@@ -18,7 +18,7 @@ pub enum State {
     Ok,
     /// The disk is full; writes are accepted again once there is space.
     ReadOnly(Arc<str>),
-    /// The disk lost data or may have; an operator must check it and restart.
+    /// The disk may have lost data; an operator must check it and restart the node.
     Latched(Arc<str>),
     Stopped,
 }
@@ -40,15 +40,15 @@ pub struct Status {
     pub node: u64,
     pub cluster: u128,
     pub term: u64,
-    /// The leader, if it is this member and has a quorum, or is in contact with this member.
+    /// The leader's id, if this node leads a quorum or has recent contact with the leader.
     pub leader: Option<u64>,
     /// The leader's commit index, if this member is the leader or has recently received it.
     pub leader_committed: Option<u64>,
-    /// There is a leader and an entry of its term was applied, hence all earlier commits too.
+    /// True if there is a leader and an entry of its term is applied, and so all earlier commits.
     pub is_current: bool,
     /// On the leader: the number of entries that each other member lacks.
     pub follower_lag: BTreeMap<u64, u64>,
-    /// How long the log file has had a write pending without finishing one.
+    /// How long the log thread has been busy without completing a write.
     pub disk_stall: Duration,
     /// The leader's log contradicts entries that this member has applied.
     pub is_forked: bool,

@@ -22,7 +22,7 @@ pub struct PendingRecords {
     pub commands: u64,
 }
 
-/// What one checkpoint writes: the changes of whole entries, up to `last`.
+/// The changes that one checkpoint writes: those of all log entries up to `last`.
 pub(super) struct Changes {
     records: Vec<Record>,
     commands: u64,
@@ -54,7 +54,7 @@ impl PendingRecords {
         self.records.get(&(table, key.clone())).cloned()
     }
 
-    /// Puts back records that could not be written, except those changed since.
+    /// Requeues the records of a failed checkpoint, unless their keys have newer values.
     fn requeue(&mut self, records: Vec<Record>, commands: u64) {
         for Record { table, key, value } in records {
             if let std::collections::hash_map::Entry::Vacant(slot) =
@@ -83,7 +83,7 @@ impl PendingRecords {
 }
 
 impl<M: Machine> AppliedState<M> {
-    /// Lowers [`CHECKPOINT_WAITING_BYTES_MAX`].
+    /// Limits the pending records to `bytes`, at most [`CHECKPOINT_WAITING_BYTES_MAX`].
     pub fn limit_pending_bytes(&self, bytes: u64) {
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         self.pending_bytes_max.set(bytes.clamp(CHECKPOINT_BYTES, CHECKPOINT_WAITING_BYTES_MAX));

@@ -51,9 +51,9 @@ fn canonical_totals(mut totals: Totals) -> Totals {
 }
 
 impl<M: Machine> AppliedState<M> {
-    /// Starts the digest of the entry that was just applied. Waits for a running checkpoint, but
-    /// not for its own. Skips the entry while the previous digest is in progress, so that replaying
-    /// many checks does not write a checkpoint for each.
+    /// Starts computing the state digest at the entry that was just applied. Waits for a running
+    /// checkpoint, but not for the new one. Does nothing while the previous digest is in progress,
+    /// so that replaying many checks does not write a checkpoint for each.
     pub(super) async fn start_digest(this: &Rc<Self>, index: u64) {
         if this.digests.in_progress.get() {
             return;

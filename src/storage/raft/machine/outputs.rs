@@ -1,5 +1,5 @@
 //! Outputs of commands that were forwarded to the leader. Every member computes the same outputs,
-//! so they are taken from the local state machine, once its readers see the result.
+//! so the follower takes them from its own state machine once the entry is visible to readers.
 
 use crate::raft::runtime::WakerSet;
 use crate::raft::types::LogId;
@@ -66,8 +66,8 @@ impl<A: Clone> RecentOutputs<A> {
     }
 }
 
-/// Retains outputs while it exists. Create it before the commands are sent to the leader: they may
-/// be applied here before the leader's response arrives.
+/// Keeps command outputs from being discarded. Create it before forwarding commands: they may be
+/// applied locally before the leader's response arrives.
 pub struct OutputGuard<A>(Rc<RecentOutputs<A>>);
 
 impl<A: Clone> OutputGuard<A> {

@@ -98,7 +98,7 @@ impl EarlyReader {
         self.read(|txn| read_head(&txn.open_table(META)?))
     }
 
-    /// Reads the next batch of records, like [`StateFile::load`](super::StateFile::load).
+    /// Reads the next batch of records, like [`super::StateFile::load_batch`].
     pub fn load(
         &mut self,
         cursor: Option<Cursor>,
@@ -133,7 +133,7 @@ impl WorkerState for EarlyReader {
     fn maintain(&mut self, _: bool) {}
 }
 
-/// An overlay whose calls all fail after it was closed.
+/// An [`Overlay`] that fails every call once `closed` is set.
 #[derive(Debug)]
 struct ClosableOverlay {
     overlay: Overlay,

@@ -21,7 +21,7 @@ impl FirstError {
         self.first = None;
     }
 
-    /// Classifies an error. If it merely follows from an earlier error, that one is returned.
+    /// Classifies and records an error. If an earlier error caused it, returns the earlier one.
     pub fn record(&mut self, operation: &str, file_error: FileError) -> StoreError {
         let is_secondary = matches!(
             file_error,

@@ -1,8 +1,8 @@
 //! `log.wal`: the vote, the log entries, and the last purged entry. Lives on the log thread.
 //!
-//! The file is only written at its end, with one write and one sync for each commit. It consists of
-//! slots. A slot whose entries are all purged is reused, so that the file system does not have to
-//! allocate and record new space.
+//! The log is append-only, with one write and one fsync per commit. The file consists of fixed-size
+//! slots. A slot is reused once all its entries are purged, so that the file system does not have
+//! to allocate new space.
 
 mod layout;
 pub(crate) mod legacy;
@@ -68,7 +68,7 @@ impl LogFile {
         Self { shared: shared.clone(), first_error, open: None, bytes_since_release: 0 }
     }
 
-    /// Whether a log exists, of this or an earlier version.
+    /// Whether a log file exists, in the current or the legacy format.
     pub fn exists(files: &dyn crate::raft::Files) -> io::Result<bool> {
         Ok(files.exists(NAME)? || files.exists(legacy::NAME)?)
     }

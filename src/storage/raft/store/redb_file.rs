@@ -36,7 +36,7 @@ const FORMAT_OLDEST: u32 = 1;
 
 const IDENTITY_KEY: &str = "identity";
 
-/// The error for an empty file. Valid files are renamed into place only when complete.
+/// An empty file is corrupt, because a new file is renamed into place only when complete.
 pub const EMPTY_FILE_ERROR: &str = "the file is empty";
 
 /// Identifies the node and cluster of a data directory. Created at the first start, never changed.
@@ -229,7 +229,7 @@ impl StoreFile {
         self.first_error.record(operation, error)
     }
 
-    /// Begins a transaction that the caller commits.
+    /// Begins a write transaction, which the caller must commit.
     pub fn begin(&mut self, operation: &str) -> Result<WriteTransaction, StoreError> {
         let result = self.database().and_then(|open| {
             let txn = open.begin_write()?;

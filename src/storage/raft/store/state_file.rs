@@ -26,7 +26,7 @@ use std::collections::HashMap;
 use std::fmt::Display;
 use std::time::Instant;
 
-/// Maps table byte and key to checksum and value.
+/// All records. A key is the table id and the record's key; a value is a checksum and the data.
 pub const RECORDS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("records");
 
 pub const NAME: &str = "state.redb";
@@ -46,7 +46,7 @@ pub struct CheckpointMeta {
     pub totals: Totals,
 }
 
-/// The key after which reading continues.
+/// The last key that was read; the next batch starts after it.
 pub type Cursor = Vec<u8>;
 
 #[derive(Debug)]
@@ -257,7 +257,7 @@ impl WorkerState for StateFile {
 /// A record that was read. Key and value share the memory of their chunk.
 #[derive(Debug)]
 struct Row {
-    /// Table byte and key.
+    /// The table id, followed by the record's key.
     key: Bytes,
     checksum: u32,
     value: Bytes,
@@ -297,7 +297,7 @@ fn escape_key(key: &[u8]) -> String {
 /// Records loaded at startup, the cursor to continue with, and the totals so far.
 pub type RecordBatch = (Vec<Record>, Option<Cursor>, Totals);
 
-/// Implements [`StateFile::load`] for any read transaction.
+/// Implements [`StateFile::load_batch`] for any read transaction.
 pub fn read_batch(
     txn: &ReadTransaction,
     cursor: Option<Cursor>,

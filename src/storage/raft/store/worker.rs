@@ -25,7 +25,7 @@ type Jobs<F> = SyncSender<(u64, Job<F>)>;
 
 pub type Message = (u64, Result<Box<dyn Any + Send>, StoreError>);
 
-/// The data that a storage thread owns.
+/// The file, or other state, that a storage thread owns and passes to its jobs.
 pub trait WorkerState: Send + 'static {
     /// Runs between jobs: after [`STORAGE_IDLE`] without a job, and about as often under load.
     fn maintain(&mut self, is_idle: bool);
@@ -53,7 +53,7 @@ impl<F> fmt::Debug for Thread<F> {
 }
 
 impl<F: WorkerState> Thread<F> {
-    /// Starts a thread. It closes its file and ends when the sender of its jobs is dropped.
+    /// Starts a storage thread. It closes its file and exits when its job sender is dropped.
     pub fn start(name: &str, state: F, results: ResultSender) -> io::Result<Self> {
         let (jobs, inbox) = sync_channel(STORAGE_JOBS_MAX);
         let runner = Runner { state, inbox, results, maintained_at: now(), has_failed: false };

@@ -8,7 +8,7 @@ use crate::raft::files::sim::SeededRng;
 /// Number of bits to flip. `NACRE_FLIPS` overrides it.
 const BIT_FLIPS: u64 = 200;
 
-/// The files of a stopped node with all kinds of contents, small enough to be checked often.
+/// Creates the files of a stopped node: small, but with every kind of record.
 fn stopped_node_files() -> SimFiles {
     let files = SimFiles::default();
     files.faults(|faults| faults.free_bytes = Some(1 << 20));
@@ -42,7 +42,7 @@ fn verify_detects_bit_flips_that_affect_data() {
     assert_eq!(
         check_files(&disk, CheckDepth::Thorough).unwrap().digest,
         intact.digest,
-        "looking changes nothing"
+        "the check modifies nothing"
     );
     let flips = std::env::var("NACRE_FLIPS").map_or(BIT_FLIPS, |text| text.parse().unwrap());
     let files = disk.files();
@@ -69,7 +69,7 @@ fn verify_detects_bit_flips_that_affect_data() {
         disk.flip_bits(name, at, mask);
     }
     assert_eq!(missed, Vec::<String>::new());
-    assert!(seen > flips as usize / 50, "only {seen} of {flips} flips were in what is used");
+    assert!(seen > flips as usize / 50, "only {seen} of {flips} flips hit live data");
 }
 
 #[test]

@@ -127,8 +127,8 @@ fn writes_are_linearizable_under_faults() {
 
 #[test]
 fn simulation_is_deterministic_for_a_seed() {
-    let first = run(0, FsyncMode::Durable).expect("a seed of the other test");
-    assert_eq!(first, run(0, FsyncMode::Durable).expect("the same"));
+    let first = run(0, FsyncMode::Durable).expect("seed 0 passes");
+    assert_eq!(first, run(0, FsyncMode::Durable).expect("seed 0 passes"));
 }
 
 #[test]
@@ -157,7 +157,7 @@ fn large_write_to_lost_leader_does_not_delay_others() {
         assert!(matches!(result, Err(ProposeError::Interrupted(_))), "{result:?}");
         follower.propose_and_wait(write(3)).await.unwrap();
         assert!(now() - start < Duration::from_secs(10), "{:?}", now() - start);
-        assert_eq!(follower.with_machine(|it| it.state[&0].clone()), [1, 3], "it is not repeated");
+        assert_eq!(follower.with_machine(|it| it.state[&0].clone()), [1, 3], "write 2 is not retried");
         members.network().heal();
         sleep(Duration::from_secs(1)).await;
         members.stop_all().await;

@@ -23,7 +23,7 @@ async fn open_and_check(files: &SimFiles) -> u64 {
     }
     assert_eq!(get(&group, "key7").as_deref(), Some("behind"));
     assert_eq!(get(&group, "key8"), None);
-    assert_eq!(group.with_machine(|toy| toy.loaded), 1, "shown once, whole");
+    assert_eq!(group.with_machine(|toy| toy.loaded), 1, "the state is loaded once");
     group.counters().loaded_early.get()
 }
 

@@ -164,8 +164,8 @@ fn full_disk_is_read_only_until_space_is_freed() {
     });
 }
 
-/// Fills the disk at each write of the startup in turn. Either opening fails with a disk-full
-/// error, or all data is readable and writes are accepted once there is space.
+/// Makes the disk run full at each successive write during startup. Either opening fails with a
+/// disk-full error, or all data is readable and writes are accepted once there is space.
 #[test]
 fn startup_on_full_disk_serves_reads() {
     let files = SimFiles::default();

@@ -1,4 +1,4 @@
-//! Tests of records that are not loaded at the start, and of files in an older format.
+//! Tests of disk-only records, which startup does not load, and of older file formats.
 
 use super::*;
 use crate::raft::check::{CheckDepth, check_files};

@@ -238,14 +238,14 @@ impl CommitHeader {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
-    /// A part of an entry ([`crate::raft::encoding::StoredEntry::write`]), with its key.
+    /// A part of an entry ([`crate::raft::encoding::StoredEntry::write_rows`]), with its key.
     Row = 1,
     Vote = 2,
     /// Removes all entries from the index in the record's key onward.
     Truncate = 3,
     /// Purges all entries up to the log ID in the record.
     Purge = 4,
-    /// The log was closed cleanly, so everything before this must be complete.
+    /// Marks a clean shutdown: all earlier commits must be complete.
     Closed = 5,
 }
 
@@ -345,7 +345,7 @@ mod tests {
             assert_eq!(read, None, "bit {bit}");
         }
         let other = FileHeader { salt: 10, ..file_header() };
-        assert_eq!(CommitHeader::decode(&other, &commit), None, "another file's");
+        assert_eq!(CommitHeader::decode(&other, &commit), None, "another file has another salt");
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub struct LegacyLog {
     pub entries: Vec<StoredEntry>,
 }
 
-/// Reads the file. Missing entries are detected when the new file is read.
+/// Reads `log.redb`. Gaps between entries are detected later, when the converted log is opened.
 pub fn read(shared: &StoreContext) -> Result<LegacyLog, StoreError> {
     let mut file = StoreFile::new(shared, NAME, |counters| &counters.log_file_bytes);
     let identity = file.open(None)?;

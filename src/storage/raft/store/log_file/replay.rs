@@ -296,7 +296,7 @@ impl Replay {
             return;
         }
         self.purged = upto;
-        // A snapshot was installed, and the log continues after it.
+        // A purge past the last entry follows a snapshot; the log continues from there.
         if self.next_index.is_some_and(|next| next < upto.next_index()) {
             self.next_index = Some(upto.next_index());
         }

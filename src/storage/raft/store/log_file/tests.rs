@@ -145,7 +145,7 @@ impl Model {
     }
 }
 
-/// Applies a random operation to the log and the model. It can only fail because of the power cut.
+/// Updates both the log and the model. Fails only because of a power cut.
 fn step(
     log: &mut LogFile,
     model: &mut Model,

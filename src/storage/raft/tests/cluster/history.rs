@@ -82,7 +82,7 @@ impl History {
         self.check_order(&versions)
     }
 
-    /// Checks real-time order: a write that started after another ended must be ordered after it.
+    /// A write that started after another one ended must be ordered after it.
     fn check_order(&self, versions: &BTreeMap<u64, u64>) -> Result<(), String> {
         let version = |entry: &Entry| match entry.observed {
             ClientOutcome::Applied(outcome) => Some((outcome.version, outcome.is_done)),

@@ -55,7 +55,7 @@ const ID_STRIDE: u64 = 10;
 
 const JOIN_INTERVAL: Duration = Duration::from_millis(250);
 
-/// All members. Clones share their state.
+/// The simulated members and their network. Clones share their state.
 #[derive(Clone)]
 pub struct Members(Rc<Inner>);
 
