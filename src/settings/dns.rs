@@ -14,8 +14,8 @@ const UPSTREAM_PORT: u16 = 53;
 const NACOS_TTL_S: u32 = 60;
 const NACOS_FORWARD_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The networks that may query if DNS is enabled as in Nacos, which has no such list. Public
-/// addresses are excluded, because their queries may be forged for an amplification attack.
+/// The networks that may query by default with `nacos.naming.dns.enabled`. Public addresses are
+/// excluded, because they can be spoofed for an amplification attack.
 const PRIVATE_NETWORKS: [&str; 5] =
     ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
 
@@ -45,7 +45,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre
     })
 }
 
-/// The warning that Nacos' keys expose a namespace which otherwise requires authentication.
+/// Warns if `nacos.naming.dns.enabled` exposes a namespace that otherwise needs authentication.
 pub(super) fn exposure_warning(reader: &mut Reader<'_>, settings: &Settings) -> Option<String> {
     let dns = settings.dns.as_ref().filter(|_| has_access_control(settings))?;
     let address = dns.listen.iter().find(|address| !address.ip().is_loopback())?;

@@ -105,7 +105,7 @@ fn format_list(mut names: Vec<String>) -> String {
     names.join(", ") + &more
 }
 
-/// The keys in environment variables with options for a Java process, without their values.
+/// Finds setting names in JVM option variables such as `JAVA_OPT`. Their values are omitted.
 fn java_option_keys(sources: &Sources) -> Vec<String> {
     let mut names = Vec::new();
     for (variable, value) in &sources.environment {

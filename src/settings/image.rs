@@ -1,5 +1,5 @@
-//! The container image is a drop-in replacement for Nacos': it has the same directory layout and
-//! honours the variables of its start script.
+//! The container image is a drop-in replacement for the Nacos image: it has the same directory
+//! layout and honours the variables of the Nacos start script.
 //!
 //! Most of these variables are aliases of keys ([`crate::settings::keys`]). `MODE` is too generic a
 //! name, so it applies only where [`HOME`] is set, as in the image.
@@ -7,7 +7,7 @@
 use crate::settings::keys;
 use std::path::PathBuf;
 
-/// The environment variable that names the directory with `conf`.
+/// The environment variable that names the parent of the `conf` directory.
 pub const HOME: &str = "NACRE_HOME";
 
 /// The variable of Nacos' image that selects `standalone` or `cluster`.
@@ -19,7 +19,7 @@ pub fn conf_directory(environment: &[(String, String)]) -> Option<PathBuf> {
     Some(PathBuf::from(home).join("conf"))
 }
 
-/// The value of `nacos.standalone` for a mode. Other words are passed on, to be rejected there.
+/// Maps `MODE` to a value of `nacos.standalone`. Unknown modes are kept, so that validation fails.
 pub fn standalone_value(mode: &str) -> &str {
     match mode.trim() {
         "standalone" => "true",

@@ -122,7 +122,7 @@ impl Inventory {
         Self { effective, ignored: ignored.collect() }
     }
 
-    /// The names that only apply to Nacos. Keys of Spring and Tomcat are grouped by prefix.
+    /// The configured keys that apply only to Nacos. Spring and Tomcat keys are grouped by prefix.
     pub fn not_applicable(&self) -> Vec<String> {
         let ignored = self.ignored.iter().filter(|it| it.reason == IgnoreReason::NotApplicable);
         let mut names: Vec<_> = ignored.map(|it| keys::summary_name(&it.name)).collect();

@@ -654,7 +654,7 @@ pub enum KeyLookup {
 /// `NACOS_SERVER_MAIN_PORT` and `nacos.server.main-port` mean `nacos.server.main.port`. Invisible
 /// characters are ignored as well.
 pub fn lookup(name: &str) -> KeyLookup {
-    // `LDAP_TEMPLATE` differs from `LDAP_READER` only in case, so it must match exactly.
+    // `LDAP_TEMPLATE` differs from `LDAP_BIND_DN` only in case, so it must match exactly.
     if name == LDAP_TEMPLATE.name {
         return KeyLookup::Used { key: &LDAP_TEMPLATE, rank: 0 };
     }
@@ -680,7 +680,7 @@ pub fn lookup(name: &str) -> KeyLookup {
         return KeyLookup::Tolerated(Some(*value_type));
     }
     let lower = name.to_ascii_lowercase();
-    // A misspelt key that has an effect must not be accepted because of its prefix.
+    // An ignored prefix must not hide a misspelling of a supported key.
     if IGNORED_PREFIXES.iter().any(|prefix| lower.starts_with(prefix))
         && suggest::intended_key(name).is_none()
     {
@@ -689,7 +689,7 @@ pub fn lookup(name: &str) -> KeyLookup {
     KeyLookup::Unknown
 }
 
-/// The name of a key without effect, or its prefix if it belongs to a library such as Tomcat.
+/// The name under which an ignored key is listed: `PREFIX*` for libraries such as Tomcat.
 pub fn summary_name(name: &str) -> String {
     let mut libraries = IGNORED_PREFIXES.iter().filter(|library| !library.starts_with("nacos."));
     let prefix = libraries.find(|library| name.starts_with(**library));
@@ -706,7 +706,8 @@ pub fn is_auth_key(name: &str) -> bool {
     is_below || suggest::intended_key(name).is_some_and(|key| key.starts_with(ROOT))
 }
 
-/// Whether an unknown variable was meant for this server; clients and images use `NACOS_` too.
+/// Whether an unknown environment variable was probably meant as a setting. The `NACOS_` prefix
+/// alone does not show that, because clients and images use it too.
 pub fn is_misspelt_variable(name: &str) -> bool {
     let is_indexed = |prefix| name.strip_prefix(prefix).is_some_and(|it| it.parse::<u8>().is_ok());
     let is_plugin = name.starts_with("NACOS_PLUGIN_") && !name.contains("_DB_POOL_");

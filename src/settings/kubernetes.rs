@@ -62,7 +62,7 @@ fn read_export(reader: &mut Reader<'_>) -> Option<ExportSettings> {
     Some(ExportSettings { namespaces, owner })
 }
 
-/// An explicit namespace list without wildcards; `None` if unset.
+/// Reads a namespace list in which wildcards are not allowed; `None` if it is unset.
 fn explicit_namespaces(reader: &mut Reader<'_>, key: &Key) -> Option<NamespaceMap> {
     reader.configured(key).filter(|(value, _)| !value.is_empty())?;
     let only = |all: NamespaceMap| match all.has_wildcard() {
@@ -86,8 +86,8 @@ fn namespaces<T>(
     read.map_err(reject).ok()
 }
 
-/// Loads API credentials from a kubeconfig or the pod. Errors in the pod's credentials are
-/// reported against `switch`, the key that enables the sync.
+/// Loads API credentials from a kubeconfig or the pod. Errors in the pod's credentials are reported
+/// against `enabling_key`.
 fn read_api_access(reader: &mut Reader<'_>, sources: &Sources, switch: &Key) -> Option<ApiAccess> {
     let file = reader.configured(&keys::KUBERNETES_FILE).filter(|(path, _)| !path.is_empty());
     if let Some((path, origin)) = file {

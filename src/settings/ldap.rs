@@ -54,8 +54,8 @@ fn read_login_attribute(reader: &mut Reader<'_>) -> String {
     name
 }
 
-/// Nacos 2.0's DN template. Later versions search instead but still ship the key, so it applies
-/// only if no search is configured.
+/// Reads Nacos 2.0's DN template. Later versions search for the user but still ship the key, so the
+/// template applies only if no search is configured.
 fn read_dn_template(reader: &mut Reader<'_>) -> Option<String> {
     let account = reader.configured(&keys::LDAP_READER);
     // An environment variable cannot distinguish `userdn` from `userDn`.

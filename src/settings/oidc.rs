@@ -66,7 +66,7 @@ fn split_list(text: &str) -> Vec<String> {
     list::entries(text).map(str::to_owned).collect()
 }
 
-/// Reads an absolute HTTP(S) URL, which must also satisfy `is_good`.
+/// Reads an absolute HTTP(S) URL, which must also satisfy `is_valid`.
 fn read_url(
     reader: &mut Reader<'_>,
     key: &Key,

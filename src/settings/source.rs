@@ -70,14 +70,13 @@ pub const NOT_SHOWN: &str = "(not shown)";
 pub struct RawValue {
     pub raw: String,
     pub origin: Origin,
-    /// Precedence as (source, name rank): a later source wins, then the key's own name over
-    /// aliases.
+    /// (source, name rank). A later source wins; within one, the canonical name beats aliases.
     precedence: (u8, isize),
 }
 
 impl RawValue {
-    /// Returns `name` for display, without the parts that may be a secret: a value after a wrong
-    /// separator, or a value that was wrapped onto its own line.
+    /// Returns `name` for display. Hides any part that may be a secret: a value that became part of
+    /// the name through a wrong separator, or by wrapping onto its own line.
     pub fn redacted_name(&self, name: &str) -> String {
         let is_in_key =
             |it: char| it.is_ascii_alphanumeric() || "._-[]".contains(it) || is_invisible(it);
@@ -115,8 +114,7 @@ pub struct SettingLayers {
     assignments: Vec<Assignment>,
     /// Keys whose value a feature has read.
     active: RefCell<HashSet<&'static str>>,
-    /// Every name as written, known or not, with its source and raw value, for resolving
-    /// placeholders.
+    /// The source and raw value of every name, including unknown ones, for placeholders.
     names: HashMap<String, (u8, String)>,
     unknown: BTreeMap<String, RawValue>,
     /// Keys of unsupported features. They matter only if their value enables the feature.
@@ -156,8 +154,7 @@ impl SettingLayers {
         Ok(())
     }
 
-    /// Adds environment variables: known keys in any Spring spelling, and the rest for
-    /// placeholders.
+    /// Adds environment variables. Known keys become settings; placeholders can use any variable.
     pub fn add_environment(&mut self, variables: &[(String, String)]) {
         let is_image = image::conf_directory(variables).is_some();
         let database = image::database_settings(variables);
@@ -369,8 +366,8 @@ const TEST_VARIABLES: [&str; 22] = [
     "NACRE_SYNC_FAULT",
 ];
 
-/// Whether an unknown environment variable was probably meant for this server. Kubernetes itself
-/// sets `NACRE_PORT…` and `NACRE_SERVICE_…` for a service named nacre.
+/// Whether an unknown environment variable was probably meant as a setting. Kubernetes itself sets
+/// `NACRE_PORT…` and `NACRE_SERVICE_…` for a service named nacre.
 fn is_misspelt(name: &str) -> bool {
     let is_ours = name.starts_with("NACRE_")
         && !name.starts_with("NACRE_PORT")

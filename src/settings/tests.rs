@@ -15,7 +15,6 @@ fn read(file: &str) -> Result<Settings, Vec<SettingError>> {
     Settings::read(&build_sources(file, &[]))
 }
 
-/// Reads `file`, asserts that it has exactly one error, and returns the message.
 fn only_error(file: &str) -> String {
     let errors = read(file).expect_err(file);
     assert_eq!(errors.len(), 1, "{file}: {errors:?}");
@@ -159,7 +158,7 @@ fn reads_auth_switches_and_signing_key() {
     assert_eq!((&*directory.bind_dn, &*directory.bind_password.0), ("cn=a,dc=x", "hidden"));
     assert_eq!((&*directory.attribute, &directory.template), ("uid", &None));
     assert!(read("").unwrap().auth.directory.is_none());
-    assert!(directory.trust.is_none(), "over plain TCP nobody vouches");
+    assert!(directory.trust.is_none(), "plaintext LDAP needs no CA");
     let text = only_error(&format!("{ldap}nacos.core.auth.ldap.url=x:636"));
     assert!(text.contains("ldaps://localhost:636") && !text.contains("hidden"), "{text}");
     let with_tls = format!("{ldap}nacos.core.auth.ldap.url=ldaps://x\nnacre.auth.ldap.ca-file=");
@@ -178,7 +177,7 @@ fn reads_auth_switches_and_signing_key() {
     assert!(text.contains("shorter than 32 bytes") && !text.contains("c2hvcnQ"), "{text}");
 }
 
-/// The properties files of Nacos 1.2.0 to 2.2.0 contain this key.
+/// The properties files of Nacos 1.2.0 to 2.2.0 ship with this signing key.
 #[test]
 fn publicly_known_token_key_is_replaced_by_a_generated_key() {
     const PUBLISHED: &str = "SecretKey012345678901234567890123456789012345678901234567890123456789";
@@ -321,7 +320,7 @@ fn reads_member_list_files() {
     assert!(with("# none\n\n", "").is_ok());
     assert!(with("10.0.0.1:8848\n", "").is_ok());
     assert!(with("# two\r10.0.0.1\r10.0.0.2\r", "").is_err(), "lines may end in CR alone");
-    assert!(with("\u{FEFF}10.0.0.1\n10.0.0.1\u{A0}\n", "").is_ok(), "the same one twice");
+    assert!(with("\u{FEFF}10.0.0.1\n10.0.0.1\u{A0}\n", "").is_ok(), "duplicate member");
 }
 
 #[test]
@@ -333,7 +332,7 @@ fn unknown_keys_produce_one_warning() {
     assert_eq!(warnings, [line]);
     let many: String = (0..30).map(|number| format!("x.y{number}=1\n")).collect();
     assert!(read(&many).unwrap().warnings[0].ends_with("and 10 more"));
-    // A misspelt key that has an effect must not be accepted because of its prefix.
+    // An ignored prefix must not hide a misspelling of a supported key.
     for misspelt in ["spring.sql.init.plattform=mysql", "nacos.remote.server.rpc.tls.enableTsl=1"] {
         let warnings = read(misspelt).unwrap().warnings;
         assert!(warnings[0].contains("(nearest: "), "{warnings:?}");
@@ -589,7 +588,7 @@ fn reads_nacos_plugin_settings() {
     let plugins = |file: &str| read(file).unwrap().plugins;
     assert_eq!(plugins(""), Plugins::default());
     let off = format!("{HOOKS}.whitelist.suffixs=odd\n{HOOKS}.webhook.url=odd");
-    assert_eq!(plugins(&off), Plugins::default(), "what is off stops no start");
+    assert_eq!(plugins(&off), Plugins::default(), "disabled plugins are not validated");
     let types = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=yml, JSON");
     assert_eq!(plugins(&types).imported_types, Some(vec!["yaml".into(), "json".into()]));
     let odd = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=ini");

@@ -144,7 +144,7 @@ pub fn escape_invisible(text: &str) -> String {
     escaped
 }
 
-/// Reads a settings file, a key or a certificate.
+/// Reads a settings, key or certificate file. Fails if it exceeds `FILE_BYTES_MAX`.
 pub fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;

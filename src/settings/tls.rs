@@ -147,7 +147,7 @@ fn read_secret(reader: &mut Reader<'_>, key: &Key) -> RedactedString {
     RedactedString(reader.text(key).0)
 }
 
-/// A file path in Spring's notation; `None` if it is empty.
+/// Reads a file path, with an optional `file:` prefix as in Spring; `None` if it is empty.
 fn read_path(reader: &mut Reader<'_>, key: &Key) -> Option<PathBuf> {
     let (value, origin) = reader.configured(key)?;
     if value.contains("-----BEGIN") {

@@ -1,4 +1,4 @@
-//! Finds the files that Nacos would read in the settings directories, and this server does not.
+//! Finds files in the settings directories that Nacos would read but nacre ignores.
 
 use super::inventory::{IgnoreReason, IgnoredSetting};
 use super::source::Origin;

@@ -22,7 +22,7 @@ pub struct TransactionResult {
     pub reply: CommandReply,
     /// The changed rows of namespaces, quotas, users and roles.
     pub rows: Vec<StoredRow>,
-    /// The command's configs as they are now, even if the command was rejected.
+    /// The current rows of the command's configs, even if the command was rejected.
     pub entries: Vec<ConfigRows>,
     pub history: Vec<u64>,
 }
@@ -105,7 +105,7 @@ fn execute_command(
     }
 }
 
-/// Applies the rules of `shards` to the rows that were read.
+/// Evaluates a command against the given rows, with the same code as the Raft state machine.
 fn evaluate(
     scratch: &mut ScratchState,
     command: &Command<'_>,

@@ -10,7 +10,7 @@ fn no_two_keys_share_a_relaxed_name() {
         .flat_map(|key| std::iter::once(&key.name).chain(key.aliases));
     let others = TOLERATED.iter().chain(UNSUPPORTED).map(|(name, _)| name);
     for name in used.chain(NEWER.iter().map(|(name, _)| name)).chain(others) {
-        assert!(seen.insert(relaxed_name(name)), "{name} is there twice");
+        assert!(seen.insert(relaxed_name(name)), "{name} is a duplicate");
     }
 }
 

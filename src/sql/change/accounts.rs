@@ -20,7 +20,7 @@ pub struct Accounts {
     pub problems: Vec<String>,
 }
 
-/// Reads the three account tables. Skips roles of unknown users, and actions that Nacos lacks.
+/// Reads the three account tables. Skips roles of unknown users and invalid actions.
 pub fn read(session: &mut dyn Session) -> Result<Accounts, SqlError> {
     let mut accounts = Accounts::default();
     for mut row in session.read(sql::USERS, &[])? {

@@ -1,4 +1,4 @@
-//! An atomic batch as one transaction.
+//! Executes an atomic batch of config changes in one SQL transaction.
 
 use super::{TransactionResult, configs, evaluate};
 use crate::entry::ConfigRows;
