@@ -42,7 +42,7 @@ pub struct Counters {
     pub connections_lost: Cell<u64>,
 }
 
-/// The connection and the current problems, for operators.
+/// The connection state and the problems found in the data, for display to operators.
 #[derive(Debug)]
 pub struct Status {
     health: Health,
@@ -117,7 +117,6 @@ impl Database {
         Ok(database)
     }
 
-    /// Processes reports as long as the node runs.
     async fn process_reports(self: Rc<Self>) {
         loop {
             if self.drain_reports() > 0 {
@@ -131,8 +130,8 @@ impl Database {
         }
     }
 
-    /// Processes the received reports and returns their number. Changed rows are published, and
-    /// listeners notified, before the writers get their replies.
+    /// Processes the database thread's reports and returns their number. Changed rows are
+    /// published, and listeners notified, before the writers get their replies.
     fn drain_reports(&self) -> usize {
         let (mut count, mut replies, mut is_changed) = (0, Vec::new(), false);
         while let Ok(report) = self.channels.reports.try_recv() {
@@ -294,7 +293,6 @@ impl Database {
         self.waiters.borrow_mut().wake();
     }
 
-    /// The status for operators: whether writes are accepted, and the server or the error.
     pub fn health(&self) -> Status {
         Status { health: self.health.borrow().clone(), problems: self.problems.borrow().clone() }
     }

@@ -1,4 +1,4 @@
-//! Decides whether an empty `users`, `roles` or `permissions` table is part of a restore.
+//! Decides whether an emptied `users`, `roles` or `permissions` table means a restore from backup.
 //!
 //! Mistaking a restore for a deletion revokes every user and removes their instances. Mistaking a
 //! deletion for a restore delays a revocation. So a restore needs evidence: a table was missing or
@@ -59,8 +59,8 @@ impl RestoreDetector {
         self.suspected_restore.is_some()
     }
 
-    /// Reads the incarnations if that is due. Call it before reading the rows, and pass the result
-    /// to [`RestoreDetector::keeps_rows`].
+    /// Call this before reading the rows, and pass the result to
+    /// [`RestoreDetector::should_serve_old_rows`].
     pub fn probe_incarnations(
         &self,
         session: &mut dyn Session,

@@ -17,7 +17,7 @@ use nacre_shards::durable::stored::{StoredRow, sorted_grays};
 use nacre_shards::key::ConfigKey;
 use std::collections::BTreeSet;
 
-/// Tolerance for comparing times, because this server rounds them up to the next second.
+/// Tolerance for comparing modification times, because nacre rounds them up to the next second.
 const ROUNDING_MS: u64 = 1_000;
 
 /// The rows of one config, under every `tenant_id` of its namespace.
@@ -212,7 +212,7 @@ impl ConfigRows {
             .filter(|_| !self.is_leftover(None))
     }
 
-    /// Describes an ambiguity that a user has to resolve.
+    /// Describes leftover, duplicate or conflicting rows, which a user has to resolve.
     pub fn problem(&self) -> Option<String> {
         if let Some(RowId { gray, tenant, id }) = self.leftovers.first() {
             let config = describe_config(&self.key);
@@ -272,7 +272,7 @@ fn compare_rows(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (b
         return (is_named, differ && is_edited(if is_named { empty } else { named }));
     }
     let (original, copy) = if empty.is_copy { (named, empty) } else { (empty, named) };
-    // Compare both rows with the baseline, the content at the time of the copy.
+    // Compare both rows with the baseline, the MD5 that the content had when it was copied.
     let copied =
         copy.baseline.clone().or(copy.stored_md5.filter(|_| is_edited(copy)).map(encode_baseline));
     let (copy_changed, original_changed) = match copied {

@@ -74,8 +74,8 @@ pub fn execute(
     })
 }
 
-/// Drops the row if it exceeds the memory budget. Its size is unknown until it has been read, but
-/// this thread reads only one row at a time.
+/// Builds the reply, or `NoMemory` if the row exceeds the memory budget. The size can only be
+/// checked after the read, but this thread reads only one row at a time.
 fn row_reply(row: Option<HistoryRow>) -> StateReply {
     let bytes = row.as_ref().and_then(|row| row.content.as_ref()).map_or(0, String::len);
     match heap::reserve_copies(bytes, HistoryRow::CONTENT_COPIES - 1) {

@@ -9,7 +9,8 @@ pub fn catch_client_panic<T>(call: impl FnOnce() -> Result<T, SqlError>) -> Resu
         .map_err(|panicked| SqlError::ConnectionLost(panicked.to_string()))?
 }
 
-/// A session that is closed as soon as its connection is lost, because its state is unknown then.
+/// Wraps a session to catch driver panics. Closes it when the connection is lost, because its state
+/// is then unknown.
 pub struct IsolatedSession(Option<Box<dyn Session>>);
 
 impl IsolatedSession {

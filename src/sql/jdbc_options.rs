@@ -70,7 +70,7 @@ impl JdbcOptions {
         Ok(true)
     }
 
-    /// The resulting mode. If TLS is requested, plaintext is never used.
+    /// The TLS mode that the parameters select. If TLS is requested, plaintext is never used.
     pub fn encryption(&self, platform: Platform) -> Encryption {
         if let Some(mode) = self.mode {
             return mode;

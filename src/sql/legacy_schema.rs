@@ -1,4 +1,4 @@
-//! Tables of Nacos before 2.5, which lack some of today's columns and tables.
+//! Supports the schemas of Nacos before 2.5, which lack some columns and tables.
 //!
 //! Statements are written for the current schema and adapted here: a missing column is read as
 //! empty, and omitted if its value is empty. Data that the schema cannot store is rejected, never
@@ -9,7 +9,7 @@ use super::session::{Row, Session, SqlError, Value};
 use super::statements as sql;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// A table or column that a later version added.
+/// A table or column that a later version of Nacos added.
 struct SchemaAddition {
     table: &'static str,
     /// The added column; empty if the whole table was added.
@@ -52,7 +52,7 @@ const ADDITIONS: &[SchemaAddition] = &[
     },
 ];
 
-/// The tables that held gray releases, with the name and rule that each row stands for.
+/// The legacy gray release tables, each with SQL expressions for a row's gray name and rule.
 const LEGACY_GRAY_TABLES: [(&str, &str, &str); 2] = [
     (
         "config_info_beta",
@@ -268,7 +268,7 @@ fn legacy_gray_subquery(statement: &str, tables: &TableSchemas) -> Option<String
     let existing =
         LEGACY_GRAY_TABLES.iter().enumerate().filter(|(_, (table, ..))| tables.has(table, ""));
     let selects = existing.map(|(at, (table, name, rule))| {
-        // Keeps the ids of both tables distinct.
+        // Interleave the IDs, so that those of the two tables cannot collide.
         let mut select = format!("SELECT id * 2 + {at} AS id");
         for column in GRAY_COLUMNS.iter().filter(|column| statement.contains(**column)) {
             match tables.has(table, column) {

@@ -24,16 +24,16 @@ pub const POLL_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// Maximum time that one poll spends reading changed configs before queued jobs run again.
 pub const READ_TIME_PER_POLL: Duration = Duration::from_millis(250);
 
-/// Changed configs that are read with one statement.
+/// Maximum number of changed configs that one statement reads.
 pub const CONFIGS_PER_BATCH: usize = 25;
 
 /// Interval of checking the server's clock and schema.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
-/// A larger difference between the database's clock and ours is reported.
+/// A larger skew between the database's clock and this node's is reported as a problem.
 pub const CLOCK_SKEW_MAX_S: u64 = 10;
 
-/// If at least this many rows and most of a page vanish without history, a restore may be running.
+/// A restore is suspected if at least this many rows, and most of a page, vanish without history.
 pub const MASS_DELETION_ROWS: usize = 10;
 
 /// How long vanished rows are still served during a suspected restore.
@@ -59,7 +59,7 @@ pub const CONFIGS_PER_PAGE: u64 = 100;
 /// Recent history rows that each poll re-reads, because transactions may commit out of id order.
 pub const HISTORY_OVERLAP: u64 = 100;
 
-/// If history grows by more rows between two polls, the tables are compared instead.
+/// If more history rows than this arrive between two polls, a full table scan runs instead.
 pub const HISTORY_BACKLOG_MAX: u64 = 10_000;
 
 /// Total history rows searched at startup for configs that were deleted under only one of `''` and

@@ -1,4 +1,4 @@
-//! MySQL and MariaDB.
+//! The [`Session`] implementation for MySQL and MariaDB.
 
 use super::ca;
 use super::session::{Row, Session, SqlError, Value};
@@ -181,8 +181,8 @@ fn open(target: &Target, tls: Option<SslOpts>) -> Result<Conn, Error> {
         Err(error) if is_unreachable(&error) => error,
         connected => return connected,
     };
-    // The library tries only the host's first address, unless it is given a local address: then it
-    // tries all of that family. Passing it an IP address instead would break TLS verification.
+    // The driver tries only the host's first address, unless it has a bind address: then it tries
+    // all addresses of that family. Connecting by IP address would break TLS verification.
     let addresses = resolve_blocking(&target.host, target.port).unwrap_or_default();
     for any in [(Ipv4Addr::UNSPECIFIED, 0).into(), SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0))] {
         if addresses.iter().skip(1).any(|address| address.is_ipv4() == any.is_ipv4()) {
@@ -268,7 +268,7 @@ fn translate(statement: &str) -> TranslatedStatement {
             continue;
         };
         let (head, column) = head.split_at(head.rfind([' ', '(']).map_or(0, |at| at + 1));
-        // The first comparison uses the index, the second is exact in any character set.
+        // Expand `==` into two comparisons: the first uses the index, the second is byte-exact.
         translated.text.push_str(&format!(
             "{head}({column} = ? AND \
              CAST(CONVERT({column} USING utf8mb4) AS BINARY) = CAST(? AS BINARY))"

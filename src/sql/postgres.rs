@@ -1,7 +1,7 @@
-//! PostgreSQL.
+//! The [`Session`] implementation for PostgreSQL.
 //!
-//! A pooler such as PgBouncer may run each transaction on another server connection. So statements
-//! are unnamed, and every transaction applies the settings itself.
+//! A pooler such as PgBouncer may run each transaction on a different server connection, so
+//! statements are unnamed, and every transaction applies the session settings again.
 
 mod setup;
 mod tls;
@@ -33,7 +33,7 @@ pub struct Postgres {
 
 /// Drives the asynchronous client on the calling thread, with a deadline for each call.
 struct Driver {
-    /// `None` only while it is dropped.
+    /// `None` only during `drop`.
     runtime: Option<Runtime>,
     timeout: Duration,
 }
@@ -137,7 +137,8 @@ impl Postgres {
         Ok(Self { client, driver, begin_sql: begin, is_in_transaction: false })
     }
 
-    /// Runs a statement, in a transaction of its own if none is open. That takes one round trip.
+    /// Runs a statement. Outside a transaction, pipelines `BEGIN` and `COMMIT` in the same round
+    /// trip.
     fn execute(
         &self,
         statement: &str,

@@ -1,4 +1,4 @@
-//! Jobs that wait for the database thread.
+//! The queue of jobs for the database thread.
 //!
 //! A job whose rows are locked is retried later, so that it does not block jobs for other configs.
 //! Jobs for the same config stay in order.
@@ -39,7 +39,6 @@ impl Job {
         }
     }
 
-    /// The config that the job changes, for the log.
     pub fn config(&self) -> Option<String> {
         let OrderingKey::Config(key) = self.ordering_key() else { return None };
         Some(describe_config(&key))
@@ -65,7 +64,7 @@ impl Queue {
         self.jobs.push_back(QueuedJob { key: job.ordering_key(), job, received: now });
     }
 
-    /// The earliest time at which [`Queue::pop`] yields a job; `None` if the queue is empty.
+    /// The earliest time at which [`Self::pop`] yields a job; `None` if the queue is empty.
     pub fn ready_at(&self, now: Instant) -> Option<Instant> {
         if self.jobs.iter().any(|pending| !self.retry_at.contains_key(&pending.key)) {
             return Some(now);

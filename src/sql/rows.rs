@@ -9,7 +9,7 @@ use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
 use serde_json::{Map, Value as Json};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// The author with which Nacos marks the copy of a config under the other of `''` and `public`.
+/// The `src_user` that marks a row as Nacos' copy of a config between `''` and `public`.
 pub const NAMESPACE_COPY_AUTHOR: &str = "nacos_namespace_migrate";
 
 /// Maps namespaces to `tenant_id` values. The default namespace is `''` in Nacos 2 and `public` in
@@ -109,12 +109,12 @@ pub fn describe_config(key: &ConfigKey) -> String {
 pub struct Origin {
     pub tenant: String,
     pub modified_ms: u64,
-    /// Written by [`NAMESPACE_COPY_AUTHOR`].
+    /// True if the row's author is [`NAMESPACE_COPY_AUTHOR`].
     pub is_copy: bool,
     pub md5: Md5,
     /// The column `md5`, which is outdated after an SQL edit of the content alone.
     pub stored_md5: Option<Md5>,
-    /// The content that this row was copied from; see [`encode_baseline`].
+    /// The MD5 prefix of the content at the time of the copy; see [`encode_baseline`].
     pub baseline: Option<String>,
 }
 
@@ -198,7 +198,7 @@ pub fn parse_config(row: Row, tenants: TenantMapping) -> ConfigRow<Variant> {
 /// Parses a row of `config_info_gray`.
 ///
 /// # Errors
-/// The rule is invalid or unsupported; returns the row's mark with the problem set.
+/// If the rule is invalid or unsupported, returns the row's fingerprint with `problem` set.
 pub fn parse_gray(row: Row, tenants: TenantMapping) -> Result<ConfigRow<Gray>, RowFingerprint> {
     let (common, [name, rule]) = CommonColumns::read(row, tenants);
     let rule = serde_json::from_str(&rule).ok().as_ref().and_then(read_rule);
@@ -278,7 +278,7 @@ pub fn encode_extras(
     Json::Object(json).to_string()
 }
 
-/// The details in an `ext_info`, in the order of [`EXTRAS`], and the rule of a gray variant.
+/// Parses `ext_info` into the fields listed in [`EXTRAS`], and the rule of a gray variant.
 pub fn read_extras(text: &str) -> ([String; 7], Option<(RuleKind, String, i32)>) {
     let json: Json = serde_json::from_str(text).unwrap_or_default();
     let fields = EXTRAS.map(|name| json[name].as_str().unwrap_or_default().to_owned());

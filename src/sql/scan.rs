@@ -18,7 +18,7 @@ struct RecordedRow {
     key: Option<ConfigKey>,
 }
 
-/// A paged scan of one table, with each row as last read.
+/// A paged scan of one table. Remembers the last fingerprint of each row.
 #[derive(Debug)]
 pub struct TableScan {
     table: &'static str,
@@ -105,7 +105,7 @@ impl TableScan {
                 return rows;
             }
         }
-        // Allow for new rows, whose sizes are unknown.
+        // Leave room in the page for new rows, whose sizes are unknown.
         rows + CONFIGS_PER_PAGE
     }
 

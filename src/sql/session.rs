@@ -25,7 +25,7 @@ impl From<&str> for Value {
 }
 
 impl From<u64> for Value {
-    /// Saturates, which is harmless: all ids and numbers in the tables are below 2^63.
+    /// Saturates at `i64::MAX`, which is harmless: all IDs and numbers in the tables are smaller.
     fn from(number: u64) -> Self {
         Value::Number(i64::try_from(number).unwrap_or(i64::MAX))
     }
@@ -106,15 +106,14 @@ pub trait Session: Send {
         take: &mut dyn FnMut(Row),
     ) -> Result<(), SqlError>;
 
-    /// Collects all rows. Only for small rows.
+    /// Runs a query and buffers all rows. Use it only for rows without large contents.
     fn read(&mut self, statement: &str, values: &[Value]) -> Result<Vec<Row>, SqlError> {
         let mut rows = Vec::new();
         self.for_each_row(statement, values, &mut |row| rows.push(row))?;
         Ok(rows)
     }
 
-    /// Changes rows. Returns the inserted id if the statement has `RETURNING`, else the match
-    /// count.
+    /// Executes a write. Returns the new ID if it has `RETURNING`, else the matched row count.
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError>;
 
     /// Updates or deletes a row on condition that it still has the values that were read.

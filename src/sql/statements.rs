@@ -18,7 +18,7 @@ pub fn expand_time_columns(statement: &str, time: impl Fn(&str) -> String) -> St
     text
 }
 
-/// Replaces `TAGS()` by the tags of a row of `config_info`, joined by this expression.
+/// Replaces `TAGS()` with a subquery that aggregates a config's tags with the expression `joined`.
 pub fn expand_tags(statement: &str, joined: &str) -> String {
     let tags = format!(
         "(SELECT {joined} FROM config_tags_relation WHERE config_tags_relation.id = config_info.id)"
@@ -98,7 +98,7 @@ pub const GRAYS: Statement = gray!("content FROM config_info_gray WHERE ", named
 pub const GRAYS_LOCKED: Statement =
     gray!("content FROM config_info_gray WHERE ", named!(), " FOR UPDATE");
 
-/// The next gray variants by id, without contents.
+/// Selects the next page of gray variants, ordered by id, without contents.
 pub const GRAY_FINGERPRINTS: Statement =
     gray!("'' FROM config_info_gray WHERE id > ? ORDER BY id LIMIT ?");
 
@@ -108,7 +108,7 @@ pub const FINGERPRINTS_OF_CONFIG: [Statement; 2] = [
     gray!("'' FROM config_info_gray WHERE ", named!()),
 ];
 
-/// Rewrites a statement for one config so that it selects `count` configs.
+/// Rewrites a statement that selects one config so that it selects `count` configs.
 pub fn batch_statement(statement: Statement, count: usize) -> String {
     statement.replace(named!(), &vec![concat!("(", named!(), ")"); count].join(" OR "))
 }
@@ -258,7 +258,7 @@ pub const TENANT_CAPACITIES: Statement = "SELECT tenant_id, quota, max_size, max
 pub const GROUP_CAPACITIES: Statement = "SELECT group_id, quota, max_size, max_aggr_count, \
     max_aggr_size, MS(gmt_create), MS(gmt_modified) FROM group_capacity";
 
-/// Sets `usage` and `max_history_count`, which have no defaults in the PostgreSQL schemas.
+/// Also sets `usage` and `max_history_count`, which have no defaults in the PostgreSQL schemas.
 pub const ADD_TENANT_CAPACITY: Statement = "INSERT INTO tenant_capacity (quota, max_size, \
     max_aggr_count, max_aggr_size, gmt_create, gmt_modified, tenant_id, `usage`, \
     max_history_count) VALUES (?, ?, ?, ?, SOON(), SOON(), ?, 0, 0)";

@@ -51,7 +51,7 @@ pub fn change_config(
         && evaluation.rows.is_empty()
         && !remove.gray.is_empty()
     {
-        // As in Nacos, stopping a release also deletes a row that only the old tables have.
+        // As in Nacos, stopping a gray release also deletes a row that only the legacy tables have.
         writer.drop_legacy_gray(remove.gray)?;
     }
     let mut done = TransactionResult::new(evaluation.reply, Vec::new());
@@ -82,7 +82,7 @@ pub fn change_config(
         writer.drop_gray(row.mark.id, &row.value.name)?;
     }
     done.history = writer.history;
-    // Readers get the rows as the database has stored them, with its ids and times.
+    // Read the rows back, so that readers see the IDs and times that the database assigned.
     Ok(TransactionResult {
         entries: vec![ConfigRows::read(session, tenants, &key, false)?],
         ..done
@@ -196,7 +196,7 @@ impl<'a> ConfigWriter<'a> {
         self.session.write(sql::DROP_TAGS, &[id.into()]).map(drop)
     }
 
-    /// Deletes the rows that another server's deletion left behind, and keeps them in history.
+    /// Archives and deletes the rows that remain after another server deleted the config.
     fn drop_leftovers(&mut self, existing: &ConfigRows) -> Result<(), SqlError> {
         for (slot, old, gray) in
             existing.variants().filter(|(it, ..)| existing.leftovers.contains(it))

@@ -1,7 +1,7 @@
 //! `config_info_beta` and `config_info_tag`, which hold the gray releases of Nacos before 2.5.
 //!
-//! An upgraded database keeps them. Later versions of Nacos write each beta or tag release to them
-//! as well, and at startup copy every row into `config_info_gray` that is missing or older there. A
+//! An upgraded database keeps these tables. Later versions of Nacos write each beta or tag release
+//! to them as well, and at startup copy every row that is missing or older in `config_info_gray`. A
 //! row that outlives its release would therefore start the release again.
 
 use crate::legacy_schema::TableSchemas;

@@ -83,7 +83,7 @@ fn queue_overflow_is_rejected_immediately_and_counted() {
         change(JOB_BYTES_MAX + 1);
         (0..3).for_each(|_| change(1));
         let seen = [CommitError::Starting, CommitError::Full, CommitError::Full];
-        assert_eq!(*outcomes.borrow(), seen, "two of four wait");
+        assert_eq!(*outcomes.borrow(), seen, "two commands are queued");
         assert_eq!(mock.database.counters.rejected_full.get(), 2);
     })
     .unwrap();
