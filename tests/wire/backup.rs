@@ -40,7 +40,7 @@ fn backup_under_load_is_a_consistent_snapshot() {
     let server = Server::start();
     let scratch = scratch_dir("backup");
     let backup = scratch.path().join("backup");
-    fs::create_dir(&backup).expect("an empty directory is as good as none");
+    fs::create_dir(&backup).expect("create an empty target directory");
     let done: [AtomicUsize; WRITERS] = Default::default();
     let stop = AtomicBool::new(false);
     let before = std::thread::scope(|scope| {
@@ -48,12 +48,12 @@ fn backup_under_load_is_a_consistent_snapshot() {
             let (server, stop) = (&server, &stop);
             scope.spawn(move || run_writer(server, writer, done, stop));
         }
-        until("some are written", || done.iter().all(|done| done.load(Ordering::SeqCst) >= 20));
+        until("20 writes per writer", || done.iter().all(|done| done.load(Ordering::SeqCst) >= 20));
         let before = done.each_ref().map(|done| done.load(Ordering::SeqCst));
         let output = tool(&data_dir(&server), &["backup", backup.to_str().expect("text")]);
         // The writers continue after the backup.
         let after = done.each_ref().map(|done| done.load(Ordering::SeqCst));
-        until("more are written", || {
+        until("writes after the backup", || {
             done.iter().zip(after).all(|(done, after)| done.load(Ordering::SeqCst) > after)
         });
         stop.store(true, Ordering::SeqCst);
@@ -76,7 +76,7 @@ fn backup_under_load_is_a_consistent_snapshot() {
         );
         // A consistent snapshot has no config after a writer's last number. The writer's marker
         // config holds that number, or the previous one if its update was still in progress.
-        let last = content(&client, &format!("last-{writer}")).expect("a mark");
+        let last = content(&client, &format!("last-{writer}")).expect("the marker config");
         let last: usize = last.parse().expect("a number");
         assert!(
             last + 1 == restored_count || last + 2 == restored_count,
@@ -119,7 +119,7 @@ fn offline_backup_works_and_corruption_is_detected() {
     let to = backup.to_str().expect("text");
     let manifest = tool(&data, &["backup", to, "--json"]).json();
     assert_eq!(manifest["families"]["1"]["records"], 30, "{manifest}");
-    assert_eq!(read().map(Result::unwrap), files, "looking changes nothing");
+    assert_eq!(read().map(Result::unwrap), files, "an offline backup must not modify the store");
     assert_eq!(rows(&data, "configs", &["--name", "c29"]).len(), 1);
     tool(&data, &["backup", to]).assert_exit(1, "is not empty");
 
@@ -133,7 +133,7 @@ fn offline_backup_works_and_corruption_is_detected() {
             fs::write(&path, wrong).expect("written");
             let output = restore(&backup, &restored);
             assert_eq!(output.exit, 1, "{name}: {}", output.text);
-            assert!(!restored.join("raft").exists(), "nothing is made of it");
+            assert!(!restored.join("raft").exists(), "a failed restore must create no store");
         }
         fs::write(&path, original).expect("written");
     }
@@ -142,7 +142,7 @@ fn offline_backup_works_and_corruption_is_detected() {
     // The target may already contain directories that an operator has prepared.
     fs::create_dir_all(restored.join("conf")).expect("a folder");
     fs::create_dir(restored.join("lost+found")).expect("the root of a volume");
-    // Leftovers of an interrupted restore may exist too.
+    // The target may also contain leftovers of an interrupted restore.
     fs::create_dir_all(restored.join("raft.new")).expect("a folder");
     fs::write(restored.join("raft.new/log.wal"), "half").expect("written");
     restore(&backup, &restored).expect_ok();

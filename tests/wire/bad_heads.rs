@@ -123,7 +123,7 @@ pub fn send_bad_bodies(server: &Server) -> Vec<String> {
             });
             let framed: Vec<RawConnection> = framed.collect();
             for at in 0..bodies.len() {
-                let response = http.response().expect("an answer to each");
+                let response = http.response().expect("a response to each request");
                 if response.status != 400 || response.body.is_empty() {
                     accepted.push(format!("{method} {} body {at}: {response:?}", row.path));
                 }

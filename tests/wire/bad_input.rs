@@ -1,5 +1,5 @@
-//! Every HTTP route with every kind of bad input: it returns 4xx with a reason in Nacos' format,
-//! changes nothing, and retains no memory.
+//! Sends every kind of bad input to every HTTP route. Each must return 4xx with a reason in Nacos'
+//! format, change nothing, and retain no memory.
 //!
 //! The list of routes comes from the server, so that none can be forgotten. The invalid inputs, and
 //! the routes that have nothing to reject, are defined here.
@@ -24,7 +24,7 @@ pub enum BadInput {
     NoParams,
     /// All parameters are present, but blank.
     Blank,
-    /// Words in place of numbers, flags and structures; names are valid.
+    /// Arbitrary strings in place of numbers, booleans and JSON; names are valid.
     WrongTypes,
     /// Like `WrongTypes`, followed by the valid values: the first value counts.
     Repeated,
@@ -190,24 +190,24 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
         return !matches!(input, BadInput::IllegalChars | BadInput::LongNames)
             && (ends(&["/sharing"]) || matches!(input, BadInput::NoParams | BadInput::Blank));
     }
-    // No client has connected from that address, so none is queried.
+    // No client has connected from the blank address, so none is queried.
     if row.path.starts_with("/v1/cs/metrics/") && input == BadInput::Blank {
         return true;
     }
-    // No user or role has that name, so removing it changes nothing.
+    // No user or role has the invalid name, so the deletion is a no-op.
     if method == "DELETE" && row.path.contains("/auth") {
         return input == BadInput::IllegalChars;
     }
     let is_search = ends(&["/list", "/services", "/search", "/listener", "/listener/ip"])
         || ends(&["/export", "/export2", "/searchDetail", "/history/configs", "/history/recent"])
         || ends(&["/nacre/configs"]);
-    // Any address maps to a responsible node, any load factor is valid, and there are no other
-    // nodes to move clients to.
+    // These routes accept any address or load factor, and a standalone node has no peer to move
+    // clients to.
     if ends(&["/distro/client", "/client/distro", "/smartReloadCluster"]) {
         return !matches!(input, BadInput::WrongTypes | BadInput::Repeated);
     }
     match input {
-        // Before v3 any page number is accepted; two lists have no pages.
+        // Before v3 any page number is accepted. Publisher and subscriber lists are not paged.
         BadInput::Negative if ends(&["/console/ns/instance/list"]) => false,
         BadInput::Negative if ends(&["/service/subscribers"]) => row.version() != Version::V3,
         BadInput::Negative if ends(&["/catalog/instances"]) => true,
@@ -215,7 +215,7 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
         BadInput::Negative if method == "GET" && is_search => {
             row.version() != Version::V3 || !is_paged(row.path) || row.path.contains("/auth/")
         }
-        // Updating a service parses none of these numbers, and missing values have defaults.
+        // A service update parses no parameter of `NUMBER_PARAMS`, and defaults the rest.
         BadInput::Overflow | BadInput::Negative
             if method == "PUT" && row.path.ends_with("/service") =>
         {
@@ -388,7 +388,7 @@ fn send_bad_queries(server: &Server) -> (Vec<String>, usize) {
                 http.begin(method, &format!("{}?{query}", row.path_with("/nacos")), "", b"");
             }
             for (input, _) in queries {
-                let response = http.response().expect("an answer to each");
+                let response = http.response().expect("a response to each request");
                 if let Some(problem) = find_problem(row, method, input, &response) {
                     problems.push(format!("{method} {} {input:?}: {problem}", row.path));
                 }
@@ -434,10 +434,10 @@ fn every_route_rejects_every_kind_of_bad_input() {
     assert!(problems.is_empty(), "{}:\n{}", problems.len(), problems.join("\n"));
     assert_unchanged(&before, &seeded.snapshot());
     let commands = stable_metric(&seeded.server, "nacre_store_commands_total");
-    assert_eq!(commands, logged, "nothing of it reached the log");
+    assert_eq!(commands, logged, "rejected requests must not reach the Raft log");
     seeded.wait_for_release();
     let grown = seeded.server.anonymous_bytes().saturating_sub(size);
-    assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes were kept");
+    assert!(grown < GROWTH_BYTES_MAX, "memory grew by {grown} bytes");
 }
 
 #[test]

@@ -75,7 +75,7 @@ fn attempt_writes(node: &Node, method: &str, path: &str, archive: &[u8]) -> Stri
 
 #[test]
 fn every_write_path_enforces_the_approval_policy() {
-    /// Parts of the paths of the config module's write routes that do not write a config directly.
+    /// Path fragments of the config write routes that do not modify a config directly.
     const OTHER_WRITES: [&str; 6] =
         ["/cs/change", "/cs/policy", "/capacity", "/ops/", "/listener", "/review"];
     let node = Node::start(&[]);

@@ -13,7 +13,7 @@ const V2: &str = "/nacos/v2/ns/client";
 const V3: &str = "/nacos/v3/admin/ns/client";
 
 fn rows(value: &Value) -> &Vec<Value> {
-    value.as_array().unwrap_or_else(|| panic!("no list: {value}"))
+    value.as_array().unwrap_or_else(|| panic!("not an array: {value}"))
 }
 
 fn contains_id(list: &Value, id: &str) -> bool {
@@ -50,7 +50,7 @@ fn every_kind_of_client_is_listed_and_described() {
         {
             assert!(contains_id(&all, id), "{id} in {all}");
         }
-        assert!(!contains_id(&all, &id(&listener)), "no client of naming");
+        assert!(!contains_id(&all, &id(&listener)), "config clients are not listed");
     }
     let detail = get_data(&server, &format!("{V3}?clientId={}", id(&client)));
     assert_eq!(
@@ -92,7 +92,7 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
     client.subscribe(&service("cq_followed"), "").unwrap();
     let id = id(&client);
     let published = get_data(&server, &format!("{V3}/publish/list?clientId={id}"));
-    assert_eq!(rows(&published).len(), 21, "two of one batch");
+    assert_eq!(rows(&published).len(), 21, "19 single instances and a batch of 2");
     let first = json!({
         "namespaceId": "public", "groupName": "DEFAULT_GROUP", "serviceName": "cq_of_one_00",
         "publisherInfo": {
@@ -125,7 +125,7 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
     send_ok(&server, "POST", &format!("{v1}_2"));
     send_ok(&server, "POST", &format!("{v1}_kept&ephemeral=false"));
     let ephemeral = get_data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23true"));
-    assert_eq!(rows(&ephemeral).len(), 2, "one client, whatever cores own its services");
+    assert_eq!(rows(&ephemeral).len(), 2, "services on all cores are listed");
     let persistent = get_data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23false"));
     assert_eq!(persistent[0]["serviceName"], "cq_of_address_kept");
     let (_socket, polls) = start_poller(&server, "cq_polled");
@@ -176,13 +176,13 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
         (&json!(id(&second)), &json!(agent))
     );
     second.close().unwrap();
-    until("the second left", || {
+    until("the second client's removal", || {
         let remaining = get_data(&server, &format!("{V3}/service/publisher/list?{query}"));
         rows(&remaining).len() == 2
     });
     let unknown = format!("{V3}/service/publisher/list?serviceName=cq_nobody");
     assert_eq!(get_data(&server, &unknown), json!([]));
-    // A persistent instance belongs to a client that is named by its address.
+    // The client ID of a persistent instance is derived from its address.
     let persistent =
         "/nacos/v1/ns/instance?serviceName=cq_logged&ip=10.0.3.5&port=80&ephemeral=false";
     send_ok(&server, "POST", persistent);
@@ -234,7 +234,7 @@ fn subscribers_are_paginated() {
             );
             seen += rows(&listing["pageItems"]).len();
         }
-        assert_eq!(seen, 6, "each once");
+        assert_eq!(seen, 6, "each subscriber is listed once");
     }
     let console = get_data(&server, "/v3/console/ns/service/subscribers?serviceName=cq_pages_more");
     let row = &console["pageItems"][0];
@@ -268,7 +268,6 @@ fn clients_of_one_process_are_one_subscriber() {
         get_data(&server, &path)["totalCount"].clone()
     };
     assert_eq!((count("/nacos/v3/admin"), count("/v3/console")), (json!(2), json!(5)));
-    // Lists by client id show every connection.
     for api in [V2, V3] {
         let each =
             get_data(&server, &format!("{api}/service/subscriber/list?serviceName=cq_merged"));
@@ -300,7 +299,7 @@ fn service_names_and_instance_statuses_are_listed() {
     assert_eq!(names, expected);
     let one = "/nacos/v1/ns/service/names?namespaceId=cqdev&expr=DEFAULT.*name_b";
     let nothing = json!({"META-INF/services": {"cqdev": []}, "count": 0});
-    assert_eq!(send_ok(&server, "POST", one).json(), nothing, "any method");
+    assert_eq!(send_ok(&server, "POST", one).json(), nothing, "POST works like GET");
     let statuses = "/nacos/v1/ns/instance/statuses?key";
     let response =
         send_ok(&server, "GET", &format!("{statuses}=cqdev%23%23DEFAULT_GROUP@@cq_name_a"));

@@ -96,5 +96,5 @@ fn second_process_on_one_data_directory_is_rejected() {
         .expect("run the command");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(EXIT_DATA), "{stderr}");
-    assert!(stderr.contains(&server.pid().to_string()), "who has it: {stderr}");
+    assert!(stderr.contains(&server.pid().to_string()), "expected the lock holder's PID: {stderr}");
 }

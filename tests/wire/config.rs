@@ -1,4 +1,4 @@
-//! The config centre over gRPC (`config.md` 19): publish, query, listen, and what survives a kill.
+//! Configs over gRPC (`config.md` 19): publish, query, listen, and durability after a kill.
 
 use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Profile, Push};
@@ -18,7 +18,6 @@ fn call_json(client: &Client, kind: &str, body: Value) -> Value {
     call(client, kind, &body).json().expect("a JSON response")
 }
 
-/// Publishes a config; `more` holds extra request fields.
 fn publish(client: &Client, data_id: &str, content: &str, more: Value) -> Value {
     let mut body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
     for (key, value) in more.as_object().into_iter().flatten() {
@@ -80,7 +79,7 @@ fn query_returns_the_published_config() {
     assert_eq!(query(&reader, "found")["contentType"], "text");
     assert_eq!(remove(&writer, "found", None)["resultCode"], 200);
     assert_eq!(query(&reader, "found")["errorCode"], 300);
-    assert_eq!(remove(&writer, "found", None)["resultCode"], 200, "absent is success");
+    assert_eq!(remove(&writer, "found", None)["resultCode"], 200, "removal is idempotent");
 }
 
 #[test]
@@ -104,17 +103,17 @@ fn listeners_are_notified_only_of_changes() {
     publish_config(&writer, "heard", "1");
     let md5 = query(&listener, "heard")["md5"].as_str().expect("md5").to_owned();
     let changed = json!([{"dataId": "heard", "group": "G", "tenant": "public"}]);
-    assert_eq!(listen(&listener, "heard", json!("public"), "0"), changed, "stale: at once");
-    assert_eq!(listen(&listener, "heard", json!("public"), &md5), json!([]), "current: nothing");
+    assert_eq!(listen(&listener, "heard", json!("public"), "0"), changed, "the md5 is stale");
+    assert_eq!(listen(&listener, "heard", json!("public"), &md5), json!([]), "the md5 is current");
     publish_config(&writer, "heard", "1");
-    assert!(listener.next_push(QUIET).is_err(), "the same content is no news");
+    assert!(listener.next_push(QUIET).is_err(), "unchanged content is not notified");
     listener.set_ack_mode(AckMode::Manual);
     publish_config(&writer, "heard", "2");
     let (push, body) = next_notify(&listener);
     assert_eq!((&body["dataId"], &body["tenant"]), (&json!("heard"), &json!("public")));
     query(&listener, "heard");
     listener.ack(&push).expect("the stream is there");
-    assert!(listener.next_push(QUIET).is_err(), "queried and acknowledged: not again");
+    assert!(listener.next_push(QUIET).is_err(), "an acknowledged push is not repeated");
     remove(&writer, "heard", None);
     next_notify(&listener);
     assert_eq!(listen(&listener, "heard", json!("public"), &md5), changed);
@@ -142,7 +141,7 @@ fn an_unacknowledged_notification_is_repeated() {
     assert!(listener.next_push(QUIET).is_err());
 }
 
-/// The tenants `""` and `public` are the same. Also covers a config created after the listen.
+/// The tenants `""` and `public` name the same namespace. The config is created after the listen.
 #[test]
 fn default_tenant_is_returned_as_each_client_sent_it() {
     let server = shared_server();
@@ -177,7 +176,7 @@ fn cas_publish_requires_a_matching_md5() {
     assert_eq!((&lost["resultCode"], &lost["errorCode"]), (&json!(500), &json!(500)));
     assert_eq!(lost["message"], "Cas publish fail, server md5 may have changed.");
     assert_eq!(content(&client, "cas").as_deref(), Some("2"));
-    assert_eq!(cas("4", "")["resultCode"], 200, "blank is no condition");
+    assert_eq!(cas("4", "")["resultCode"], 200, "a blank casMd5 publishes unconditionally");
 }
 
 #[test]
@@ -267,7 +266,7 @@ fn content_and_capacity_limits_are_configurable() {
     assert_eq!(code("a", 50), 0);
     assert_eq!(code("b", 1), 0);
     assert_eq!(code("c", 1), 5033);
-    assert_eq!(code("b", 2), 0, "one more version is no more configs");
+    assert_eq!(code("b", 2), 0, "an update does not count against the quota");
     remove(&client, "a", None);
     assert_eq!(code("c", 1), 0);
 }
@@ -307,7 +306,7 @@ fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
         (&json!("fw-new+G+public"), &json!("CONFIG_CHANGED"))
     );
     publish_config(&writer, "fw-new", "2");
-    assert!(watcher.next_push(QUIET).is_err(), "content is no name");
+    assert!(watcher.next_push(QUIET).is_err(), "a content change does not notify fuzzy watchers");
     remove(&writer, "fw-new", None);
     assert_eq!(next_push_body(&watcher, FUZZY_CHANGE)["changeType"], "DELETE_CONFIG");
     assert_eq!(watch("CANCEL_WATCH"), 200);

@@ -25,7 +25,8 @@ fn data_ids(page: &Value) -> Vec<&str> {
     items.iter().map(|item| item["dataId"].as_str().expect("a dataId")).collect()
 }
 
-/// As in Nacos, a client that does not respond within a second is omitted from the result.
+/// As in Nacos, a client that does not respond within a second is omitted from the result. The v1
+/// request covers that case; its response has no envelope.
 #[test]
 fn client_metrics_are_requested_and_merged() {
     const METRIC_REQUEST: &str = "ClientConfigMetricRequest";
@@ -39,7 +40,7 @@ fn client_metrics_are_requested_and_merged() {
     let respond = |client: &Client, metrics: Value| {
         let push = client
             .wait_push(WAIT, METRIC_REQUEST, |push| push.kind == METRIC_REQUEST)
-            .expect("asked");
+            .expect("a metrics request");
         let request: Value = serde_json::from_slice(&push.body).expect("pushes are JSON");
         let response = json!({
             "resultCode": 200, "errorCode": 0, "success": true,
@@ -59,14 +60,13 @@ fn client_metrics_are_requested_and_merged() {
         let merged = json!({"listenConfigSize": 3, "snapshotDir": "/x", "clientVersion": "v"});
         assert_eq!(response.join().expect("answered"), merged);
     });
-    // Before v3 there is no envelope. One of the two clients does not respond.
     std::thread::scope(|scope| {
         let path = "/nacos/v1/cs/metrics/current?ip=203.0.113.7";
         let response = scope.spawn(|| get(&server, path));
         assert_eq!(respond(&one, json!({"listenConfigSize": 4})), json!([]));
         assert_eq!(response.join().expect("answered"), json!({"listenConfigSize": 4}));
     });
-    assert!(naming.drain_pushes().is_empty(), "it has no such metrics");
+    assert!(naming.drain_pushes().is_empty(), "naming clients are not queried");
     assert_eq!(get_data(&server, &format!("{ADMIN}/metrics/cluster?ip=203.0.113.8")), json!({}));
     assert_eq!(status_and_code(&send(&server, "GET", &format!("{ADMIN}/metrics/ip"))).0, 400);
 }
@@ -206,7 +206,7 @@ fn beta_releases_can_be_read_and_stopped() {
         let stopped = send_ok(&server, "DELETE", &format!("{CONFIGS}?beta=true&{name}")).json();
         assert_eq!((&stopped["message"], &stopped["data"]), (&json!("stop beta ok"), &json!(true)));
         let stopped = send_ok(&server, "DELETE", &format!("{ADMIN}/config/beta?{name}")).json();
-        assert_eq!(stopped["data"], true, "also when there is none");
+        assert_eq!(stopped["data"], true, "stopping an absent beta succeeds");
     }
     // Only the listed address sees the beta; the gRPC client reports its own address.
     let response = send_with(&server, "POST", &beta, "betaIps: 10.0.0.1\r\n", b"");
@@ -244,7 +244,7 @@ fn history_records_previous_versions() {
     };
     let (removed, updated, inserted) = (row(0), row(1), row(2));
     let contents = [&removed, &updated, &inserted].map(|row| row["content"].clone());
-    assert_eq!(contents, [json!("two"), json!("one"), json!("one")], "the old ones, the new one");
+    assert_eq!(contents, [json!("two"), json!("one"), json!("one")], "old, old and new content");
     assert_eq!((&inserted["srcUser"], &inserted["srcIp"]), (&json!("me"), &json!("127.0.0.1")));
     assert_eq!(
         (&inserted["publishType"], &inserted["tenant"]),
@@ -268,7 +268,7 @@ fn history_records_previous_versions() {
             format!("{api}?nid={nid}&dataId=other&group=G&groupName=G&namespaceId={namespace}");
         let others =
             send(&server, "GET", &others).text().replace(&format!("= {nid}"), "= 999999999");
-        assert_eq!(others, missing.text(), "another config's");
+        assert_eq!(others, missing.text(), "another config's row is reported as missing");
         let configs = get_data(&server, &format!("{api}/configs?namespaceId={namespace}"));
         assert_eq!(
             (configs[0]["dataId"].as_str(), configs.as_array().map(Vec::len)),
@@ -280,7 +280,7 @@ fn history_records_previous_versions() {
     assert_eq!(send(&server, "GET", &format!("{v1}?nid=x&{name}")).status, 400);
     let configs = get(&server, &format!("{v1}/configs?tenant={namespace}"));
     assert_eq!((&configs[0]["dataId"], &configs[0]["content"]), (&json!("other"), &Value::Null));
-    // A gray release has its own rows, with its rule.
+    // A gray release has separate history rows, which include its rule.
     publish_ok(&server, namespace, "other", "tagged", "tag=t1");
     let other = format!("dataId=other&groupName=G&namespaceId={namespace}");
     let rows = get_data(&server, &format!("{ADMIN}/history/list?{other}"));
@@ -317,7 +317,7 @@ fn history_survives_a_restart() {
     assert_eq!(
         contents,
         ["two", "one", "tagged", "one"],
-        "an insert's is what came next, or is now"
+        "an insert row shows the inserted content"
     );
 }
 
@@ -334,7 +334,7 @@ fn grpc_and_http_listeners_are_listed() {
     let mut pending = send_poll(&server, &format!("who-listens%02G%02{md5}%01"), LONG_POLL);
     let path = format!("{CONFIGS}/listener?dataId=who-listens&group=G");
     let expected = json!({"192.0.2.99": md5, "127.0.0.1": md5});
-    until("both are shown", || get(&server, &path)["lisentersGroupkeyStatus"] == expected);
+    until("both listeners", || get(&server, &path)["lisentersGroupkeyStatus"] == expected);
     assert_eq!(get(&server, &path)["collectStatus"], 200);
     for api in [&format!("{ADMIN}/config/listener"), "/v3/console/cs/config/listener"] {
         let listeners = get_data(&server, &format!("{api}?dataId=who-listens&groupName=G"));
@@ -403,7 +403,7 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
     let v1 = "/nacos/v1/console/namespaces";
     let create = format!("{v1}?customNamespaceId=space1&namespaceName=Space&namespaceDesc=d");
     assert_eq!(send_ok(&server, "POST", &create).text(), "true");
-    assert_eq!(send_ok(&server, "POST", &create).text(), "false", "it is there");
+    assert_eq!(send_ok(&server, "POST", &create).text(), "false", "the namespace already exists");
     let invalid = format!("{v1}?customNamespaceId=a.b&namespaceName=n");
     assert_eq!(send_ok(&server, "POST", &invalid).text(), "false");
     publish_ok(&server, "space1", "d", "x", "");
@@ -428,7 +428,7 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
         (404, 22_001)
     );
     let kept = send_ok(&server, "GET", &format!("{CONFIGS}?dataId=d&group=G&tenant=space1"));
-    assert_eq!(kept.text(), "x", "its configs stay");
+    assert_eq!(kept.text(), "x", "deleting a namespace keeps its configs");
 
     for (api, key) in [
         (v2, "namespaceId"),

@@ -31,7 +31,7 @@ pub fn config_detail(server: &Server, namespace: &str, data_id: &str) -> Value {
     send_ok(server, "GET", &path).json()["data"].clone()
 }
 
-/// Uploads a file as a browser does.
+/// Uploads the file as multipart form data, as a browser does.
 pub fn import(server: &Server, path: &str, file: &[u8]) -> Response {
     let mut body = b"--edge\r\nContent-Disposition: form-data; name=\"file\"; \
                      filename=\"configs.zip\"\r\nContent-Type: application/zip\r\n\r\n"
@@ -90,7 +90,7 @@ fn export_is_imported_with_each_conflict_policy() {
     let expected = json!({"succCount": 1, "skipCount": 1, "failData": [config_key("b")],
                           "skipData": [config_key("c")]});
     assert_eq!(aborted, (0, expected));
-    assert_eq!(content(&server, "files-to", "c"), None, "what was before is kept, no more");
+    assert_eq!(content(&server, "files-to", "c"), None, "ABORT stops at the first conflict");
     let skipped = code_and_data(&import(&server, &path("SKIP"), &file.body));
     let expected = json!({"succCount": 1, "skipCount": 2, "skipData": [config_key("a.yaml"), config_key("b")]});
     assert_eq!(skipped, (0, expected));
@@ -134,13 +134,13 @@ fn large_export_is_streamed_and_can_be_imported() {
     assert_eq!(result, (0, json!({"succCount": 60, "skipCount": 0})));
     let last = self::content(&server, "files-long-to", "long-59");
     assert!(last.as_deref() == Some(&*content));
-    // A client that disconnects during an export leaves nothing behind, and its permit is released.
+    // A client that disconnects during an export must release its export permit.
     for _ in 0..6 {
         let mut http = RawConnection::connect(&server);
         http.begin("GET", &export, "", b"");
         drop(http);
     }
-    until("a seat is free", || send(&server, "GET", &export).status == 200);
+    until("an export permit is free", || send(&server, "GET", &export).status == 200);
 }
 
 /// Four clients that do not read their exports use all export permits, but block nothing else.
@@ -176,11 +176,11 @@ fn slow_export_readers_do_not_block_searches() {
         assert_eq!(send(&server, "GET", &search).status, 200);
     }
     assert_eq!(metric(&server, r#"nacre_limit_reached_total{limit="searches"}"#), 0.0);
-    assert_eq!(metric(&server, "nacre_config_exports"), 4.0, "nobody has read on");
-    let last = readers.pop().and_then(|mut reader| reader.response()).expect("all of it, read now");
+    assert_eq!(metric(&server, "nacre_config_exports"), 4.0, "the exports are still stalled");
+    let last = readers.pop().and_then(|mut reader| reader.response()).expect("the complete export");
     assert!(last.status == 200 && last.body.len() > 5_000_000, "{}", last.body.len());
     drop(readers);
-    until("all seats are free", || metric(&server, "nacre_config_exports") == 0.0);
+    until("all permits are free", || metric(&server, "nacre_config_exports") == 0.0);
 }
 
 #[test]
@@ -225,7 +225,7 @@ fn invalid_files_are_rejected_with_their_codes() {
     assert_eq!(code(&format!("{CONFIGS}?import=true&namespace=nowhere"), b"x"), 100_001);
     publish_ok(&server, "", "files-old", "x", "appName=shop");
     let old = send_ok(&server, "GET", &format!("{CONFIGS}?export=true&dataId=files-old"));
-    assert_eq!(code(&path, &old.body), 100_002, "v3 takes the new form alone");
+    assert_eq!(code(&path, &old.body), 100_002, "v3 rejects the old export format");
     let policy = import(&server, &format!("{path}&policy=ALL"), &old.body);
     assert_eq!((policy.status, &policy.json()["code"]), (400, &json!(20_002)));
     let lines = "content-type: multipart/form-data; boundary=edge\r\n";

@@ -90,7 +90,7 @@ fn java_1_4_8_requests_publish_read_and_remove_a_config() {
     assert_eq!(found.header("content-type"), Some("application/json;charset=UTF-8"));
     for _ in 0..2 {
         let removed = send_ok(&server, "DELETE", &target("http_life", ""));
-        assert_eq!(removed.text(), "true", "also when nothing is there");
+        assert_eq!(removed.text(), "true", "deleting an absent config succeeds");
         assert_eq!(content(&server, "http_life"), None);
     }
 }
@@ -139,7 +139,7 @@ fn cas_publish_returns_false_on_md5_mismatch() {
         let path = target("http_cas", &format!("&content={content}"));
         send_with(&server, "POST", &path, &format!("casMd5: {md5}\r\n"), b"")
     };
-    assert_eq!(cas("0123456789abcdef0123456789abcdef", "one").text(), "true", "nothing there");
+    assert_eq!(cas("0123456789abcdef0123456789abcdef", "one").text(), "true", "config absent");
     let one = "f97c5d29941bfb1b2fdab0874906ab82";
     assert_eq!(cas(one, "two").text(), "true");
     let lost = cas(one, "three");
@@ -161,7 +161,7 @@ fn gray_releases_match_by_address_and_tag() {
     assert_eq!((beta.status, beta.text()), (200, "true"));
     let seen = send_ok(&server, "GET", &target("http_gray", ""));
     assert_eq!((seen.text(), seen.header("isbeta")), ("for you", Some("true")));
-    // The gRPC client reports another address.
+    // The gRPC client reports an address outside the beta, so it gets the formal content.
     let profile = Profile { client_ip: "192.0.2.7".to_owned(), ..Profile::module("config") };
     let elsewhere = client_as(&server, profile);
     let query = json!({"dataId": "http_gray", "group": "G", "tenant": ""});
@@ -179,7 +179,7 @@ fn gray_releases_match_by_address_and_tag() {
         send_with(&server, "GET", &target("http_gray", ""), &line, b"")
     };
     assert_eq!(labelled("t1").text(), "for the tag");
-    assert_eq!(labelled("t2").text(), "for all", "a label falls back");
+    assert_eq!(labelled("t2").text(), "for all", "an unknown tag header falls back");
     let unknown = send(&server, "GET", &target("http_gray", "&tag=t2"));
     assert_eq!((unknown.status, unknown.header("vipserver-tag")), (404, Some("t2")));
 }
@@ -207,8 +207,7 @@ fn long_poll_returns_immediately_or_on_change() {
     until_metric(&server, LONG_POLLS_GAUGE, 1.0);
     publish_ok(&server, "http_poll_2", "new");
     let response = pending.response().expect("a push");
-    assert_eq!(response.text(), "http_poll_2%02G%01\n", "that one and no other");
-    // The connection stays usable.
+    assert_eq!(response.text(), "http_poll_2%02G%01\n", "only the changed config is listed");
     assert_eq!(pending.request("GET", &target("http_poll_2", "")).text(), "new");
     let mut pending = send_poll(&server, &current, LONG_POLL);
     until_metric(&server, LONG_POLLS_GAUGE, 1.0);
@@ -216,7 +215,7 @@ fn long_poll_returns_immediately_or_on_change() {
     assert_eq!(
         pending.response().expect("a push").text(),
         "http_poll%02G%01\n",
-        "gone is a change"
+        "a deletion counts as a change"
     );
 }
 
@@ -231,14 +230,14 @@ fn long_poll_ends_on_timeout_disconnect_or_shutdown() {
     let mut stopped = send_poll(&server, &nothing, LONG_POLL);
     until_metric(&server, LONG_POLLS_GAUGE, 3.0);
     drop(disconnected);
-    until("who left is forgotten", || metric(&server, LONG_POLLS_GAUGE) == 2.0);
+    until("the disconnected poll is dropped", || metric(&server, LONG_POLLS_GAUGE) == 2.0);
     let response = shortest.response().expect("a response");
     assert_eq!((response.status, response.text()), (200, ""));
     assert_lasted(started_at.elapsed(), Duration::from_secs(10));
     server.send_sigterm();
-    let response = stopped.response().expect("sent on, not cut off");
+    let response = stopped.response().expect("a response before shutdown");
     assert_eq!((response.status, response.text()), (200, ""));
-    assert!(server.wait_exit(WAIT).expect("it ends").success());
+    assert!(server.wait_exit(WAIT).expect("the server exits").success());
 }
 
 #[test]
@@ -320,7 +319,7 @@ fn bad_input_is_rejected_with_nacos_messages() {
     rejected("POST", &tag, "caused: too long tag, over 16;");
     let tags = target("a", "&content=x&config_tags=1,2,3,4,5,6");
     rejected("POST", &tags, "caused: too much config_tags, over 5;");
-    // Errors that Nacos' web framework detects itself.
+    // Missing parameters get the error format of Spring, Nacos' web framework.
     for path in ["?group=G", "?dataId=a", "?dataId=a&group=G"] {
         let response = send(&server, "POST", &format!("{CONFIGS}{path}"));
         assert_eq!((response.status, &response.json()["status"]), (400, &json!(400)), "{path}");
@@ -329,7 +328,7 @@ fn bad_input_is_rejected_with_nacos_messages() {
     let text =
         "Required request parameter 'dataId' for method parameter type String is not present";
     assert_eq!((&response["message"], &response["path"]), (&json!(text), &json!(CONFIGS)));
-    // Bad escapes, encodings, NUL characters, methods and content types.
+    // Bad escapes, encodings, NUL characters, methods and content types are rejected.
     for path in ["a%", "a%zz", "a%ff", "a%00"] {
         assert_eq!(status("GET", &target(path, "")), 400, "{path}");
     }
@@ -337,13 +336,13 @@ fn bad_input_is_rejected_with_nacos_messages() {
     let mut http = RawConnection::connect(&server);
     let json = "content-type: application/json\r\n";
     let response = http.request_with("POST", CONFIGS, json, br#"{"dataId":"a","group":"G"}"#);
-    assert_eq!(response.status, 400, "JSON is no form");
+    assert_eq!(response.status, 400, "a JSON body is not parsed as a form");
     // For duplicate parameters, the first wins.
     let twice = target("http_first", "&content=1&content=2&dataId=http_second");
     send_ok(&server, "POST", &twice);
     assert_eq!(content(&server, "http_first").as_deref(), Some("1"));
     assert_eq!(content(&server, "http_second"), None);
-    assert_eq!(content(&server, "a"), None, "nothing that was refused was made");
+    assert_eq!(content(&server, "a"), None, "rejected requests create no config");
 }
 
 #[test]
@@ -359,7 +358,7 @@ fn invalid_polls_are_rejected() {
     let response = poll_once(&server, &poll_record("a", "", ""), "Long-Pulling-Timeout: soon\r\n");
     assert_eq!((response.status, response.text()), (400, "caused: For input string: \"soon\";"));
     let many = poll_record("a", "", "").repeat(10_001);
-    assert_eq!(poll_once(&server, &many, LONG_POLL).status, 400, "10,000 and not one more");
+    assert_eq!(poll_once(&server, &many, LONG_POLL).status, 400, "the limit is 10,000 records");
     let full = poll_record("a", "", "").repeat(9_999) + &poll_record("http_many", "0", "");
     assert_eq!(poll_once(&server, &full, LONG_POLL).text(), "http_many%02G%01\n");
 }

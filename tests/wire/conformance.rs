@@ -97,7 +97,7 @@ fn unhandled_requests_get_302_and_only_implemented_abilities_are_listed() {
         "mcpDraftRelease",
         "supportPersistentInstanceByGrpc",
     ];
-    assert_eq!(named(true), implemented, "only what works is announced (7.2)");
+    assert_eq!(named(true), implemented, "only implemented abilities (7.2)");
     assert!(named(false).is_empty());
 }
 
@@ -217,7 +217,7 @@ fn only_naming_and_ai_connections_can_register_instances() {
                 assert!(error.to_string().contains(&text), "{error}");
             }
         }
-        assert!(client.query(&service, "", false).is_ok(), "anybody may look: {module}");
+        assert!(client.query(&service, "", false).is_ok(), "any module may query: {module}");
     }
 }
 
@@ -236,7 +236,7 @@ fn unexpected_stream_messages_are_ignored() {
     ] {
         client.send_on_stream(kind, body).unwrap();
     }
-    assert!(client.next_push(QUIET).is_err(), "nothing is answered on the stream");
+    assert!(client.next_push(QUIET).is_err(), "no response is sent on the stream");
     let service = service("conformance-odd-stream");
     client.subscribe(&service, "").unwrap();
     client.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
@@ -415,7 +415,7 @@ fn expired_deadline_returns_deadline_exceeded() {
     let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let block = header_block_with("/Request/request", &[("grpc-timeout", "200m")]);
     peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &block).unwrap();
-    // The message is never sent.
+    // The request message is never sent, so the deadline expires.
     assert_eq!(peer.read_response(1, WAIT).unwrap().header("grpc-status"), Some("4"));
     until_metric(&server, r#"nacre_refusals_total{class="deadline"}"#, 1.0);
 }

@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 
 const ROUTE_PREFIX: &str = "/nacos/v3/console/nacre";
 
-/// Encodes a form, percent-encoding every byte of the values.
 fn encode_form(values: &[(&str, &str)]) -> String {
     let encoded = |text: &str| text.bytes().map(|byte| format!("%{byte:02x}")).collect::<String>();
     let pair = |(name, value): &(&str, &str)| format!("{name}={}", encoded(value));
@@ -63,7 +62,8 @@ fn review_previews_the_effect_of_a_publish() {
     assert_eq!(result["changes"]["hunks"][0][0], cut);
     assert_eq!((&result["merge"], &result["deleted"]), (&Value::Null, &Value::Null));
 
-    // Another user publishes: changes to different lines merge, those to the same line conflict.
+    // After a concurrent publish, edits to different lines merge and edits to the same line
+    // conflict.
     publish(&server, "public", "reviewed", "a: 1\nb: 2\nc: 5\n", "");
     let merged = |content| {
         let sent = [("content", content), ("type", "yaml"), ("baseMd5", &*first)];
@@ -188,17 +188,16 @@ fn search_covers_only_readable_configs() {
         (vec!["there/pay.yaml".into()], &json!(3))
     );
 
-    // Test pagination, then search in config contents.
     let first = find(&[("text", "only"), ("pageSize", "1")], &auth.admin);
     assert_eq!(config_names(&first["configs"]), ["here/only-here"]);
-    let next = first["next"].as_str().expect("there is more");
+    let next = first["next"].as_str().expect("a next page");
     let second = find(&[("text", "only"), ("from", next)], &auth.admin);
     assert_eq!(
         (config_names(&second["configs"]), &second["next"]),
         (vec!["there/only-there".into()], &Value::Null)
     );
     let found = find(&[("text", "É URL"), ("contents", "true")], &auth.admin);
-    assert_eq!(found["configs"], json!([]), "only letters of ASCII have two cases");
+    assert_eq!(found["configs"], json!([]), "case folding is ASCII-only");
     let found = find(&[("text", "é URL"), ("contents", "true")], &reader);
     let hit = &found["configs"][0];
     assert_eq!((&hit["line"], &hit["column"], &hit["places"]), (&json!(2), &json!(9), &json!(1)));
@@ -238,7 +237,7 @@ fn namespace_comparison_lists_differing_configs() {
         "namespaceId=there&groupName=G&dataId=same&content=1",
         &reader,
     );
-    assert_eq!(rejected.status, 403, "a review shows the text");
+    assert_eq!(rejected.status, 403, "a review requires read permission");
 }
 
 #[test]

@@ -37,7 +37,7 @@ fn health_row_reports_the_liveness_source() {
     let changed = std::thread::scope(|scope| {
         let poll = scope.spawn(|| console_data(&server, &format!("{path}&since={since}")));
         provider.register(&service("connected"), &instance("10.0.0.9", 80, &[])).expect("change");
-        poll.join().expect("an answer")
+        poll.join().expect("a response")
     });
     assert!(changed["since"].as_u64() > Some(since), "{changed}");
 
@@ -49,7 +49,7 @@ fn health_row_reports_the_liveness_source() {
     until("it is unhealthy", || health_row(&server, "beats")["reason"] == "no beat");
     let silent = health_row(&server, "beats");
     assert!(silent["unhealthySince"].as_u64() > silent["lastSign"].as_u64(), "{silent}");
-    until("somebody is needed", || {
+    until("the service is flagged as down", || {
         let row = console_data(&server, "troubles")["rows"][0].take();
         (&row["serviceName"], &row["trouble"]) == (&"beats".into(), &"down".into())
     });
@@ -67,7 +67,7 @@ fn failed_health_check_reports_its_reason() {
     );
     let at = format!("ip=127.0.0.1&port={}&ephemeral=false", port.number());
     send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?serviceName=checked&{at}"));
-    until("it is checked", || !health_row(&server, "checked")["lastSign"].is_null());
+    until("the first health check", || !health_row(&server, "checked")["lastSign"].is_null());
     let healthy = health_row(&server, "checked");
     assert_eq!((&healthy["livesBy"], &healthy["reason"]), (&json!("check"), &Value::Null));
     port.set_open(false);
@@ -108,7 +108,7 @@ fn bulk_update_changes_only_the_selected_instances() {
         assert_eq!(send(&server, "PUT", &format!("{path}&{wrong}")).status, 400, "{wrong}");
     }
 
-    // Disables all instances of one client, in any service.
+    // The client route disables all instances of one client, in every service.
     let rows = console_data(&server, "health?serviceName=many");
     let mut rows = rows["rows"].as_array().expect("rows").iter();
     let third = rows.find(|row| row["ip"] == "10.0.0.3").expect("its row");
@@ -159,7 +159,7 @@ fn instances_are_filtered_and_keep_their_order_when_disabled() {
         assert_eq!(page["counts"], counts);
     }
 
-    // Metadata changes key by key, and leaves the instance disabled.
+    // A metadata update merges by key, and leaves the instance disabled.
     let edit = |query: &str| {
         send_ok(&server, "PUT", &format!("{change}&{}", encode_query(query)));
         let row = page("")["rows"][0].take();
@@ -183,7 +183,7 @@ fn fully_disabled_service_is_flagged_and_found_ignoring_case() {
         let path = format!("/v3/console/ns/service/list?{query}");
         send_ok(&server, "GET", &path).json()["data"]["pageItems"].take()
     };
-    until("it is listed", || list("serviceNameParam=Query")[0]["availableInstanceCount"] == 1);
+    until("the service", || list("serviceNameParam=Query")[0]["availableInstanceCount"] == 1);
     assert_eq!(list("serviceNameParam=query"), json!([]), "as in Nacos");
     assert_eq!(list("hasUnhealthy=true"), json!([]));
 
@@ -281,14 +281,14 @@ fn users_can_query_their_own_permissions() {
         (&json!("reader"), &json!(false))
     );
     assert_eq!(profile["namespaces"], json!([read]));
-    assert_eq!(me(&auth.admin, "?username=reader").1, profile, "seen as somebody else");
+    assert_eq!(me(&auth.admin, "?username=reader").1, profile, "an admin can query other users");
     assert_eq!(me(&reader, "?username=part").0, 403);
     let (_, part) = me(&group_user, "");
     assert_eq!(part["namespaces"][0]["some"], json!([{"resource": "prod:G:*", "action": "rw"}]));
     assert_eq!(me(&auth.admin, "").1["namespaces"].as_array().map(Vec::len), Some(2));
     assert_eq!(me("", "").0, 403);
 
-    // A reader cannot change anything through this route either.
+    // A read-only user cannot use the bulk instance update.
     let forced = "serviceName=s&namespaceId=prod&instances=%5B%5D&enabled=false";
     let path = format!("/v3/console/nacre/instances?{forced}");
     assert_eq!(auth.send("PUT", &path, "", &reader).status, 403);

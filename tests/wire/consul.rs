@@ -67,7 +67,6 @@ fn deregister(server: &Server, id: &str, token: &str) -> Response {
     send(server, "PUT", &format!("/v1/agent/service/deregister/{id}"), token, "")
 }
 
-/// The application ports in a service's entries.
 fn service_ports(server: &Server, service_and_query: &str) -> Vec<u64> {
     let entries = send_ok(server, "GET", &format!("/v1/health/service/{service_and_query}")).json();
     let entries = entries.as_array().expect("a list").iter();

@@ -19,7 +19,6 @@ fn add_instance(server: &Server, query: &str) {
     send_ok(server, "POST", &format!("/nacos/v1/ns/instance?ip=127.0.0.1&{query}"));
 }
 
-/// The value at `pointer` in each row.
 fn values_at(rows: &Value, pointer: &str) -> Value {
     let rows = rows.as_array().expect("a list").iter();
     rows.map(|row| row.pointer(pointer).expect("a member").clone()).collect()
@@ -151,7 +150,7 @@ fn large_results_are_complete_and_the_same_for_all_watchers() {
             response.text() == current.text() && consul_index(&response) == consul_index(&current)
         );
     }
-    // The owner core returns this service in several pages.
+    // The lists must be complete although the owner core returns this service in several pages.
     assert_eq!(send_ok(&server, "GET", SERVICES).text(), r#"{"large":["last=true"]}"#);
     assert_eq!(get_json(&server, CHECKS).as_array().expect("a list").len(), 701);
 }

@@ -1,5 +1,5 @@
-//! The `curl` examples of Nacos' documentation, run with the real `curl` and unchanged but for the
-//! address: without authentication, with authentication but no token, and with a token.
+//! Runs the `curl` examples of Nacos' documentation, changing only the address. Each is run without
+//! authentication, with authentication but no token, and with a token.
 
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
@@ -69,7 +69,7 @@ fn assert_reply(example: &str, (status, body): &Reply, expected: &ExpectedRespon
     assert!(is_ok, "{example}\n{status} {body}\ninstead of {expected:?}");
 }
 
-/// <https://nacos.io/docs/v1/open-api>: configuration.
+/// The config examples from <https://nacos.io/docs/v1/open-api>.
 fn v1_config_examples() -> Vec<Example> {
     vec![
         (
@@ -250,7 +250,7 @@ fn v1_service_examples() -> Vec<Example> {
     ]
 }
 
-/// <https://nacos.io/docs/v2/guide/user/open-api>.
+/// The config examples from <https://nacos.io/docs/v2/guide/user/open-api>.
 fn v2_examples() -> Vec<Example> {
     let success = || Json(json!({"code": 0, "message": "success", "data": true}));
     vec![
@@ -339,7 +339,7 @@ fn v2_naming_examples() -> Vec<Example> {
     ]
 }
 
-/// <https://nacos.io/docs/v3.0/quickstart/quick-start>, and examples of the administrators' API.
+/// Examples from <https://nacos.io/docs/v3.0/quickstart/quick-start> and of the admin API.
 fn v3_examples() -> Vec<Example> {
     let ok = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
     vec![

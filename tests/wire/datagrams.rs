@@ -1,5 +1,5 @@
-//! UDP datagrams to 1.x clients that poll (`http-api.md` 3.5, `naming.md` 14): they arrive, their
-//! number is bounded, and they go only to the address that the poll came from.
+//! UDP pushes to polling 1.x clients (`http-api.md` 3.5, `naming.md` 14). Pushes are delivered, are
+//! bounded in number, and go only to the source address of the poll.
 
 use crate::wire::support::*;
 use nacre_testkit::http::{send_ok, send_with};
@@ -64,14 +64,14 @@ fn polling_client_is_notified_of_changes() {
         poll(&server, "udp_told", port, JAVA_AGENT)["hosts"].as_array().map(Vec::len),
         Some(0)
     );
-    let (number, hosts) = next_datagram(&client).expect("one after the subscription");
+    let (number, hosts) = next_datagram(&client).expect("the initial push");
     assert_eq!(hosts, 0);
     send_ack(&client, number);
     // The list becomes long enough to be compressed.
     for last in 1..=5 {
         register(&server, "udp_told", last);
         loop {
-            let (number, hosts) = next_datagram(&client).expect("one for each change");
+            let (number, hosts) = next_datagram(&client).expect("a push per change");
             send_ack(&client, number);
             if hosts == last {
                 break;

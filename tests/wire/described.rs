@@ -125,7 +125,8 @@ fn required_parameters_match_the_document() {
                 let response = request(&mut http, &method, path, &sent);
                 let summary =
                     format!("{method} {path}: {} {}", response.status, response.text_lossy());
-                // v1's namespace routes only return `false`, and any login succeeds here.
+                // No 4xx is expected from v1's namespace routes, which return `false`, or from
+                // logins, which always succeed with authentication off.
                 let is_quiet = path == "/v1/console/namespaces" && response.text() == "false"
                     || path.ends_with("/login");
                 if !is_quiet && !(400..500).contains(&response.status) {

@@ -62,7 +62,7 @@ impl DnsResponse {
                 at = end;
             }
         }
-        assert_eq!(at, bytes.len(), "nothing behind");
+        assert_eq!(at, bytes.len(), "no trailing bytes");
         let (is_truncated, code) = (bytes[2] & 2 != 0, bytes[3] & 15);
         Self {
             id: [bytes[0], bytes[1]],
@@ -79,7 +79,7 @@ impl DnsResponse {
         records.map(|record| &record.3[..]).collect()
     }
 
-    /// The last octets of the IPv4 addresses, sorted.
+    /// Returns the last octet of each A record in the answer section, sorted.
     fn octets(&self) -> Vec<u8> {
         let mut hosts: Vec<_> = self.record_data(0, A).iter().map(|data| data[3]).collect();
         hosts.sort_unstable();
@@ -205,7 +205,7 @@ fn the_endpoints_of_a_private_mcp_server_are_not_resolved() {
         ["open", "hidden"].into_iter().all(|name| resolve(name).octets() == [7])
     });
     send("PUT", "/v3/admin/ai/mcp/scope", &[("mcpName", "hidden"), ("scope", "PRIVATE")]);
-    nacre_testkit::wait::until("it is hidden", || resolve("hidden").code == NXDOMAIN);
+    nacre_testkit::wait::until("NXDOMAIN when private", || resolve("hidden").code == NXDOMAIN);
     assert_eq!(resolve("open").octets(), [7]);
 }
 
@@ -236,13 +236,13 @@ fn healthy_instances_resolve_by_any_spelling_and_stay_current() {
     );
     // The service is watched, so a change is visible without waiting for an expiry.
     node.register("Order.Service", "ip=10.0.0.7");
-    until("a new one", || node.resolve("order-service.nacos", A).octets() == [1, 7]);
+    until("the added instance", || node.resolve("order-service.nacos", A).octets() == [1, 7]);
     send_ok(
         &node.server,
         "DELETE",
         "/nacos/v1/ns/instance?serviceName=Order.Service&ip=10.0.0.1&port=80",
     );
-    until("one less", || node.resolve("order-service.nacos", A).octets() == [7]);
+    until("the deregistration", || node.resolve("order-service.nacos", A).octets() == [7]);
     let response = node.resolve("order-service.nacos", A);
     assert!((1..=30).contains(&response.records[0].2), "{response:?}");
     until_metric(&node.server, r#"nacre_dns_answers_total{code="noerror"}"#, 5.0);
@@ -257,7 +257,7 @@ fn srv_targets_are_resolvable() {
         let response = node.resolve(name, SRV);
         let expected = b"\0\0\0\xfa\0\x50\x0210\x010\x010\x019\x05nacos\0";
         assert_eq!(response.record_data(0, SRV), [&expected[..]]);
-        assert_eq!(response.record_data(2, A), [[10, 0, 0, 9]], "the address comes along");
+        assert_eq!(response.record_data(2, A), [[10, 0, 0, 9]], "additional section");
     }
     assert_eq!(node.resolve("10.0.0.9.nacos", A).octets(), [9]);
     assert_eq!(node.resolve("_http._tcp.srv.nacos", A).octets(), [0; 0]);
@@ -267,7 +267,7 @@ fn srv_targets_are_resolvable() {
 fn nxdomain_is_returned_only_after_warm_up_and_for_absent_names() {
     let node = Node::start(&[]);
     let first = node.resolve("nobody.nacos", A);
-    assert_eq!((first.code, first.record_data(1, SOA).len()), (SERVFAIL, 0), "it has just started");
+    assert_eq!((first.code, first.record_data(1, SOA).len()), (SERVFAIL, 0), "warm-up");
     node.register("somebody", "ip=10.0.0.1&groupName=some_group&namespaceId=space_1");
     let response = node.resolve_when_ready("nobody.nacos", A);
     assert_eq!((response.code, response.record_data(1, SOA).len()), (NXDOMAIN, 1));
@@ -284,9 +284,8 @@ fn nxdomain_is_returned_only_after_warm_up_and_for_absent_names() {
     ] {
         assert_eq!(node.resolve(name, AAAA).code, code, "{name}");
     }
-    // The service resolves as soon as it is registered.
     node.register("nobody", "ip=10.0.0.1");
-    until("it came", || node.resolve("nobody.nacos", A).octets() == [1]);
+    until("the new service resolves", || node.resolve("nobody.nacos", A).octets() == [1]);
 }
 
 #[test]
@@ -346,13 +345,13 @@ fn parent_domains_of_served_names_return_noerror() {
 fn services_with_colliding_names_are_both_omitted() {
     let node = Node::start(&[]);
     node.register("twin.a", "ip=10.0.0.1");
-    until("one of them", || node.resolve("twin-a.nacos", A).octets() == [1]);
+    until("the first service resolves", || node.resolve("twin-a.nacos", A).octets() == [1]);
     node.register("Twin-A", "ip=10.0.0.2");
-    until("both", || node.resolve("twin-a.nacos", A).code == SERVFAIL);
+    until("the name collision", || node.resolve("twin-a.nacos", A).code == SERVFAIL);
     assert!(node.server.log_tail().contains("public@@DEFAULT_GROUP@@Twin-A"));
     send_ok(&node.server, "DELETE", "/nacos/v1/ns/instance?serviceName=Twin-A&ip=10.0.0.2&port=80");
     send_ok(&node.server, "DELETE", "/nacos/v1/ns/service?serviceName=Twin-A");
-    until("one again", || node.resolve("twin-a.nacos", A).octets() == [1]);
+    until("the collision ends", || node.resolve("twin-a.nacos", A).octets() == [1]);
 }
 
 #[test]
@@ -362,7 +361,7 @@ fn long_lists_are_truncated_over_udp_and_complete_over_tcp() {
         node.register("crowd", &format!("ip=10.0.0.{host}"));
     }
     let crowd_query = |bytes| encode_query("crowd.nacos", A, bytes);
-    until("all of them", || node.send_over_tcp(&[crowd_query(None)])[0].octets().len() == 200);
+    until("all records", || node.send_over_tcp(&[crowd_query(None)])[0].octets().len() == 200);
     for (edns, max_bytes) in
         [(None, 512), (Some(100), 512), (Some(900), 900), (Some(65_535), 1_232)]
     {
@@ -372,11 +371,10 @@ fn long_lists_are_truncated_over_udp_and_complete_over_tcp() {
             "{edns:?}: {}",
             response.bytes
         );
-        assert!(response.bytes > max_bytes - 40, "clients without TCP use what there is");
+        assert!(response.bytes > max_bytes - 40, "a truncated response must be nearly full");
     }
-    // Every instance eventually appears in a truncated response.
     let mut seen = std::collections::BTreeSet::new();
-    until("all turn up", || {
+    until("every instance has appeared", || {
         seen.extend(node.send(&crowd_query(None)).octets());
         seen.len() == 200
     });
@@ -401,7 +399,7 @@ fn tcp_query_size_idle_time_and_connection_count_are_limited() {
     long.set_read_timeout(Some(WAIT)).expect("set a timeout");
     long.write_all(&length_prefixed(&[0; 5_000])).expect("send");
     assert!(read_framed(&mut long).is_err());
-    // An idle connection is closed too.
+    // An idle connection is closed after 10 s.
     let started_at = Instant::now();
     let mut idle = TcpStream::connect(node.dns).expect("connect");
     idle.set_read_timeout(Some(WAIT)).expect("set a timeout");
@@ -412,7 +410,7 @@ fn tcp_query_size_idle_time_and_connection_count_are_limited() {
         (0..300).map(|_| TcpStream::connect(node.dns).expect("connect")).collect();
     until_metric(&node.server, r#"nacre_limit_reached_total{limit="dns_connections"}"#, 44.0);
     drop(connections);
-    until("there is room again", || {
+    until("a new connection is served", || {
         let mut stream = TcpStream::connect(node.dns).expect("connect");
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
         stream.write_all(&length_prefixed(&encode_query("nacos", SOA, None))).is_ok()
@@ -447,7 +445,7 @@ fn other_names_are_forwarded_only_if_configured() {
         while let Ok((length, from)) = upstream.recv_from(&mut bytes) {
             let query = &bytes[..length];
             let is_silent = query[12..].starts_with(b"\x06silent");
-            // Send a response with the wrong ID first.
+            // First send a response with the wrong ID, which the forwarder must ignore.
             let mut forged = response_to(query);
             forged[0] ^= 1;
             upstream.send_to(&forged, from).expect("send");
@@ -474,24 +472,24 @@ fn other_names_are_forwarded_only_if_configured() {
     assert_eq!(node.send(&non_recursive).code, REFUSED, "the client wants no recursion");
 }
 
-/// After a kill, the node serves its saved instances from its first successful response on.
+/// After a kill, the node's first NOERROR response already contains the saved instances.
 #[test]
 fn restart_never_reports_a_service_as_missing() {
     let mut node = Node::start(&[]);
     node.register("kept", "ip=10.0.0.1");
-    until("it is there", || node.resolve("kept.nacos", A).octets() == [1]);
+    until("the service resolves", || node.resolve("kept.nacos", A).octets() == [1]);
     let saved = node.server.home().join("data/instances");
-    until("it is kept on disk", || {
+    until("the instance is saved to disk", || {
         std::fs::read(&saved).is_ok_and(|bytes| bytes.windows(4).any(|part| part == b"kept"))
     });
     node.server.kill();
     node.server.respawn();
-    until("it answers", || {
+    until("the restarted node responds", || {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
         socket.set_read_timeout(Some(Duration::from_millis(50))).expect("set a timeout");
         socket.connect(node.dns).expect("connect");
         let mut bytes = [0; 2_048];
-        // Fails while the port is closed.
+        // The send fails until the server has bound the port.
         if socket.send(&encode_query("kept.nacos", A, None)).is_err() {
             return false;
         }
@@ -520,7 +518,7 @@ fn nacos_dns_settings_set_port_domain_and_ttl() {
     assert_eq!(node.resolve("orders.default-group.public.svc", A).code, REFUSED);
 }
 
-/// An upstream server that responds to every query with this code.
+/// Starts an upstream DNS server that responds to every query with the RCODE `code`.
 fn start_upstream(code: u8) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
     let address = socket.local_addr().expect("its address");

@@ -103,7 +103,7 @@ fn http_writes_are_stored_encrypted() {
     assert_eq!(http.request_with("POST", poll, form, body.as_bytes()).text(), "");
     let cas = format!("casMd5: {md5_of_other}\r\n");
     let response = http.request_with("POST", &v1_path(id, "&content=third"), &cas, b"");
-    assert_eq!(response.text(), "true", "a conditional publish after the readable text");
+    assert_eq!(response.text(), "true", "CAS accepts the MD5 of the plaintext");
     assert_eq!(http.request_with("POST", &v1_path(id, "&content=lost"), &cas, b"").text(), "false");
 }
 
@@ -144,7 +144,7 @@ fn an_import_encrypts_and_an_export_decrypts() {
         assert_eq!(send_ok(&server, "GET", &path).text(), "secret");
         found["encryptedDataKey"].clone()
     });
-    assert_ne!(keys[0], keys[1], "the file had the readable text");
+    assert_ne!(keys[0], keys[1], "the import encrypts with a new key");
 }
 
 #[test]

@@ -27,7 +27,7 @@ impl EventReader {
 
     fn next(&mut self) -> Value {
         loop {
-            let line = self.lines.next().expect("it goes on").expect("text");
+            let line = self.lines.next().expect("another line").expect("text");
             let value: Value = serde_json::from_str(&line).expect("JSON");
             if value["resume"].is_null() {
                 return value;
@@ -45,7 +45,7 @@ impl EventReader {
     }
 
     fn resume_token(mut self) -> String {
-        let line = self.lines.next().expect("it follows the events").expect("text");
+        let line = self.lines.next().expect("a resume line").expect("text");
         let value: Value = serde_json::from_str(&line).expect("JSON");
         value["resume"].as_str().expect("a position").to_owned()
     }
@@ -58,7 +58,7 @@ fn every_change_is_streamed_and_readers_can_resume() {
     let config = "/nacos/v1/cs/configs?dataId=app.yaml&group=G&content=a:1";
     // The first event shows that the node has started recording events.
     let mut number = 0;
-    until("events are kept", || {
+    until("events are recorded", || {
         number += 1;
         send_ok(&server, "POST", &format!("{config}{number}"));
         metric(&server, "nacre_events") > 0.0
@@ -104,8 +104,8 @@ fn invalid_requests_are_rejected_with_a_reason() {
         .assert_exit(1, "expected one of instance-registered");
     tool(&data, &["events", "--after", "dance"]).assert_exit(1, "invalid resume token");
     let mut readers: Vec<_> = (0..4).map(|_| EventReader::start(&server, &[])).collect();
-    until("four follow", || {
-        // Restart rejected readers: this command may have taken the fourth slot before them.
+    until("four readers are connected", || {
+        // This command may take the fourth stream slot from a reader, so restart rejected readers.
         let output = tool(&data, &["events", "--after", "dance"]);
         for reader in &mut readers {
             if reader.child.try_wait().expect("its state").is_some() {

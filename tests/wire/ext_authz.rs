@@ -18,7 +18,7 @@ const DENIED: &str =
     "Code: 403, Message: authorization failed! The policy service denied the request.";
 const UNAVAILABLE: &str = "The policy service is unavailable, please try again later.";
 
-/// The checks that the service received: nacre's attributes and the client's address.
+/// The requests that the policy server received: context extensions and the client's address.
 type CheckLog = Arc<Mutex<Vec<(BTreeMap<String, String>, String)>>>;
 
 /// Allows all users to read names that start with `open`, and the user `boss` to do anything.
@@ -85,7 +85,7 @@ fn policy_applies_to_its_namespace_on_every_api() {
     assert_eq!(query("open", "shop", &dev)["content"], "x");
     let rejected = query("closed", "shop", &dev);
     assert_eq!((&rejected["errorCode"], &rejected["message"]), (&json!(403), &json!(DENIED)));
-    assert_eq!(query("closed", " shop", &wide)["message"], DENIED, "spaces are no way round");
+    assert_eq!(query("closed", " shop", &wide)["message"], DENIED, "a space is no bypass");
     let listen = json!({"listen": true, "configListenContexts": [
         {"dataId": "closed", "group": "G", "tenant": "shop", "md5": ""},
         {"dataId": "open", "group": "G", "tenant": "shop", "md5": ""},
@@ -152,7 +152,7 @@ fn on_failure_setting_applies_when_the_service_fails() {
             assert_eq!(response.json()["message"], UNAVAILABLE);
         }
         assert_eq!(list("free").status, 200);
-        // The service hangs: other requests are not blocked.
+        // A hanging policy service does not block requests to other namespaces.
         let is_called = Arc::new(AtomicBool::new(false));
         let called = is_called.clone();
         let hanging = GrpcServer::on_port(port, move |_, _| {
@@ -165,9 +165,9 @@ fn on_failure_setting_applies_when_the_service_fails() {
                     assert_eq!(list("shop").status, status);
                 }
             });
-            until("the service is asked", || is_called.load(Ordering::SeqCst));
+            until("the policy service is called", || is_called.load(Ordering::SeqCst));
             assert_eq!(list("free").status, 200);
-            assert!(!caller.is_finished(), "it waits for its answer alone");
+            assert!(!caller.is_finished(), "only the checked request is blocked");
         });
         drop(hanging);
         let failing = GrpcServer::on_port(port, |_, _| Reply::Status(13));

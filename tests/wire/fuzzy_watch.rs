@@ -1,4 +1,4 @@
-//! Fuzzy watch (`naming.md` 8, 17, 18).
+//! Fuzzy watches of service names (`naming.md` 8, 17, 18).
 
 use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Push, ServiceName, instance};
@@ -20,8 +20,8 @@ fn service_in(namespace: &str, name: &str) -> ServiceName {
     ServiceName { namespace, group, name: name.to_owned() }
 }
 
-/// Waits until the directory core lists `count` names of the group. It learns of a name shortly
-/// after the first publisher gets its response.
+/// Waits until the directory core lists `count` services. That core is notified of a new service
+/// only after the registration is acknowledged.
 fn wait_until_listed(client: &Client, namespace: &str, count: usize) {
     let listed = || client.list(namespace, "DEFAULT_GROUP", 1, 1).unwrap().0;
     until("all are listed", || usize::try_from(listed()) == Ok(count));
@@ -104,7 +104,7 @@ fn service_changes_are_pushed_but_instance_changes_are_not() {
     publish(&publisher, "fw-change", "xyz");
     publisher.register(&service_in("fw-change", "abc"), &instance("10.0.0.3", 3, &[])).unwrap();
     publisher.deregister(&service_in("fw-change", "abc"), &instance("10.0.0.3", 3, &[])).unwrap();
-    assert!(watcher.next_push(QUIET).is_err(), "only first and last publishers are news");
+    assert!(watcher.next_push(QUIET).is_err(), "instance changes are not pushed");
     other.kill();
     assert_eq!(next_change(&watcher), "DELETE_SERVICE fw-change@@DEFAULT_GROUP@@abc");
 }
@@ -128,7 +128,7 @@ fn watch_after_a_reconnect_gets_only_missed_changes() {
     let expected =
         [format!("ADD_SERVICE {}", key("new")), format!("DELETE_SERVICE {}", key("gone"))];
     assert_eq!(actual, expected);
-    assert!(watcher.next_push(QUIET).is_err(), "a difference has no finish");
+    assert!(watcher.next_push(QUIET).is_err(), "a diff sync has no finish message");
     // A client whose names are up to date receives no sync.
     let in_sync = client(&server);
     in_sync.fuzzy_watch("fw-diff>>*>>*", &[key("kept"), key("new")], false).unwrap();

@@ -1,4 +1,4 @@
-//! SIGTERM: clients are notified and may disconnect, without changing any instance list
+//! On SIGTERM, clients get a connect reset, and their disconnects change no instance list
 //! (`grpc-protocol.md` 15).
 
 use crate::wire::support::*;
@@ -19,9 +19,9 @@ fn shutdown_sends_connect_reset_and_exits_with_0() {
         let reset = "ConnectResetRequest";
         let push = client.wait_push(WAIT, reset, |push| push.kind == reset).unwrap();
         let body: ConnectResetRequest = push.parse().unwrap();
-        assert!(body.server_ip.is_none(), "a lone node has nobody to recommend");
+        assert!(body.server_ip.is_none(), "a standalone node has no redirect target");
     }
-    let status = server.wait_exit(WAIT).expect("it drains and ends");
+    let status = server.wait_exit(WAIT).expect("the server drains and exits");
     assert_eq!(status.code(), Some(0), "{}", server.log_tail());
     for client in &clients {
         client.wait_closed(WAIT).unwrap();
@@ -72,7 +72,7 @@ fn disconnects_during_shutdown_do_not_change_instance_lists() {
             assert!(!got_reset, "{hosts} hosts pushed after the stop began");
         }
     }
-    assert!(got_reset, "the watcher was told as well");
+    assert!(got_reset, "the watcher also gets a connect reset");
     assert_eq!(server.wait_exit(WAIT).and_then(|status| status.code()), Some(0));
 }
 

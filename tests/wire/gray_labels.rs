@@ -15,7 +15,7 @@ fn publish_regular(server: &Server, data_id: &str) {
     send_ok(server, "POST", &format!("{target}&dataId={data_id}"));
 }
 
-/// Publishes a release whose content is its name.
+/// Publishes a gray release with a label rule, using `name` as its content too.
 fn publish_gray(server: &Server, data_id: &str, name: &str, rule: &str, priority: i32) -> Response {
     let rule =
         format!("grayVersion=1.1.0&grayRuleExp={}&grayPriority={priority}", url_encode(rule));
@@ -32,7 +32,7 @@ fn query(client: &Client, data_id: &str) -> Value {
     call(client, "ConfigQueryRequest", &json!({"dataId": data_id, "group": "g"})).json().unwrap()
 }
 
-/// Listens, and returns whether the client's copy is outdated.
+/// Listens to the config, and returns whether `md5` is outdated.
 fn listen(client: &Client, data_id: &str, md5: &Value) -> bool {
     let context = json!({"dataId": data_id, "group": "g", "md5": md5});
     let request = json!({"listen": true, "configListenContexts": [context]});

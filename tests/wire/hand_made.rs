@@ -1,5 +1,5 @@
-//! Tests files and parameters produced by editors, operating systems and tools. Every import route
-//! reads them as intended, or rejects them with the problem and its location.
+//! Tests of files and parameters produced by editors, operating systems and tools. Every import
+//! route must read them correctly, or reject them with the reason and location.
 
 use crate::wire::config_files::{
     ADMIN, CONFIGS, code_and_data, config_detail, config_key, content, create_namespace, import,
@@ -19,7 +19,6 @@ const MULTIPART: &str = "content-type: multipart/form-data; boundary=edge\r\n";
 /// AppleDouble: the attributes that macOS stores in a second file.
 const APPLE_DOUBLE: &[u8] = b"\0\x05\x16\x07\0\x02\0\0Mac OS X        \0\x02\xb0";
 
-/// The import routes, all for one namespace.
 fn import_routes(namespace: &str) -> [String; 3] {
     [
         format!("{CONFIGS}?import=true&namespace={namespace}&policy=overwrite"),
@@ -28,7 +27,7 @@ fn import_routes(namespace: &str) -> [String; 3] {
     ]
 }
 
-/// v1 puts Nacos' text in `message` and the details in `data.reason`, which is preferred here.
+/// Returns `data.reason`, where v1 puts the details of an error, or else `message`.
 fn error_message(response: &Response) -> String {
     let json = response.json();
     let text = json["data"]["reason"].as_str().or_else(|| json["message"].as_str());
@@ -154,7 +153,6 @@ fn invalid_file_is_rejected_with_reason_and_location() {
         assert_eq!(bare.status, 400);
         assert!(bare.text().contains("a file as multipart/form-data"), "{}", bare.text());
     }
-    // A config with an invalid name is reported by name, with the reason.
     let odd = zip(&[
         (".metadata.yml", b"metadata:\n- {dataId: a b, group: G, type: text}\n"),
         ("G/a b", b"x"),

@@ -43,7 +43,7 @@ fn wait_for_health(subscriber: &Client, port: u16, healthy: bool) {
 
 #[test]
 fn tcp_check_updates_health_and_removes_no_instance() {
-    // Open before the server starts, so that only this process can hold the port.
+    // Open the port before the server starts, so that only this process can hold it.
     let mut port = Port::open();
     let server = Server::start();
     speed_up_checks(&server);
@@ -95,7 +95,7 @@ fn unchecked_instances_keep_their_health_and_are_counted() {
     assert_eq!(metric(&server, "nacre_checked_instances"), 0.0);
     // With the checker `NONE`, health is set manually, so instances do not count as unchecked.
     set_checker(&server, &name, "%7B%22type%22:%22NONE%22%7D", 80);
-    until("nobody is to be checked", || metric(&server, &unchecked("address_forbidden")) == 0.0);
+    until("the gauge drops to 0", || metric(&server, &unchecked("address_forbidden")) == 0.0);
 }
 
 #[test]

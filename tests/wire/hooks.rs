@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::net::TcpStream;
 
-/// `whsec_` and 24 bytes in Base64.
+/// A webhook signing secret: `whsec_` and 24 bytes in Base64.
 const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
 /// A webhook receiver. It responds only to the requests that the test accepts.
@@ -27,7 +27,6 @@ struct Event {
 }
 
 impl WebhookReceiver {
-    /// Starts a receiver and a node that notifies it, with additional settings.
     fn with_node(more: &[&str]) -> (Self, Server) {
         let receiver = Self(Port::open());
         let url = format!("http://127.0.0.1:{}/hook?token=t", receiver.0.number());
@@ -69,7 +68,7 @@ fn config_url(data_id: &str, more: &str) -> String {
     format!("{CONFIGS}?dataId={data_id}&group=G{more}")
 }
 
-/// `action`, `rs` and `dataId` of an event.
+/// Returns an event's `action`, `rs` (whether the write succeeded) and `dataId`.
 fn event_summary(event: &Value) -> (&str, bool, &str) {
     let text = |key: &str| event[key].as_str().expect("a text");
     (text("action"), event["rs"].as_bool().expect("a flag"), text("dataId"))
@@ -154,7 +153,7 @@ fn missed_events_are_delivered_later_in_order() {
     first.respond(503);
     drop(first);
     let retry = receiver.next();
-    assert_eq!((retry.id(), &retry.body["content"]), (&*id, &json!("v0")), "the same once more");
+    assert_eq!((retry.id(), &retry.body["content"]), (&*id, &json!("v0")), "the event is resent");
     retry.respond(200);
     drop(retry);
 
@@ -277,7 +276,7 @@ fn https_receiver_needs_a_trusted_certificate() {
     let (trusted, untrusted) = (Certificates::generate(), Certificates::generate());
     let receiver = Server::spawn_on(free_port(), &as_strs(&trusted.http()));
     let port = receiver.http_port();
-    until("it listens", || TcpStream::connect(("127.0.0.1", port)).is_ok());
+    until("the receiver listens", || TcpStream::connect(("127.0.0.1", port)).is_ok());
     let path = "/nacos/v1/cs/configs?dataId=told&group=G&content=x";
     let url = format!("https://localhost:{port}{path}");
     let url = format!("nacos.core.config.plugin.webhook.url={url}");
@@ -290,7 +289,7 @@ fn https_receiver_needs_a_trusted_certificate() {
         let series = |outcome| format!("nacre_webhook_events_total{{outcome=\"{outcome}\"}}");
         until_metric(&server, &series(outcome), 1.0);
         if outcome == outcomes[1] {
-            until("the certificate is named", || {
+            until("the certificate error is logged", || {
                 server.log_tail().contains("invalid peer certificate")
             });
             assert_eq!(metric(&server, &series(outcomes[0])), 0.0);
@@ -339,7 +338,7 @@ fn content_must_match_its_declared_type() {
     );
     let notify = "ConfigChangeNotifyRequest";
     let notified = client.wait_push(QUIET, notify, |push| push.kind == notify);
-    assert!(notified.is_err(), "listeners are told nothing: {notified:?}");
+    assert!(notified.is_err(), "listeners must not be notified: {notified:?}");
     // gRPC publishes are not checked, as in Nacos.
     let sent = json!({"dataId": "x.json", "group": "G", "tenant": "", "content": "{",
                       "additionMap": {"type": "json"}});
@@ -376,7 +375,7 @@ fn invalid_webhook_settings_fail_startup() {
         assert!(stderr.contains(expected), "{stderr}");
         assert!(
             !stderr.contains("/token") && !stderr.contains("c2hvcnQ"),
-            "not repeated: {stderr}"
+            "secrets must not be printed: {stderr}"
         );
     }
 }

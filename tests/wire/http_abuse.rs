@@ -25,7 +25,7 @@ const ENDPOINTS: [(&str, &str); 16] = [
     ("GET", "/nacos/v3/client/ns/instance/list"),
 ];
 
-/// Queries that all of these routes must reject.
+/// Queries that every route in `ENDPOINTS` must reject.
 fn bad_queries() -> Vec<String> {
     let long = "x".repeat(2_000);
     vec![
@@ -139,7 +139,7 @@ fn chunked_bodies_and_100_continue_work() {
     assert_eq!(http.response().expect("an answer").text(), "ok");
     let length = body.len();
     http.send(format!("{head}expect: 100-continue\r\ncontent-length: {length}\r\n\r\n").as_bytes());
-    assert_eq!(http.response().expect("go on").status, 100);
+    assert_eq!(http.response().expect("100 Continue").status, 100);
     http.send(body.as_bytes());
     assert_eq!(http.response().expect("an answer").text(), "ok");
 }

@@ -1,5 +1,5 @@
-//! Changes that administrators make to services and instances over HTTP (`http-api.md` 3, 5, 7.3;
-//! `naming.md` 11): they are written to the log and survive restarts.
+//! The HTTP admin API for services and instances (`http-api.md` 3, 5, 7.3; `naming.md` 11). Its
+//! changes are written to the Raft log and survive restarts.
 
 use crate::wire::support::*;
 use nacre_client::instance;
@@ -107,7 +107,7 @@ fn services_survive_a_restart() {
     assert_eq!(detail["metadata"], json!({"a": "b"}));
     let instance = format!("{V3}/instance?serviceName=kept&ip=10.0.0.1&port=80&ephemeral=false");
     send_ok(&server, "POST", &instance);
-    assert_eq!(send(&server, "DELETE", &path).json()["code"], 21_009, "it has an instance");
+    assert_eq!(send(&server, "DELETE", &path).json()["code"], 21_009, "service not empty");
     send_ok(&server, "DELETE", &instance);
     send_ok(&server, "DELETE", &path);
     assert_eq!(send(&server, "DELETE", &path).json()["code"], 21_008);
@@ -139,7 +139,7 @@ fn catalogs_list_ephemeral_and_persistent_services() {
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&healthy=false"));
     let query = "pageNo=1&pageSize=10&serviceNameParam=catalog_of";
     let path = format!("{V1}/catalog/services?{query}");
-    until("the names are with their directory", || {
+    until("both services are listed", || {
         send_ok(&server, "GET", &path).json()["count"] == 2
     });
     let list = send_ok(&server, "GET", &path).json()["serviceList"].clone();

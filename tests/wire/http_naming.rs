@@ -8,7 +8,6 @@ use nacre_testkit::http::{send, send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
-/// The service's name with its group, as Nacos 1.x writes it.
 fn grouped_name(name: &str) -> String {
     format!("DEFAULT_GROUP@@{name}")
 }
@@ -17,7 +16,7 @@ fn list(server: &Server, service: &str) -> Value {
     send_ok(server, "GET", &format!("/nacos/v1/ns/instance/list?serviceName={service}")).json()
 }
 
-/// The listed addresses; unhealthy ones are marked with `!`.
+/// Returns the sorted IPs of the service's instances; unhealthy ones have the prefix `!`.
 fn listed_hosts(server: &Server, service: &str) -> Vec<String> {
     let list = list(server, service);
     let mut hosts: Vec<String> =
@@ -39,7 +38,7 @@ fn v1_instance_lifecycle_works() {
     let name = "http_v1_life";
     let query = format!("serviceName={}&ip=10.0.0.1&port=80", grouped_name(name));
     let mut http = RawConnection::connect(&server);
-    // Query as Java 1.4.8 and the Python SDKs do.
+    // Register with the query string that the Java 1.4.8 and Python SDKs send.
     let register = format!(
         "{INSTANCE}?app=unknown&groupName=DEFAULT_GROUP&metadata=%7B%22a%22%3A+%22b%22%7D&\
          namespaceId=public&enable=True&healthy=true&weight=1.0&ephemeral=True&{query}"
@@ -75,7 +74,7 @@ fn v1_instance_lifecycle_works() {
     assert_eq!((response.status, response.text()), (200, "ok"));
     assert_eq!(listed_hosts(&server, name), [""; 0]);
     let response = http.request("DELETE", &format!("{INSTANCE}?{query}"));
-    assert_eq!((response.status, response.text()), (200, "ok"), "also when nothing is there");
+    assert_eq!((response.status, response.text()), (200, "ok"), "deleting twice succeeds");
 }
 
 #[test]
@@ -119,7 +118,7 @@ fn http_and_grpc_share_one_registry() {
     publisher.register(&service, &instance("10.0.0.2", 80, &[])).unwrap();
     assert_eq!(listed_hosts(&server, name), ["10.0.0.1", "10.0.0.2"]);
     send_ok(&server, "DELETE", &format!("{INSTANCE}?serviceName={name}&ip=10.0.0.2&port=80"));
-    assert_eq!(listed_hosts(&server, name), ["10.0.0.1", "10.0.0.2"], "another client's");
+    assert_eq!(listed_hosts(&server, name), ["10.0.0.1", "10.0.0.2"], "HTTP cannot remove it");
     drop(publisher);
     until("the connection's instance is gone", || listed_hosts(&server, name) == ["10.0.0.1"]);
 }
@@ -149,13 +148,13 @@ fn instance_without_heartbeats_turns_unhealthy_then_expires() {
     subscriber.wait_service(WAIT, |info| !info.hosts.is_empty() && !is_unhealthy(info)).unwrap();
     subscriber.wait_service(WAIT, |info| info.hosts.is_empty()).unwrap();
     let heartbeat = send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}")).json();
-    assert_eq!(heartbeat["code"], 20_404, "it has to register again");
+    assert_eq!(heartbeat["code"], 20_404, "a light heartbeat of an expired instance fails");
     let described = r#"{"ip":"10.0.0.1","port":80,"cluster":"c1","weight":2.0,"metadata":{}}"#;
     let body = format!("beat={}&", described.replace('"', "%22"));
     let form = "content-type: application/x-www-form-urlencoded;charset=UTF-8\r\n";
     let path = format!("{INSTANCE}/beat?serviceName={}", grouped_name(name));
     let heartbeat = send_with(&server, "PUT", &path, form, body.as_bytes()).json();
-    assert_eq!(heartbeat["code"], 10_200, "or to say what it is");
+    assert_eq!(heartbeat["code"], 10_200, "a full heartbeat registers the instance again");
     assert_eq!(list(&server, name)["hosts"][0]["clusterName"], "c1");
 }
 
@@ -182,7 +181,7 @@ fn services_are_created_updated_read_and_deleted() {
     let create =
         format!("{path}&protectThreshold=0.8&metadata=a=b&selector=%7B%22type%22:%22none%22%7D");
     assert_eq!(send_ok(&server, "POST", &create).text(), "ok");
-    assert_eq!(send(&server, "POST", &create).status, 400, "it exists");
+    assert_eq!(send(&server, "POST", &create).status, 400, "the service already exists");
     let detail = send_ok(&server, "GET", path).json();
     assert_eq!((&detail["name"], &detail["protectThreshold"]), (&json!("http_made"), &json!(0.8)));
     send_ok(&server, "PUT", &format!("{path}&protectThreshold=0.1"));
@@ -197,7 +196,7 @@ fn services_are_created_updated_read_and_deleted() {
         "/nacos/v1/ns/service?serviceName=x&selector=%7B%22type%22:%22y%22%7D",
     );
     assert_eq!(rejected.status, 400);
-    // The service was created for persistent instances, as in Nacos.
+    // As in Nacos, an explicitly created service is persistent and rejects ephemeral instances.
     let rejected = send(&server, "POST", &format!("{INSTANCE}?serviceName=http_made&ip=1&port=1"));
     assert!(rejected.status == 400 && rejected.text().contains("is persistent service"));
     let (client, name) = (client(&server), service("http_made"));

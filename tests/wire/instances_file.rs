@@ -18,7 +18,8 @@ fn read_file(server: &Server) -> Vec<u8> {
     fs::read(instances_path(server)).unwrap_or_default()
 }
 
-/// Registers an instance and waits until the file has it and its service's earlier changes.
+/// Registers an instance and waits until it is in the file. Earlier changes to the same service
+/// have then been saved too.
 pub fn register_and_save(server: &Server, client: &Client, name: &str, ip: &str) {
     client.register(&service(name), &instance(ip, 80, &[])).expect("register");
     until(ip, || read_file(server).windows(ip.len()).any(|part| part == ip.as_bytes()));
@@ -31,7 +32,7 @@ pub fn listed_addresses(server: &Server, name: &str) -> Vec<String> {
 #[test]
 fn a_change_in_a_large_service_appends_one_publication() {
     let mut server = Server::start();
-    // Enough data that a rewrite, even of only this service, cannot be mistaken for an append.
+    // Register enough instances that a rewrite, even of one service, cannot look like an append.
     let (bulk, changing) = (client(&server), client(&server));
     let instances: Vec<_> = (1..=2_000).map(|port| instance("127.0.0.2", port, &[])).collect();
     bulk.batch_register(&service("large"), &instances).expect("register");

@@ -12,7 +12,7 @@ use zip::write::SimpleFileOptions;
 const FORMAT_CHECK: [&str; 2] = ["-D", "nacos.core.config.plugin.fileformatcheck.enabled=true"];
 const REVIEW: &str = "/nacos/v3/console/nacre/review";
 
-/// A server in which the first operation of this component panics.
+/// Starts a server in which the first operation of `component` panics.
 pub fn server_with_failpoint(component: &str, arguments: &[&str]) -> Server {
     let failpoint = [("NACRE_FAILPOINT_PANIC", component)];
     Server::start_in(Directory::new("failpoint"), arguments, &failpoint)

@@ -13,7 +13,7 @@ const SENT: &str = r#"nacre_pushes_total{outcome="sent"}"#;
 const ACKNOWLEDGED: &str = r#"nacre_pushes_total{outcome="acknowledged"}"#;
 const FAILED: &str = r#"nacre_pushes_total{outcome="failed"}"#;
 
-/// A node with one shard, so that all clients share its limits.
+/// Starts a node with one shard, so that all clients share the same limits.
 fn single_shard_server(settings: &[&str]) -> Server {
     let settings = settings.iter().flat_map(|setting| ["-D", setting]);
     Server::start_with(&["--cores", "0"].into_iter().chain(settings).collect::<Vec<_>>())
@@ -26,7 +26,7 @@ fn register_large_list(publisher: &Client, service: &ServiceName) {
     publisher.batch_register(service, &instances.collect::<Vec<_>>()).unwrap();
 }
 
-/// A subscriber of empty services that has acknowledged their first pushes and stopped reading.
+/// Subscribes to the empty services, acknowledges their initial pushes, then stops reading.
 fn paused_subscriber(server: &Server, services: &[ServiceName]) -> Client {
     let subscriber = client(server);
     for service in services {
@@ -101,7 +101,7 @@ fn config_queued_for_many_slow_readers_is_counted_once() {
     let responses: Vec<_> = readers.iter().map(send_query).collect();
     until_metric(&server, "nacre_config_queries_total", READERS as f64);
     let backlog = metric(&server, "nacre_send_backlog_bytes");
-    assert!(backlog < f64::from(12 << 20), "{backlog} bytes are copies");
+    assert!(backlog < f64::from(12 << 20), "send backlog of {backlog} bytes");
     assert_eq!(metric(&server, r#"nacre_http2_closed_total{reason="held_too_much"}"#), 0.0);
     for number in [0, READERS - 1] {
         readers[number].resume_reading();

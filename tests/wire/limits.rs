@@ -28,7 +28,7 @@ fn connections_over_the_limit_are_closed_and_counted() {
     let server = Server::start_with(&["-D", "nacre.connection.max=3"]);
     let mut clients: Vec<Client> = Vec::new();
     // The harness's startup probe may still hold a connection.
-    until("three connect", || {
+    until("three connected clients", || {
         clients.extend(Client::connect(server.grpc_address(), Profile::default()).ok());
         clients.len() == 3
     });
@@ -45,7 +45,7 @@ fn connections_over_the_limit_are_closed_and_counted() {
         client.health_check().unwrap();
     }
     clients.pop();
-    until("the place is free again", || {
+    until("a connection slot is free", || {
         Client::connect(server.grpc_address(), Profile::default()).is_ok()
     });
 }
@@ -125,7 +125,7 @@ fn subscriptions_of_one_connection_are_bounded() {
     assert_eq!(result_codes(&over), (500, 503), "{over}");
     until_metric(&server, &limit_metric("subscriptions_per_connection"), 1.0);
     let repeated = caller.call_all("SubscribeServiceRequest", 1, subscribe);
-    assert_eq!(result_codes(&repeated), (200, 0), "a known one is no new one");
+    assert_eq!(result_codes(&repeated), (200, 0), "resubscribing does not count");
 }
 
 fn registration_body(number: usize) -> String {
@@ -146,7 +146,7 @@ fn publications_of_one_connection_are_bounded() {
     assert_eq!(result_codes(&over), (500, 503), "{over}");
     until_metric(&server, &limit_metric("publications_per_connection"), 1.0);
     let gauge = stable_metric(&server, r#"nacos_monitor{module="naming",name="serviceCount"}"#);
-    assert_eq!(gauge, PER_CONNECTION_MAX as f64, "the gauge shows what is there");
+    assert_eq!(gauge, PER_CONNECTION_MAX as f64, "the rejected service is not counted");
 }
 
 fn result_codes(response: &serde_json::Value) -> (i64, i64) {
@@ -175,7 +175,7 @@ impl BatchCaller {
         Self { peer, next_stream: 5 }
     }
 
-    /// Makes all calls and returns the last response.
+    /// Makes `calls` calls, whose bodies `body` builds from their index. Returns the last response.
     fn call_all(
         &mut self,
         kind: &str,
@@ -263,7 +263,7 @@ fn long_strings_are_rejected_or_dropped() {
 fn oversized_http_head_is_rejected() {
     let server = shared_server();
     let long = format!("/{}", "a".repeat(60_000));
-    assert_eq!(send(&server, "GET", &long).status, 404, "long, yet within the bound");
+    assert_eq!(send(&server, "GET", &long).status, 404, "a long target within the limit");
     let mut stream = TcpStream::connect(("127.0.0.1", server.http_port())).unwrap();
     stream.set_read_timeout(Some(WAIT)).unwrap();
     let head = format!("GET / HTTP/1.1\r\nhost: x\r\nx: {}\r\n\r\n", "v".repeat(600 * 1_024));
@@ -285,7 +285,7 @@ fn an_http_head_sent_too_slowly_is_closed_and_counted() {
     stream.set_read_timeout(Some(WAIT)).unwrap();
     let mut response = Vec::new();
     let result = stream.read_to_end(&mut response);
-    assert!(result.is_ok(), "closed within its ten seconds: {result:?}");
+    assert!(result.is_ok(), "not closed after the head timeout: {result:?}");
     until_metric(&server, r#"nacre_http_connections_closed_total{reason="slow_head"}"#, 1.0);
 }
 
@@ -298,7 +298,7 @@ fn http_connections_over_the_limit_are_closed_and_counted() {
     let mut many: Vec<_> = (0..HTTP_CONNECTIONS)
         .map(|_| TcpStream::connect(("127.0.0.1", server.http_port())).unwrap())
         .collect();
-    // All slots are in use until the last connection is rejected.
+    // Wait for the last connection to be rejected, which shows that all slots are in use.
     let mut last = many.pop().unwrap();
     last.set_read_timeout(Some(WAIT)).unwrap();
     let result = last.read(&mut [0]);
@@ -306,7 +306,7 @@ fn http_connections_over_the_limit_are_closed_and_counted() {
     assert!(result.as_ref().map_or_else(is_reset, |bytes| *bytes == 0), "{result:?}");
     drop(many);
     let series = r#"nacre_http_connections_closed_total{reason="limit"}"#;
-    until("the page is served again, and counts", || {
+    until("the metrics report the closed connection", || {
         let page = get_text(server.http_port(), "/nacos/metrics").unwrap_or_default();
         let line = page.lines().find_map(|line| line.strip_prefix(series));
         line.is_some_and(|value| value.trim().parse::<f64>().unwrap() >= 1.0)
@@ -326,13 +326,12 @@ fn watch_queue_overflow_closes_the_client_as_too_slow() {
     let last = caller.call_all("InstanceRequest", NAMES_OVER_QUEUE_LIMIT, registration_body);
     assert_eq!(result_codes(&last), (200, 0));
     let watcher = client(&server);
-    // It does not matter whether the response arrives before the connection closes.
     let _ = watcher.fuzzy_watch("public>>*>>*", &[], true);
     watcher.wait_closed(WAIT).unwrap();
     until_metric(&server, r#"nacre_connections_closed_total{reason="too_slow"}"#, 1.0);
 }
 
-/// The queues between shards are allocated on demand.
+/// Memory stays low because the queues between shards are allocated on demand.
 #[test]
 fn an_empty_node_with_64_shards_is_small_and_serves() {
     let server = Server::start_with(&["-D", "nacre.shards=64"]);

@@ -22,7 +22,7 @@ fn start_with_rules() -> (Server, Directory) {
 
 fn write_rule(rules: &Directory, file: &str, text: &str) {
     let path = rules.path().join("data").join(file);
-    fs::create_dir_all(path.parent().expect("a directory")).expect("make it");
+    fs::create_dir_all(path.parent().expect("a directory")).expect("create the directory");
     // Write and rename, so that the server never reads a partial file.
     let new = path.with_extension("new");
     fs::write(&new, text).and_then(|()| fs::rename(new, path)).expect("write the rule");
@@ -53,13 +53,13 @@ fn rate_limit_applies_to_grpc_and_http_until_its_rule_is_removed() {
     assert_lasted(started_at.elapsed(), Duration::from_secs(1));
     let rejected = send(&server, "GET", "/nacos/v1/cs/configs?dataId=absent&group=G");
     assert_eq!((rejected.status, rejected.text()), (503, "tps over limit :0\n"));
-    assert_eq!(send(&server, "POST", CONFIGS).status, 200, "another point");
+    assert_eq!(send(&server, "POST", CONFIGS).status, 200, "other points are not limited");
     let denied = "nacre_rule_requests_total{point=\"ConfigQuery\",outcome=\"denied\"}";
     assert!(metric(&server, denied) >= 3.0, "{}", metrics(&server));
 
     // An unreadable rule changes nothing, and a monitoring rule rejects nothing.
     write_rule(&rules, "tps/ConfigQuery", "{");
-    until("it is reported", || server.log_tail().contains("keeping the previous one"));
+    until("the parse error is logged", || server.log_tail().contains("keeping the previous one"));
     assert_eq!(query(&client).2, 503);
     write_point_rule(&rules, "ConfigQuery", 0, "monitor");
     until("monitoring", || query(&client).2 == 300);
@@ -108,7 +108,7 @@ fn rate_limit_holds_across_all_cores() {
         count / (RATE_MAX * PERIODS as f64)
     };
     // Retry, because descheduled writers can miss a period.
-    until("the limit is used in full", || share() >= 0.95);
+    until("throughput reaches the limit", || share() >= 0.95);
 }
 
 fn wall_clock() -> Duration {
@@ -130,7 +130,7 @@ fn connection_over_the_rule_limit_is_closed() {
     assert!(Client::connect(server.grpc_address(), Profile::default()).is_err());
     assert_eq!(metric(&server, "nacre_rule_refused_connections_total"), 1.0);
     drop(second);
-    until("there is room again", || {
+    until("a connection slot is free", || {
         Client::connect(server.grpc_address(), Profile::default()).is_ok()
     });
     drop(first);
@@ -138,7 +138,7 @@ fn connection_over_the_rule_limit_is_closed() {
 
 const LIMITS: &str = "/nacos/v3/console/nacre/limits";
 
-/// The rule is validated and stored as a rule file, and takes effect immediately.
+/// A rule set over HTTP is validated, stored as a rule file, and takes effect immediately.
 #[test]
 fn rules_are_read_and_changed_over_http() {
     let (mut server, rules) = start_with_rules();
@@ -168,7 +168,7 @@ fn rules_are_read_and_changed_over_http() {
     let all = json!({"node": "", "refused": [], "silent": []});
     assert_eq!(change(&server, "PUT", set), (200, all.clone()));
     let get = "/nacos/v1/cs/configs?dataId=absent&group=G";
-    assert_eq!(send(&server, "GET", get).status, 503, "in force at once");
+    assert_eq!(send(&server, "GET", get).status, 503, "the rule applies immediately");
     assert_eq!(change(&server, "PUT", "/connections?countLimit=50").0, 200);
     let state = node_state(&server);
     let rule = &state["rules"][0];
@@ -179,7 +179,7 @@ fn rules_are_read_and_changed_over_http() {
     assert_eq!(state["connections"]["countLimit"], 50);
     server.kill();
     server.start_again();
-    assert_eq!(send(&server, "GET", get).status, 503, "kept over a restart");
+    assert_eq!(send(&server, "GET", get).status, 503, "the rule survives a restart");
     assert_eq!(change(&server, "DELETE", "?pointName=ConfigQuery"), (200, all.clone()));
     assert_eq!(change(&server, "DELETE", "/connections"), (200, all));
     assert_eq!(send(&server, "GET", get).status, 404);
@@ -191,7 +191,7 @@ fn rules_are_read_and_changed_over_http() {
     assert!(rejected.text().contains("nacos.plugin.control.manager.type=nacos"));
 }
 
-/// `monitorIpList` works without any log setting.
+/// Requests from clients in `monitorIpList` are logged even at log level `warn`.
 #[test]
 fn requests_of_monitored_clients_are_logged() {
     let on = "nacos.plugin.control.manager.type=nacos";
@@ -208,7 +208,7 @@ fn requests_of_monitored_clients_are_logged() {
     let publish = json!({"dataId": "a", "group": "G", "tenant": "", "content": "secret"});
     watch("192.0.2.1");
     assert_eq!(call(&client, "ConfigPublishRequest", &publish).kind, "ConfigPublishResponse");
-    assert_eq!(lines(), 0, "somebody else is watched");
+    assert_eq!(lines(), 0, "only another IP is monitored");
     watch("192.0.2.1,127.0.0.1");
     assert_eq!(call(&client, "ConfigPublishRequest", &publish).kind, "ConfigPublishResponse");
     send(&server, "GET", "/nacos/v1/cs/configs?dataId=over-http&group=G");
@@ -226,5 +226,5 @@ fn requests_of_monitored_clients_are_logged() {
     watch("");
     let before = lines();
     call(&client, "ConfigPublishRequest", &publish);
-    assert_eq!(lines(), before, "the list is empty again");
+    assert_eq!(lines(), before, "monitoring has stopped");
 }

@@ -7,7 +7,7 @@ use nacre_client::{Client, instance};
 use nacre_testkit::server::Server;
 use std::time::{Duration, Instant};
 
-/// The idle time in most tests here; the default is twenty times as long.
+/// The idle timeout that most of these tests configure instead of `DEFAULT_IDLE`.
 const IDLE_MS: u64 = 1_000;
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(5);
 const DEFAULT_IDLE: Duration = Duration::from_secs(20);
@@ -52,7 +52,7 @@ fn unresponsive_client_is_removed_with_its_instances() {
     watcher.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     let (push, _) = watcher.wait_service(WAIT, |info| info.hosts.is_empty()).unwrap();
     let after = push.at.duration_since(last);
-    assert!(after >= DETECTION_TIMEOUT, "it had its time to answer: {after:?}");
+    assert!(after >= DETECTION_TIMEOUT, "removed before the timeout: {after:?}");
     assert!(
         after < DEFAULT_IDLE + DETECTION_TIMEOUT,
         "the configured idle time applies: {after:?}"
@@ -72,7 +72,7 @@ fn requests_keep_a_client_alive_but_server_checks_do_not() {
     let watcher = client(&server);
     let (mut last_call, mut pauses) = (started_at, 0);
     // Calls prevent detection, but `ServerCheckRequest` counts as idle (`grpc-protocol.md` 8).
-    until("the silent one is gone", || {
+    until("the unresponsive client is removed", || {
         let previous = std::mem::replace(&mut last_call, Instant::now());
         calls.health_check().unwrap();
         pauses += previous.elapsed().as_millis() / u128::from(IDLE_MS);
@@ -122,5 +122,5 @@ fn frozen_client_that_resumes_in_time_keeps_its_instances() {
     frozen.resume_reading();
     frozen.health_check().unwrap();
     let removal = watcher.wait_service(DETECTION_TIMEOUT, |info| info.hosts.is_empty());
-    assert!(removal.is_err(), "nothing was pushed as gone: {removal:?}");
+    assert!(removal.is_err(), "a removal was pushed: {removal:?}");
 }

@@ -52,7 +52,7 @@ fn fill_with_configs(server: &Server, prefix: &str, content: &str) -> usize {
     count
 }
 
-/// Registers batches of instances and reads their lists until one is rejected.
+/// Registers and queries batches of instances until one is rejected. Returns the number accepted.
 pub fn fill_with_instances(client: &Client) -> usize {
     let batch: Vec<_> = (1..=1_000).map(|port| instance("127.0.0.1", port, &[])).collect();
     for count in 0..1_000 {
@@ -73,7 +73,7 @@ fn query_body(service: &ServiceName) -> Vec<u8> {
     json!({"namespace": service.namespace, "serviceName": service.name}).to_string().into()
 }
 
-/// `NACRE_FLOOD_SECONDS=300` runs the loop for five minutes.
+/// Set `NACRE_FLOOD_SECONDS` to flood for longer than the default 2 s.
 #[test]
 fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
     let seconds = std::env::var("NACRE_FLOOD_SECONDS").map_or(2, |text| text.parse().unwrap());
@@ -123,7 +123,7 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
     for number in 0..40 {
         send_ok(&server, "DELETE", &config_path("large", &format!("c{number}")));
     }
-    until("deleting makes room", || publish(&server, "large", "new", &content).status == 200);
+    until("deleting frees memory", || publish(&server, "large", "new", &content).status == 200);
 }
 
 #[test]
@@ -132,13 +132,13 @@ fn instances_and_their_lists_stay_within_the_limit() {
     let client = client(&server);
     let batches = fill_with_instances(&client);
     assert!(batches >= 100, "{batches} batches of 1,000 instances");
-    // Repeating a registration adds nothing, and a deregistration makes room.
+    // Repeating a registration needs no extra memory, and deregistering frees some.
     let batch: Vec<_> = (1..=1_000).map(|port| instance("127.0.0.1", port, &[])).collect();
     client.batch_register(&service_in("large", "s0"), &batch).unwrap();
     for number in 0..batches / 2 {
         client.deregister(&service_in("large", format!("s{number}")), &batch[0]).unwrap();
     }
-    until("there is room", || client.batch_register(&service_in("large", "new"), &batch).is_ok());
+    until("memory is freed", || client.batch_register(&service_in("large", "new"), &batch).is_ok());
 }
 
 #[test]

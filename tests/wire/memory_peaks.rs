@@ -93,7 +93,7 @@ fn small_requests_that_copy_a_large_config_fit_in_memory() {
     for (method, route, body) in &requests {
         send_concurrently(32, |_| call(method, route, body).status);
     }
-    // The rejections are temporary.
+    // The 503 responses are temporary: the same requests succeed once the load has passed.
     until("an update fits", || call("PUT", &requests[5].1, "").status == 200);
     until("a history row fits", || {
         let row = call("GET", &requests[0].1, "");
@@ -177,7 +177,7 @@ fn the_history_of_deleted_configs_leaves_room_for_other_namespaces() {
         all_succeed("ConfigRemoveRequest", round);
         !is_published
     };
-    assert!((0..2_000).any(is_rejected), "100,000 deleted configs fit");
+    assert!((0..2_000).any(is_rejected), "the memory limit was never reached");
     until("another namespace can grow", || publish(&server, "b", "c", "x").status == 200);
 }
 

@@ -25,7 +25,7 @@ fn registration_is_pushed_within_700_ms() {
         let (push, info) = subscriber.wait_service(WAIT, |info| !info.hosts.is_empty()).unwrap();
         latencies.push(push.at.duration_since(started_at));
         assert_eq!(addresses(&info), ["10.0.0.1:8080"]);
-        assert!(push.request_id.is_some(), "a push wants an answer");
+        assert!(push.request_id.is_some(), "a push needs a request ID");
         assert_push_format(&info, &service);
     }
     assert!(latencies.iter().min().unwrap() <= &PUSH_LATENCY_MAX, "{latencies:?}");
@@ -41,7 +41,7 @@ fn assert_push_format(info: &ServiceInfo, service: &ServiceName) {
     assert_eq!(host.service_name.as_deref(), Some(grouped.as_str()));
     assert_eq!(host.cluster_name.as_deref(), Some("DEFAULT"));
     let id = format!("10.0.0.1#8080#null#{grouped}");
-    assert_eq!(host.instance_id.as_deref(), Some(id.as_str()), "as on the wire (18)");
+    assert_eq!(host.instance_id.as_deref(), Some(id.as_str()), "ID as in naming.md 18");
     assert_eq!(host.metadata.as_ref().unwrap()["zone"], "a");
     assert_eq!(host.instance_heart_beat_interval, Some(5_000));
     assert!(host.healthy && host.enabled && host.ephemeral);
@@ -72,7 +72,7 @@ fn disconnect_is_pushed_within_700_ms() {
 }
 
 fn close_gracefully(client: Client) {
-    client.close().expect("an orderly leave");
+    client.close().expect("a graceful close");
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn deregister_ignores_the_address_and_always_succeeds() {
     mine.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     other.register(&service, &instance("10.0.0.2", 2, &[])).unwrap();
     mine.deregister(&service, &instance("10.9.9.9", 9, &[])).unwrap();
-    assert_eq!(query_addresses(&mine, &service), ["10.0.0.2:2"], "only one's own goes");
+    assert_eq!(query_addresses(&mine, &service), ["10.0.0.2:2"], "other clients' instances remain");
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn instances_of_two_clients_are_merged_only_if_identical() {
     clients[0].register(&service, &instance("10.0.0.1", 1, &[("v", "2")])).unwrap();
     assert_eq!(query_addresses(&clients[0], &service).len(), 2);
     clients[0].deregister(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    assert_eq!(query_addresses(&clients[0], &service), ["10.0.0.1:1"], "the other's stays");
+    assert_eq!(query_addresses(&clients[0], &service), ["10.0.0.1:1"], "the duplicate remains");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn queries_filter_by_cluster_health_and_enabled() {
         info.hosts.iter().map(|host| host.port).collect::<std::collections::BTreeSet<_>>()
     };
     let set = |ports: &[i64]| ports.iter().copied().collect();
-    assert_eq!(ports_of("", false), set(&[1, 2, 3]), "disabled ones never show");
+    assert_eq!(ports_of("", false), set(&[1, 2, 3]), "disabled instances are omitted");
     assert_eq!(ports_of("", true), set(&[1, 2]));
     assert_eq!(ports_of("blue", false), set(&[2]));
     assert_eq!(ports_of("DEFAULT", false), set(&[1, 3]));
@@ -195,7 +195,7 @@ fn blank_absent_and_public_namespace_ids_are_equivalent() {
         assert!(names.contains(&json!("naming-namespaces")), "{namespace}: {response}");
     }
     let other = ServiceName { namespace: "other".into(), ..service };
-    assert!(client.query(&other, "", false).unwrap().hosts.is_empty(), "namespaces are apart");
+    assert!(client.query(&other, "", false).unwrap().hosts.is_empty(), "namespaces are isolated");
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn service_list_returns_pages_of_names_from_one_group() {
     seen.sort();
     assert_eq!(seen, (0..23).map(|number| format!("s{number:02}")).collect::<Vec<_>>());
     let (_, clamped) = client.list("naming-pages", "pages", 0, 10).unwrap();
-    assert_eq!(clamped.len(), 10, "a page before the first is the first");
+    assert_eq!(clamped.len(), 10, "page 0 is treated as page 1");
 }
 
 #[test]
@@ -238,7 +238,7 @@ fn cluster_names_with_underscore_and_short_timeouts_return_400() {
         assert_eq!(error.unwrap_err().error_code(), Some(400), "{key}");
     }
     assert!(query_addresses(&client, &service).is_empty());
-    // Batch registration skips these checks.
+    // Batch registration validates neither the cluster name nor the timeouts.
     client.batch_register(&service, &[odd]).unwrap();
     assert_eq!(query_addresses(&client, &service).len(), 1);
 }

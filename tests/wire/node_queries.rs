@@ -123,21 +123,21 @@ fn connections_are_listed_and_redirected() {
     let push = first.wait_push(WAIT, "a reset", is_reset).expect("a reset");
     let reset: Value = serde_json::from_slice(&push.body).expect("JSON");
     assert_eq!((&reset["serverIp"], &reset["serverPort"]), (&json!("127.0.0.9"), &json!("8848")));
-    first.wait_closed(WAIT).expect("it is closed once it said that it goes");
-    until("its instance went with it", || second.query(&name, "", false).unwrap().hosts.is_empty());
+    first.wait_closed(WAIT).expect("closed after it acknowledges the reset");
+    until("its instance is removed", || second.query(&name, "", false).unwrap().hosts.is_empty());
     until_metric(&server, "nacre_connections_closed_total{reason=\"redirected\"}", 1.0);
     let third = client(&server);
     assert_eq!(
         send_ok(&server, "GET", "/nacos/v2/core/loader/reloadCurrent?count=2").text(),
         "success"
     );
-    third.health_check().expect("there are no more than that");
+    third.health_check().expect("no client is redirected within the count");
     assert_eq!(
         send_ok(&server, "POST", "/nacos/v3/admin/core/loader/reloadCurrent?count=0").json()["code"],
         0
     );
     for client in [second, third] {
-        client.wait_closed(WAIT).expect("sent away");
+        client.wait_closed(WAIT).expect("the redirected client is closed");
     }
     // An unknown connection id is ignored, as in Nacos.
     send_ok(&server, "POST", "/nacos/v3/admin/core/loader/reloadClient?connectionId=1_1_1");
@@ -157,7 +157,7 @@ fn connections_are_listed_and_redirected() {
 fn log_levels_can_be_changed_per_target() {
     let server = Server::start();
     let switch = "/nacos/v1/ns/operator/switches?entry=distroThreshold&value=0.8";
-    // This log target writes at INFO, which is disabled by default.
+    // Switch changes are logged at INFO, which is disabled by default.
     send_ok(&server, "PUT", switch);
     let log = || std::fs::read_to_string(server.home().join("log")).expect("the log");
     assert!(!log().contains("distroThreshold"), "{}", log());
@@ -203,7 +203,7 @@ fn push_counters_can_be_reset() {
     let counters = get("?detail=true");
     assert_eq!((&counters["ratio"], &counters["reset"]), (&json!(1.0), &json!(false)));
     assert!(counters["detail"]["maxPushCost"].is_i64(), "{counters}");
-    until("nothing is under way", || {
+    until("no push is in flight", || {
         let before = get("");
         let after = get("?reset=true");
         before["total"] == after["total"] && get("")["total"] == 0
@@ -348,7 +348,7 @@ fn history_detail_shows_old_and_new_content() {
     send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{name}&content=five"));
     let page = get_data(&server, &format!("/nacos/v2/cs/history/list?{name}"));
     let newest = page["pageItems"][0]["id"].as_str().expect("an id").to_owned();
-    assert_eq!(sides(&newest), (op("U"), json!("four"), json!("five")), "what is there now");
+    assert_eq!(sides(&newest), (op("U"), json!("four"), json!("five")), "the current content");
     let missing =
         http::send(&server, "GET", &format!("/nacos/v2/cs/history/detail?{name}&nid=999999999"));
     assert_eq!((missing.status, &missing.json()["data"]), (200, &Value::Null));

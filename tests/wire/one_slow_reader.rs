@@ -12,7 +12,7 @@ const CHANGES_PER_ROUND: u16 = 40;
 /// The extra memory allowed for the paused client, compared with a round without it. Less than 1
 /// MiB is buffered for it, and identical rounds differ by 1.6 MiB because of the allocator.
 const GROWTH_BYTES_MAX: u64 = 3 << 20;
-/// The timeout of a push. Long enough for a debug build on two shared cores.
+/// How long to wait for a push; enough for a debug build on two shared cores.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]

@@ -1,4 +1,4 @@
-//! Operator commands on a running node, a stopped node, and directories that belong to no node.
+//! Operator commands on a running node, on a stopped node, and on invalid data directories.
 
 use crate::wire::config_http::{LONG_POLL, send_poll};
 use crate::wire::support::*;
@@ -36,7 +36,7 @@ fn running_node_reports_its_state() {
         "ConfigBatchListenRequest",
         &json!({"listen": true, "configListenContexts": contexts}),
     );
-    until("the directory has heard of it", || status(&data)["services"] == 1);
+    until("the service is counted", || status(&data)["services"] == 1);
     let report = status(&data);
     assert_eq!(report["state"], "up");
     assert_eq!((&report["instances"], &report["subscriptions"]), (&json!(1), &json!(1)));
@@ -119,7 +119,7 @@ fn long_lists_are_paged_with_a_cursor() {
 }
 
 fn raw_socket_request(data: &Path, request: &[u8]) -> String {
-    let mut stream = UnixStream::connect(data.join("nacre.sock")).expect("it listens");
+    let mut stream = UnixStream::connect(data.join("nacre.sock")).expect("connect to the socket");
     stream.set_read_timeout(Some(WAIT)).expect("a timeout");
     let _ = stream.write_all(request);
     let mut line = String::new();
@@ -141,21 +141,21 @@ fn admin_socket_is_private_and_tolerates_bad_clients() {
     let response = raw_socket_request(&data, &vec![b'x'; 80 * 1_024]);
     assert!(response.is_empty() || response.contains("exceeds 65536 bytes"), "{response}");
     // Eight idle connections occupy all slots for a while, so the next one is rejected.
-    let connect = || UnixStream::connect(&path).expect("the backlog takes it");
+    let connect = || UnixStream::connect(&path).expect("connect to the socket");
     let silent: Vec<_> = (0..8).map(|_| connect()).collect();
     let response = raw_socket_request(&data, b"\"status\"\n");
     assert!(response.contains("concurrent admin requests"), "{response}");
     let series = "nacre_limit_reached_total{limit=\"operators_at_a_time\"}";
     until_metric(&server, series, 1.0);
     drop(silent);
-    until("room again", || raw_socket_request(&data, b"\"status\"\n").contains("\"done\""));
-    client(&server).health_check().expect("the core serves on");
+    until("a free slot", || raw_socket_request(&data, b"\"status\"\n").contains("\"done\""));
+    client(&server).health_check().expect("the core still serves clients");
     server.kill();
     tool(&data, &["status"]).assert_exit(2, "no node is running");
     server.start_again();
     assert_eq!(status(&data)["state"], "up", "a dead node's socket is replaced");
     assert!(server.terminate().success());
-    assert!(!path.exists(), "an orderly stop takes it away");
+    assert!(!path.exists(), "a graceful stop removes the socket");
 }
 
 fn login(server: &Server, user: &str, password: &str) -> u16 {
@@ -181,15 +181,15 @@ fn users_are_managed_on_a_running_and_on_a_stopped_node() {
     user(&["admin"], " \n").assert_exit(1, "blank");
     user(&["admin"], "first-secret\n").expect_ok();
     user(&["admin"], "second-secret\n").assert_exit(1, "an administrator already exists");
-    until("a key for tokens", || login(&server, "nacos", "first-secret") == 200);
+    until("the first login succeeds", || login(&server, "nacos", "first-secret") == 200);
     let output = user(&["add", "dev", "--generate"], "").expect_ok();
     let password = output.lines().find_map(|line| line.strip_prefix("password: "));
     let encoded = |byte: u8| format!("%{byte:02x}");
-    let password: String = password.expect("it is printed").bytes().map(encoded).collect();
+    let password: String = password.expect("a printed password").bytes().map(encoded).collect();
     assert_eq!(login(&server, "dev", &password), 200, "{output}");
     user(&["add", "dev"], "x\n").assert_exit(1, "user dev already exists");
     user(&["password", "dev"], "second\n").expect_ok();
-    assert_eq!(login(&server, "dev", "second"), 200, "at once, whatever was remembered");
+    assert_eq!(login(&server, "dev", "second"), 200, "the new password applies immediately");
     assert_ne!(login(&server, "dev", &password), 200);
     user(&["password", "nobody"], "x\n").assert_exit(1, "user nobody does not exist");
     user(&["remove", "nacos"], "").assert_exit(1, "cannot delete admin");
@@ -211,14 +211,14 @@ fn users_are_managed_on_a_running_and_on_a_stopped_node() {
 fn one_time_token_creates_the_first_administrator_remotely() {
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true", "--cores", "0"]);
     let file = data_dir(&server).join("first-administrator.token");
-    until("the token is there", || file.exists());
+    until("the token file exists", || file.exists());
     let token = fs::read_to_string(&file).expect("a token").trim().to_owned();
     assert_eq!(fs::metadata(&file).expect("a file").permissions().mode() & 0o777, 0o600);
     server.kill();
     assert!(!server.log_tail().contains(&token), "no secret in the log");
     server.start_again();
     assert_eq!(fs::read_to_string(&file).expect("a token").trim(), token, "it outlives a restart");
-    // A request that came through a proxy is not local.
+    // `X-Forwarded-For` makes the request count as remote, so it needs the token.
     let admin = |form: &str| {
         post(&server, "/nacos/v3/auth/user/admin", form, "X-Forwarded-For: 192.0.2.7\r\n")
     };
@@ -227,9 +227,9 @@ fn one_time_token_creates_the_first_administrator_remotely() {
     assert_eq!(admin(&format!("password=one&token={wrong}")), 403);
     assert_eq!(admin(&format!("password=one-secret&token={token}")), 200);
     until("a login", || login(&server, "nacos", "one-secret") == 200);
-    assert_eq!(admin(&format!("password=two&token={token}")), 200, "Nacos' 409 inside");
+    assert_eq!(admin(&format!("password=two&token={token}")), 200, "409 is in the body");
     assert_ne!(login(&server, "nacos", "two"), 200);
-    until("it is used up", || !file.exists());
+    until("the token file is deleted", || !file.exists());
 }
 
 #[test]
@@ -259,7 +259,7 @@ fn trace_shows_pushes_and_acknowledgements() {
     });
     assert_eq!((&report["subscribers"], &report["instances"]), (&json!(2), &json!(1)), "{report}");
     let one = subscriber_row(good_id, &report);
-    assert_eq!(one["revision"], report["revision"], "it has the latest");
+    assert_eq!(one["revision"], report["revision"], "the subscriber is up to date");
     let last = one["tellings"].as_array().expect("tellings").last().expect("one").clone();
     assert_eq!((&last["what"], &last["outcome"]), (&json!("pushed"), &json!("acknowledged")));
     let other = subscriber_row(silent_id, &report);
@@ -272,7 +272,7 @@ fn trace_shows_pushes_and_acknowledgements() {
     assert!(text.contains("has the latest"), "{text}");
     assert!(text.contains(", acknowledged after"), "{text}");
     drop(good);
-    until("who has left is told of", || {
+    until("the trace lists the departed subscriber", || {
         !tool(&data, &trace).json()["gone"].as_array().expect("a list").is_empty()
     });
     tool(&data, &["trace", "service", "nobody"]).assert_exit(1, "not found; 0 subscribers");
@@ -289,7 +289,7 @@ fn trace_shows_config_listeners_and_their_md5() {
     let listen = json!({"listen": true, "configListenContexts": contexts});
     call(&listener, "ConfigBatchListenRequest", &listen);
     publish_config(&config_client(&server), "traced.yaml", "2");
-    listener.next_push(WAIT).expect("told of the change");
+    listener.next_push(WAIT).expect("a change notification");
     let trace = ["trace", "config", "traced.yaml", "--group", "G", "--json"];
     until("the listener's acknowledgement", || {
         let report = tool(&data, &trace).json();
@@ -304,7 +304,8 @@ fn trace_shows_config_listeners_and_their_md5() {
     tool(&data, &["trace", "config", "nothing"]).assert_exit(1, "not found; 0 listeners");
 }
 
-/// The exit code and message for each directory: missing, empty, damaged, and a stopped node's.
+/// The expected exit code and message for a missing, an empty, a corrupt and a stopped node's data
+/// directory, in that order.
 type Outcomes = [(i32, &'static str); 4];
 
 const NODE_REQUIRED_MESSAGE: Outcomes =
@@ -355,9 +356,9 @@ fn commands_handle_every_kind_of_directory() {
         tool(directory, &["backup", to.to_str().expect("text")]).assert_exit(exit, part);
         assert_eq!(to.exists(), exit == 0, "{number}");
     }
-    assert!(!missing.exists(), "looking makes nothing");
+    assert!(!missing.exists(), "no command creates the directory");
     // Another process has locked the directory, and nothing listens on the socket.
-    let lock = nacre::startup::data::DataDirectory::open(&stopped).expect("held");
+    let lock = nacre::startup::data::DataDirectory::open(&stopped).expect("lock the directory");
     for arguments in [&["inspect"][..], &["verify"], &["user", "list"], &["inspect", "configs"]] {
         tool(&stopped, arguments).assert_exit(2, "in use by process");
     }

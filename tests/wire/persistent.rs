@@ -44,8 +44,8 @@ fn instances_survive_a_disconnect_and_a_restart() {
     server.start_again();
     let client = client(&server);
     let found = client.subscribe(&name, "").unwrap();
-    assert_eq!(addresses(&found), ["10.0.0.1:80", "10.0.0.2:80"], "at the first look");
-    assert!(found.last_ref_time > info.last_ref_time, "or listeners stay silent (15)");
+    assert_eq!(addresses(&found), ["10.0.0.1:80", "10.0.0.2:80"], "right after startup");
+    assert!(found.last_ref_time > info.last_ref_time, "lastRefTime must increase");
     assert_eq!(call_persistent(&client, &name, "deregisterInstance", "10.0.0.1"), success());
     assert_eq!(call_persistent(&client, &name, "deregisterInstance", "10.0.0.1"), success());
     let remaining = client.query(&name, "", false).unwrap();
@@ -62,7 +62,7 @@ fn service_is_either_persistent_or_ephemeral() {
         outcome(&call(&client, "InstanceRequest", &request(&name, "registerInstance", "1")));
     let text = "errCode: 400, errMsg: Current service DEFAULT_GROUP@@persistent_kind is persistent \
                 service, can't register ephemeral instance. ";
-    assert_eq!(response, expected_outcome("ErrorResponse", 400, 400, text), "as on the wire");
+    assert_eq!(response, expected_outcome("ErrorResponse", 400, 400, text), "Nacos' text");
     let name = service("ephemeral_kind");
     client.register(&name, &instance("10.0.0.1", 1, &[])).unwrap();
     let text = "errCode: 400, errMsg: Current service DEFAULT_GROUP@@ephemeral_kind is ephemeral \

@@ -1,4 +1,4 @@
-//! Prometheus' discovery of instances (`http-api.md` 10.1), and the console's own port (1.1).
+//! Prometheus HTTP service discovery (`http-api.md` 10.1), and the separate console port (1.1).
 
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
@@ -143,7 +143,7 @@ fn console_has_its_own_port() {
     let response = send(port, "GET", "/v3/console/server/state");
     let policy = response.header("content-security-policy").unwrap_or_default();
     assert!(policy.starts_with("script-src 'self'"), "{response:?}");
-    // The HTTP port serves the same paths, below its own context path and without one.
+    // The main port also serves the console routes, with and without its context path.
     let main = server.http_port();
     assert_eq!(get_status(main, "/nacos/v3/console/server/state"), 200);
     assert_eq!(get_status(main, "/v3/console/server/state"), 200);
@@ -154,7 +154,7 @@ fn console_has_its_own_port() {
     assert!(server.terminate().success());
 }
 
-/// These routes follow the client auth setting on the main port.
+/// On the main port, the client auth setting applies to these routes instead.
 #[test]
 fn console_port_uses_the_console_auth_setting() {
     let clients = ["-D", "nacos.core.auth.enabled=false"];
@@ -168,7 +168,7 @@ fn console_port_uses_the_console_auth_setting() {
     ] {
         assert_eq!(get_status(port, path), 403, "{path}");
     }
-    assert_eq!(get_status(port, "/v1/console/namespaces"), 200, "Nacos asks for nothing");
+    assert_eq!(get_status(port, "/v1/console/namespaces"), 200, "public, as in Nacos");
     let path = "/nacos/v2/console/namespace?namespaceId=public";
     assert_eq!(get_status(server.http_port(), path), 200);
 }

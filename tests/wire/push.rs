@@ -28,7 +28,7 @@ fn first_subscription_gets_a_response_and_one_push() {
     assert_lasted(push.at.duration_since(started_at), REPEAT_DELAY);
     subscriber.subscribe(&service, "").unwrap();
     let more = subscriber.next_push(QUIET);
-    assert!(more.is_err(), "a repeated subscription owes no push: {more:?}");
+    assert!(more.is_err(), "resubscribing must not cause a push: {more:?}");
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn unsubscribed_client_gets_no_pushes() {
     subscriber.subscribe(&service, "").unwrap();
     subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     let left = subscriber.unsubscribe(&service, "").unwrap();
-    assert_eq!(addresses(&left), ["10.0.0.1:1"], "an unsubscribe is answered with the list too");
+    assert_eq!(addresses(&left), ["10.0.0.1:1"], "unsubscribing also returns the list");
     subscriber.drain_pushes();
     publisher.register(&service, &instance("10.0.0.2", 2, &[])).unwrap();
     subscriber.subscribe(&marker, "").unwrap();
@@ -113,7 +113,7 @@ fn ack_must_match_connection_and_id() {
     subscriber.ack(&first).unwrap();
     let (again, info) = subscriber.wait_service(WAIT, |_| true).unwrap();
     assert_eq!(addresses(&info), ["10.0.0.1:1"]);
-    assert_ne!(again.request_id, push.request_id, "each attempt has an id of its own");
+    assert_ne!(again.request_id, push.request_id, "each retry has a new ID");
     // An error response also triggers a retry. Only an ack ends the retries.
     subscriber.nack(&again).unwrap();
     let (third, _) = subscriber.wait_service(WAIT, |_| true).unwrap();
@@ -144,8 +144,8 @@ fn only_unacknowledged_pushes_are_retried_after_six_seconds() {
     let (second, info) = silent.wait_service(WAIT, |_| true).unwrap();
     assert_lasted(second.at.duration_since(started_at), RETRY_AFTER);
     assert_eq!(addresses(&info), ["10.0.0.1:1"]);
-    assert!(acking.drain_pushes().is_empty(), "who acknowledged hears nothing again");
-    assert!(!silent.is_closed(), "until it disconnects");
+    assert!(acking.drain_pushes().is_empty(), "an acknowledged push is not retried");
+    assert!(!silent.is_closed(), "a missing ack does not close the connection");
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn changes_are_coalesced_for_a_slow_subscriber() {
     // Each push waits for the previous ack, so slower registrations allow more pushes.
     let pushes_max = (took.as_millis() as u64 / ACK_DELAY_MS + 2).max(5);
     assert!(pushes <= pushes_max, "{pushes} pushes for registers within {took:?}");
-    assert!(subscriber.next_push(QUIET).is_err(), "the last one is final");
+    assert!(subscriber.next_push(QUIET).is_err(), "no push follows the final state");
 }
 
 #[test]
@@ -270,7 +270,6 @@ fn subscribers_converge_after_publisher_churn() {
             watcher.subscribe(service, "").unwrap();
         }
     }
-    // A fixed seed makes failures reproducible.
     let mut seed = 0x9e37_79b9_u32;
     let mut random = move |below: usize| {
         seed = seed.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
@@ -312,7 +311,7 @@ fn subscribers_converge_after_publisher_churn() {
 fn wait_until_converged(services: &[nacre_client::ServiceName], watchers: &[Client]) {
     let mut last: Vec<std::collections::HashMap<String, Vec<String>>> =
         vec![Default::default(); watchers.len()];
-    until("all have the live set", || {
+    until("all watchers have the current lists", || {
         for (watcher, last) in watchers.iter().zip(&mut last) {
             for push in watcher.drain_pushes() {
                 let Ok(notify) = push.parse::<NotifySubscriberRequest>() else { continue };

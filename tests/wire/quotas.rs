@@ -46,7 +46,7 @@ fn the_instance_quota_covers_every_kind_of_instance() {
     second.register(&service_in("a", "grpc"), &one).unwrap();
     assert_over_quota(third.register(&service_in("a", "grpc"), &one));
     drop((first, second));
-    until("disconnecting makes room", || register("a", "more-http", true).status == 200);
+    until("disconnecting frees quota", || register("a", "more-http", true).status == 200);
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn killed_server_pushes_nothing_and_restarts_on_its_data() {
     publisher.register(&service, &instance("10.0.0.2", 2, &[])).unwrap();
     let after = subscriber.subscribe(&service, "").unwrap();
     assert_eq!(addresses(&after), ["10.0.0.2:2"], "ephemeral instances do not survive");
-    assert!(after.last_ref_time > before.last_ref_time, "or listeners stay silent (15)");
+    assert!(after.last_ref_time > before.last_ref_time, "lastRefTime must increase");
 }
 
 /// Deletes the saved instances, which would otherwise be listed for a while after the restart.
@@ -71,7 +71,7 @@ fn instances_survive_two_quick_restarts() {
         let provider = client(&server);
         provider.register(service, &instance("10.0.0.1", 1, &[])).unwrap();
         let name = service.name.as_bytes();
-        until("the instance is kept", || {
+        until("the instance is saved", || {
             let saved = fs::read(instances_file(&server)).unwrap_or_default();
             saved.windows(name.len()).any(|part| part == name)
         });

@@ -29,7 +29,7 @@ pub fn wait_for_backups(server: &Server, count: usize) {
     until_metric(server, SUCCESS_METRIC, metric(server, SUCCESS_METRIC) + count as f64);
 }
 
-/// The backups of all series, sorted by name.
+/// Returns the backups in every series (subdirectory) of `directory`, sorted by path.
 pub fn list_backups(directory: &Path) -> Vec<PathBuf> {
     let visible = |directory: &Path| -> Vec<PathBuf> {
         let entries = fs::read_dir(directory).expect("a directory").map(Result::unwrap);
@@ -165,7 +165,7 @@ fn runbook_blocks(heading: &str) -> Vec<&'static str> {
     blocks.map(|block| block.split_once("```").expect("a closing fence").0).collect()
 }
 
-/// Runs a block with the variables that the page defines; returns its output.
+/// Runs a shell block from `docs/backup.md` with these environment variables. Returns its output.
 fn run_block(block: &str, variables: &[(&str, &Path)]) -> String {
     let script = format!("nacre() {{ '{}' \"$@\"; }}\n{block}", binary().display());
     let mut shell = Command::new("sh");

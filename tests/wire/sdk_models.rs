@@ -53,7 +53,7 @@ fn sdks_get_uncompressed_http_responses() {
     }
 }
 
-/// The config client of nacos-sdk-csharp: it listens only when it is notified.
+/// Models the config client of nacos-sdk-csharp, which sends a listen request only when notified.
 struct CSharpListener {
     client: Client,
     md5: String,
@@ -83,7 +83,8 @@ impl CSharpListener {
     }
 }
 
-/// The SDK acknowledges and drops a notification that arrives while it handles a listen response.
+/// The C# SDK acknowledges but drops a notification that arrives while it handles a listen
+/// response.
 #[test]
 fn a_dropped_config_notification_is_repeated() {
     let server = Server::start();

@@ -11,7 +11,6 @@ use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// The read routes that resolve links.
 const CLIENT_READS: &[&str] = &[
     "/nacos/v1/cs/configs",
     "/nacos/v1/ns/api/allDomNames",
@@ -80,8 +79,9 @@ fn query_string(name: &str) -> String {
     )
 }
 
-/// Namespace `base` exports the name `lent` but not `kept`. Each has `NAME-marker` as its content,
-/// its metadata and the name of a sibling. No request contains the marker.
+/// Namespace `base` exports `lent`, but not `kept`, to `dev`. The string `NAME-marker` is each
+/// one's config content and instance metadata, and the name of a sibling config and service. No
+/// request contains a marker, so a marker in a response shows that the data was exposed.
 struct SharingFixture {
     auth: AuthServer,
     provider: Client,

@@ -81,7 +81,7 @@ fn unfinished_grpc_uploads_do_not_block_other_writes() {
     ];
     let upload = |_| {
         let mut socket = TcpStream::connect(server.grpc_address()).expect("connect");
-        request.iter().for_each(|part| socket.write_all(part).expect("it stays open"));
+        request.iter().for_each(|part| socket.write_all(part).expect("send the frames"));
         socket
     };
     assert_writes_not_blocked(&server, Vec::from_iter((0..40).map(upload)));

@@ -39,6 +39,8 @@ fn starting_shard() -> (Shard, Effects) {
     (shard, effects)
 }
 
+/// Returns the type and body of the response if the request is rejected before it reaches the
+/// shard.
 fn early_response(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
     let mut bytes = Vec::new();
     envelope::encode(kind, "", &[], b"{}", &mut bytes);
@@ -56,7 +58,7 @@ fn early_response(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
 fn every_unary_call_returns_300_during_startup() {
     let (shard, _) = starting_shard();
     for kind in ["ServerCheckRequest", "HealthCheckRequest", "InstanceRequest", "NoSuchRequest"] {
-        let (response, json) = early_response(&shard, kind).expect("answered before the shard");
+        let (response, json) = early_response(&shard, kind).expect("an early rejection");
         assert_eq!(response, "ErrorResponse", "{kind}");
         let json: serde_json::Value = serde_json::from_str(&json).unwrap();
         assert_eq!(json["errorCode"], 300, "{kind}");
@@ -88,7 +90,7 @@ fn only_sdk_setups_are_rejected_during_startup() {
 fn requests_are_served_after_startup() {
     let (mut shard, mut effects) = starting_shard();
     shard.handle(NOW, Message::Started, &mut effects);
-    assert!(early_response(&shard, "ServerCheckRequest").is_none(), "the shard answers it");
+    assert!(early_response(&shard, "ServerCheckRequest").is_none(), "passed to the shard");
 }
 
 /// An early rejection is costly: the Rust and Java SDKs wait several seconds before they retry.
@@ -118,6 +120,6 @@ fn grpc_port_is_open_once_the_node_is_ready() {
         server.kill();
         server.respawn();
         until("ready", || get_text(&server, "/v3/console/health/readiness").is_some());
-        TcpStream::connect(server.grpc_address()).expect("who waited until it is ready comes in");
+        TcpStream::connect(server.grpc_address()).expect("the gRPC port is open when ready");
     }
 }

@@ -53,7 +53,7 @@ pub fn client_as(server: &Server, profile: Profile) -> Client {
     client
 }
 
-/// A connection that never opens a stream: only unary calls.
+/// Connects without the bidirectional stream and its setup, so only unary calls are possible.
 pub fn unary_client(server: &Server) -> Client {
     client_as(server, Profile { setup: false, ..Profile::default() })
 }
@@ -99,19 +99,19 @@ pub fn metrics(server: &Server) -> String {
     get_text(server.http_port(), "/nacos/actuator/prometheus").expect("the metrics page")
 }
 
-/// The value of a series, named with its labels; 0 if absent.
+/// Returns the value of a metric series, or 0 if it is absent. `series` includes the labels.
 pub fn metric(server: &Server, series: &str) -> f64 {
     let page = metrics(server);
     let line = page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
     line.map_or(0.0, |value| value.parse().expect("a number"))
 }
 
-/// Waits until a series is at least `min`; cores report ten times a second.
+/// Waits until a metric series is at least `min`. Cores update their metrics every 100 ms.
 pub fn until_metric(server: &Server, series: &str, min: f64) {
     until(series, || metric(server, series) >= min);
 }
 
-/// Returns the value of a series once it has been unchanged for a second (ten core reports).
+/// Returns the value of a metric series once it has been unchanged for a second (ten updates).
 pub fn stable_metric(server: &Server, series: &str) -> f64 {
     let mut last = metric(server, series);
     until(series, || {

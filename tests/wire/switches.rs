@@ -86,12 +86,11 @@ fn reenabled_pushes_deliver_the_latest_state() {
     for port in 1..=3 {
         publisher.register(&service, &instance("10.0.0.1", port, &[])).unwrap();
     }
-    // Queries still return the latest state.
     let info = client(&server).query(&service, "", false).unwrap();
     assert_eq!(info.hosts[0].port, 3);
     set_switch(&server, "pushEnabled", "true");
     let (_, info) = subscriber.wait_service(WAIT, |info| !info.hosts.is_empty()).unwrap();
-    assert_eq!(info.hosts[0].port, 3, "the first push after the pause says what is now");
+    assert_eq!(info.hosts[0].port, 3, "the first push has the latest state");
 }
 
 #[test]

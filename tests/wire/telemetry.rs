@@ -47,7 +47,7 @@ fn acknowledge_late(client: &Client, kind: &str) {
     let push = client.wait_push(WAIT, "a push", |push| push.kind == kind).expect("a push");
     std::thread::sleep(ACK_DELAY);
     client.ack(&push).expect("acknowledge");
-    client.health_check().expect("a request behind the acknowledgement");
+    client.health_check().expect("a round trip after the ack");
 }
 
 #[test]

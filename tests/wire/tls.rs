@@ -32,7 +32,7 @@ fn https_serves_large_bodies_and_rejects_plain_http() {
     let certificates = Certificates::generate();
     let server = Server::spawn_on(free_port(), &as_strs(&certificates.http()));
     let ready = "/v3/console/health/readiness";
-    until("HTTPS answers", || curl(&certificates, &server, ready, &[]).is_some());
+    until("HTTPS is ready", || curl(&certificates, &server, ready, &[]).is_some());
     let configs = "/nacos/v1/cs/configs?dataId=long&group=g";
     let text = "0123456789".repeat(100_000);
     let form = server.home().join("form");
@@ -40,7 +40,7 @@ fn https_serves_large_bodies_and_rejects_plain_http() {
     let form = format!("@{}", form.display());
     let published = curl(&certificates, &server, configs, &["--data", &form]);
     assert_eq!(published.as_deref(), Some("true"));
-    assert!(curl(&certificates, &server, configs, &[]) == Some(text), "all of it");
+    assert!(curl(&certificates, &server, configs, &[]) == Some(text), "truncated body");
     let plain = send(&server, "GET", ready);
     assert!(plain.status == 400 && plain.text().contains("requires TLS"), "{plain:?}");
     let metrics = curl(&certificates, &server, "/nacos/actuator/prometheus", &[]);
@@ -56,15 +56,15 @@ fn a_changed_certificate_is_used_without_a_restart() {
     let (old, new) = (Certificates::generate(), Certificates::generate());
     let server = Server::spawn_on(free_port(), &as_strs(&old.http()));
     let is_trusted = |by| curl(by, &server, "/v3/console/health/liveness", &[]).is_some();
-    until("the old one counts", || is_trusted(&old));
+    until("the old certificate is served", || is_trusted(&old));
     assert!(!is_trusted(&new));
     for name in ["server", "server-key"] {
         fs::copy(new.path(name), old.path(name)).expect("replace a file");
     }
-    until("the new one counts", || is_trusted(&new));
+    until("the new certificate is served", || is_trusted(&new));
     assert!(!is_trusted(&old));
-    fs::write(old.path("server"), "nothing").expect("spoil a file");
-    until("a damaged one is told", || server.log_tail().contains("failed to reload the TLS"));
+    fs::write(old.path("server"), "nothing").expect("corrupt the certificate");
+    until("the failure is logged", || server.log_tail().contains("failed to reload the TLS"));
     assert!(is_trusted(&new));
 }
 
@@ -118,7 +118,8 @@ fn production_load_is_served_with_authentication_and_tls() {
     let tls = Tls::from_ca_file(Path::new(&certificates.path("authority")), grpc.ip());
     let target =
         Target { token: Some(token), tls: Some(tls.expect("a CA")), ..Target::new("nacre", grpc) };
-    // The first deployment and config change are due immediately, on a host of any speed.
+    // The first deployment and config change happen immediately, so a short run suffices on any
+    // host.
     let plan = production::Plan {
         keeps_configs: false,
         applications: 40,

@@ -42,7 +42,7 @@ pub fn data_dir(server: &Server) -> PathBuf {
     server.home().join("data")
 }
 
-/// Runs a command on a data directory; `input` goes to its stdin.
+/// Runs a `nacre` subcommand on a data directory, with `input` as its stdin.
 pub fn run_tool_with(data: &Path, arguments: &[&str], input: &str) -> ToolOutput {
     let mut command = Command::new(binary());
     command.env_clear().args(arguments).arg("--data").arg(data);
@@ -66,7 +66,6 @@ pub fn rows(data: &Path, resource: &str, more: &[&str]) -> Vec<Value> {
     output.json()[resource].as_array().expect("rows").clone()
 }
 
-/// Creates a temporary directory, separate from any server's.
 pub fn scratch_dir(name: &str) -> Directory {
     Directory::new(&format!("operator-{name}"))
 }

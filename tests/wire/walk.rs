@@ -42,7 +42,7 @@ impl SpecRoute {
         let path = path.replace("{id}", "walk");
         let path = path.replace("{product}", "walk").replace("{cluster}", "walk");
         let query = if self.query.is_empty() { String::new() } else { format!("{}&", self.query) };
-        // The address server's lists are outside of the context path.
+        // Address server routes are served outside the context path.
         let prefix = if self.path.starts_with("/{product}") { "" } else { "/nacos" };
         format!("{prefix}{path}?{query}{QUERY}")
     }
@@ -63,7 +63,7 @@ fn is_unhandled(response: &Response) -> bool {
 #[test]
 fn every_nacos_route_has_a_handler() {
     let rows = spec_routes();
-    assert_eq!(rows.len(), 329, "as many as the list says it has");
+    assert_eq!(rows.len(), 329, "section_14.txt must list every route");
     let server = Server::start();
     let mut http = RawConnection::connect(&server);
     let mut statuses: BTreeMap<u16, usize> = BTreeMap::new();

@@ -75,7 +75,7 @@ impl<R: Message + Default> Stream<R> {
         self.next_within(WAIT).expect("a response")
     }
 
-    /// The status with which the server ends the stream.
+    /// Waits for the server to end the stream, and returns the gRPC status.
     fn status(&mut self) -> String {
         self.0.status(WAIT).expect("trailers")
     }
@@ -254,7 +254,7 @@ fn delta_stream_gets_no_changes_after_a_server_restart() {
     assert_eq!(stream.next_within(QUIET), None);
     register(&server, "late", 80, "");
     let late = stream.next();
-    assert_eq!(late.resources[0].name, cluster_name("late", 80), "a new one is told at once");
+    assert_eq!(late.resources[0].name, cluster_name("late", 80), "a new cluster is pushed");
 }
 
 #[test]
@@ -329,7 +329,7 @@ fn istiod_gets_service_entries_and_empty_lists_for_other_types() {
     let server = start_server();
     register(&server, "user_api", 8080, "&metadata=protocol%3Dgrpc%2Cversion%3Dv1");
     let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
-    // Send all requests at once, each with a made-up nonce.
+    // Send all requests up front, each with an arbitrary nonce.
     for type_url in ISTIOD_TYPES {
         let first = DiscoveryRequest { response_nonce: "now".to_owned(), ..request(type_url, &[]) };
         stream.send(&first);
@@ -350,7 +350,7 @@ fn istiod_gets_service_entries_and_empty_lists_for_other_types() {
     }
     register(&server, "other", 80, "");
     let response = stream.next();
-    assert_eq!((&*response.type_url, response.resources.len()), (ENTRIES, 2), "all of them again");
+    assert_eq!((&*response.type_url, response.resources.len()), (ENTRIES, 2), "full resend");
 
     let mut older: Stream<Resources> = Stream::open(&server, MCP);
     let collection = "istio/networking/v1alpha3/serviceentries".to_owned();
@@ -453,7 +453,7 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
     anonymous.subscribe(ROUTES, &["orders.DEFAULT-GROUP.dev_route_config"]);
     assert_eq!(route_targets(&anonymous.next()), ["outbound|0||orders.DEFAULT-GROUP.prod.nacos"]);
 
-    // Credentials are verified as usual, and the grant applies to no other API.
+    // Credentials are still verified, and anonymous access applies only to xDS.
     let prod = auth.create_user("prod", "prod:*:*", "r");
     assert_eq!(clusters(&subscribe(&auth, &[("accesstoken", &prod)]).next()), [name("prod")]);
     assert!(subscribe(&auth, &[("accesstoken", "invalid")]).status().starts_with("16 "));
@@ -470,8 +470,9 @@ fn send_to_dev(auth: &AuthServer, method: &str, path: &str, query: &str) {
     auth.admin_ok(method, &format!("/nacos/v3/{path}?namespaceId=dev&{query}"), "");
 }
 
-/// Call this before the first stream opens. From then on, each core caches the service names and
-/// learns of a new service with a delay. Scopes are shared by all cores, and apply immediately.
+/// Creates a private MCP server with one endpoint. Call it before the first stream opens: after
+/// that, each core caches the service names and sees new services late. Scope changes apply
+/// immediately.
 fn create_private_endpoint(auth: &AuthServer) {
     let server = r#"{"name":"m","protocol":"stdio","version":"1"}"#;
     let server = nacre_shards::config::entry::url_encode(server);
@@ -590,7 +591,7 @@ fn nacks_are_counted_and_bad_requests_end_the_stream() {
     let response_nonce = response.nonce;
     stream.send(&DiscoveryRequest { response_nonce, error_detail, ..request(CLUSTERS, &[]) });
     until_metric(&server, "nacre_xds_refused_total", 1.0);
-    assert_eq!(stream.next_within(QUIET), None, "the same would be refused again");
+    assert_eq!(stream.next_within(QUIET), None, "a NACKed response is not resent");
     stream.subscribe("", &[]);
     assert_eq!(stream.status(), "3 type_url is required");
 }

@@ -23,11 +23,11 @@ const LIST_ITEMS: usize = 65_536;
 const SHAPES: [[&str; 3]; 3] =
     [["[", "{},", "{}]"], [r#"{"items":["#, "0,", "0]}"], ["", "a=b,", "a=b"]];
 
-/// Parameters that are parsed into lists or trees. Only these are tested with all `SHAPES`.
+/// Parameters that are parsed into lists or trees. Only these are tested with all `TEMPLATES`.
 const STRUCTURED_PARAMS: [&str; 6] =
     ["body", "instances", "metadata", "beat", "selector", "healthChecker"];
 
-/// A node, and the tokens of a user without permission and of an administrator.
+/// Returns the node, and the tokens of an unprivileged user and of an administrator.
 fn memory_limited_node() -> (Node, [String; 2]) {
     let arguments = Node::arguments();
     let arguments = arguments.iter().map(String::as_str).chain(crate::wire::consul::ENABLED);

@@ -1,5 +1,5 @@
-//! Typed streams on one connection. The server gets flow-control credit only for what was read, so
-//! socket buffers do not hide a slow reader.
+//! A gRPC client with several typed API streams on one connection. It grants flow-control credit
+//! only for what the test has read, so socket buffers do not hide a slow reader.
 
 use crate::wire::support::WAIT;
 use nacre_client::http2::frame::{self, flag, kind};

@@ -17,7 +17,7 @@ fn watch(connection: &mut Streams, data_id: &str) {
     connection.open("/nacre.config.v1.ConfigService/WatchConfig", &request);
 }
 
-/// A connection with streams that watch the absent config `c`.
+/// Opens a connection with `streams` streams that each watch the absent config `c`.
 fn open_watchers(server: &Server, streams: usize) -> Streams {
     let mut connection = Streams::connect(server);
     for _ in 0..streams {
@@ -56,7 +56,7 @@ fn slow_watchers_share_a_large_config_and_get_its_latest_content() {
     assert_eq!(metric(&server, REJECTED), 0.0);
 }
 
-/// Together the updates exceed the send backlog limit of one connection.
+/// The updates for all 40 streams together exceed the connection's send backlog limit.
 #[test]
 fn watchers_on_one_connection_all_get_large_updates() {
     let (server, latest) = (memory_limited_server(), content(2, MB));
