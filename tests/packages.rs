@@ -142,11 +142,16 @@ fn the_manifests_are_valid_and_form_a_cluster() {
         return;
     }
     let Some(tools) = prepare_tools() else { return };
-    let plain = fs::read_to_string(repo_path("tuning/packages/kubernetes.yaml")).expect("read the manifests");
+    let plain = fs::read_to_string(repo_path("tuning/packages/kubernetes.yaml"))
+        .expect("read the manifests");
     let (comment, plain) = plain.split_once("---\n").expect("manifests");
     assert!(comment.starts_with('#'));
     let as_shipped = render_chart(&tools, &[]);
-    assert_eq!(as_shipped.split_once("---\n").expect("manifests").1, plain, "kubernetes.yaml is outdated");
+    assert_eq!(
+        as_shipped.split_once("---\n").expect("manifests").1,
+        plain,
+        "kubernetes.yaml is outdated"
+    );
 
     let dir = Directory::new("chart");
     let path = dir.path().join("nacre.yaml");

@@ -22,12 +22,12 @@ pub fn cpu_ns() -> u64 {
 }
 
 /// Runs the benchmarks that are named on the command line, or all if none is named.
-pub struct Gauge {
+pub struct BenchRunner {
     filters: Vec<String>,
     over_budget: usize,
 }
 
-impl Gauge {
+impl BenchRunner {
     /// Reads the benchmark name filters from the command line, as in `cargo bench -- hpack`.
     pub fn from_arguments() -> Self {
         let words = std::env::args().skip(1);

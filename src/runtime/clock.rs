@@ -212,7 +212,11 @@ mod tests {
         assert_eq!(clock.advance(11_000), Tick { now: at(11_000), stall_ms: 0 });
         assert_eq!(clock.advance(12_001), Tick { now: at(12_001), stall_ms: 1_001 });
         assert_eq!(clock.advance(12_002), Tick { now: at(12_002), stall_ms: 0 });
-        assert_eq!(clock.advance(12_000), Tick { now: at(12_002), stall_ms: 0 }, "time never goes back");
+        assert_eq!(
+            clock.advance(12_000),
+            Tick { now: at(12_002), stall_ms: 0 },
+            "time never goes back"
+        );
     }
 
     #[test]

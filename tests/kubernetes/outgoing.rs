@@ -142,7 +142,9 @@ fn name_collisions_are_reported_and_host_names_are_not_published() {
     register(&node, "order.api", "192.0.2.1");
     until("the first is published", || exported_addresses(&kube, "order-api") == ["192.0.2.1"]);
     register(&node, "order_api", "192.0.2.2");
-    until("the collision is logged", || node.log_tail().contains("published: DEFAULT_GROUP@@order_api"));
+    until("the collision is logged", || {
+        node.log_tail().contains("published: DEFAULT_GROUP@@order_api")
+    });
     until("the collision is in the metrics", || kube.has_problem(&node, "order-api", "error"));
     assert_eq!(exported_addresses(&kube, "order-api"), ["192.0.2.1"]);
     assert!(kube.get(SERVICES, "a-host").is_null());

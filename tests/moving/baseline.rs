@@ -71,12 +71,16 @@ fn a_difference_without_a_baseline_is_a_conflict_until_a_user_resolves_it() {
     assert!(
         has_content(&old, "a", "of the old server") && has_content(&new, "a", "of the new server")
     );
-    until("the conflict is counted", || bridge.file("metrics").contains("nacre_bridge_conflicts 1\n"));
+    until("the conflict is counted", || {
+        bridge.file("metrics").contains("nacre_bridge_conflicts 1\n")
+    });
     assert_eq!(bridge.resolve(&[]).1, 1);
 
     // A resolution is rejected if the content changed after the user saw the conflict.
     publish(&old, "a", "changed again");
-    until("the conflict has a new ID", || !bridge.resolve(&[]).0.contains(conflict["id"].as_str().unwrap()));
+    until("the conflict has a new ID", || {
+        !bridge.resolve(&[]).0.contains(conflict["id"].as_str().unwrap())
+    });
     assert_eq!(bridge.resolve(&["--keep", "new", conflict["id"].as_str().unwrap()]).1, 1);
     let (text, exit) = bridge.resolve(&["--keep", "new", "--all"]);
     assert!(exit == 0 && has_content(&old, "a", "of the new server"), "{text}");

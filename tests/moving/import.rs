@@ -228,7 +228,9 @@ fn interrupted_import_never_leaves_an_old_version_current() {
             .stdout(Stdio::null())
             .spawn()
             .expect("import");
-        until("the import writes a config", || config_count(&new, "public") > before || before == 60);
+        until("the import writes a config", || {
+            config_count(&new, "public") > before || before == 60
+        });
         output(
             std::process::Command::new("sh").args(["-c", &format!("kill {signal} {}", child.id())]),
         );

@@ -105,7 +105,11 @@ fn invalid_addresses_are_named_in_the_error() {
         assert!(status == 400 && is_named, "{status} {text}");
     }
     let nothing = "product=as_nobodys not found.";
-    assert_eq!(request(&server, "GET", "/as_nobodys/c"), reply(404, nothing), "nothing was created");
+    assert_eq!(
+        request(&server, "GET", "/as_nobodys/c"),
+        reply(404, nothing),
+        "nothing was created"
+    );
     assert_eq!(send(&server, "PUT", NODES_PATH).status, 405);
 }
 

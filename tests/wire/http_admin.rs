@@ -139,9 +139,7 @@ fn catalogs_list_ephemeral_and_persistent_services() {
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&healthy=false"));
     let query = "pageNo=1&pageSize=10&serviceNameParam=catalog_of";
     let path = format!("{V1}/catalog/services?{query}");
-    until("both services are listed", || {
-        send_ok(&server, "GET", &path).json()["count"] == 2
-    });
+    until("both services are listed", || send_ok(&server, "GET", &path).json()["count"] == 2);
     let list = send_ok(&server, "GET", &path).json()["serviceList"].clone();
     let line = |name: &str, healthy| {
         json!({"name": name, "groupName": "DEFAULT_GROUP", "clusterCount": 1, "ipCount": 1,

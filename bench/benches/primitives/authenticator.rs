@@ -3,7 +3,7 @@
 
 use nacre_auth::token::Signer;
 use nacre_auth::{Authenticator, Policy, worker};
-use nacre_bench::gauge::Gauge;
+use nacre_bench::gauge::BenchRunner;
 use nacre_proto::request::{Kind, Request};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::Epoch;
@@ -65,7 +65,7 @@ fn create_users(tables: Arc<Tables>) -> Vec<String> {
     tokens
 }
 
-pub fn measure(gauge: &mut Gauge) {
+pub fn run_benchmarks(gauge: &mut BenchRunner) {
     let tables: Arc<Tables> = Arc::default();
     let tokens = create_users(tables.clone());
     let request = Request::parse(Kind::ConfigQuery, QUERY.as_bytes());

@@ -2,7 +2,7 @@
 //! response, without the system calls. It must allocate nothing.
 
 use ahash::RandomState;
-use nacre_bench::gauge::Gauge;
+use nacre_bench::gauge::BenchRunner;
 use nacre_dns::{Dns, DnsSettings, QueryStep, Transport, Zone};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::metrics::{Metrics, MetricsConfig};
@@ -55,7 +55,7 @@ fn build_view(key: &ServiceKey) -> Arc<View> {
     Arc::new(View::build(&frame, hosts.iter()))
 }
 
-pub fn measure(gauge: &mut Gauge) {
+pub fn run_benchmarks(gauge: &mut BenchRunner) {
     let settings = DnsSettings {
         listen: Vec::new(),
         zone: Zone::parse("nacos").expect("a domain"),

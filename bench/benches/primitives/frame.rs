@@ -1,6 +1,6 @@
 //! Parsing the HTTP/2 frame headers of a call: HEADERS and DATA, with a WINDOW_UPDATE in between.
 
-use nacre_bench::gauge::Gauge;
+use nacre_bench::gauge::BenchRunner;
 use nacre_transport::http2::frame::{
     END_HEADERS, END_STREAM, Frame, FrameKind, HEAD_BYTES, write_head,
 };
@@ -9,7 +9,7 @@ use std::hint::black_box;
 /// Budget for parsing three frame headers, each of which takes a few memory loads.
 const BUDGET_NS: u64 = 20;
 
-pub fn measure(gauge: &mut Gauge) {
+pub fn run_benchmarks(gauge: &mut BenchRunner) {
     let mut wire = Vec::new();
     for (bytes, kind, flags) in [
         (8, FrameKind::Headers, END_HEADERS),

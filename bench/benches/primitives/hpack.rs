@@ -1,7 +1,7 @@
 //! The cost of decoding a grpc-java client's HPACK header blocks. The first block has literal
 //! fields; later blocks have a one-byte table index per field.
 
-use nacre_bench::gauge::Gauge;
+use nacre_bench::gauge::BenchRunner;
 use nacre_transport::http2::hpack::decode::DecodeBuffers;
 use nacre_transport::http2::hpack::{Atoms, Head, Table, decode};
 use std::hint::black_box;
@@ -31,7 +31,7 @@ const METHOD_AND_SCHEME: [u8; 2] = [0x80 | 3, 0x80 | 6];
 
 const FIRST_DYNAMIC_INDEX: u8 = 62;
 
-fn first_block() -> Vec<u8> {
+fn literal_header_block() -> Vec<u8> {
     let mut block = METHOD_AND_SCHEME.to_vec();
     for (name, value) in LITERALS {
         block.push(0x40);
@@ -43,14 +43,14 @@ fn first_block() -> Vec<u8> {
     block
 }
 
-fn later_block() -> Vec<u8> {
+fn indexed_header_block() -> Vec<u8> {
     let mut block = METHOD_AND_SCHEME.to_vec();
     block.extend((0..LITERALS.len() as u8).rev().map(|back| 0x80 | (FIRST_DYNAMIC_INDEX + back)));
     block
 }
 
-pub fn measure(gauge: &mut Gauge) {
-    let (first, later) = (first_block(), later_block());
+pub fn run_benchmarks(gauge: &mut BenchRunner) {
+    let (first, later) = (literal_header_block(), indexed_header_block());
     let mut atoms = Atoms::new(ATOM_BYTES);
     let mut strings = DecodeBuffers::default();
     let mut head = Head::default();

@@ -14,23 +14,23 @@ mod shard;
 mod wheel;
 
 use nacre_bench::alloc::CountingAllocator;
-use nacre_bench::gauge::Gauge;
+use nacre_bench::gauge::BenchRunner;
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn main() {
-    let mut gauge = Gauge::from_arguments();
-    authenticator::measure(&mut gauge);
-    dns::measure(&mut gauge);
-    frame::measure(&mut gauge);
-    hpack::measure(&mut gauge);
-    payload::measure(&mut gauge);
-    route::measure(&mut gauge);
-    shard::measure(&mut gauge);
-    push::measure(&mut gauge);
-    mesh::measure(&mut gauge);
-    wheel::measure(&mut gauge);
-    histogram::measure(&mut gauge);
+    let mut gauge = BenchRunner::from_arguments();
+    authenticator::run_benchmarks(&mut gauge);
+    dns::run_benchmarks(&mut gauge);
+    frame::run_benchmarks(&mut gauge);
+    hpack::run_benchmarks(&mut gauge);
+    payload::run_benchmarks(&mut gauge);
+    route::run_benchmarks(&mut gauge);
+    shard::run_benchmarks(&mut gauge);
+    push::run_benchmarks(&mut gauge);
+    mesh::run_benchmarks(&mut gauge);
+    wheel::run_benchmarks(&mut gauge);
+    histogram::run_benchmarks(&mut gauge);
     gauge.print_summary();
 }

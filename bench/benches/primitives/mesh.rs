@@ -1,7 +1,7 @@
 //! The CPU cost of a message round trip between two cores: enqueue, wake the receiver, dequeue.
 //! Both ends run on this thread, so the kernel's wake-up latency (40 to 50 µs) is not included.
 
-use nacre_bench::gauge::Gauge;
+use nacre_bench::gauge::BenchRunner;
 use nacre_runtime::channels::{ChannelSizes, CoreWaker, create_ports};
 use nacre_runtime::engine::event_fd;
 use nacre_shards::key::Core;
@@ -17,7 +17,7 @@ const DRAIN_LIMIT: usize = 64;
 /// Stand-in with the size of a request from a home core to an owner core.
 type CoreRequest = [u64; 12];
 
-pub fn measure(gauge: &mut Gauge) {
+pub fn run_benchmarks(gauge: &mut BenchRunner) {
     let core_waker = || Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
     let sizes = ChannelSizes { requests_max: 1_024, replies_max: 1_024 };
     let mut endpoints =

@@ -1,6 +1,6 @@
 //! Parsing a request: the envelope and its JSON.
 
-use nacre_bench::gauge::Gauge;
+use nacre_bench::gauge::BenchRunner;
 use nacre_proto::payload::{PayloadView, encode_head};
 use nacre_proto::request::{Kind, Request};
 use std::hint::black_box;
@@ -24,15 +24,15 @@ const REGISTER: &str = r#"{"headers":{},"namespace":"public","serviceName":"orde
 "instanceHeartBeatInterval":5000,"instanceIdGenerator":"simple",
 "instanceHeartBeatTimeOut":15000,"ipDeleteTimeout":30000}}"#;
 
-fn payload(kind: &str, body: &str) -> Vec<u8> {
+fn encode_payload(kind: &str, body: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_head(kind, "127.0.0.1", body.len(), &mut bytes);
     bytes.extend_from_slice(body.as_bytes());
     bytes
 }
 
-pub fn measure(gauge: &mut Gauge) {
-    let check = payload("HealthCheckRequest", r#"{"headers":{},"module":"internal"}"#);
+pub fn run_benchmarks(gauge: &mut BenchRunner) {
+    let check = encode_payload("HealthCheckRequest", r#"{"headers":{},"module":"internal"}"#);
     gauge.measure("payload: envelope of a check", ENVELOPE_NS, 10_000, |_| {
         black_box(PayloadView::decode(black_box(&check)).expect("a payload"));
     });
@@ -40,7 +40,7 @@ pub fn measure(gauge: &mut Gauge) {
         ("payload: query", QUERY_NS, "ServiceQueryRequest", QUERY),
         ("payload: register", REGISTER_NS, "InstanceRequest", REGISTER),
     ] {
-        let bytes = payload(kind, body);
+        let bytes = encode_payload(kind, body);
         gauge.measure(name, budget_ns, 10_000, |_| {
             let view = PayloadView::decode(black_box(&bytes)).expect("a payload");
             let request = Request::parse(Kind::from_type_name(view.kind), view.body);

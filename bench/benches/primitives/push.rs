@@ -1,7 +1,7 @@
 //! The cost of a push for each additional subscriber, once the instance list is encoded.
 
 use bytes::Bytes;
-use nacre_bench::gauge::Gauge;
+use nacre_bench::gauge::BenchRunner;
 use nacre_shards::home::push::trace::{EventData, Trace, TraceEvent};
 use nacre_shards::response;
 use std::hint::black_box;
@@ -18,7 +18,7 @@ const TOPICS: usize = 4_096;
 /// Approximate size of a list of ten instances.
 const LIST_BYTES: usize = 4_096;
 
-pub fn measure(gauge: &mut Gauge) {
+pub fn run_benchmarks(gauge: &mut BenchRunner) {
     let list = Bytes::from(vec![b'x'; LIST_BYTES]);
     gauge.measure("push: encode for one subscriber", PUSH_NS, 10_000, |at| {
         black_box(response::naming::notify(at as u64, black_box(&list).clone()));

@@ -1,13 +1,13 @@
 //! Finding the core that owns a service from its namespace, group and name.
 
-use nacre_bench::gauge::Gauge;
+use nacre_bench::gauge::BenchRunner;
 use nacre_shards::key::{CoreMap, ServiceKey};
 use std::hint::black_box;
 
 /// Budget for concatenating the key (two allocations) and hashing it byte by byte.
 const ROUTE_NS: u64 = 200;
 
-pub fn measure(gauge: &mut Gauge) {
+pub fn run_benchmarks(gauge: &mut BenchRunner) {
     let map = CoreMap { cores: 8 };
     gauge.measure("route: names to owner", ROUTE_NS, 10_000, |_| {
         let names = black_box(("public", "DEFAULT_GROUP", "orders-0000017"));

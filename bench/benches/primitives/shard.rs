@@ -1,7 +1,7 @@
 //! The cost of a registration, a query and a subscription on the owner core, with 10,000 services
 //! of ten instances, accessed in an order that defeats the CPU cache.
 
-use nacre_bench::gauge::Gauge;
+use nacre_bench::gauge::BenchRunner;
 use nacre_proto::naming::{
     Instance, InstanceRequest, ServiceQueryRequest, SubscribeServiceRequest,
 };
@@ -32,14 +32,14 @@ const NOW: Now = Now { tick_ms: 1, unix_ms: 1_795_264_929_711 };
 /// Step between successive service indices. Coprime with `SERVICES`, so all are visited.
 const STRIDE: usize = 7_919;
 
-struct Fixture {
+struct OwnerFixture {
     state: OwnerState,
     rules: NamingSettings,
     ids: IdGenerator,
     names: Vec<String>,
 }
 
-impl Fixture {
+impl OwnerFixture {
     fn new() -> Self {
         let rules = NamingSettings::default();
         let mut fixture = Self {
@@ -69,7 +69,7 @@ impl Fixture {
         };
         let op = instance::check_ephemeral(&request, &self.rules, NOW, &mut self.ids);
         let Ok(InstanceOp::Register { service, publication }) = op else { panic!("{op:?}") };
-        let core_request = CoreRequest::Publish { waiter: waiter(at), service, publication };
+        let core_request = CoreRequest::Publish { waiter: client_waiter(at), service, publication };
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 
@@ -80,7 +80,8 @@ impl Fixture {
         };
         let (service, filter) = service_query::check(&request, &self.rules).expect("a plain name");
         let (filter, purpose) = (Box::new(filter), QueryPurpose::Query);
-        let core_request = CoreRequest::Query { waiter: waiter(at), service, filter, purpose };
+        let core_request =
+            CoreRequest::Query { waiter: client_waiter(at), service, filter, purpose };
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 
@@ -93,7 +94,7 @@ impl Fixture {
         let (service, filter, _) =
             subscribe_service::check(&request, &self.rules).expect("a plain name");
         let core_request = CoreRequest::Subscribe {
-            waiter: waiter(at),
+            waiter: client_waiter(at),
             service,
             filter: Box::new(filter),
             age_ms: None,
@@ -102,13 +103,13 @@ impl Fixture {
     }
 }
 
-fn waiter(at: usize) -> Waiter {
+fn client_waiter(at: usize) -> Waiter {
     let conn = ConnKey { home: Home(Core(0)), slot: at as u32, generation: 1 };
     Waiter { conn, stream: 1 }
 }
 
-pub fn measure(gauge: &mut Gauge) {
-    let mut fixture = Fixture::new();
+pub fn run_benchmarks(gauge: &mut BenchRunner) {
+    let mut fixture = OwnerFixture::new();
     gauge.measure("shard: query", QUERY_NS, SERVICES, |at| fixture.query(at * STRIDE));
     gauge.measure("shard: subscribe", SUBSCRIBE_NS, SERVICES, |at| fixture.subscribe(at * STRIDE));
     gauge.measure("shard: register, changed", REGISTER_NS, SERVICES, |at| {

@@ -1,6 +1,6 @@
 //! The cost of inserting a timer into the wheel and expiring it.
 
-use nacre_bench::gauge::Gauge;
+use nacre_bench::gauge::BenchRunner;
 use nacre_shards::wheel::{BUCKET_MS, Timer, Wheel};
 use std::hint::black_box;
 
@@ -11,7 +11,7 @@ const PENDING_TIMERS: u64 = 100_000;
 
 const DELAY_MS: u64 = 5_000;
 
-pub fn measure(gauge: &mut Gauge) {
+pub fn run_benchmarks(gauge: &mut BenchRunner) {
     let mut wheel = Wheel::default();
     let per_bucket = PENDING_TIMERS * BUCKET_MS / DELAY_MS;
     let mut now_ms = 0;

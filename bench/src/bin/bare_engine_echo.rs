@@ -30,13 +30,13 @@ struct EchoConfig {
 }
 
 /// Connection handler that sends the responses and counts each slot's partial request bytes.
-struct Echo {
+struct EchoHandler {
     config: EchoConfig,
     partial: Vec<usize>,
     responses: u64,
 }
 
-impl Handler for Echo {
+impl Handler for EchoHandler {
     fn accepted(&mut self, _: &mut Sends, socket: Socket, _: SocketAddr) {
         let slot = socket.slot as usize;
         if self.partial.len() <= slot {
@@ -81,7 +81,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("bare engine on {}", config.address);
     let mut line = String::new();
     while std::io::stdin().read_line(&mut line)? > 0 {
-        report(&responses);
+        print_stats(&responses);
         line.clear();
     }
     stop.store(true, Ordering::Release);
@@ -89,7 +89,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     for core in running {
         core.join()?;
     }
-    report(&responses);
+    print_stats(&responses);
     Ok(())
 }
 
@@ -105,7 +105,7 @@ async fn serve(
     engine.listen(&[config.address]).expect("checked to be free");
     let parker = Parker::new(core_waker, epoch, &mut engine).expect("a descriptor to wait on");
     let mut clock = Clock::new(epoch);
-    let mut echo = Echo { config, partial: Vec::new(), responses: 0 };
+    let mut echo = EchoHandler { config, partial: Vec::new(), responses: 0 };
     while !stop.load(Ordering::Acquire) {
         let now_ms = clock.tick().now.tick_ms;
         let turn = engine.turn(now_ms, &mut echo);
@@ -116,7 +116,7 @@ async fn serve(
     eprintln!("{:?}", engine.sends().counters());
 }
 
-fn report(responses: &AtomicU64) {
+fn print_stats(responses: &AtomicU64) {
     let answers = responses.load(Ordering::Relaxed);
     let cpu_us = cpu_time_us().unwrap_or(0);
     let rss_kb = resident_kb().unwrap_or(0);

@@ -43,12 +43,12 @@ fn now(tick_ms: u64) -> Now {
     Now { tick_ms, unix_ms: 1_795_264_929_711 + tick_ms }
 }
 
-fn execute(state: &mut OwnerState, at_ms: u64, call: CheckedCall) {
+fn execute_call(state: &mut OwnerState, at_ms: u64, call: CheckedCall) {
     let waiter = Waiter::for_ticket(Home(Core(0)), 1);
     state.handle(now(at_ms), Core(0), CoreRequest::ApiCall { waiter, call: Box::new(call) });
 }
 
-fn register(
+fn register_instance(
     state: &mut OwnerState,
     rules: &NamingSettings,
     ids: &mut IdGenerator,
@@ -59,10 +59,10 @@ fn register(
     let instance = Instance { ip: Some(instance_ip(at).into()), port: 80, ..Instance::default() };
     let mut context = CallContext { rules, now: now(at_ms), ids };
     let call = validate_call(Call::Register { name, instance }, &mut context).expect("legal");
-    execute(state, at_ms, call);
+    execute_call(state, at_ms, call);
 }
 
-fn heartbeat(at: usize) -> CheckedCall {
+fn heartbeat_call(at: usize) -> CheckedCall {
     let address = InstanceAddr { ip: instance_ip(at).into(), port: 80, cluster: "DEFAULT".into() };
     let service =
         ServiceKey::new("public", "DEFAULT_GROUP", &service_name(at)).expect("a valid name");
@@ -76,12 +76,12 @@ fn main() {
     let before = live_bytes();
     for at in 0..INSTANCES {
         let at_ms = at as u64 * PERIOD_MS / INSTANCES as u64;
-        register(&mut state, &rules, &mut ids, at, at_ms);
+        register_instance(&mut state, &rules, &mut ids, at, at_ms);
     }
     println!("{} bytes an instance", (live_bytes() - before) / INSTANCES);
     // Four rounds of heartbeats, each spread over the period. Sweeps are timed separately.
     let (mut heartbeat_ns, mut sweep_ns, mut beats) = (0, 0, 0);
-    let calls: Vec<CheckedCall> = (0..INSTANCES).map(heartbeat).collect();
+    let calls: Vec<CheckedCall> = (0..INSTANCES).map(heartbeat_call).collect();
     let mut next = 0;
     for at_ms in (PERIOD_MS..5 * PERIOD_MS).step_by(STEP_MS as usize) {
         let due = ((at_ms - PERIOD_MS) as usize) * INSTANCES / PERIOD_MS as usize;
@@ -89,7 +89,7 @@ fn main() {
         next = due;
         beats += batch.len();
         let started = cpu_ns();
-        batch.into_iter().for_each(|call| execute(&mut state, at_ms, call));
+        batch.into_iter().for_each(|call| execute_call(&mut state, at_ms, call));
         let sweep_started = cpu_ns();
         state.handle_timers(now(at_ms));
         heartbeat_ns += sweep_started - started;

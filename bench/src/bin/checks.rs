@@ -30,7 +30,7 @@ fn cpu_ns() -> u64 {
     ran.parse().expect("a number")
 }
 
-struct Core {
+struct CheckFixture {
     checks: Checks,
     wheel: Wheel,
     switches: Switches,
@@ -40,7 +40,7 @@ struct Core {
     updates: usize,
 }
 
-impl Core {
+impl CheckFixture {
     fn with_context<T>(
         &mut self,
         now_ms: u64,
@@ -59,7 +59,7 @@ impl Core {
     }
 
     /// Starts the due checks and completes them immediately; 1 % of the instances are down.
-    fn step(&mut self, now_ms: u64) {
+    fn run_due_checks(&mut self, now_ms: u64) {
         while let Some((timer, tick)) = self.wheel.next_due(now_ms) {
             let Timer::Check(at) = timer else { unreachable!("nothing else is in the wheel") };
             self.with_context(now_ms, |checks, context| checks.on_timer(at, tick, context));
@@ -83,7 +83,7 @@ impl Core {
 
 fn main() {
     let hasher = RandomState::with_seeds(1, 2, 3, 4);
-    let mut core = Core {
+    let mut core = CheckFixture {
         checks: Checks::new(hasher, 7),
         wheel: Wheel::default(),
         switches: Switches::default(),
@@ -111,13 +111,13 @@ fn main() {
     let mut now_ms = 0;
     while now_ms < WARM_UP_MS {
         now_ms += STEP_MS;
-        core.step(now_ms);
+        core.run_due_checks(now_ms);
     }
     (core.completed, core.updates) = (0, 0);
     let started_ns = cpu_ns();
     while now_ms < WARM_UP_MS + MEASURED_MS {
         now_ms += STEP_MS;
-        core.step(now_ms);
+        core.run_due_checks(now_ms);
     }
     let spent_ns = cpu_ns() - started_ns;
     let sweeps = core.completed as f64 / INSTANCES as f64;

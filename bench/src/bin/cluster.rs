@@ -87,7 +87,7 @@ fn wait_until(what: &str, mut condition: impl FnMut() -> bool) -> Result<Duratio
     Ok(started.elapsed())
 }
 
-fn connect(number: usize) -> Result<Client> {
+fn connect_client(number: usize) -> Result<Client> {
     let address = SocketAddr::from(([127, 0, 0, 1], HTTP_PORTS[number % HTTP_PORTS.len()] + 1_000));
     Ok(Client::connect(address, Profile::default())?)
 }
@@ -96,12 +96,12 @@ fn connect(number: usize) -> Result<Client> {
 fn measure_push_latency() -> Result<()> {
     let service = ServiceName::public("measured");
     let providers = (0..PROVIDERS).map(|number| {
-        let client = connect(usize::from(number))?;
+        let client = connect_client(usize::from(number))?;
         client.register(&service, &instance(&format!("10.0.0.{number}"), 80, &[]))?;
         Ok(client)
     });
     let providers = providers.collect::<Result<Vec<_>>>()?;
-    let watchers = (0..WATCHERS).map(connect).collect::<Result<Vec<_>>>()?;
+    let watchers = (0..WATCHERS).map(connect_client).collect::<Result<Vec<_>>>()?;
     for watcher in &watchers {
         watcher.subscribe(&service, "")?;
     }
@@ -128,7 +128,7 @@ fn measure_push_latency() -> Result<()> {
 }
 
 /// Kills the node `victim` and returns the longest gap between two acknowledged writes.
-fn longest_write_gap(nodes: &mut [Node], victim: usize) -> Result<Duration> {
+fn measure_write_gap(nodes: &mut [Node], victim: usize) -> Result<Duration> {
     let ports: Vec<u16> =
         HTTP_PORTS.iter().copied().filter(|port| *port != HTTP_PORTS[victim]).collect();
     let stop = AtomicBool::new(false);
@@ -167,7 +167,7 @@ fn main() -> Result<()> {
     println!("three new nodes serve after {took:?}");
     measure_push_latency()?;
     for victim in 0..nodes.len() {
-        let gap = longest_write_gap(&mut nodes, victim)?;
+        let gap = measure_write_gap(&mut nodes, victim)?;
         let node = &nodes[victim];
         nodes[victim] = Node::start(&node.binary, &node.dir, node.port)?;
         let took = wait_until("it serves again", || nodes[victim].is_ready())?;

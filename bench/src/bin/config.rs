@@ -56,7 +56,7 @@ fn cpu_us() -> f64 {
 }
 
 /// Calls `work` once per config and prints the CPU time per call, as the best of three runs.
-fn measure(name: &str, mut work: impl FnMut(usize)) {
+fn measure_cpu_time(name: &str, mut work: impl FnMut(usize)) {
     let mut best = f64::INFINITY;
     for _ in 0..3 {
         let before = cpu_us();
@@ -90,13 +90,13 @@ fn main() {
     println!("{CONFIGS} configs: {} bytes each, {ratio:.2} × the command", bytes / CONFIGS);
 
     let version = std::cell::Cell::new(0);
-    measure("parse, check, md5, encode (home core)", |at| {
+    measure_cpu_time("parse, check, md5, encode (home core)", |at| {
         version.set(version.get() + 1);
         black_box(publish_command(at, version.get()));
     });
     let commands: Vec<_> = (0..BATCH).map(|at| publish_command(at * 1_009 % CONFIGS, 7)).collect();
     let others: Vec<_> = (0..BATCH).map(|at| publish_command(at * 1_009 % CONFIGS, 8)).collect();
-    measure("apply, settle a 64th (Raft core)", |at| {
+    measure_cpu_time("apply, settle a 64th (Raft core)", |at| {
         let commands = if (at / BATCH).is_multiple_of(2) { &commands } else { &others };
         black_box(state.apply(at as u64, &commands[at % BATCH], &mut records));
         if at % BATCH == BATCH - 1 {
@@ -129,7 +129,7 @@ fn measure_queries(tables: &Arc<Tables>) {
             )
         })
         .collect();
-    measure("query: parse, find, answer", |at| {
+    measure_cpu_time("query: parse, find, answer", |at| {
         effects.list.clear();
         let body = bodies[at * 7_919 % CONFIGS].as_bytes();
         let request = Request::parse(Kind::ConfigQuery, body).map_err(|error| error.to_string());

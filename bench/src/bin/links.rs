@@ -45,7 +45,7 @@ fn create_links(http: SocketAddr, namespaces: &[String]) -> Result<()> {
 }
 
 /// Changes a service, and returns the milliseconds until the last subscriber has received it.
-fn time_change(
+fn measure_push_ms(
     provider: &Client,
     subscribers: &[Client],
     name: &str,
@@ -84,7 +84,7 @@ fn main() -> Result<()> {
     for number in 0..=CHANGES {
         for (name, times) in &mut cases {
             // Discard the first change, which overlaps with the subscriptions' initial pushes.
-            let ms = time_change(&provider, &subscribers, name, number)?;
+            let ms = measure_push_ms(&provider, &subscribers, name, number)?;
             times.extend((number > 0).then_some(ms));
         }
     }

@@ -26,7 +26,7 @@ const INSTANCES: usize = 64_000;
 const CORE_MAP: CoreMap = CoreMap { cores: 1 };
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_795_264_929_711 };
 
-struct Fixture {
+struct OwnerFixture {
     state: OwnerState,
     rules: NamingSettings,
     ids: IdGenerator,
@@ -36,7 +36,7 @@ struct Fixture {
     bytes_before: usize,
 }
 
-impl Fixture {
+impl OwnerFixture {
     fn new(instances_each: usize) -> Self {
         let address = |at: usize| format!("10.{}.{}.{}", at >> 16, (at >> 8) & 255, at & 255);
         let rules = NamingSettings::default();
@@ -70,7 +70,7 @@ impl Fixture {
         };
         let op = instance::check_ephemeral(&request, &self.rules, NOW, &mut self.ids);
         let Ok(InstanceOp::Register { service, publication }) = op else { panic!("{op:?}") };
-        let core_request = CoreRequest::Publish { waiter: waiter(at), service, publication };
+        let core_request = CoreRequest::Publish { waiter: client_waiter(at), service, publication };
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 
@@ -82,7 +82,8 @@ impl Fixture {
         let (service, filter) = service_query::check(&request, &self.rules).expect("a plain name");
         let filter = Box::new(filter);
         let purpose = QueryPurpose::Query;
-        let core_request = CoreRequest::Query { waiter: waiter(at), service, filter, purpose };
+        let core_request =
+            CoreRequest::Query { waiter: client_waiter(at), service, filter, purpose };
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 
@@ -99,7 +100,7 @@ impl Fixture {
         }
     }
 
-    fn list(&mut self, at: usize) {
+    fn list_services(&mut self, at: usize) {
         let pages = self.names.len() / 10;
         let call = CheckedCall::Names {
             namespace: "public".into(),
@@ -109,13 +110,13 @@ impl Fixture {
             hidden: None,
         };
         let (call, write) = (Box::new(call), ResponseEncoder(service_list::response));
-        let core_request = CoreRequest::Read { waiter: waiter(1), call, write };
+        let core_request = CoreRequest::Read { waiter: client_waiter(1), call, write };
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 
-    fn watch(&mut self, at: usize, pattern: &str) {
+    fn fuzzy_watch(&mut self, at: usize, pattern: &str) {
         let watch = Watch { pattern: pattern.into(), known: vec![], initializing: true };
-        let core_request = CoreRequest::Watch { waiter: waiter(at), watch: Box::new(watch) };
+        let core_request = CoreRequest::Watch { waiter: client_waiter(at), watch: Box::new(watch) };
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 
@@ -125,12 +126,12 @@ impl Fixture {
         black_box(self.state.handle(
             NOW,
             Core(0),
-            CoreRequest::Withdraw { waiter: waiter(at), service },
+            CoreRequest::Withdraw { waiter: client_waiter(at), service },
         ));
     }
 }
 
-fn waiter(at: usize) -> Waiter {
+fn client_waiter(at: usize) -> Waiter {
     let conn = ConnKey { home: Home(Core(0)), slot: at as u32, generation: 1 };
     Waiter { conn, stream: 1 }
 }
@@ -155,7 +156,7 @@ fn measure(what: &str, budget_ns: u64, times: usize, mut run: impl FnMut(usize))
 fn main() {
     for instances_each in [1, 10] {
         println!("{INSTANCES} instances, {instances_each} a service");
-        let mut fixture = Fixture::new(instances_each);
+        let mut fixture = OwnerFixture::new(instances_each);
         measure("register, first", 3_000, INSTANCES, |at| fixture.register(at, "1"));
         let published = fixture.bytes_per_instance();
         fixture.flush_directory();
@@ -167,17 +168,17 @@ fn main() {
         measure("query, all services in turn", 1_500, services, |at| fixture.query(at));
         measure("query, a hundred services", 500, INSTANCES, |at| fixture.query(at % 100));
         let viewed = fixture.bytes_per_instance();
-        measure("list, page of 10 anywhere", 2_000, 20_000, |at| fixture.list(at));
+        measure("list, page of 10 anywhere", 2_000, 20_000, |at| fixture.list_services(at));
         let scan = 60 * services as u64;
         measure("watch, a suffix nobody has", scan, 20, |at| {
-            fixture.watch(at, &format!("public>>*>>*xyz{at}"));
+            fixture.fuzzy_watch(at, &format!("public>>*>>*xyz{at}"));
         });
         measure("withdraw", 1_500, INSTANCES, |at| fixture.withdraw(at));
         println!(
             "bytes an instance: {published} published, {listed} listed, {viewed} with views\n"
         );
     }
-    let mut fixture = Fixture::new(INSTANCES);
+    let mut fixture = OwnerFixture::new(INSTANCES);
     println!("{INSTANCES} instances of one service");
     measure("register, first", 1_500, INSTANCES, |at| fixture.register(at, "1"));
     measure("register, changed metadata", 1_500, INSTANCES, |at| fixture.register(at, "2"));

@@ -23,7 +23,7 @@ fn main() -> Result<()> {
         return Err(Error::other("usage: polls ADDRESS PID POLLS"));
     };
     let polls: usize = polls.parse().map_err(Error::other)?;
-    publish(address, "first")?;
+    publish_config(address, "first")?;
     for round in [WARM_UP_POLLS.min(polls), polls] {
         let before = resident_bytes(pid)?;
         let mut held = Vec::with_capacity(round);
@@ -31,17 +31,17 @@ fn main() -> Result<()> {
             held.push(open_long_poll(address)?);
         }
         // Acts as a barrier: the server responds to this publish only after reading all the polls.
-        publish(address, "first")?;
+        publish_config(address, "first")?;
         let bytes = resident_bytes(pid)?.saturating_sub(before) / round as u64;
         let started = now();
-        publish(address, &format!("of round {round}"))?;
+        publish_config(address, &format!("of round {round}"))?;
         let mut wrong = 0;
         for held in &mut held {
             wrong += usize::from(!read_response(held)?.contains(DATA_ID));
         }
         let last = started.elapsed();
         println!("{round} polls: {bytes} B each, all answered after {last:?}, {wrong} wrongly");
-        publish(address, "first")?;
+        publish_config(address, "first")?;
     }
     Ok(())
 }
@@ -63,7 +63,7 @@ fn post(address: &str, path: &str, header: &str, body: &str) -> Result<TcpStream
     Ok(stream)
 }
 
-fn publish(address: &str, content: &str) -> Result<()> {
+fn publish_config(address: &str, content: &str) -> Result<()> {
     let body = format!("dataId={DATA_ID}&group={GROUP}&content={}", content.replace(' ', "+"));
     let mut stream = post(address, "/nacos/v1/cs/configs", "", &body)?;
     let response = read_response(&mut stream)?;

@@ -30,19 +30,19 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const IDLE_TIME: Duration = Duration::from_millis(300);
 
 /// A state-of-the-world (SotW) or delta stream, subscribed to all clusters and their endpoints.
-enum Stream {
+enum XdsStream {
     Sotw(GrpcStream<DiscoveryResponse>, Vec<String>),
     Delta(GrpcStream<DeltaDiscoveryResponse>),
 }
 
-fn io_error(error: RawError) -> Error {
+fn to_io_error(error: RawError) -> Error {
     Error::other(error.to_string())
 }
 
-impl Stream {
+impl XdsStream {
     fn open(addr: SocketAddr, is_delta: bool) -> Result<Self> {
         let stream = if is_delta { Self::open_delta(addr) } else { Self::open_sotw(addr) };
-        stream.map_err(io_error)
+        stream.map_err(to_io_error)
     }
 
     fn open_sotw(addr: SocketAddr) -> std::result::Result<Self, RawError> {
@@ -98,7 +98,7 @@ impl Stream {
     }
 
     /// Reads and acknowledges the next response. Returns the number of its resources.
-    fn next(&mut self, timeout: Duration) -> std::result::Result<usize, RawError> {
+    fn receive_and_ack(&mut self, timeout: Duration) -> std::result::Result<usize, RawError> {
         match self {
             Self::Sotw(messages, _) => {
                 let response = messages.next(timeout)?;
@@ -165,21 +165,21 @@ fn main() -> Result<()> {
     let http: SocketAddr = http.parse().map_err(Error::other)?;
     let services: usize = services.parse().map_err(Error::other)?;
     let grpc = SocketAddr::new(http.ip(), http.port() + 1_000);
-    let mut streams: Vec<Stream> = Vec::new();
+    let mut streams: Vec<XdsStream> = Vec::new();
     let mut weight = 1;
     for wanted in STREAM_COUNTS {
         let (before, had) = (resident_bytes(pid)?, streams.len());
         while streams.len() < wanted {
-            let mut stream = Stream::open(grpc, protocol == "delta")?;
+            let mut stream = XdsStream::open(grpc, protocol == "delta")?;
             let mut endpoints = 0;
             while endpoints < services {
-                endpoints += stream.next(TIMEOUT).map_err(io_error)?;
+                endpoints += stream.receive_and_ack(TIMEOUT).map_err(to_io_error)?;
             }
             streams.push(stream);
         }
         let each = resident_bytes(pid)?.saturating_sub(before) / (wanted - had) as u64;
         // The initial responses of a stream must not count as a change.
-        while streams[wanted - 1].next(IDLE_TIME).is_ok() {}
+        while streams[wanted - 1].receive_and_ack(IDLE_TIME).is_ok() {}
         let (started, cpu) = (now(), cpu_ns(pid)?);
         let (mut slowest, mut behind) = (Duration::ZERO, Duration::ZERO);
         for round in 0..CHANGES {
@@ -188,7 +188,7 @@ fn main() -> Result<()> {
             set_weight(http, round as usize * 7 % services, weight + 1)?;
             let accepted = now();
             for stream in &mut streams {
-                let resources = stream.next(TIMEOUT).map_err(io_error)?;
+                let resources = stream.receive_and_ack(TIMEOUT).map_err(to_io_error)?;
                 assert_eq!(resources, 1, "a change is one resource");
             }
             slowest = slowest.max(started.elapsed());

@@ -102,7 +102,7 @@ fn cpu_time() -> Duration {
     Duration::from_millis((ticks(11) + ticks(12)) * 10)
 }
 
-fn fdatasync_us(dir: &Path, times: usize, pause: Duration) -> Histogram<u64> {
+fn measure_fdatasync_us(dir: &Path, times: usize, pause: Duration) -> Histogram<u64> {
     let path = dir.join("fsync.probe");
     let file = File::create(&path).expect("a file to sync");
     let mut latencies = Histogram::new(3).expect("three digits");
@@ -178,7 +178,7 @@ async fn measure_latency(group: &Group<MockMachine>, seconds: u64) -> Histogram<
     took
 }
 
-fn start_disk(dir: &Path) -> StorageThreads {
+fn start_storage_threads(dir: &Path) -> StorageThreads {
     StorageThreads::start(Arc::new(Directory::new(dir).expect("a folder"))).expect("threads")
 }
 
@@ -201,9 +201,9 @@ fn print_latencies(what: &str, latencies: &Histogram<u64>) {
 }
 
 fn print_fdatasync(dir: &Path, when: &str) {
-    let took = fdatasync_us(dir, FSYNCS, Duration::ZERO);
+    let took = measure_fdatasync_us(dir, FSYNCS, Duration::ZERO);
     print_latencies(&format!("fdatasync of 4 KiB, {when}"), &took);
-    let took = fdatasync_us(dir, PACED_FSYNCS, PAUSE);
+    let took = measure_fdatasync_us(dir, PACED_FSYNCS, PAUSE);
     print_latencies(&format!("fdatasync of 4 KiB, 50/s, {when}"), &took);
 }
 
@@ -232,7 +232,7 @@ fn main() {
 
 fn write_and_exit(dir: &Path, seconds: u64) -> ! {
     let started = now();
-    let disk = start_disk(dir);
+    let disk = start_storage_threads(dir);
     run_on_executor(move || async move {
         let group = Group::open(disk, Settings::default(), MockMachine::default()).await;
         let group = group.expect("a fresh group");
@@ -248,7 +248,7 @@ fn write_and_exit(dir: &Path, seconds: u64) -> ! {
 
 fn measure_restart(dir: &Path) {
     let (started, start_cpu) = (now(), cpu_time());
-    let disk = start_disk(dir);
+    let disk = start_storage_threads(dir);
     run_on_executor(move || async move {
         let group = Group::open(disk, Settings::default(), MockMachine::default()).await;
         let group = group.expect("recovery after a kill");

@@ -55,7 +55,7 @@ fn cpu_us() -> f64 {
 
 /// Prints the CPU time per call of `work` in microseconds: mean, p50, p99 and maximum. If the
 /// kernel counts in ticks of 4 ms, only the mean is meaningful for short calls.
-fn measure(name: &str, rounds: usize, mut work: impl FnMut(usize)) {
+fn measure_cpu_time(name: &str, rounds: usize, mut work: impl FnMut(usize)) {
     let mut took: Vec<f64> = (0..rounds)
         .map(|round| {
             let before = cpu_us();
@@ -132,7 +132,7 @@ fn measure_services(what: &str, name: impl Fn(usize) -> String, texts: &[&str]) 
     let bytes = live_bytes();
     for text in texts {
         let (mut turn, mut count) = (0, 0);
-        measure(&format!("{what} with {text}, a page anywhere"), 500, |_| {
+        measure_cpu_time(&format!("{what} with {text}, a page anywhere"), 500, |_| {
             let page = Page { page_no: 1 + turn % 9, page_size: PAGE_SIZE as i64 };
             (count, _) = black_box(directory.search("public", text, "", Case::Sensitive, page));
             turn += 1;
@@ -158,26 +158,26 @@ fn main() {
             .expect("a valid name")
     });
     let exact = |turn: usize| key(turn * 7_919 % CONFIGS).name().data_id.to_owned();
-    measure("exact name, exact group", 2_000, |turn| {
+    measure_cpu_time("exact name, exact group", 2_000, |turn| {
         let key = key(turn * 7_919 % CONFIGS);
         assert_eq!(find_page(&tables, &filter(key.name().data_id, key.name().group), 0), (1, 1));
     });
-    measure("exact name, any of 100 groups", 2_000, |turn| {
+    measure_cpu_time("exact name, any of 100 groups", 2_000, |turn| {
         assert_eq!(find_page(&tables, &filter(&exact(turn), ""), 0), (1, 1));
     });
-    measure("prefix of 50", 2_000, |turn| {
+    measure_cpu_time("prefix of 50", 2_000, |turn| {
         let prefix = format!("app-{:05}.*", turn * 7 % 20_000);
         assert_eq!(find_page(&tables, &filter(&prefix, ""), 0).0, 50);
     });
-    measure("prefix of all, a page anywhere", 2_000, |turn| {
+    measure_cpu_time("prefix of all, a page anywhere", 2_000, |turn| {
         let from = turn * 7_919 % (CONFIGS - PAGE_SIZE);
         assert_eq!(find_page(&tables, &filter("app-*", ""), from), (CONFIGS, PAGE_SIZE));
     });
-    measure("everything, a page anywhere", 2_000, |turn| {
+    measure_cpu_time("everything, a page anywhere", 2_000, |turn| {
         let from = turn * 7_919 % (CONFIGS - PAGE_SIZE);
         assert_eq!(find_page(&tables, &filter("", ""), from), (CONFIGS, PAGE_SIZE));
     });
-    measure("a whole group of 10,000", 2_000, |turn| {
+    measure_cpu_time("a whole group of 10,000", 2_000, |turn| {
         let group = format!("GROUP_{:02}", turn % GROUPS);
         assert_eq!(find_page(&tables, &filter("", &group), 900), (CONFIGS / GROUPS, PAGE_SIZE));
     });
@@ -186,7 +186,7 @@ fn main() {
     {
         let filter = filter(data_id, group);
         let longest_us = std::cell::Cell::new(0.0);
-        measure(&format!("{data_id} in {group}, every name looked at"), 20, |_| {
+        measure_cpu_time(&format!("{data_id} in {group}, every name looked at"), 20, |_| {
             let page = 0..PAGE_SIZE;
             let scan = NameScan::new(&filter, &tables, ROWS_ORDERED_MAX, page);
             let mut scan = scan.expect("names alone decide");
@@ -202,12 +202,12 @@ fn main() {
         });
         println!("{:<46} {:>13.0} µs", "its longest step", longest_us.get());
     }
-    measure("a content, beside the core", 5, |_| {
+    measure_cpu_time("a content, beside the core", 5, |_| {
         let filter = Filter { content: Pattern::containing("of-none"), ..filter("", "") };
         let walk = FullScan::run(&tables, PAGE_SIZE, |entry| filter.matches(entry));
         assert_eq!(walk.total(), 0);
     });
-    measure("one more name, shown", 500, |turn| {
+    measure_cpu_time("one more name, shown", 500, |turn| {
         writer.put(entry(CONFIGS + turn, md5));
         writer.publish(&tables);
     });

@@ -71,21 +71,41 @@ pub enum LinkRequest {
     Enable,
     /// Starts to queue changes for a link. `is_synced` means that the peer is serving or has
     /// already received all slots.
-    Open { link: u32, slots: SlotRange, is_synced: bool },
+    Open {
+        link: u32,
+        slots: SlotRange,
+        is_synced: bool,
+    },
     /// Requests a link's next message, passing the response to the previous one. The reply is
     /// deferred until there is a message or the link is closed.
-    Next { link: u32, response: Option<Bytes> },
-    Close { link: u32 },
+    Next {
+        link: u32,
+        response: Option<Bytes>,
+    },
+    Close {
+        link: u32,
+    },
     /// The node is stopping: only peers that are not synced receive repairs.
     Stop,
     /// Accepts a peer's messages for `slots` on this connection, and no longer on earlier ones.
-    Admit { peer: Peer, connection: u64, slots: SlotRange },
+    Admit {
+        peer: Peer,
+        connection: u64,
+        slots: SlotRange,
+    },
     /// Applies a message, if its connection is still admitted.
-    Receive { connection: u64, message: Bytes },
+    Receive {
+        connection: u64,
+        message: Bytes,
+    },
     /// The connection of an incoming link has ended.
-    End { connection: u64 },
+    End {
+        connection: u64,
+    },
     /// Accepts no more messages on the peer's links.
-    Revoke { peer: Peer },
+    Revoke {
+        peer: Peer,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -288,7 +288,9 @@ fn instance_listing_is_paginated_without_duplicates() {
             else {
                 panic!("expected an inspection reply")
             };
-            let InspectionReply::Targets { rows, next } = *reply else { panic!("expected instances") };
+            let InspectionReply::Targets { rows, next } = *reply else {
+                panic!("expected instances")
+            };
             assert!(
                 rows.iter().map(|(_, hosts)| hosts.len()).sum::<usize>() <= INSPECTION_ROWS_MAX
             );

@@ -151,7 +151,10 @@ fn revisions_increase_after_restart_with_earlier_clock() {
             publish(waiter(1, 0), &key, single_instance(&key, "10.0.0.1")),
         );
     }
-    assert!(revision(&mut before, later) <= later.unix_ms + 1, "unread changes do not advance the revision");
+    assert!(
+        revision(&mut before, later) <= later.unix_ms + 1,
+        "unread changes do not advance the revision"
+    );
     before.handle(later, Core(1), publish(waiter(1, 0), &key, single_instance(&key, "10.0.0.2")));
     let mut served = revision(&mut before, later);
     assert!(served > later.unix_ms && served <= before.highest_revision());

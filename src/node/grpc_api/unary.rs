@@ -248,7 +248,8 @@ mod tests {
     /// (`grpc-protocol.md` 4).
     #[test]
     fn connection_independent_rejections_apply_in_order() {
-        let (code, text) = rejection_for("DistroDataRequest", false).expect("a cluster-only rejection");
+        let (code, text) =
+            rejection_for("DistroDataRequest", false).expect("a cluster-only rejection");
         assert_eq!(code, 502);
         assert!(text.contains(" invoke DistroDataRequest from sdk is forbidden"), "{text}");
         for kind in ["NoSuchRequest", "", "LockNotificationRequest", "HealthCheckResponse"] {

@@ -62,7 +62,10 @@ mod tests {
     fn due_replies_are_returned_in_order() {
         let mut replies = DelayedReplies::default();
         for (due, stream) in [(20, 3), (10, 1), (10, 2), (30, 4)] {
-            assert!(replies.schedule(due, reply_for_stream(stream)).is_none(), "the queue has capacity");
+            assert!(
+                replies.schedule(due, reply_for_stream(stream)).is_none(),
+                "the queue has capacity"
+            );
         }
         assert_eq!(replies.next_due(), Some(10));
         assert!(replies.take_due(9).is_empty());

@@ -102,10 +102,16 @@ pub enum CallOutput {
     /// The end of a stream that succeeded.
     Finish,
     /// The end of a call that failed, with an encoded `google.rpc.Status` or nothing.
-    Fail { status: Status, text: String, details: Vec<u8> },
+    Fail {
+        status: Status,
+        text: String,
+        details: Vec<u8>,
+    },
     /// Fails the call with `UNAVAILABLE` and sends GOAWAY. Without the latter, a client behind a
     /// load balancer would retry on the same connection.
-    Redirect { text: String },
+    Redirect {
+        text: String,
+    },
 }
 
 /// Above this much pending output, a connection's tasks wait for the client to read. It is below

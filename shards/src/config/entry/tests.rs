@@ -68,7 +68,8 @@ fn client_gets_the_matching_gray_variant_with_highest_priority() {
     let entry =
         Entry { key: ConfigKey::from_valid(name), formal: Some(formal), grays: grays.into() };
     let seen = |client_ip, tag| {
-        let seen = entry.variant_for(Labels::new(client_ip, tag)).expect("the entry has a formal variant");
+        let seen =
+            entry.variant_for(Labels::new(client_ip, tag)).expect("the entry has a formal variant");
         seen.content().into_owned()
     };
     assert_eq!(seen("10.0.0.1", None), "beta");

@@ -40,7 +40,11 @@ fn full_scan_applies_every_criterion() {
         let walk = |keep| FullScan::run(tables, keep, |entry| filter.matches(entry));
         let (names, first) = (walk(usize::MAX).into_matches(), walk(3));
         assert_eq!(first.total(), names.len());
-        assert_eq!(first.into_matches(), names[..names.len().min(3)], "a limit keeps the first matches");
+        assert_eq!(
+            first.into_matches(),
+            names[..names.len().min(3)],
+            "a limit keeps the first matches"
+        );
         names.iter().map(|entry| entry.key.name().data_id.to_owned()).collect::<Vec<_>>()
     };
     let any = Filter::default;

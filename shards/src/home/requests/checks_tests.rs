@@ -163,7 +163,10 @@ fn registration_checks_heartbeat_times_and_cluster_name() {
             instances: Some(vec![instance.clone()]),
             ..BatchInstanceRequest::default()
         };
-        assert!(batch(&batched, &checked_rules(), NOW, &mut ids()).is_ok(), "batches skip these checks");
+        assert!(
+            batch(&batched, &checked_rules(), NOW, &mut ids()).is_ok(),
+            "batches skip these checks"
+        );
     }
 }
 

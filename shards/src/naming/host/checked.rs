@@ -134,7 +134,10 @@ mod tests {
         let before = all.clone();
         assert!(!all.set_status("10.0.0.2", 80, CheckStatus::Hidden));
         assert!(all.set_status("10.0.0.1", 80, CheckStatus::Unhealthy));
-        assert!(!all.hosts()[0].healthy() && all.hosts()[1].healthy(), "only opted-in instances change");
+        assert!(
+            !all.hosts()[0].healthy() && all.hosts()[1].healthy(),
+            "only opted-in instances change"
+        );
         assert!(all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
         assert!(!all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
         assert_eq!(all.visible_hosts().count(), 1);

@@ -210,7 +210,11 @@ fn patterns_beyond_the_namespace_limit_are_rejected() {
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>a", &[]).0, 0);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>b", &[]).0, 0);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>c", &[]).0, 50310);
-    assert_eq!(watch(&mut directory, (2, 1), "n>>g>>b", &[]).0, 0, "an existing pattern is accepted");
+    assert_eq!(
+        watch(&mut directory, (2, 1), "n>>g>>b", &[]).0,
+        0,
+        "an existing pattern is accepted"
+    );
     assert_eq!(watch(&mut directory, (1, 1), "m>>g>>c", &[]).0, 0, "the limit is per namespace");
     // A pattern without watchers is evicted.
     directory.unwatch(now(1), conn(1, 1), "n>>g>>a");

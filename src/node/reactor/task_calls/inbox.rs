@@ -156,7 +156,11 @@ mod tests {
         assert_eq!(total.get(), 0, "dropping the inbox frees its bytes");
         let queue = Rc::<InboxQueue>::default();
         let _inbox = Inbox::new(&queue, &total);
-        assert_eq!(queue.put(vec![0; TASK_MESSAGE_BYTES_MAX + 1], &total), Ok(()), "one message fits");
+        assert_eq!(
+            queue.put(vec![0; TASK_MESSAGE_BYTES_MAX + 1], &total),
+            Ok(()),
+            "one message fits"
+        );
         let error = queue.put(vec![0], &total).expect_err("it is full");
         assert!(error.0.contains(&format!("{TASK_MESSAGE_BYTES_MAX} bytes")), "{error:?}");
     }

@@ -157,7 +157,11 @@ fn large_write_to_lost_leader_does_not_delay_others() {
         assert!(matches!(result, Err(ProposeError::Interrupted(_))), "{result:?}");
         follower.propose_and_wait(write(3)).await.unwrap();
         assert!(now() - start < Duration::from_secs(10), "{:?}", now() - start);
-        assert_eq!(follower.with_machine(|it| it.state[&0].clone()), [1, 3], "write 2 is not retried");
+        assert_eq!(
+            follower.with_machine(|it| it.state[&0].clone()),
+            [1, 3],
+            "write 2 is not retried"
+        );
         members.network().heal();
         sleep(Duration::from_secs(1)).await;
         members.stop_all().await;

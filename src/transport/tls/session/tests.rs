@@ -216,7 +216,10 @@ fn corrupt_input_is_rejected_without_panic() {
             let _ = client_read(&mut client, &out);
         }
         server.end(&mut Vec::new());
-        assert!(server.receive(&sent, &mut read, &mut Vec::new()).is_err(), "the session is closed");
+        assert!(
+            server.receive(&sent, &mut read, &mut Vec::new()).is_err(),
+            "the session is closed"
+        );
     }
     assert!(rejected > 100, "{rejected}");
 }

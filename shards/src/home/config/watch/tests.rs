@@ -89,7 +89,11 @@ fn created_and_deleted_names_are_pushed() {
     };
     let created = centre.publish("w1", "1");
     assert_eq!(change(&created), ["CONFIG_CHANGED \"w1+g+public\""]);
-    assert_eq!(change(&centre.publish("w1", "2")), [] as [String; 0], "a content change is not pushed");
+    assert_eq!(
+        change(&centre.publish("w1", "2")),
+        [] as [String; 0],
+        "a content change is not pushed"
+    );
     assert_eq!(change(&centre.publish("x1", "1")), [] as [String; 0]);
     // The first message was not acknowledged: the newer change replaces it.
     assert_eq!(change(&centre.remove("w1")), ["DELETE_CONFIG \"w1+g+public\""]);
