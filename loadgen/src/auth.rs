@@ -12,11 +12,11 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// An access token. `Debug` hides it.
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Token {
+pub struct AccessToken {
     access_token: String,
 }
 
-impl Token {
+impl AccessToken {
     pub fn new(access_token: String) -> Self {
         Self { access_token }
     }
@@ -38,7 +38,7 @@ impl Token {
 
     /// Returns a copy of the gRPC request with the token in its headers, or `None` if SDKs send
     /// that request without a token.
-    pub(crate) fn attach(&self, message: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn add_to_request(&self, message: &[u8]) -> Option<Vec<u8>> {
         let mut request = envelope::decode(message.get(envelope::PREFIX_BYTES..)?).ok()?;
         if request.kind == "HealthCheckRequest" {
             return None;
@@ -51,7 +51,7 @@ impl Token {
     }
 }
 
-impl fmt::Debug for Token {
+impl fmt::Debug for AccessToken {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str("Token(…)")
     }

@@ -58,7 +58,7 @@ impl ResponseChecker {
         if self.cached_large.as_deref() == Some(message) {
             return true;
         }
-        match self.decode(message) {
+        match self.validate(message) {
             Ok(()) => {
                 if message.len() <= CACHED_BYTES_MAX {
                     self.cached.truncate(CACHED_MAX - 1);
@@ -76,7 +76,7 @@ impl ResponseChecker {
         }
     }
 
-    fn decode(&self, message: &[u8]) -> Result<(), String> {
+    fn validate(&self, message: &[u8]) -> Result<(), String> {
         let Some(kind) = self.kind else { return (self.check_body)(message) };
         let payload = envelope::decode(message).map_err(|error| error.to_string())?;
         let show = || format!("{} {}", payload.kind, String::from_utf8_lossy(payload.body));
@@ -94,7 +94,7 @@ impl ResponseChecker {
         std::mem::take(&mut self.wrong_count)
     }
 
-    pub fn wrong(&self) -> (u64, Option<&str>) {
+    pub fn errors(&self) -> (u64, Option<&str>) {
         (self.wrong_count, self.first_error.as_deref())
     }
 }
@@ -115,7 +115,7 @@ mod tests {
         let mut checker = ResponseChecker::any_success("HealthCheckResponse");
         let good = payload("HealthCheckResponse", r#"{"resultCode":200}"#);
         assert!(checker.check(&good) && checker.check(&good));
-        assert_eq!(checker.wrong(), (0, None));
+        assert_eq!(checker.errors(), (0, None));
         for bad in [
             payload("HealthCheckResponse", r#"{"resultCode":500,"errorCode":301}"#),
             payload("InstanceResponse", r#"{"resultCode":200}"#),
@@ -124,7 +124,7 @@ mod tests {
         ] {
             assert!(!checker.check(&bad));
         }
-        let (wrong, first) = checker.wrong();
+        let (wrong, first) = checker.errors();
         assert_eq!(wrong, 4);
         assert!(first.unwrap().contains("301"), "{first:?}");
     }
@@ -139,6 +139,6 @@ mod tests {
         assert!(checker.check(&payload("ServiceListResponse", r#"{"count":2}"#)));
         assert!(!checker.check(&payload("ServiceListResponse", r#"{"count":1}"#)));
         assert!(checker.check(&payload("ServiceListResponse", r#"{"count":2}"#)));
-        assert_eq!(checker.wrong().0, 1);
+        assert_eq!(checker.errors().0, 1);
     }
 }

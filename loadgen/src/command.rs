@@ -5,12 +5,12 @@ mod loads;
 mod results;
 
 use clap::{Args, Parser, Subcommand};
-use nacre_loadgen::auth::Token;
+use nacre_loadgen::auth::AccessToken;
 use nacre_loadgen::engine::interrupt;
-use nacre_loadgen::probe::Probe;
+use nacre_loadgen::probe::ProcessProbe;
 use nacre_loadgen::report::Report;
 use nacre_loadgen::scenario::{NODES_MAX, Target};
-use nacre_loadgen::tls::Tls;
+use nacre_loadgen::tls::TlsConfig;
 use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
@@ -33,44 +33,44 @@ const TOKEN_VARIABLE: &str = "NACRE_LOADGEN_TOKEN";
 #[command(version)]
 pub struct Arguments {
     #[command(subcommand)]
-    task: Task,
+    task: LoadCommand,
 }
 
 #[derive(Subcommand)]
-enum Task {
+enum LoadCommand {
     /// Mostly idle applications with services and configs, under deployments and config changes
-    Production(fleets::Production),
+    Production(fleets::ProductionArgs),
     /// Sends one kind of unary request, in a closed or open loop
-    Unary(loads::Unary),
+    Unary(loads::UnaryArgs),
     /// Connects idle clients and measures the server's cost per client
-    Idle(loads::Idle),
+    Idle(loads::IdleArgs),
     /// One service with many subscribers: how long a change takes to reach each of them
-    Fanout(loads::Fanout),
+    Fanout(loads::FanoutArgs),
     /// Full clients (one instance, one subscription, keep-alives); verifies their final lists
-    Fleet(fleets::Fleet),
+    Fleet(fleets::FleetRunArgs),
     /// Clients with several registrations and subscriptions, whose metadata changes
-    Churn(fleets::Churn),
+    Churn(fleets::ChurnArgs),
     /// Opens and closes connections, then checks for leaked kernel resources
-    Closes(loads::Closes),
+    Closes(loads::ClosesArgs),
     /// Measures how long clients take to register and subscribe again after a server restart
-    Reconnect(fleets::Reconnect),
+    Reconnect(fleets::ReconnectArgs),
     /// A cluster loses a node: whether live instances stay listed while its clients fail over
-    NodeLoss(fleets::NodeLoss),
+    NodeLoss(fleets::NodeLossArgs),
     /// A rolling deployment of one large service, and its effect on other services
-    Rolling(fleets::Rolling),
+    Rolling(fleets::RollingArgs),
     /// The clients of fleet, which also send queries, list requests and short registrations
-    Mixed(fleets::Mixed),
+    Mixed(fleets::MixedArgs),
     /// Configurations: publishes, queries, listening, notifications
-    Config(loads::Config),
+    Config(loads::ConfigArgs),
     /// Acquires and releases locks of nacre or etcd: throughput, or the handover of one lock
-    Locks(loads::Locks),
+    Locks(loads::LocksArgs),
     /// Requests and responses of fixed sizes without a protocol: the baseline for unary (needs
     /// bare_engine_echo)
-    Echo(loads::Echo),
+    Echo(loads::EchoArgs),
     /// Prints results and draws their curves
-    Report(results::ReportFiles),
+    Report(results::ReportArgs),
     /// Compares new results with old ones; exits with 1 when they are worse than allowed
-    Compare(results::CompareFiles),
+    Compare(results::CompareArgs),
 }
 
 #[derive(Args)]
@@ -151,28 +151,28 @@ impl Arguments {
     pub fn run(self) -> io::Result<bool> {
         interrupt::install_handler()?;
         match self.task {
-            Task::Production(arguments) => arguments.run(),
-            Task::Unary(arguments) => arguments.run(),
-            Task::Idle(arguments) => arguments.run(),
-            Task::Fanout(arguments) => arguments.run(),
-            Task::Fleet(arguments) => arguments.run(),
-            Task::Churn(arguments) => arguments.run(),
-            Task::Closes(arguments) => arguments.run(),
-            Task::Reconnect(arguments) => arguments.run(),
-            Task::NodeLoss(arguments) => arguments.run(),
-            Task::Rolling(arguments) => arguments.run(),
-            Task::Mixed(arguments) => arguments.run(),
-            Task::Config(arguments) => arguments.run(),
-            Task::Locks(arguments) => arguments.run(),
-            Task::Echo(arguments) => arguments.run(),
-            Task::Report(arguments) => arguments.run(),
-            Task::Compare(arguments) => arguments.run(),
+            LoadCommand::Production(arguments) => arguments.run(),
+            LoadCommand::Unary(arguments) => arguments.run(),
+            LoadCommand::Idle(arguments) => arguments.run(),
+            LoadCommand::Fanout(arguments) => arguments.run(),
+            LoadCommand::Fleet(arguments) => arguments.run(),
+            LoadCommand::Churn(arguments) => arguments.run(),
+            LoadCommand::Closes(arguments) => arguments.run(),
+            LoadCommand::Reconnect(arguments) => arguments.run(),
+            LoadCommand::NodeLoss(arguments) => arguments.run(),
+            LoadCommand::Rolling(arguments) => arguments.run(),
+            LoadCommand::Mixed(arguments) => arguments.run(),
+            LoadCommand::Config(arguments) => arguments.run(),
+            LoadCommand::Locks(arguments) => arguments.run(),
+            LoadCommand::Echo(arguments) => arguments.run(),
+            LoadCommand::Report(arguments) => arguments.run(),
+            LoadCommand::Compare(arguments) => arguments.run(),
         }
     }
 }
 
 /// Prints to standard output. A closed pipe is not an error, so that the run continues.
-fn print(text: &str) -> io::Result<()> {
+fn print_stdout(text: &str) -> io::Result<()> {
     match io::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         written => written,
@@ -198,8 +198,8 @@ impl CommonArgs {
                 if interrupt::is_interrupted() && reports.iter().any(|runs| !runs.is_empty()) {
                     break;
                 }
-                let report = run(&self.target(at)?, round)?;
-                print(&report.text())?;
+                let report = run(&self.build_target(at)?, round)?;
+                print_stdout(&report.text())?;
                 clean &= report.is_success();
                 if let Some(dir) = &self.out {
                     let name = format!("{}-{scenario}-{round}", self.targets[at].name);
@@ -209,31 +209,31 @@ impl CommonArgs {
             }
         }
         if self.targets.len() > 1 {
-            print(&results::side_by_side(&reports))?;
+            print_stdout(&results::format_median_table(&reports))?;
         }
         Ok(clean)
     }
 
-    fn token(&self, grpc: SocketAddr) -> io::Result<Option<Token>> {
+    fn obtain_token(&self, grpc: SocketAddr) -> io::Result<Option<AccessToken>> {
         let Some(username) = &self.username else {
-            return Ok(std::env::var(TOKEN_VARIABLE).ok().map(Token::new));
+            return Ok(std::env::var(TOKEN_VARIABLE).ok().map(AccessToken::new));
         };
         let password = std::env::var(PASSWORD_VARIABLE)
             .map_err(|_| io::Error::other(format!("--username requires {PASSWORD_VARIABLE}")))?;
         let http = SocketAddr::new(grpc.ip(), grpc.port() - GRPC_OFFSET);
-        Token::log_in(http, username, &password).map(Some)
+        AccessToken::log_in(http, username, &password).map(Some)
     }
 
-    fn target(&self, at: usize) -> io::Result<Target> {
+    fn build_target(&self, at: usize) -> io::Result<Target> {
         let address = &self.targets[at];
-        let server = self.pids.get(at).map(|pid| Probe::parse(pid)).transpose()?;
+        let server = self.pids.get(at).map(|pid| ProcessProbe::parse(pid)).transpose()?;
         let target = Target {
             other_nodes: address.other_nodes.clone(),
             threads: self.threads.into(),
-            token: self.token(address.grpc)?,
+            token: self.obtain_token(address.grpc)?,
             ..Target::new(&address.name, address.grpc)
         };
-        let tls = self.tls.as_deref().map(|file| Tls::from_ca_file(file, address.grpc.ip()));
+        let tls = self.tls.as_deref().map(|file| TlsConfig::from_ca_file(file, address.grpc.ip()));
         Ok(Target { bind: self.bind.clone(), tls: tls.transpose()?, server, ..target })
     }
 }

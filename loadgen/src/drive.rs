@@ -6,9 +6,9 @@
 pub(crate) mod sources;
 
 use crate::engine::{self, Engine, interrupt};
-use crate::progress::Progress;
+use crate::progress::ProgressBar;
 use crate::scenario::Target;
-use crate::session::{Event, Script, Session};
+use crate::session::{Event, Session, Shared};
 use crate::team;
 use crate::tls::TlsLayer;
 use sources::SourceAddresses;
@@ -38,7 +38,7 @@ pub struct EventContext<'a> {
     /// Time since the previous read of the sockets: an upper bound on how long the event waited.
     pub poll_gap_ns: u64,
     pub session: &'a mut Session,
-    pub script: &'a mut Script,
+    pub script: &'a mut Shared,
 }
 
 impl EventContext<'_> {
@@ -56,7 +56,7 @@ pub trait Scenario {
     fn on_event(&mut self, cx: EventContext<'_>, event: Event<'_>);
 
     /// Called when a connection closes or fails. Call [`EventLoop::reopen`] only afterwards.
-    fn on_lost(&mut self, client: u32, now_ns: u64) {
+    fn on_connection_lost(&mut self, client: u32, now_ns: u64) {
         let _ = (client, now_ns);
     }
 }
@@ -82,10 +82,10 @@ pub struct Traffic {
 /// The event loop with all clients of one target.
 pub struct EventLoop {
     engine: Engine,
-    script: Script,
+    script: Shared,
     sessions: Vec<Session>,
     tls: TlsLayer,
-    links: Vec<SocketState>,
+    sockets: Vec<SocketState>,
     dirty: Vec<u32>,
     epoch: Instant,
     now_ns: u64,
@@ -110,11 +110,11 @@ impl EventLoop {
         let all_clients = clients * target.team.size();
         Ok(Self {
             engine: Engine::new(clients)?,
-            script: Script::new(&target.address.to_string(), module)
+            script: Shared::new(&target.address.to_string(), module)
                 .with_token(target.token.clone()),
             sessions: Vec::with_capacity(clients),
             tls: TlsLayer::new(target.tls.clone(), clients),
-            links: Vec::with_capacity(clients),
+            sockets: Vec::with_capacity(clients),
             dirty: Vec::new(),
             epoch: target.team.epoch(),
             now_ns: target.team.now_ns(),
@@ -178,7 +178,7 @@ impl EventLoop {
 
     /// Whether a connected client has output that the kernel has not accepted yet.
     pub fn is_sending(&self, client: u32) -> bool {
-        let link = self.links[client as usize];
+        let link = self.sockets[client as usize];
         !link.closed && (link.dirty || link.sending)
     }
 
@@ -202,15 +202,16 @@ impl EventLoop {
         let session = &mut self.sessions[client as usize];
         let started = session.call(&mut self.script, message, tag, intended_ns);
         if started {
-            mark_dirty(&mut self.links, &mut self.dirty, client);
+            mark_dirty(&mut self.sockets, &mut self.dirty, client);
         }
         started
     }
 
     /// Connects and sets up clients until their number reaches `until`. A failed connection counts
     /// as lost and is not retried. Fails after ten seconds without progress. Ctrl-C ends it early.
-    pub fn open(&mut self, until: usize, scenario: &mut impl Scenario) -> io::Result<()> {
-        let mut progress = Progress::new("clients", self.ready as u64, until as u64, self.now_ns);
+    pub fn open_clients(&mut self, until: usize, scenario: &mut impl Scenario) -> io::Result<()> {
+        let mut progress =
+            ProgressBar::new("clients", self.ready as u64, until as u64, self.now_ns);
         let mut last_change = (self.ready, self.lost_count, self.now_ns);
         loop {
             let settled = self.ready + self.lost_count as usize;
@@ -235,7 +236,7 @@ impl EventLoop {
         while self.opened < until && self.connecting < limit {
             self.sessions.push(Session::new(&mut self.script));
             let node = self.target.first_node(self.opened);
-            self.links.push(SocketState { node, ..SocketState::default() });
+            self.sockets.push(SocketState { node, ..SocketState::default() });
             self.opened += 1;
             self.connect(self.opened - 1);
         }
@@ -251,7 +252,7 @@ impl EventLoop {
         let at = client as usize;
         let count = self.target.node_count();
         let candidates =
-            (1..=count).map(|step| ((usize::from(self.links[at].node) + step) % count) as u8);
+            (1..=count).map(|step| ((usize::from(self.sockets[at].node) + step) % count) as u8);
         let is_named = |node: &u8| {
             let address = self.target.node_address(*node);
             redirect.is_some_and(|(ip, port)| {
@@ -259,19 +260,19 @@ impl EventLoop {
             })
         };
         let node = candidates.clone().find(is_named).or(candidates.clone().next()).unwrap_or(0);
-        assert!(self.links[at].closed, "only what is lost is opened again");
+        assert!(self.sockets[at].closed, "only what is lost is opened again");
         self.sessions[at] = Session::new(&mut self.script);
         // Keep `dirty`: the client may still be in the list of pending sends.
-        self.links[at] =
-            SocketState { dirty: self.links[at].dirty, node, ..SocketState::default() };
+        self.sockets[at] =
+            SocketState { dirty: self.sockets[at].dirty, node, ..SocketState::default() };
         self.connect(at);
     }
 
     fn connect(&mut self, at: usize) {
         self.connecting += 1;
-        let (node, team) = (self.links[at].node, &self.target.team);
+        let (node, team) = (self.sockets[at].node, &self.target.team);
         let address = self.target.node_address(node);
-        self.tls.begin(at, (node > 0).then_some(address.ip()));
+        self.tls.start_connection(at, (node > 0).then_some(address.ip()));
         let source = self.sources.get(at * team.size() + team.index());
         self.engine.connect(at as u32, address.into(), source);
     }
@@ -297,7 +298,7 @@ impl EventLoop {
         self.dispatch_events(scenario, &mut closing);
         for client in closing {
             self.engine.close(client);
-            scenario.on_lost(client, self.now_ns);
+            scenario.on_connection_lost(client, self.now_ns);
         }
         Ok(())
     }
@@ -307,7 +308,7 @@ impl EventLoop {
         let mut sends = 0;
         for _ in 0..self.sends_per_iteration {
             let Some(client) = self.dirty.pop() else { break };
-            let link = &mut self.links[client as usize];
+            let link = &mut self.sockets[client as usize];
             link.dirty = false;
             let session = &mut self.sessions[client as usize];
             let has_output = session.has_output() || self.tls.has_records_to_send(client);
@@ -333,7 +334,7 @@ impl EventLoop {
             script,
             sessions,
             tls: layer,
-            links,
+            sockets,
             dirty,
             loss_reasons: lost,
             traffic,
@@ -343,24 +344,24 @@ impl EventLoop {
         let (now_ns, ready, connecting) = (*now_ns, &mut self.ready, &mut self.connecting);
         let poll_gap_ns = self.poll_gap_ns;
         let (sending, lost_count) = (&mut self.sending, &mut self.lost_count);
-        engine.reap(|client, event| {
+        engine.drain_events(|client, event| {
             let session = &mut sessions[client as usize];
-            let link = &mut links[client as usize];
+            let link = &mut sockets[client as usize];
             let reason = match event {
-                engine::Event::Connected => {
+                engine::SocketEvent::Connected => {
                     link.connected = true;
                     None
                 }
-                engine::Event::Sent(buffer) => {
+                engine::SocketEvent::Sent(buffer) => {
                     *sending -= usize::from(std::mem::take(&mut link.sending));
                     script.recycle(buffer);
                     None
                 }
-                engine::Event::Received(_) if link.closed => return,
-                engine::Event::Received(bytes) => {
+                engine::SocketEvent::Received(_) if link.closed => return,
+                engine::SocketEvent::Received(bytes) => {
                     traffic.received_bytes += bytes.len() as u64;
                     let mut on_event =
-                        |session: &mut Session, script: &mut Script, event: Event<'_>| {
+                        |session: &mut Session, script: &mut Shared, event: Event<'_>| {
                             if matches!(event, Event::Ready) {
                                 *ready += 1;
                                 *connecting -= 1;
@@ -376,8 +377,8 @@ impl EventLoop {
                         Err(error) => Some(error.to_string()),
                     }
                 }
-                engine::Event::Lost(None) => Some("closed by the server".to_owned()),
-                engine::Event::Lost(Some(error)) => Some(error.to_string()),
+                engine::SocketEvent::Lost(None) => Some("closed by the server".to_owned()),
+                engine::SocketEvent::Lost(Some(error)) => Some(error.to_string()),
             };
             if let Some(reason) = reason {
                 if !std::mem::replace(&mut link.closed, true) {
@@ -386,19 +387,19 @@ impl EventLoop {
                     // No completion follows for a send that was in progress.
                     *sending -= usize::from(std::mem::take(&mut link.sending));
                     *lost_count += 1;
-                    count_reason(lost, reason);
+                    count_loss_reason(lost, reason);
                     closing.push(client);
                 }
             } else if session.has_output() || layer.has_records_to_send(client) {
-                mark_dirty(links, dirty, client);
+                mark_dirty(sockets, dirty, client);
             }
         });
     }
 
     /// Closes every connection gracefully; they do not count as lost.
     pub fn close_all(&mut self) {
-        for client in 0..self.links.len() {
-            if !std::mem::replace(&mut self.links[client].closed, true) {
+        for client in 0..self.sockets.len() {
+            if !std::mem::replace(&mut self.sockets[client].closed, true) {
                 self.engine.close(client as u32);
             }
         }
@@ -409,20 +410,20 @@ impl EventLoop {
     /// `false` if it was already closed.
     pub fn disconnect(&mut self, client: u32) -> bool {
         let at = client as usize;
-        if std::mem::replace(&mut self.links[at].closed, true) {
+        if std::mem::replace(&mut self.sockets[at].closed, true) {
             return false;
         }
         let is_ready = self.sessions[at].is_ready();
         let counter = if is_ready { &mut self.ready } else { &mut self.connecting };
         *counter -= 1;
-        self.sending -= usize::from(std::mem::take(&mut self.links[at].sending));
+        self.sending -= usize::from(std::mem::take(&mut self.sockets[at].sending));
         self.engine.close(client);
         true
     }
 
     pub fn is_ready(&self, client: u32) -> bool {
         let at = client as usize;
-        at < self.links.len() && !self.links[at].closed && self.sessions[at].is_ready()
+        at < self.sockets.len() && !self.sockets[at].closed && self.sessions[at].is_ready()
     }
 
     pub fn run_for(&mut self, time: Duration, scenario: &mut impl Scenario) -> io::Result<()> {
@@ -434,8 +435,8 @@ impl EventLoop {
     }
 }
 
-fn mark_dirty(links: &mut [SocketState], dirty: &mut Vec<u32>, client: u32) {
-    let link = &mut links[client as usize];
+fn mark_dirty(sockets: &mut [SocketState], dirty: &mut Vec<u32>, client: u32) {
+    let link = &mut sockets[client as usize];
     if !link.dirty {
         link.dirty = true;
         dirty.push(client);
@@ -443,7 +444,7 @@ fn mark_dirty(links: &mut [SocketState], dirty: &mut Vec<u32>, client: u32) {
 }
 
 /// Counts a lost connection under its reason, or under "other" beyond `REASONS_MAX` reasons.
-pub(crate) fn count_reason(lost: &mut BTreeMap<String, u64>, reason: String) {
+pub(crate) fn count_loss_reason(lost: &mut BTreeMap<String, u64>, reason: String) {
     if lost.len() < REASONS_MAX || lost.contains_key(&reason) {
         *lost.entry(reason).or_default() += 1;
     } else {

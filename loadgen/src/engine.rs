@@ -13,7 +13,7 @@ pub mod interrupt;
 pub mod priority;
 mod ring;
 
-pub use address::Address;
+pub use address::RawSocketAddr;
 
 use ring::Ring;
 use std::io;
@@ -31,7 +31,7 @@ const RING_SOCKETS_MAX: usize = 1 << 20;
 const RESERVED_FDS: usize = 256;
 
 #[derive(Debug)]
-pub enum Event<'a> {
+pub enum SocketEvent<'a> {
     /// The TCP handshake is complete, and receiving has begun.
     Connected,
     /// Received bytes, valid only during the call.
@@ -79,20 +79,20 @@ impl Engine {
 
     /// Starts connecting an unused or closed socket, bound to `from` if given, once the socket's
     /// earlier operations have completed. Ends in [`SocketEvent::Connected`] or `Lost`.
-    pub fn connect(&mut self, socket: u32, to: Address, from: Option<Address>) {
-        let (ring, slot) = self.locate(socket);
+    pub fn connect(&mut self, socket: u32, to: RawSocketAddr, from: Option<RawSocketAddr>) {
+        let (ring, slot) = self.ring_and_slot(socket);
         self.rings[ring].connect(slot, to, from);
     }
 
     /// Sends a whole buffer. Wait for [`SocketEvent::Sent`] before the socket's next send.
     pub fn send(&mut self, socket: u32, bytes: Vec<u8>) {
-        let (ring, slot) = self.locate(socket);
+        let (ring, slot) = self.ring_and_slot(socket);
         self.rings[ring].send(slot, bytes);
     }
 
     /// Closes a socket (FIN). Only a late [`SocketEvent::Lost`] may still follow for it.
     pub fn close(&mut self, socket: u32) {
-        let (ring, slot) = self.locate(socket);
+        let (ring, slot) = self.ring_and_slot(socket);
         self.rings[ring].close(slot);
     }
 
@@ -105,7 +105,7 @@ impl Engine {
             busy |= ring.submit()?;
         }
         if let Some(others) = &self.other_rings_epoll {
-            first.poll_others(others.as_raw_fd());
+            first.poll_other_rings(others.as_raw_fd());
         }
         first.submit_and_wait(if busy { Duration::ZERO } else { timeout })?;
         for ring in rest {
@@ -115,14 +115,14 @@ impl Engine {
     }
 
     /// Calls `on_event` for each pending event, then recycles the receive buffers.
-    pub fn reap(&mut self, mut on_event: impl FnMut(u32, Event<'_>)) {
+    pub fn drain_events(&mut self, mut on_event: impl FnMut(u32, SocketEvent<'_>)) {
         for (at, ring) in self.rings.iter_mut().enumerate() {
             let base = (at * self.ring_sockets) as u32;
-            ring.reap(|slot, event| on_event(base + slot, event));
+            ring.drain_events(|slot, event| on_event(base + slot, event));
         }
     }
 
-    fn locate(&self, socket: u32) -> (usize, u32) {
+    fn ring_and_slot(&self, socket: u32) -> (usize, u32) {
         let socket = socket as usize;
         (socket / self.ring_sockets, (socket % self.ring_sockets) as u32)
     }
@@ -183,8 +183,8 @@ mod tests {
     #[test]
     fn connects_on_several_rings_do_not_stall() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let to = Address::from(listener.local_addr().unwrap());
-        let from = Address::from("127.1.0.1:0".parse::<std::net::SocketAddr>().unwrap());
+        let to = RawSocketAddr::from(listener.local_addr().unwrap());
+        let from = RawSocketAddr::from("127.1.0.1:0".parse::<std::net::SocketAddr>().unwrap());
         let mut engine = Engine::with_ring_size(64, 128).unwrap();
         assert_eq!(engine.ring_count(), 2);
         for socket in 0..128 {
@@ -195,8 +195,8 @@ mod tests {
             let started = clock::now();
             engine.wait(STALL_TIMEOUT).unwrap();
             assert!(started.elapsed() < STALL_TIMEOUT, "slept with {connected} of 128 connected");
-            engine.reap(|_, event| match event {
-                Event::Connected => connected += 1,
+            engine.drain_events(|_, event| match event {
+                SocketEvent::Connected => connected += 1,
                 other => panic!("{other:?}"),
             });
         }

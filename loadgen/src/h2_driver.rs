@@ -5,10 +5,10 @@
 
 mod socket;
 
-use crate::drive::{CONNECT_TIMEOUT, count_reason};
+use crate::drive::{CONNECT_TIMEOUT, count_loss_reason};
 use crate::scenario::Target;
-use crate::session::Script;
-use crate::team::{self, Team};
+use crate::session::Shared;
+use crate::team::{self, ThreadGroup};
 use crate::{engine, push};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_lite::future;
@@ -20,7 +20,7 @@ use http::{HeaderMap, HeaderValue, Request, Uri};
 use nacre_client::envelope::{self, Envelope};
 use nacre_proto::client::request::{HealthCheckRequest, ServerCheckRequest};
 use nacre_proto::client::response::Response;
-use socket::Socket;
+use socket::TokioCompatSocket;
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
@@ -71,7 +71,7 @@ pub fn block_on<T>(target: &Target, work: impl Future<Output = io::Result<T>>) -
 }
 
 /// Waits until all threads reach the barrier, without blocking this thread's other tasks.
-pub async fn barrier(team: &Team) -> io::Result<()> {
+pub async fn barrier(team: &ThreadGroup) -> io::Result<()> {
     team.arrive();
     while !team.all_arrived()? {
         sleep(team::POLL_INTERVAL).await;
@@ -94,12 +94,12 @@ pub async fn timeout<T>(
     future::or(work, expiry).await
 }
 
-pub fn count_losses<'a>(
+pub fn count_lost_connections<'a>(
     all: impl IntoIterator<Item = &'a Connection>,
 ) -> (u64, BTreeMap<String, u64>) {
     let mut reasons = BTreeMap::new();
     for reason in all.into_iter().filter_map(|connection| connection.lost.get()) {
-        count_reason(&mut reasons, reason.clone());
+        count_loss_reason(&mut reasons, reason.clone());
     }
     (reasons.values().sum(), reasons)
 }
@@ -116,7 +116,8 @@ pub struct Connection {
 
 impl Connection {
     pub async fn open(address: SocketAddr, path: &str) -> io::Result<Self> {
-        let socket = timeout(CONNECT_TIMEOUT, "connect", Socket::connect(address)).await?;
+        let socket =
+            timeout(CONNECT_TIMEOUT, "connect", TokioCompatSocket::connect(address)).await?;
         let mut builder = h2::client::Builder::new();
         builder.initial_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
         let handshake = builder.enable_push(false).handshake::<_, Bytes>(socket);
@@ -139,16 +140,17 @@ impl Connection {
 
     async fn set_up(&self, on_push: impl FnMut(&Envelope<'_>) + 'static) -> io::Result<()> {
         let rejected = |code| io::Error::other(format!("setup refused: errorCode {code}"));
-        if let Some(code) = self.error_code(Script::message(&ServerCheckRequest::default())).await?
+        if let Some(code) =
+            self.call_for_error_code(Shared::encode(&ServerCheckRequest::default())).await?
         {
             return Err(rejected(code));
         }
-        let (response, mut stream) = self.request(uri(self.address, STREAM_PATH)?).await?;
-        let setup = Script::setup_message("naming");
+        let (response, mut stream) = self.start_request(uri(self.address, STREAM_PATH)?).await?;
+        let setup = Shared::setup_message("naming");
         stream.send_data(setup.into(), false).map_err(io::Error::other)?;
         self.spawn(read_pushes(response, stream, on_push));
         loop {
-            match self.error_code(Script::message(&HealthCheckRequest::default())).await? {
+            match self.call_for_error_code(Shared::encode(&HealthCheckRequest::default())).await? {
                 None => return Ok(()),
                 Some(UNREGISTERED) => sleep(team::POLL_INTERVAL).await,
                 Some(code) => return Err(rejected(code)),
@@ -157,7 +159,7 @@ impl Connection {
     }
 
     /// Sends a Nacos request. Returns its `errorCode` on failure, or `None` on success.
-    async fn error_code(&self, message: Vec<u8>) -> io::Result<Option<i32>> {
+    async fn call_for_error_code(&self, message: Vec<u8>) -> io::Result<Option<i32>> {
         let response = self.call(message.into()).await?;
         let payload = envelope::decode(&response).map_err(io::Error::other)?;
         let outcome: Response = serde_json::from_slice(payload.body)?;
@@ -173,7 +175,7 @@ impl Connection {
         }));
     }
 
-    async fn request(&self, uri: Uri) -> io::Result<(ResponseFuture, SendStream<Bytes>)> {
+    async fn start_request(&self, uri: Uri) -> io::Result<(ResponseFuture, SendStream<Bytes>)> {
         let request = Request::post(uri)
             .header(http::header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"))
             .header(http::header::TE, HeaderValue::from_static("trailers"))
@@ -194,13 +196,13 @@ impl Connection {
     }
 
     async fn call_uri(&self, uri: Uri, message: Bytes) -> io::Result<Bytes> {
-        let (response, mut stream) = self.request(uri).await?;
+        let (response, mut stream) = self.start_request(uri).await?;
         stream.send_data(message, true).map_err(io::Error::other)?;
         let (head, mut body) = response.await.map_err(io::Error::other)?.into_parts();
         let mut bytes = BytesMut::new();
         while read_chunk(&mut body, &mut bytes).await? {}
         let trailers = body.trailers().await.map_err(io::Error::other)?;
-        check_status(trailers.as_ref().unwrap_or(&head.headers))?;
+        check_grpc_status(trailers.as_ref().unwrap_or(&head.headers))?;
         match envelope::split_message(&bytes) {
             Ok(Some((_, used))) if used == bytes.len() => {
                 Ok(bytes.freeze().slice(envelope::PREFIX_BYTES..))
@@ -225,7 +227,7 @@ fn uri(address: SocketAddr, path: &str) -> io::Result<Uri> {
     format!("http://{address}{path}").parse().map_err(io::Error::other)
 }
 
-fn check_status(fields: &HeaderMap) -> io::Result<()> {
+fn check_grpc_status(fields: &HeaderMap) -> io::Result<()> {
     let field = |name| fields.get(name).and_then(|value| value.to_str().ok());
     match field("grpc-status") {
         Some("0") => Ok(()),
@@ -263,7 +265,7 @@ async fn read_pushes(
             if push.kind != "SetupAckRequest" {
                 on_push(&push);
                 let (id, mut ack) = (push::request_id(push.body), Vec::new());
-                Script::put_ack(push.kind, id.unwrap_or_default(), &mut ack);
+                Shared::put_ack(push.kind, id.unwrap_or_default(), &mut ack);
                 acks.send_data(ack.into(), false).map_err(io::Error::other)?;
             }
             bytes.advance(used);

@@ -21,7 +21,7 @@ impl Default for Md5 {
 
 impl Md5 {
     /// The digest in lower-case hexadecimal, as Nacos writes it.
-    pub fn hex(&self, text: &[u8]) -> String {
+    pub fn hex_digest(&self, text: &[u8]) -> String {
         let mut state = INITIAL_STATE;
         let whole = text.len() / BLOCK_BYTES * BLOCK_BYTES;
         for block in text[..whole].chunks_exact(BLOCK_BYTES) {
@@ -79,13 +79,13 @@ mod tests {
             // wire-samples/java-nacos-client-3.1.1.jsonl
             ("a: v1 é\n", "c32ab5951a0460cb3dd1724bdc4f00f2"),
         ] {
-            assert_eq!(md5.hex(text.as_bytes()), sum, "{text}");
+            assert_eq!(md5.hex_digest(text.as_bytes()), sum, "{text}");
         }
         for length in 50..70 {
             let text = vec![b'a'; length];
-            assert_eq!(md5.hex(&text).len(), 32);
+            assert_eq!(md5.hex_digest(&text).len(), 32);
         }
-        assert_eq!(md5.hex(&[b'a'; 56]), "3b0c8ac703f828b04c6c197006d17218");
-        assert_eq!(md5.hex(&[b'a'; 64]), "014842d480b571495a4a0363793f7367");
+        assert_eq!(md5.hex_digest(&[b'a'; 56]), "3b0c8ac703f828b04c6c197006d17218");
+        assert_eq!(md5.hex_digest(&[b'a'; 64]), "014842d480b571495a4a0363793f7367");
     }
 }

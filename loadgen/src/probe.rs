@@ -5,7 +5,7 @@ use std::{fs, io};
 
 /// A process whose CPU time and memory are measured.
 #[derive(Debug, Clone)]
-pub struct Probe(Source);
+pub struct ProcessProbe(Source);
 
 #[derive(Debug, Clone)]
 enum Source {
@@ -13,12 +13,12 @@ enum Source {
     /// A file with the current process id, read at each measurement.
     PidFile(PathBuf),
     /// The processes of a cluster; their measurements are summed.
-    Cluster(Vec<Probe>),
+    Cluster(Vec<ProcessProbe>),
     /// CPU time of the calling thread, and memory of the whole process.
     Thread,
 }
 
-impl Probe {
+impl ProcessProbe {
     /// Creates a probe for a process id. Fails if the process does not exist.
     pub fn from_pid(pid: u32) -> io::Result<Self> {
         let probe = Self(Source::ProcDir(format!("/proc/{pid}")));
@@ -63,20 +63,22 @@ impl Probe {
     /// CPU time, user and system, of all living threads. More precise than the ticks of `stat`, but
     /// the time of threads that have ended is missing.
     pub fn cpu_ns(&self) -> io::Result<u64> {
-        self.schedstat(0)
+        self.sum_schedstat_field(0)
     }
 
     /// Time that the process's threads spent runnable but waiting for a CPU.
     pub fn run_queue_wait_ns(&self) -> io::Result<u64> {
-        self.schedstat(1)
+        self.sum_schedstat_field(1)
     }
 
-    fn schedstat(&self, field: usize) -> io::Result<u64> {
+    fn sum_schedstat_field(&self, field: usize) -> io::Result<u64> {
         let parse = |text: &str| {
             text.split_whitespace().nth(field).and_then(|ns| ns.parse::<u64>().ok()).unwrap_or(0)
         };
         match &self.0 {
-            Source::Cluster(all) => return all.iter().map(|it| it.schedstat(field)).sum(),
+            Source::Cluster(all) => {
+                return all.iter().map(|it| it.sum_schedstat_field(field)).sum();
+            }
             Source::Thread => {
                 return Ok(parse(&fs::read_to_string("/proc/thread-self/schedstat")?));
             }
@@ -119,30 +121,30 @@ mod tests {
 
     #[test]
     fn measures_own_cpu_and_memory() {
-        let own = Probe::current_process();
+        let own = ProcessProbe::current_process();
         let before = own.cpu_ns().unwrap();
         let mut sum = 0u64;
         while own.cpu_ns().unwrap() < before + 1_000_000 {
             sum = std::hint::black_box(sum.wrapping_add(1));
         }
         assert!(own.resident_bytes().unwrap() > 100_000);
-        assert!(Probe::from_pid(u32::MAX).is_err());
+        assert!(ProcessProbe::from_pid(u32::MAX).is_err());
     }
 
     #[test]
     fn reads_pid_from_a_file() {
         let path = std::env::temp_dir().join(format!("nacre-pid-{}", std::process::id()));
         let name = format!("@{}", path.display());
-        assert!(Probe::parse(&name).is_err() && Probe::parse("x").is_err());
+        assert!(ProcessProbe::parse(&name).is_err() && ProcessProbe::parse("x").is_err());
         fs::write(&path, format!("{}\n", std::process::id())).unwrap();
-        assert!(Probe::parse(&name).unwrap().resident_bytes().unwrap() > 100_000);
+        assert!(ProcessProbe::parse(&name).unwrap().resident_bytes().unwrap() > 100_000);
         fs::remove_file(path).unwrap();
     }
 
     #[test]
     #[allow(clippy::disallowed_methods, reason = "the thread is what is looked at")]
     fn tolerates_threads_exiting_during_a_read() {
-        let own = Probe::current_process();
+        let own = ProcessProbe::current_process();
         for _ in 0..2_000 {
             let short = std::thread::spawn(|| {});
             own.cpu_ns().expect("an exiting thread is skipped");

@@ -11,7 +11,7 @@ const BAR_COLUMNS: u64 = 30;
 
 /// The progress of work with a known number of steps, shown on standard error.
 #[derive(Debug)]
-pub struct Progress {
+pub struct ProgressBar {
     label: &'static str,
     total: u64,
     start: (u64, u64),
@@ -20,7 +20,7 @@ pub struct Progress {
     drawn: bool,
 }
 
-impl Progress {
+impl ProgressBar {
     pub fn new(label: &'static str, done: u64, total: u64, now_ns: u64) -> Self {
         let terminal = io::stderr().is_terminal();
         let (start, last_shown) = ((now_ns, done), (now_ns, done));
@@ -38,13 +38,13 @@ impl Progress {
         let mut out = io::stderr().lock();
         // A failed write to standard error must not end the run.
         let _ = if self.is_terminal {
-            write!(out, "\r\x1b[K{} {line}", self.bar(done)).and_then(|()| out.flush())
+            write!(out, "\r\x1b[K{} {line}", self.render_bar(done)).and_then(|()| out.flush())
         } else {
             writeln!(out, "{line}")
         };
     }
 
-    fn bar(&self, done: u64) -> String {
+    fn render_bar(&self, done: u64) -> String {
         let full = done.min(self.total) * BAR_COLUMNS / self.total.max(1);
         (0..BAR_COLUMNS).map(|at| if at < full { '#' } else { '.' }).collect()
     }
@@ -69,7 +69,7 @@ impl Progress {
     }
 }
 
-impl Drop for Progress {
+impl Drop for ProgressBar {
     fn drop(&mut self) {
         if self.is_terminal && self.drawn {
             let _ = write!(io::stderr(), "\r\x1b[K");
@@ -83,11 +83,11 @@ mod tests {
 
     #[test]
     fn shows_recent_rate_and_estimates_time_left_from_mean_rate() {
-        let mut progress = Progress::new("clients", 0, 1_000, 0);
+        let mut progress = ProgressBar::new("clients", 0, 1_000, 0);
         progress.last_shown = (1_000_000_000, 100);
         let line = progress.status_line(500, 2_000_000_000);
         assert_eq!(line, " 50 %  500 of 1000 clients, 400/s, 2 s left");
-        assert_eq!(progress.bar(500), format!("{}{}", "#".repeat(15), ".".repeat(15)));
+        assert_eq!(progress.render_bar(500), format!("{}{}", "#".repeat(15), ".".repeat(15)));
         assert_eq!(
             progress.status_line(1_000, 3_000_000_000),
             "100 %  1000 of 1000 clients, 450/s"

@@ -14,7 +14,7 @@ pub fn request_id(body: &[u8]) -> Option<&str> {
 }
 
 /// Returns the bytes before and after the request id, which are the same for all subscribers.
-pub fn split_around_id(body: &[u8]) -> (&[u8], &[u8]) {
+pub fn split_around_request_id(body: &[u8]) -> (&[u8], &[u8]) {
     match id_range(body) {
         Some((start, end)) => (&body[..start], &body[end..]),
         None => (body, &[]),
@@ -26,9 +26,9 @@ fn id_range(body: &[u8]) -> Option<(usize, usize)> {
     const KEY: &[u8] = br#""requestId":"#;
     let head = &body[..body.len().min(ID_SEARCH_BYTES)];
     let tail_at = body.len().saturating_sub(ID_SEARCH_BYTES);
-    let at = find(head, KEY)
-        .or_else(|| find(&body[tail_at..], KEY).map(|at| at + tail_at))
-        .or_else(|| find(body, KEY))?;
+    let at = find_bytes(head, KEY)
+        .or_else(|| find_bytes(&body[tail_at..], KEY).map(|at| at + tail_at))
+        .or_else(|| find_bytes(body, KEY))?;
     let after = at + KEY.len();
     let start = after + body[after..].iter().position(|byte| *byte == b'"')? + 1;
     let end = start + body[start..].iter().position(|byte| *byte == b'"')?;
@@ -37,7 +37,7 @@ fn id_range(body: &[u8]) -> Option<(usize, usize)> {
 
 /// Parses the number, quoted or not, that follows the first occurrence of the JSON key `key`.
 pub fn number_after(body: &[u8], key: &[u8]) -> Option<u64> {
-    let mut rest = &body[find(body, key)? + key.len()..];
+    let mut rest = &body[find_bytes(body, key)? + key.len()..];
     while let Some((b'"' | b':' | b' ', tail)) = rest.split_first().map(|(b, tail)| (*b, tail)) {
         rest = tail;
     }
@@ -50,7 +50,7 @@ pub fn acknowledge(cx: &mut EventContext<'_>, push: &Envelope<'_>) -> bool {
     cx.acknowledge(push.kind, request_id(push.body).unwrap_or_default())
 }
 
-fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
+fn find_bytes(bytes: &[u8], needle: &[u8]) -> Option<usize> {
     let first = needle[0];
     let last = bytes.len().checked_sub(needle.len())?;
     let mut at = 0;
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_the_id_at_any_position() {
+    fn finds_request_id_at_any_position() {
         let long = "x".repeat(500);
         for body in [
             r#"{"headers":{},"requestId":"17","serviceInfo":{}}"#.to_owned(),
@@ -77,11 +77,11 @@ mod tests {
             format!(r#"{{"a":"{long}","requestId":"17","b":"{long}"}}"#),
         ] {
             assert_eq!(request_id(body.as_bytes()), Some("17"), "{body}");
-            let (before, after) = split_around_id(body.as_bytes());
+            let (before, after) = split_around_request_id(body.as_bytes());
             assert_eq!([before, b"17", after].concat(), body.as_bytes());
         }
         assert_eq!(request_id(b"{}"), None);
-        assert_eq!(split_around_id(b"{}"), (&b"{}"[..], &b""[..]));
+        assert_eq!(split_around_request_id(b"{}"), (&b"{}"[..], &b""[..]));
         assert_eq!(request_id(br#"{"requestId":"1"#), None);
     }
 

@@ -5,7 +5,7 @@ pub mod curve;
 pub mod file;
 mod merge;
 
-use crate::series::{Series, TimeSlice, latency_histogram};
+use crate::series::{Series, TimeSlice, new_latency_histogram};
 use hdrhistogram::Histogram;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -65,12 +65,12 @@ impl Report {
     /// Adds a figure: its JSON name and value, and its label and text in the table.
     pub fn add_figure(&mut self, name: &str, value: f64, label: &str, text: String) {
         self.figures.insert(name.to_owned(), json!(value));
-        self.add_line(label, text, RowSource::Figure(name.to_owned()));
+        self.add_row(label, text, RowSource::Figure(name.to_owned()));
     }
 
-    pub fn count(&mut self, name: &str, value: u64, label: &str) {
+    pub fn add_count(&mut self, name: &str, value: u64, label: &str) {
         self.add_hidden_figure(name, value as f64);
-        self.add_line(label, value.to_string(), RowSource::Count(name.to_owned()));
+        self.add_row(label, value.to_string(), RowSource::Count(name.to_owned()));
     }
 
     /// Adds a figure to the file but not to the table.
@@ -79,11 +79,11 @@ impl Report {
     }
 
     /// Adds a line to the table but not to the file.
-    pub fn line(&mut self, label: &str, text: String) {
-        self.add_line(label, text, RowSource::Text);
+    pub fn add_text_row(&mut self, label: &str, text: String) {
+        self.add_row(label, text, RowSource::Text);
     }
 
-    fn add_line(&mut self, label: &str, text: String, source: RowSource) {
+    fn add_row(&mut self, label: &str, text: String, source: RowSource) {
         self.lines.push(TableRow { label: label.to_owned(), text, source });
     }
 
@@ -93,7 +93,7 @@ impl Report {
     }
 
     /// Adds a histogram of nanoseconds as a series with a single interval of length `time`.
-    pub fn histogram(
+    pub fn add_histogram(
         &mut self,
         name: &'static str,
         label: &str,
@@ -122,13 +122,13 @@ impl Report {
         for (point, ns) in &points {
             self.figures.insert(format!("{name}_ns_{}", point.replace('.', "_")), json!(ns));
         }
-        let text = points.map(|(name, ns)| format!("{name} {}", human_ns(ns))).join("  ");
-        self.add_line(label, text, RowSource::Series(name));
+        let text = points.map(|(name, ns)| format!("{name} {}", format_ns(ns))).join("  ");
+        self.add_row(label, text, RowSource::Series(name));
         self.histograms.push((name, slices));
     }
 
     /// Adds a remark that does not make the run a failure.
-    pub fn note(&mut self, message: String) {
+    pub fn add_note(&mut self, message: String) {
         self.notes.push(message);
     }
 
@@ -150,14 +150,14 @@ impl Report {
     }
 
     /// The names of all figures, including percentiles.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
+    pub fn figure_names(&self) -> impl Iterator<Item = &str> {
         self.figures.iter().filter(|(_, value)| value.is_number()).map(|(name, _)| name.as_str())
     }
 
     pub fn text(&self) -> String {
         let mut text = format!("{}\n", self.title());
         let lines = self.lines.iter().map(|line| (line.label.clone(), line.text.clone()));
-        text += &table(&lines.collect::<Vec<_>>());
+        text += &format_table(&lines.collect::<Vec<_>>());
         for note in &self.notes {
             text += &format!("  NOTE: {note}\n");
         }
@@ -169,20 +169,20 @@ impl Report {
 }
 
 /// Formats labels and values in two columns.
-fn table(lines: &[(String, String)]) -> String {
+fn format_table(lines: &[(String, String)]) -> String {
     let width = lines.iter().map(|(label, _)| label.chars().count()).max().unwrap_or(0);
     lines.iter().map(|(label, value)| format!("  {label:width$}  {value}\n")).collect()
 }
 
 pub(crate) fn merge_histograms(slices: &[TimeSlice]) -> Histogram<u64> {
-    let mut total = latency_histogram();
+    let mut total = new_latency_histogram();
     for slice in slices {
         total.add(slice.histogram()).expect("one set of bounds");
     }
     total
 }
 
-pub fn human_ns(ns: u64) -> String {
+pub fn format_ns(ns: u64) -> String {
     match ns {
         0..1_000 => format!("{ns} ns"),
         1_000..1_000_000 => format!("{:.1} µs", ns as f64 / 1e3),
@@ -191,7 +191,7 @@ pub fn human_ns(ns: u64) -> String {
     }
 }
 
-pub fn human_bytes(bytes: f64) -> String {
+pub fn format_bytes(bytes: f64) -> String {
     if bytes.abs() < 10_240.0 {
         format!("{bytes:.0} B")
     } else if bytes.abs() < 10_485_760.0 {
@@ -209,7 +209,7 @@ mod tests {
     fn failure_fails_the_run_but_note_does_not() {
         let mut report = Report::new("nacre", "test", "one thing".into());
         report.add_figure("x", 1.5, "an x", "1.5".into());
-        report.note("look here".into());
+        report.add_note("look here".into());
         assert!(report.is_success());
         report.fail("lost 1".into());
         assert!(!report.is_success() && report.text().contains("FAULT: lost 1"));

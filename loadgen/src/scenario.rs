@@ -20,13 +20,13 @@ pub mod rolling;
 mod schedule;
 pub mod unary;
 
-use crate::auth::Token;
+use crate::auth::AccessToken;
 use crate::check::ResponseChecker;
 use crate::drive::EventLoop;
-use crate::probe::Probe;
+use crate::probe::ProcessProbe;
 use crate::report::Report;
-use crate::team::Team;
-use crate::tls::Tls;
+use crate::team::ThreadGroup;
+use crate::tls::TlsConfig;
 use costs::CostSnapshot;
 use std::collections::BTreeMap;
 use std::io;
@@ -55,15 +55,15 @@ pub struct Target {
     /// Only `unary` and `fanout` support [`Driver::H2`].
     pub driver: Driver,
     /// This thread's handle for barriers and for its share of the work; set during a run.
-    pub team: Team,
+    pub team: ThreadGroup,
     /// Source addresses to use; if empty, they are chosen automatically.
     pub bind: Vec<IpAddr>,
     /// The clients' TLS settings; `None` for plaintext.
-    pub tls: Option<Tls>,
+    pub tls: Option<TlsConfig>,
     /// The token that all clients send; `None` without authentication.
-    pub token: Option<Token>,
+    pub token: Option<AccessToken>,
     /// The server's process, if CPU and memory are to be measured.
-    pub server: Option<Probe>,
+    pub server: Option<ProcessProbe>,
 }
 
 impl Target {
@@ -75,7 +75,7 @@ impl Target {
             other_nodes: Vec::new(),
             threads: 1,
             driver: Driver::Native,
-            team: Team::new(1),
+            team: ThreadGroup::new(1),
             bind: Vec::new(),
             tls: None,
             token: None,
@@ -84,11 +84,11 @@ impl Target {
     }
 
     #[must_use]
-    pub fn with_probe(self, server: Probe) -> Self {
+    pub fn with_probe(self, server: ProcessProbe) -> Self {
         Self { server: Some(server), ..self }
     }
 
-    fn event_loop(&self, module: &str, clients: usize) -> io::Result<EventLoop> {
+    fn new_event_loop(&self, module: &str, clients: usize) -> io::Result<EventLoop> {
         EventLoop::new(self, module, clients)
     }
 
@@ -106,7 +106,7 @@ impl Target {
     }
 
     /// Returns an error if there are too few items (`count`) to give each thread at least one.
-    fn check_divisible(&self, count: usize, what: &str) -> io::Result<()> {
+    fn check_one_per_thread(&self, count: usize, what: &str) -> io::Result<()> {
         match self.threads {
             threads if threads <= count.max(1) => Ok(()),
             threads => {
@@ -141,7 +141,7 @@ impl Target {
                 workload += &format!(", {count} {what}");
             }
         }
-        let parts = Team::run(size, |team| {
+        let parts = ThreadGroup::run(size, |team| {
             let mut report = Report::new(&self.name, scenario, workload.clone());
             work(&Self { team, ..self.clone() }, &mut report)?;
             Ok(report)
@@ -163,7 +163,7 @@ fn report_losses(lost: u64, reasons: &BTreeMap<String, u64>, report: &mut Report
 }
 
 /// Reports each non-zero count as a failure.
-fn report_counts(counts: &[(u64, &str)], report: &mut Report) {
+fn report_errors(counts: &[(u64, &str)], report: &mut Report) {
     for (count, what) in counts.iter().filter(|(count, _)| *count > 0) {
         report.fail(format!("{count} {what}"));
     }
@@ -171,7 +171,7 @@ fn report_counts(counts: &[(u64, &str)], report: &mut Report) {
 
 /// Fails the run if any response was wrong. `failure` is reported if the checker has no reason.
 fn report_wrong_responses(checker: &ResponseChecker, failure: Option<&str>, report: &mut Report) {
-    if let (count @ 1.., reason) = checker.wrong() {
+    if let (count @ 1.., reason) = checker.errors() {
         let reason = reason.or(failure).unwrap_or_default();
         report.fail(format!("{count} wrong answers, first: {reason}"));
     }

@@ -14,7 +14,7 @@ const SLICES_MAX: u64 = 120;
 
 const SLICE_NS_MIN: u64 = 1_000_000_000;
 
-pub fn latency_histogram() -> Histogram<u64> {
+pub fn new_latency_histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, LATENCY_NS_MAX, SIGNIFICANT_DIGITS).expect("constant bounds")
 }
 
@@ -60,8 +60,8 @@ pub struct Series {
 impl Default for Series {
     fn default() -> Self {
         Self {
-            total: latency_histogram(),
-            current: latency_histogram(),
+            total: new_latency_histogram(),
+            current: new_latency_histogram(),
             finished: Vec::new(),
             begin_ns: 0,
             current_from_ns: 0,
@@ -72,7 +72,7 @@ impl Default for Series {
 
 impl Series {
     /// Discards all samples and restarts, with intervals sized for a run of about `time`.
-    pub fn begin(&mut self, now_ns: u64, time: Duration) {
+    pub fn restart(&mut self, now_ns: u64, time: Duration) {
         self.total.reset();
         self.current.reset();
         self.finished.clear();
@@ -82,13 +82,13 @@ impl Series {
 
     pub fn record(&mut self, now_ns: u64, latency_ns: u64) {
         if now_ns >= self.current_from_ns + self.interval_ns {
-            self.rotate(now_ns);
+            self.finish_interval(now_ns);
         }
         record(&mut self.current, latency_ns);
         record(&mut self.total, latency_ns);
     }
 
-    fn rotate(&mut self, now_ns: u64) {
+    fn finish_interval(&mut self, now_ns: u64) {
         let passed = (now_ns - self.current_from_ns) / self.interval_ns * self.interval_ns;
         if !self.current.is_empty() {
             let start = Duration::from_nanos(self.current_from_ns - self.begin_ns);
@@ -126,21 +126,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slices_sum_to_the_total_and_skip_gaps() {
+    fn time_slices_sum_to_the_total_and_omit_empty_intervals() {
         let mut series = Series::default();
-        series.begin(5_000_000_000, Duration::from_secs(10));
+        series.restart(5_000_000_000, Duration::from_secs(10));
         for (now_ms, ms) in [(5_100, 1), (5_900, 2), (6_000, 3), (9_500, 4)] {
             series.record(now_ms * 1_000_000, ms * 1_000_000);
         }
         let slices = series.slices();
         let starts: Vec<_> = slices.iter().map(|slice| slice.start.as_secs()).collect();
         assert_eq!(starts, [0, 1, 4]);
-        let mut sum = latency_histogram();
+        let mut sum = new_latency_histogram();
         for slice in &slices {
             sum.add(slice.histogram()).unwrap();
         }
         assert_eq!(&sum, series.total());
-        series.begin(20_000_000_000, Duration::from_secs(1_200));
+        series.restart(20_000_000_000, Duration::from_secs(1_200));
         assert!(series.is_empty() && series.slices().is_empty());
         assert_eq!(series.interval_ns, 10_000_000_000);
     }

@@ -14,7 +14,7 @@ mod script;
 mod tests;
 mod upload;
 
-pub use script::Script;
+pub use script::Shared;
 
 use nacre_client::envelope::Envelope;
 use nacre_client::http2::frame::{self, flag, kind, setting};
@@ -78,7 +78,7 @@ impl fmt::Display for SessionError {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
+enum SetupPhase {
     /// ServerCheck is in progress.
     Checking,
     /// ConnectionSetup is sent; waiting for SetupAck.
@@ -89,7 +89,7 @@ enum Phase {
 }
 
 #[derive(Debug)]
-struct Call {
+struct PendingCall {
     stream: u32,
     tag: u32,
     intended_ns: u64,
@@ -107,7 +107,7 @@ struct PartialHeaderBlock {
 /// The state of a connection. Holds no buffer while no call is in progress.
 #[derive(Debug)]
 pub struct Session {
-    phase: Phase,
+    phase: SetupPhase,
     /// Whether the first unary header block, which has the literals, was sent.
     sent_literals: bool,
     /// Whether header blocks avoid the dynamic table, because the peer has none.
@@ -123,7 +123,7 @@ pub struct Session {
     recv_consumed: u32,
     push_consumed: u32,
     decoder: Decoder,
-    calls: Vec<Call>,
+    calls: Vec<PendingCall>,
     partial_frame: Vec<u8>,
     partial_push: Vec<u8>,
     partial_headers: Option<Box<PartialHeaderBlock>>,
@@ -133,13 +133,13 @@ pub struct Session {
 
 /// Keep `Session` small: a run may have a million. With its socket, cached lists and table entries
 /// a client takes less than 1 KiB.
-const _: () = assert!(size_of::<Session>() <= 240 && size_of::<Call>() <= 48);
+const _: () = assert!(size_of::<Session>() <= 240 && size_of::<PendingCall>() <= 48);
 
 impl Session {
     /// Creates a session with the preface and ServerCheck already queued for sending.
-    pub fn new(script: &mut Script) -> Self {
+    pub fn new(script: &mut Shared) -> Self {
         let mut session = Self {
-            phase: Phase::Checking,
+            phase: SetupPhase::Checking,
             sent_literals: false,
             no_dynamic_table: false,
             table_update: None,
@@ -157,7 +157,7 @@ impl Session {
             partial_push: Vec::new(),
             partial_headers: None,
             upload: None,
-            out: script.buffer(),
+            out: script.take_buffer(),
         };
         session.out.extend_from_slice(frame::PREFACE);
         let settings = [
@@ -174,7 +174,7 @@ impl Session {
     }
 
     pub fn is_ready(&self) -> bool {
-        self.phase == Phase::Ready
+        self.phase == SetupPhase::Ready
     }
 
     pub fn calls_in_flight(&self) -> usize {
@@ -193,9 +193,9 @@ impl Session {
     /// Starts a call with a complete gRPC message. Returns false, without any effect, if flow
     /// control, the peer's stream limit or the output buffer does not allow it now.
     #[must_use]
-    pub fn call(&mut self, script: &mut Script, message: &[u8], tag: u32, intended: u64) -> bool {
+    pub fn call(&mut self, script: &mut Shared, message: &[u8], tag: u32, intended: u64) -> bool {
         debug_assert!(tag < TAG_INTERNAL);
-        let with_token = script.token.as_ref().and_then(|token| token.attach(message));
+        let with_token = script.token.as_ref().and_then(|token| token.add_to_request(message));
         let message = with_token.as_deref().unwrap_or(message);
         let fits = match upload::needs_chunking(message) {
             true => self.upload.is_none(),
@@ -211,11 +211,11 @@ impl Session {
         can_send
     }
 
-    fn start_call(&mut self, script: &mut Script, message: &[u8], tag: u32, intended_ns: u64) {
+    fn start_call(&mut self, script: &mut Shared, message: &[u8], tag: u32, intended_ns: u64) {
         let stream = self.next_stream;
         self.next_stream += 2;
         self.reserve_output(script);
-        let block = script.unary_block(self.no_dynamic_table, self.sent_literals);
+        let block = script.unary_header_block(self.no_dynamic_table, self.sent_literals);
         self.sent_literals = true;
         self.put_headers(stream, block);
         if upload::needs_chunking(message) {
@@ -223,15 +223,15 @@ impl Session {
         } else {
             self.put_data(stream, flag::END_STREAM, message);
         }
-        let body = script.buffer();
+        let body = script.take_buffer();
         if self.calls.capacity() == 0 {
             // Most clients have one call at a time; `push` alone would allocate four slots.
             self.calls.reserve_exact(1);
         }
-        self.calls.push(Call { stream, tag, intended_ns, status: -1, body });
+        self.calls.push(PendingCall { stream, tag, intended_ns, status: -1, body });
     }
 
-    fn open_stream(&mut self, script: &mut Script) {
+    fn open_push_stream(&mut self, script: &mut Shared) {
         self.push_stream = self.next_stream;
         self.next_stream += 2;
         self.push_window = self.stream_window;
@@ -242,9 +242,9 @@ impl Session {
         self.put_data(self.push_stream, 0, &script.setup);
     }
 
-    fn reserve_output(&mut self, script: &mut Script) {
+    fn reserve_output(&mut self, script: &mut Shared) {
         if self.out.capacity() == 0 {
-            self.out = script.buffer();
+            self.out = script.take_buffer();
         }
     }
 
@@ -271,9 +271,9 @@ impl Session {
 
     /// Acknowledges a push with the matching `…Response` type and its `requestId`. Returns false if
     /// the send window or the output buffer is full, which a correct server never causes.
-    pub fn acknowledge(&mut self, script: &mut Script, push_kind: &str, request_id: &str) -> bool {
+    pub fn acknowledge(&mut self, script: &mut Shared, push_kind: &str, request_id: &str) -> bool {
         self.reserve_output(script);
-        let message = script.ack(push_kind, request_id);
+        let message = script.encode_ack(push_kind, request_id);
         let len = message.len() as i64;
         let can_send = self.window.min(self.push_window) >= len && self.out.len() < OUT_BYTES_MAX;
         if can_send {

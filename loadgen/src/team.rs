@@ -12,13 +12,13 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// One thread's handle to the group of threads that perform a run.
 #[derive(Debug, Clone)]
-pub struct Team {
+pub struct ThreadGroup {
     index: usize,
-    shared: Arc<TeamState>,
+    shared: Arc<ThreadGroupState>,
 }
 
 #[derive(Debug)]
-struct TeamState {
+struct ThreadGroupState {
     epoch: Instant,
     /// The number of barriers that each thread has reached; `usize::MAX` when it has ended.
     reached: Vec<AtomicUsize>,
@@ -27,7 +27,7 @@ struct TeamState {
 
 /// Marks a thread as ended on drop, even on a panic, so that no barrier waits for it.
 struct ExitGuard<'a> {
-    team: &'a Team,
+    team: &'a ThreadGroup,
     succeeded: bool,
 }
 
@@ -38,11 +38,12 @@ impl Drop for ExitGuard<'_> {
     }
 }
 
-impl Team {
+impl ThreadGroup {
     /// Creates a group of `size` threads and returns the first thread's handle.
     pub fn new(size: usize) -> Self {
         let reached = (0..size.max(1)).map(|_| AtomicUsize::new(0)).collect();
-        let shared = TeamState { epoch: clock::now(), reached, failed: AtomicBool::new(false) };
+        let shared =
+            ThreadGroupState { epoch: clock::now(), reached, failed: AtomicBool::new(false) };
         Self { index: 0, shared: Arc::new(shared) }
     }
 
@@ -144,7 +145,7 @@ pub fn share(total: usize, index: usize, parts: usize) -> usize {
 mod tests {
     use super::*;
 
-    fn wait(team: &Team) -> io::Result<()> {
+    fn wait_at_barrier(team: &ThreadGroup) -> io::Result<()> {
         team.barrier(|| {
             std::thread::yield_now();
             Ok(())
@@ -154,9 +155,9 @@ mod tests {
     #[test]
     fn no_thread_passes_a_barrier_early() {
         let total = AtomicUsize::new(0);
-        let seen = Team::run(3, |team| {
+        let seen = ThreadGroup::run(3, |team| {
             total.fetch_add(team.share(10), Ordering::SeqCst);
-            wait(&team)?;
+            wait_at_barrier(&team)?;
             Ok((team.index(), total.load(Ordering::SeqCst)))
         });
         assert_eq!(seen.unwrap(), [(0, 10), (1, 10), (2, 10)]);
@@ -164,9 +165,9 @@ mod tests {
 
     #[test]
     fn a_failed_thread_ends_the_run_with_its_error() {
-        let result = Team::run(3, |team| match team.index() {
+        let result = ThreadGroup::run(3, |team| match team.index() {
             2 => Err(io::Error::other("the cause")),
-            _ => wait(&team),
+            _ => wait_at_barrier(&team),
         });
         assert_eq!(result.unwrap_err().to_string(), "the cause");
     }

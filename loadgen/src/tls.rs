@@ -15,12 +15,12 @@ use std::sync::Arc;
 const ALPN_HTTP2: &[u8] = b"h2";
 
 #[derive(Debug, Clone)]
-pub struct Tls {
+pub struct TlsConfig {
     config: Arc<ClientConfig>,
     server: ServerName<'static>,
 }
 
-impl Tls {
+impl TlsConfig {
     /// Requires a server certificate that is valid for `server` and signed by a CA in `ca_file`.
     pub fn from_ca_file(ca_file: &Path, server: IpAddr) -> io::Result<Self> {
         let invalid = |reason: String| io::Error::other(format!("{}: {reason}", ca_file.display()));
@@ -56,21 +56,21 @@ impl Tls {
 
 /// The TLS state of each client. Passes bytes through unchanged for a plaintext target.
 pub(crate) struct TlsLayer {
-    tls: Option<Tls>,
+    tls: Option<TlsConfig>,
     connections: Vec<ClientConnection>,
     /// A reusable buffer for decrypted bytes, so that a receive does not allocate.
     plaintext: Vec<u8>,
 }
 
 impl TlsLayer {
-    pub(crate) fn new(tls: Option<Tls>, clients: usize) -> Self {
+    pub(crate) fn new(tls: Option<TlsConfig>, clients: usize) -> Self {
         let clients = if tls.is_some() { clients } else { 0 };
         Self { tls, connections: Vec::with_capacity(clients), plaintext: Vec::new() }
     }
 
     /// Starts a TLS connection for a new or reconnecting client. The server's certificate must be
     /// valid for `other_node` if given, else for the target's first node.
-    pub(crate) fn begin(&mut self, client: usize, other_node: Option<IpAddr>) {
+    pub(crate) fn start_connection(&mut self, client: usize, other_node: Option<IpAddr>) {
         let Some(tls) = &self.tls else { return };
         match self.connections.get_mut(client) {
             Some(connection) => *connection = tls.new_connection(other_node),
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn file_without_a_ca_is_rejected() {
         let error_for = |path: &str| {
-            let result = Tls::from_ca_file(Path::new(path), [127, 0, 0, 1].into());
+            let result = TlsConfig::from_ca_file(Path::new(path), [127, 0, 0, 1].into());
             result.expect_err("there is no certificate").to_string()
         };
         let own = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");

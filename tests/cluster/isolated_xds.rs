@@ -58,7 +58,7 @@ fn isolated_node_redirects_proxies_and_keeps_the_endpoints_that_they_bring() {
     let _remote = register_provider(&bed, 0, "remote");
     let version = subscribe(&bed, 0, "", &["remote"]).next(DEADLINE).unwrap().version_info;
     assert_eq!(established.expect_goaway(DEADLINE).expect("a GOAWAY"), 0);
-    assert!(established.status(DEADLINE).expect("the stream ends").starts_with("14 "));
+    assert!(established.wait_status(DEADLINE).expect("the stream ends").starts_with("14 "));
 
     let mut moved = subscribe(&bed, 2, &version, &["remote", "local"]);
     let starting = subscribe(&bed, 2, "", &["remote"]).next(DEADLINE).expect("a response");

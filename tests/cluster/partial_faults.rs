@@ -77,13 +77,13 @@ fn assert_only_operators_see_lists(bed: &Testbed, node: usize) {
         let [watcher, agent] = [node; 2].map(|node| connect(bed, node));
         let query = br#"{"namespaceId":"public","mcpName":"m"}"#;
         let response = agent.call_raw("QueryMcpServerRequest", query, &[]).expect("a response");
-        assert_eq!(response.outcome().expect("JSON").error_code, 503);
+        assert_eq!(response.parse_status().expect("JSON").error_code, 503);
         let path = "/nacre.naming.v1.NamingService/ListServices";
         let mut list: GrpcStream<ListServicesResponse> =
             GrpcStream::open(endpoint.grpc(), path, &[], DEADLINE).expect("open");
         list.send(&ListServicesRequest::default()).expect("send");
         list.half_close().expect("end the request");
-        assert!(list.status(DEADLINE).expect("a status").starts_with("14 "));
+        assert!(list.wait_status(DEADLINE).expect("a status").starts_with("14 "));
         assert!(watcher.fuzzy_watch("public>>DEFAULT_GROUP>>*", &[], true).is_err());
     });
 }
@@ -138,7 +138,7 @@ fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
     wait_redirected(&newcomer);
     assert_eq!(bed[first].endpoint().read("app"), Ok(None), "configs are still served");
     subscriber.wait_closed(DEADLINE).expect("the node closes the subscriber");
-    assert!(stream.status(DEADLINE).expect("the stream ends").starts_with("14 "));
+    assert!(stream.wait_status(DEADLINE).expect("the stream ends").starts_with("14 "));
     assert_listed(&bed, &[leader], "orders", 0);
 
     bed.network.heal();

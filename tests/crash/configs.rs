@@ -142,7 +142,7 @@ pub fn query(client: &Client, key: &str) -> Result<Option<StoredConfig>, ClientE
 fn parse_consistent_value(key: &str, response: &Value) -> Option<StoredConfig> {
     let content = response["content"].as_str()?;
     let number = content.lines().next()?.strip_prefix(key)?.strip_prefix('#')?.parse().ok()?;
-    let md5 = Md5::default().hex(content.as_bytes());
+    let md5 = Md5::default().hex_digest(content.as_bytes());
     let same = sized_content(key, number, content.len()) == content
         && response["md5"] == md5.as_str()
         && response["contentType"] == config_type(number)
@@ -156,7 +156,7 @@ pub fn metric(server: &Server, name: &str) -> f64 {
 
 #[test]
 fn value_mixed_from_two_writes_is_detected() {
-    let md5 = |text: &str| Md5::default().hex(text.as_bytes());
+    let md5 = |text: &str| Md5::default().hex_digest(text.as_bytes());
     let response = |content: &str, number: u64| {
         json!({"content": content, "md5": md5(content), "contentType": config_type(number),
             "encryptedDataKey": data_key(number)})

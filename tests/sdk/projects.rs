@@ -79,7 +79,7 @@ fn publish_seata_config(server: &Server, more: &str) {
     let body = json!({"dataId": "seata.properties", "group": "SEATA_GROUP", "content": content});
     let response =
         connect(server).call_raw("ConfigPublishRequest", body.to_string().as_bytes(), &[]);
-    assert_eq!(response.and_then(|it| it.outcome()).expect("publish").result_code, 200);
+    assert_eq!(response.and_then(|it| it.parse_status()).expect("publish").result_code, 200);
 }
 
 fn seata_servers(server: &Server) -> Vec<String> {

@@ -102,7 +102,7 @@ fn every_write_path_enforces_the_approval_policy() {
     assert!(checked >= 20 && unchecked.is_empty(), "{checked}: {unchecked:#?}");
     for method in ["PublishConfig", "RemoveConfig"] {
         let path = format!("/nacre.config.v1.ConfigService/{method}");
-        let status = node.call_typed(&path, ("g", "a"), &node.admin).status(WAIT).unwrap();
+        let status = node.call_typed(&path, ("g", "a"), &node.admin).wait_status(WAIT).unwrap();
         assert!(status.starts_with("7 ") && status.contains("approval"), "{method}: {status}");
     }
     let (client, robot) = (node.client("config"), node.create_user("robot", "dev:*:*", "rw"));
@@ -124,7 +124,7 @@ fn call_typed<R: Message + Default>(
         (format!("/nacre.config.v1.ConfigService/{method}"), [("accesstoken", token)]);
     let mut call = GrpcStream::open(node.server.grpc_address(), &path, &fields, WAIT).unwrap();
     call.send(request).and_then(|()| call.half_close()).unwrap();
-    call.response(WAIT).unwrap()
+    call.read_response(WAIT).unwrap()
 }
 
 #[test]

@@ -140,7 +140,7 @@ fn typed_api_batch_write_is_atomic() {
             GrpcStream::open(server.grpc_address(), path, &[], WAIT).unwrap();
         call.send(&BatchWriteConfigsRequest { writes, validate_only }).unwrap();
         call.half_close().unwrap();
-        let response = call.response(WAIT).unwrap();
+        let response = call.read_response(WAIT).unwrap();
         response.map(|it| it.md5s).map_err(|text| text.split(' ').next().unwrap().to_owned())
     };
     let created = call(vec![write("", "a", "", "1"), write("", "b", "", "2")], false);

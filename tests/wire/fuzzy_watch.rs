@@ -23,7 +23,7 @@ fn service_in(namespace: &str, name: &str) -> ServiceName {
 /// Waits until the directory core lists `count` services. That core is notified of a new service
 /// only after the registration is acknowledged.
 fn wait_until_listed(client: &Client, namespace: &str, count: usize) {
-    let listed = || client.list(namespace, "DEFAULT_GROUP", 1, 1).unwrap().0;
+    let listed = || client.list_services(namespace, "DEFAULT_GROUP", 1, 1).unwrap().0;
     until("all are listed", || usize::try_from(listed()) == Ok(count));
 }
 

@@ -15,7 +15,7 @@ fn typed_status(server: &Server, path: &str, message: &impl Message) -> String {
     let mut call = GrpcStream::<()>::open(server.grpc_address(), path, &[], WAIT).unwrap();
     call.send(message).unwrap();
     call.half_close().unwrap();
-    call.status(WAIT).unwrap()
+    call.wait_status(WAIT).unwrap()
 }
 
 fn typed_registration(server: &Server, metadata: impl Iterator<Item = (String, String)>) -> String {

@@ -199,7 +199,7 @@ fn an_event_filter_with_too_many_entries_is_rejected() {
         events
     };
     assert!(!watch(256, 256).next(WAIT).unwrap().resume.is_empty());
-    assert!(watch(257, 1).status(WAIT).unwrap().starts_with("3 namespaces has 257"));
-    assert!(watch(1, 257).status(WAIT).unwrap().starts_with("3 kinds has 257"));
+    assert!(watch(257, 1).wait_status(WAIT).unwrap().starts_with("3 namespaces has 257"));
+    assert!(watch(1, 257).wait_status(WAIT).unwrap().starts_with("3 kinds has 257"));
     until_metric(&server, r#"nacre_limit_reached_total{limit="event_filter"}"#, 2.0);
 }

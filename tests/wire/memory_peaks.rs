@@ -114,7 +114,7 @@ fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
     let before = metric(&server, rejected);
     let mut reader = start_config_call::<GetConfigResponse>(&server, "GetConfig");
     reader.half_close().unwrap();
-    let status = reader.status(WAIT).unwrap();
+    let status = reader.wait_status(WAIT).unwrap();
     assert!(status.starts_with("14 not enough memory"), "{status}");
     assert!(metric(&server, rejected) > before);
     provider.health_check().unwrap();

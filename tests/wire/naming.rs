@@ -171,7 +171,7 @@ fn unknown_service_returns_an_empty_list() {
         assert!(info.hosts.is_empty() && info.valid);
         assert_eq!(info.name, "naming-unknown");
     }
-    let elsewhere = client.list("naming-no-namespace", "DEFAULT_GROUP", 1, 10).unwrap();
+    let elsewhere = client.list_services("naming-no-namespace", "DEFAULT_GROUP", 1, 10).unwrap();
     assert_eq!(elsewhere, (0, vec![]));
 }
 
@@ -214,13 +214,13 @@ fn service_list_returns_pages_of_names_from_one_group() {
     client.register(&named("other", "x".into()), &instance("10.0.0.1", 1, &[])).unwrap();
     let mut seen = Vec::new();
     for (page, len) in [(1, 10), (2, 10), (3, 3), (4, 0)] {
-        let (count, names) = client.list("naming-pages", "pages", page, 10).unwrap();
+        let (count, names) = client.list_services("naming-pages", "pages", page, 10).unwrap();
         assert_eq!((count, names.len()), (23, len), "page {page}");
         seen.extend(names);
     }
     seen.sort();
     assert_eq!(seen, (0..23).map(|number| format!("s{number:02}")).collect::<Vec<_>>());
-    let (_, clamped) = client.list("naming-pages", "pages", 0, 10).unwrap();
+    let (_, clamped) = client.list_services("naming-pages", "pages", 0, 10).unwrap();
     assert_eq!(clamped.len(), 10, "page 0 is treated as page 1");
 }
 
@@ -258,7 +258,7 @@ fn empty_service_expires_even_with_subscribers() {
     subscriber.subscribe(&emptied, "").unwrap();
     let started_at = Instant::now();
     publisher.deregister(&emptied, &instance("10.0.0.1", 1, &[])).unwrap();
-    let listed = || subscriber.list("public", "DEFAULT_GROUP", 1, 10).unwrap().1;
+    let listed = || subscriber.list_services("public", "DEFAULT_GROUP", 1, 10).unwrap().1;
     until("the empty service is gone", || listed() == ["kept"]);
     assert_lasted(started_at.elapsed(), Duration::from_secs(2));
     // The next registration recreates the service, and the subscriber still gets pushes.

@@ -2,7 +2,7 @@
 
 use crate::wire::support::*;
 use nacre_client::{AckMode, Client, instance};
-use nacre_loadgen::report::compare::compare;
+use nacre_loadgen::report::compare::compare_runs;
 use nacre_loadgen::report::file::Run;
 use nacre_testkit::http::send_ok;
 use nacre_testkit::server::{Directory, Server};
@@ -65,7 +65,7 @@ fn histogram_exports_count_all_requests_and_are_comparable() {
     send_queries(&server, 60);
     let second = export_histograms(&server);
     assert_eq!(counts(&second), [60, 6]);
-    let verdict = compare(&[first], &[second], f64::MAX).expect("comparable runs");
+    let verdict = compare_runs(&[first], &[second], f64::MAX).expect("comparable runs");
     assert!(verdict.text.contains("grpc.ServiceQueryRequest p50"), "{}", verdict.text);
 }
 

@@ -3,10 +3,10 @@
 use crate::wire::auth::AuthServer;
 use crate::wire::curl::has_curl;
 use crate::wire::support::until;
-use nacre_loadgen::auth::Token;
+use nacre_loadgen::auth::AccessToken;
 use nacre_loadgen::scenario::idle::{self, Plan};
 use nacre_loadgen::scenario::{Target, production};
-use nacre_loadgen::tls::Tls;
+use nacre_loadgen::tls::TlsConfig;
 use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::http::{get_text, send};
 use nacre_testkit::server::{Directory, Server, binary, free_port};
@@ -112,10 +112,10 @@ fn production_load_is_served_with_authentication_and_tls() {
     auth.create_user("app", "public:*:*", "rw");
     let grpc = auth.server.grpc_address();
     let http = (grpc.ip(), auth.server.http_port()).into();
-    let error = Token::log_in(http, "app", "wrong").expect_err("a wrong password");
+    let error = AccessToken::log_in(http, "app", "wrong").expect_err("a wrong password");
     assert!(error.to_string().contains("failed to log in"), "{error}");
-    let token = Token::log_in(http, "app", "app-pw").expect("a token");
-    let tls = Tls::from_ca_file(Path::new(&certificates.path("authority")), grpc.ip());
+    let token = AccessToken::log_in(http, "app", "app-pw").expect("a token");
+    let tls = TlsConfig::from_ca_file(Path::new(&certificates.path("authority")), grpc.ip());
     let target =
         Target { token: Some(token), tls: Some(tls.expect("a CA")), ..Target::new("nacre", grpc) };
     // The first deployment and config change happen immediately, so a short run suffices on any
@@ -147,7 +147,7 @@ fn many_clients_over_tls_are_served() {
     let hold = Duration::from_millis(1);
     let plan = Plan { clients: 300, warmup_clients: 1, settle: hold, hold };
     let ca_file = certificates.path("authority");
-    let tls = Tls::from_ca_file(Path::new(&ca_file), address.ip()).expect("a certificate");
+    let tls = TlsConfig::from_ca_file(Path::new(&ca_file), address.ip()).expect("a certificate");
     let target = Target { tls: Some(tls), ..Target::new("nacre", address) };
     let report = idle::run(&plan, &target).expect("a run");
     assert!(report.is_success(), "{}", report.text());
@@ -156,7 +156,7 @@ fn many_clients_over_tls_are_served() {
     assert!(metrics.contains("nacre_tls_handshakes_total{port=\"grpc\",outcome=\"done\"} 300"));
     let untrusted = Certificates::generate();
     let ca_file = untrusted.path("authority");
-    let tls = Tls::from_ca_file(Path::new(&ca_file), address.ip()).expect("a certificate");
+    let tls = TlsConfig::from_ca_file(Path::new(&ca_file), address.ip()).expect("a certificate");
     let target = Target { tls: Some(tls), ..target };
     let report = idle::run(&plan, &target).expect("a run");
     assert!(report.text().contains("invalid peer certificate"), "{}", report.text());

@@ -77,7 +77,7 @@ impl<R: Message + Default> Stream<R> {
 
     /// Waits for the server to end the stream, and returns the gRPC status.
     fn status(&mut self) -> String {
-        self.0.status(WAIT).expect("trailers")
+        self.0.wait_status(WAIT).expect("trailers")
     }
 }
 

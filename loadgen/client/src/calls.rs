@@ -47,7 +47,7 @@ impl Client {
     }
 
     pub fn register(&self, service: &ServiceName, instance: &Instance) -> Result<(), ClientError> {
-        self.call_instance(service, instance, "registerInstance")
+        self.call_instance_op(service, instance, "registerInstance")
     }
 
     /// Removes this connection's registration for the service.
@@ -56,10 +56,10 @@ impl Client {
         service: &ServiceName,
         instance: &Instance,
     ) -> Result<(), ClientError> {
-        self.call_instance(service, instance, "deregisterInstance")
+        self.call_instance_op(service, instance, "deregisterInstance")
     }
 
-    fn call_instance(
+    fn call_instance_op(
         &self,
         service: &ServiceName,
         instance: &Instance,
@@ -147,7 +147,7 @@ impl Client {
     }
 
     /// Returns the total number of services and the names on one page. Pages count from 1.
-    pub fn list(
+    pub fn list_services(
         &self,
         namespace: &str,
         group: &str,

@@ -104,12 +104,12 @@ pub fn encode(
 /// Decodes one `Payload`. Unknown fields are skipped; if a scalar field repeats, the last one wins.
 pub fn decode(bytes: &[u8]) -> Result<Envelope<'_>, EnvelopeError> {
     let mut envelope = Envelope::default();
-    let mut fields = Fields(bytes);
+    let mut fields = FieldReader(bytes);
     while let Some((key, value)) = fields.next()? {
         match key {
             PAYLOAD_METADATA => decode_metadata(value, &mut envelope)?,
             PAYLOAD_BODY => {
-                let mut any = Fields(value);
+                let mut any = FieldReader(value);
                 while let Some((key, value)) = any.next()? {
                     if key == ANY_VALUE {
                         envelope.body = value;
@@ -123,14 +123,14 @@ pub fn decode(bytes: &[u8]) -> Result<Envelope<'_>, EnvelopeError> {
 }
 
 fn decode_metadata<'a>(bytes: &'a [u8], envelope: &mut Envelope<'a>) -> Result<(), EnvelopeError> {
-    let mut fields = Fields(bytes);
+    let mut fields = FieldReader(bytes);
     while let Some((key, value)) = fields.next()? {
         match key {
             METADATA_TYPE => envelope.kind = parse_utf8(value)?,
             METADATA_CLIENT_IP => envelope.client_ip = parse_utf8(value)?,
             METADATA_HEADERS => {
                 let mut pair = ("", "");
-                let mut entry = Fields(value);
+                let mut entry = FieldReader(value);
                 while let Some((key, value)) = entry.next()? {
                     match key {
                         ENTRY_KEY => pair.0 = parse_utf8(value)?,
@@ -157,39 +157,39 @@ pub fn split_message(bytes: &[u8]) -> Result<Option<(&[u8], usize)>, EnvelopeErr
 }
 
 /// Length-delimited fields of one message, in order; fields of other wire types are skipped.
-struct Fields<'a>(&'a [u8]);
+struct FieldReader<'a>(&'a [u8]);
 
-impl<'a> Fields<'a> {
+impl<'a> FieldReader<'a> {
     fn next(&mut self) -> Result<Option<(u64, &'a [u8])>, EnvelopeError> {
         while !self.0.is_empty() {
-            let key = self.varint()?;
+            let key = self.read_varint()?;
             if key >> 3 == 0 {
                 return Err(EnvelopeError::InvalidVarint);
             }
             match key & 7 {
-                0 => drop(self.varint()?),
-                1 => drop(self.take(8)?),
+                0 => drop(self.read_varint()?),
+                1 => drop(self.read_bytes(8)?),
                 2 => {
-                    let len = usize::try_from(self.varint()?).unwrap_or(usize::MAX);
-                    return Ok(Some((key, self.take(len)?)));
+                    let len = usize::try_from(self.read_varint()?).unwrap_or(usize::MAX);
+                    return Ok(Some((key, self.read_bytes(len)?)));
                 }
-                5 => drop(self.take(4)?),
+                5 => drop(self.read_bytes(4)?),
                 _ => return Err(EnvelopeError::InvalidWireType),
             }
         }
         Ok(None)
     }
 
-    fn take(&mut self, len: usize) -> Result<&'a [u8], EnvelopeError> {
+    fn read_bytes(&mut self, len: usize) -> Result<&'a [u8], EnvelopeError> {
         let (head, tail) = self.0.split_at_checked(len).ok_or(EnvelopeError::Truncated)?;
         self.0 = tail;
         Ok(head)
     }
 
-    fn varint(&mut self) -> Result<u64, EnvelopeError> {
+    fn read_varint(&mut self) -> Result<u64, EnvelopeError> {
         let mut value = 0;
         for shift in 0..10 {
-            let byte = self.take(1)?[0];
+            let byte = self.read_bytes(1)?[0];
             value |= u64::from(byte & 0x7f) << (7 * shift);
             if byte & 0x80 == 0 {
                 return Ok(value);
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_every_truncation() {
+    fn truncated_payload_never_decodes_as_the_full_one() {
         let mut out = Vec::new();
         encode("InstanceRequest", "1.2.3.4", &[("k", "v")], b"{}", &mut out);
         let whole = decode(&out).unwrap();

@@ -148,7 +148,7 @@ pub struct CallResponse {
 
 impl CallResponse {
     /// Parses the fields common to all responses.
-    pub fn outcome(&self) -> Result<Response, ClientError> {
+    pub fn parse_status(&self) -> Result<Response, ClientError> {
         Ok(serde_json::from_slice(&self.body)?)
     }
 
@@ -157,8 +157,8 @@ impl CallResponse {
     }
 
     /// The body as `R` when `resultCode` is 200, else [`ClientError::Rejected`].
-    pub fn success<R: NamedMessage>(&self) -> Result<R, ClientError> {
-        let outcome = self.outcome()?;
+    pub fn parse_success<R: NamedMessage>(&self) -> Result<R, ClientError> {
+        let outcome = self.parse_status()?;
         if outcome.result_code != 200 {
             return Err(ClientError::Rejected {
                 kind: self.kind.clone(),
@@ -209,12 +209,12 @@ impl Client {
             client.server_check = Some(client.call(&ServerCheckRequest::default())?);
         }
         if client.profile.setup {
-            client.set_up()?;
+            client.set_up_stream()?;
         }
         Ok(client)
     }
 
-    fn set_up(&mut self) -> Result<(), ClientError> {
+    fn set_up_stream(&mut self) -> Result<(), ClientError> {
         self.session.open_stream()?;
         let setup = serde_json::to_vec(&self.profile.setup_request())?;
         self.send_on_stream(ConnectionSetupRequest::NAME, &setup)?;
@@ -275,10 +275,10 @@ impl Client {
     /// Sends `message`, which includes its gRPC prefix, unchanged as a unary call to `path`.
     pub fn call_bytes(&self, path: &str, message: Vec<u8>) -> Result<CallResponse, ClientError> {
         let (reply, response) = mpsc::sync_channel(1);
-        self.session.command(Command::Call { path: path.into(), message, reply })?;
+        self.session.send_command(Command::Call { path: path.into(), message, reply })?;
         match response.recv_timeout(self.call_timeout) {
             Ok(response) => response,
-            Err(RecvTimeoutError::Timeout) => Err(self.timeout("answer")),
+            Err(RecvTimeoutError::Timeout) => Err(self.timeout_error("answer")),
             Err(RecvTimeoutError::Disconnected) => Err(self.session.closed_error()),
         }
     }
@@ -294,20 +294,24 @@ impl Client {
         let mut message = Vec::new();
         envelope::encode_message(kind, &self.profile.client_ip, &headers, body, &mut message);
         let (reply, response) = mpsc::sync_channel(1);
-        self.session.command(Command::Call { path: "/Request/request".into(), message, reply })?;
+        self.session.send_command(Command::Call {
+            path: "/Request/request".into(),
+            message,
+            reply,
+        })?;
         Ok(response)
     }
 
     /// Makes one typed unary call; anything but an `R` with `resultCode` 200 is an error.
     pub fn call<R: NamedMessage, Q: NamedMessage>(&self, request: &Q) -> Result<R, ClientError> {
-        self.call_raw(Q::NAME, &serde_json::to_vec(request)?, &[])?.success()
+        self.call_raw(Q::NAME, &serde_json::to_vec(request)?, &[])?.parse_success()
     }
 
     /// Sends any message on the stream, such as a second setup or an invalid acknowledgement.
     pub fn send_on_stream(&self, kind: &str, body: &[u8]) -> Result<(), ClientError> {
         let mut message = Vec::new();
         envelope::encode_message(kind, &self.profile.client_ip, &[], body, &mut message);
-        self.session.command(Command::StreamSend(message))
+        self.session.send_command(Command::StreamSend(message))
     }
 
     pub fn set_ack_mode(&self, mode: AckMode) {
@@ -316,7 +320,7 @@ impl Client {
 
     /// Whether to respond to `ClientDetectionRequest` (default: yes).
     pub fn set_responds_to_detection(&self, enabled: bool) {
-        self.session.ack_policy().set_answer_detection(enabled);
+        self.session.ack_policy().set_responds_to_detection(enabled);
     }
 
     pub fn ack(&self, push: &Push) -> Result<(), ClientError> {
@@ -400,7 +404,7 @@ impl Client {
         self.session.kill();
     }
 
-    fn timeout(&self, waiting_for: &'static str) -> ClientError {
+    fn timeout_error(&self, waiting_for: &'static str) -> ClientError {
         ClientError::Timeout { waiting_for, after: self.call_timeout }
     }
 }

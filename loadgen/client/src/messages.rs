@@ -82,7 +82,7 @@ impl<R: Message + Default> GrpcStream<R> {
     }
 
     /// Reads the response of a unary call, or `"<grpc-status> <grpc-message>"` if the call fails.
-    pub fn response(&mut self, timeout: Duration) -> Result<Result<R, String>, RawError> {
+    pub fn read_response(&mut self, timeout: Duration) -> Result<Result<R, String>, RawError> {
         let response = self.peer.read_response(STREAM_ID, timeout)?;
         Ok(match response.header("grpc-status").unwrap_or_default() {
             "0" => {
@@ -101,7 +101,7 @@ impl<R: Message + Default> GrpcStream<R> {
     }
 
     /// Waits for the server to end the stream and returns `"<grpc-status> <grpc-message>"`.
-    pub fn status(&mut self, timeout: Duration) -> Result<String, RawError> {
+    pub fn wait_status(&mut self, timeout: Duration) -> Result<String, RawError> {
         let response = self.peer.read_response(STREAM_ID, timeout)?;
         let text = response.header("grpc-message").unwrap_or_default();
         Ok(format!("{} {text}", response.header("grpc-status").unwrap_or_default()))

@@ -5,7 +5,7 @@
 
 use crate::clock;
 use crate::envelope;
-use crate::http2::frame::{self, HEAD_BYTES, Head, flag, kind};
+use crate::http2::frame::{self, HEAD_BYTES, Header, flag, kind};
 use crate::http2::hpack::{self, Decoder, FieldPool, Indexing};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -18,7 +18,7 @@ const READ_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
-    pub head: Head,
+    pub head: Header,
     pub payload: Vec<u8>,
 }
 
@@ -162,7 +162,7 @@ impl RawPeer {
         let mut has_read = false;
         loop {
             if let Some(bytes) = self.unread.first_chunk::<HEAD_BYTES>() {
-                let head = Head::parse(bytes);
+                let head = Header::parse(bytes);
                 if self.unread.len() >= HEAD_BYTES + head.len {
                     let rest = self.unread.split_off(HEAD_BYTES + head.len);
                     let payload = self.unread.split_off(HEAD_BYTES);
@@ -253,7 +253,7 @@ impl RawPeer {
 
     fn decode_headers(
         &mut self,
-        head: &Head,
+        head: &Header,
         payload: &[u8],
         stream: u32,
         response: &mut RawResponse,

@@ -3,7 +3,7 @@
 //! Commands arrive over a bounded channel. Each call is a small task of its own, so calls overlap.
 //! The stream has one reader, which keeps pushes in wire order, and one writer.
 
-use super::socket::{Socket, SocketIo};
+use super::socket::{SharedSocket, SocketIo};
 use super::stream::{AckPolicy, StreamReader};
 use super::{CallResponse, ClientError, Push};
 use crate::envelope::{self, Envelope};
@@ -31,10 +31,10 @@ const WINDOW_BYTES: u32 = 1 << 20;
 /// Maximum size of a response: Nacos' own message limit, 10 MiB.
 const RESPONSE_BYTES_MAX: usize = 10 << 20;
 
-type Reply = SyncSender<Result<CallResponse, ClientError>>;
+type ResponseSender = SyncSender<Result<CallResponse, ClientError>>;
 
 pub(super) enum Command {
-    Call { path: String, message: Vec<u8>, reply: Reply },
+    Call { path: String, message: Vec<u8>, reply: ResponseSender },
     StreamSend(Vec<u8>),
     StreamOpen(SyncSender<Result<(), ClientError>>),
     Close,
@@ -43,7 +43,7 @@ pub(super) enum Command {
 /// The test thread's handle to a connection.
 pub(super) struct Session {
     commands: queue::Sender<Command>,
-    socket: Arc<Socket>,
+    socket: Arc<SharedSocket>,
     local_addr: SocketAddr,
     ack_policy: Arc<AckPolicy>,
     close_reason: Arc<OnceLock<String>>,
@@ -72,7 +72,7 @@ impl Session {
         let (close_guard, gone) = sync_channel::<()>(1);
         let close_reason = closed.clone();
         let connection = shared_runtime().spawn(async move {
-            let _until_gone = close_guard;
+            let _close_guard = close_guard;
             let reason = match connection.await {
                 Ok(()) => "closed by the peer".to_owned(),
                 Err(error) => error.to_string(),
@@ -81,7 +81,7 @@ impl Session {
         });
         let (commands, inbox) = queue::channel(COMMANDS_MAX);
         let local_addr = socket.local_addr().map_err(ClientError::Connect)?;
-        let driver = Driver {
+        let driver = CommandRunner {
             requests,
             authority,
             client_ip,
@@ -103,13 +103,13 @@ impl Session {
         })
     }
 
-    pub(super) fn command(&self, command: Command) -> Result<(), ClientError> {
+    pub(super) fn send_command(&self, command: Command) -> Result<(), ClientError> {
         self.commands.blocking_send(command).map_err(|_| self.closed_error())
     }
 
     pub(super) fn open_stream(&self) -> Result<(), ClientError> {
         let (reply, opened) = sync_channel(1);
-        self.command(Command::StreamOpen(reply))?;
+        self.send_command(Command::StreamOpen(reply))?;
         opened.recv().unwrap_or_else(|_| Err(self.closed_error()))
     }
 
@@ -117,7 +117,7 @@ impl Session {
         &self.ack_policy
     }
 
-    pub(super) fn socket(&self) -> &Socket {
+    pub(super) fn socket(&self) -> &SharedSocket {
         &self.socket
     }
 
@@ -142,7 +142,7 @@ impl Session {
     }
 
     pub(super) fn close(self, timeout: Duration) -> Result<(), ClientError> {
-        self.command(Command::Close)?;
+        self.send_command(Command::Close)?;
         let waited = self.wait_closed(timeout);
         waited
             .map(drop)
@@ -163,12 +163,12 @@ impl Drop for Session {
     }
 }
 
-type Handshake = (SendRequest<Bytes>, h2::client::Connection<SocketIo, Bytes>, Arc<Socket>);
+type Handshake = (SendRequest<Bytes>, h2::client::Connection<SocketIo, Bytes>, Arc<SharedSocket>);
 
 async fn handshake(addr: SocketAddr) -> Result<Handshake, ClientError> {
     let stream = tokio::net::TcpStream::connect(addr).await.map_err(ClientError::Connect)?;
     stream.set_nodelay(true).map_err(ClientError::Connect)?;
-    let socket = Socket::new(stream);
+    let socket = SharedSocket::new(stream);
     let (requests, connection) = h2::client::Builder::new()
         .initial_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
@@ -180,7 +180,7 @@ async fn handshake(addr: SocketAddr) -> Result<Handshake, ClientError> {
 }
 
 /// Executes the commands of one client.
-struct Driver {
+struct CommandRunner {
     requests: SendRequest<Bytes>,
     authority: String,
     client_ip: String,
@@ -190,7 +190,7 @@ struct Driver {
     commands: queue::WeakSender<Command>,
 }
 
-impl Driver {
+impl CommandRunner {
     async fn run(mut self, mut inbox: queue::Receiver<Command>) {
         while let Some(command) = inbox.recv().await {
             match command {
@@ -215,7 +215,7 @@ impl Driver {
         }
     }
 
-    fn request(&self, path: &str) -> Result<Request<()>, ClientError> {
+    fn build_request(&self, path: &str) -> Result<Request<()>, ClientError> {
         Request::post(format!("http://{}{path}", self.authority))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
@@ -225,12 +225,12 @@ impl Driver {
             .map_err(|error| ClientError::Closed(format!("bad path: {error}")))
     }
 
-    fn start_call(&self, path: &str, message: Vec<u8>, reply: Reply) {
-        let request = self.request(path);
+    fn start_call(&self, path: &str, message: Vec<u8>, reply: ResponseSender) {
+        let request = self.build_request(path);
         let requests = self.requests.clone();
         tokio::spawn(async move {
             let response = match request {
-                Ok(request) => call(requests, request, message).await,
+                Ok(request) => unary_call(requests, request, message).await,
                 Err(error) => Err(error),
             };
             let _ = reply.send(response);
@@ -238,7 +238,7 @@ impl Driver {
     }
 
     fn open_stream(&mut self) -> Result<(), ClientError> {
-        let request = self.request("/BiRequestStream/requestBiStream")?;
+        let request = self.build_request("/BiRequestStream/requestBiStream")?;
         let (response, stream) =
             self.requests.send_request(request, false).map_err(to_closed_error)?;
         self.stream_sender = Some(stream);
@@ -259,7 +259,7 @@ impl Driver {
     }
 }
 
-async fn call(
+async fn unary_call(
     requests: SendRequest<Bytes>,
     request: Request<()>,
     message: Vec<u8>,
@@ -274,7 +274,7 @@ async fn call(
     if status != http::StatusCode::OK {
         return Err(ClientError::Grpc { status: -1, message: format!("HTTP {status}") });
     }
-    if let Some(status) = grpc_status(response.headers()) {
+    if let Some(status) = grpc_status_error(response.headers()) {
         return Err(status);
     }
     let mut body = response.into_body();
@@ -292,7 +292,7 @@ async fn call(
         Some(trailers) if !trailers.contains_key("grpc-status") => {
             return Err(ClientError::Grpc { status: -1, message: "no grpc-status".into() });
         }
-        Some(trailers) => grpc_status(&trailers).map_or(Ok(()), Err)?,
+        Some(trailers) => grpc_status_error(&trailers).map_or(Ok(()), Err)?,
     }
     match envelope::split_message(&bytes)? {
         Some((message, used)) if used == bytes.len() => {
@@ -304,7 +304,7 @@ async fn call(
 }
 
 /// Returns an error if the headers contain a non-zero `grpc-status`.
-fn grpc_status(headers: &HeaderMap) -> Option<ClientError> {
+fn grpc_status_error(headers: &HeaderMap) -> Option<ClientError> {
     let status = headers.get("grpc-status")?.to_str().ok()?.parse().unwrap_or(-1);
     let message = headers.get("grpc-message").and_then(|text| text.to_str().ok());
     let message = message.unwrap_or_default().to_owned();

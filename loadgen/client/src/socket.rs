@@ -10,13 +10,13 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
 #[derive(Debug)]
-pub(super) struct Socket {
+pub(super) struct SharedSocket {
     stream: TcpStream,
     reading: AtomicBool,
     resumed: Notify,
 }
 
-impl Socket {
+impl SharedSocket {
     pub(super) fn new(stream: TcpStream) -> Arc<Self> {
         Arc::new(Self { stream, reading: AtomicBool::new(true), resumed: Notify::new() })
     }
@@ -40,12 +40,12 @@ impl Socket {
 
 /// The HTTP/2 layer's reference to the socket, which closes when the last reference is dropped.
 pub(super) struct SocketIo {
-    socket: Arc<Socket>,
+    socket: Arc<SharedSocket>,
     resume_wait: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
 }
 
 impl SocketIo {
-    pub(super) fn new(socket: Arc<Socket>) -> Self {
+    pub(super) fn new(socket: Arc<SharedSocket>) -> Self {
         Self { socket, resume_wait: None }
     }
 }

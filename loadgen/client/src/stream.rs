@@ -20,7 +20,7 @@ const MANUAL_ACK: u64 = u64::MAX;
 #[derive(Debug)]
 pub(super) struct AckPolicy {
     ack_after_ms: AtomicU64,
-    answer_detection: AtomicBool,
+    responds_to_detection: AtomicBool,
     pushes_lost: AtomicU64,
 }
 
@@ -28,7 +28,7 @@ impl Default for AckPolicy {
     fn default() -> Self {
         Self {
             ack_after_ms: AtomicU64::new(0),
-            answer_detection: AtomicBool::new(true),
+            responds_to_detection: AtomicBool::new(true),
             pushes_lost: AtomicU64::new(0),
         }
     }
@@ -44,8 +44,8 @@ impl AckPolicy {
         self.ack_after_ms.store(after, Ordering::SeqCst);
     }
 
-    pub(super) fn set_answer_detection(&self, enabled: bool) {
-        self.answer_detection.store(enabled, Ordering::SeqCst);
+    pub(super) fn set_responds_to_detection(&self, enabled: bool) {
+        self.responds_to_detection.store(enabled, Ordering::SeqCst);
     }
 
     pub(super) fn pushes_lost(&self) -> u64 {
@@ -53,11 +53,11 @@ impl AckPolicy {
     }
 
     /// The delay before a push of this type is acknowledged; `None` for no automatic ack.
-    fn ack_after(&self, kind: &str) -> Option<Duration> {
+    fn ack_delay(&self, kind: &str) -> Option<Duration> {
         match kind {
             "SetupAckRequest" => None,
             "ClientDetectionRequest" => {
-                self.answer_detection.load(Ordering::SeqCst).then_some(Duration::ZERO)
+                self.responds_to_detection.load(Ordering::SeqCst).then_some(Duration::ZERO)
             }
             _ => match self.ack_after_ms.load(Ordering::SeqCst) {
                 MANUAL_ACK => None,
@@ -90,7 +90,7 @@ impl StreamReader {
 
     fn handle_push(&self, envelope: &Envelope<'_>) {
         let request_id = request_id(envelope.body);
-        if let Some(after) = self.ack_policy.ack_after(envelope.kind) {
+        if let Some(after) = self.ack_policy.ack_delay(envelope.kind) {
             self.acknowledge(envelope.kind, request_id.as_deref().unwrap_or_default(), after);
         }
         let push = Push {

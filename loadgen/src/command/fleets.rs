@@ -36,7 +36,7 @@ struct FleetArgs {
 }
 
 impl FleetArgs {
-    fn plan(&self, change_every: Duration, scenario: &str, round: usize) -> fleet::Plan {
+    fn to_plan(&self, change_every: Duration, scenario: &str, round: usize) -> fleet::Plan {
         fleet::Plan {
             clients: self.clients.max(1),
             warmup_clients: self.warmup_clients.max(1),
@@ -52,7 +52,7 @@ impl FleetArgs {
 }
 
 #[derive(Args)]
-pub(super) struct Production {
+pub(super) struct ProductionArgs {
     #[command(flatten)]
     common: CommonArgs,
     /// Applications, each with 2 connections, 5 registrations, 20 subscriptions and 10 listeners
@@ -81,7 +81,7 @@ pub(super) struct Production {
     keep_configs: bool,
 }
 
-impl Production {
+impl ProductionArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         self.common.run_rounds("production", |target, round| {
             let plan = production::Plan {
@@ -101,7 +101,7 @@ impl Production {
 }
 
 #[derive(Args)]
-pub(super) struct Fleet {
+pub(super) struct FleetRunArgs {
     #[command(flatten)]
     crowd: FleetArgs,
     /// Interval between metadata changes, each by another client; 0s for none
@@ -109,16 +109,16 @@ pub(super) struct Fleet {
     change_every: Duration,
 }
 
-impl Fleet {
+impl FleetRunArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         self.crowd.common.run_rounds("fleet", |target, round| {
-            fleet::run(&self.crowd.plan(self.change_every, "fleet", round), target)
+            fleet::run(&self.crowd.to_plan(self.change_every, "fleet", round), target)
         })
     }
 }
 
 #[derive(Args)]
-pub(super) struct Churn {
+pub(super) struct ChurnArgs {
     #[command(flatten)]
     crowd: FleetArgs,
     /// Registrations, and as many subscriptions, of each client
@@ -135,7 +135,7 @@ pub(super) struct Churn {
     change_period: Duration,
 }
 
-impl Churn {
+impl ChurnArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         let shared = &self.crowd;
         shared.common.run_rounds("churn", |target, round| {
@@ -159,7 +159,7 @@ impl Churn {
 }
 
 #[derive(Args)]
-pub(super) struct Reconnect {
+pub(super) struct ReconnectArgs {
     #[command(flatten)]
     crowd: FleetArgs,
     /// Shell command that stops the server and starts it again [default: wait for a restart]
@@ -173,11 +173,11 @@ pub(super) struct Reconnect {
     redo: Duration,
 }
 
-impl Reconnect {
+impl ReconnectArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         self.crowd.common.run_rounds("reconnect", |target, round| {
             let plan = reconnect::Plan {
-                fleet: self.crowd.plan(Duration::ZERO, "reconnect", round),
+                fleet: self.crowd.to_plan(Duration::ZERO, "reconnect", round),
                 restart: self.restart_command.clone(),
                 wait: self.wait,
                 redo: self.redo,
@@ -192,7 +192,7 @@ impl Reconnect {
     "Time to keep checking the lists after the last client has returned; the default covers the \
      expiry of retained instances"
 )))]
-pub(super) struct NodeLoss {
+pub(super) struct NodeLossArgs {
     #[command(flatten)]
     crowd: FleetArgs,
     /// File to create once all clients are registered and subscribed, so a node may be stopped
@@ -206,11 +206,11 @@ pub(super) struct NodeLoss {
     redo: Duration,
 }
 
-impl NodeLoss {
+impl NodeLossArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         self.crowd.common.run_rounds("node-loss", |target, round| {
             let plan = node_loss::Plan {
-                fleet: self.crowd.plan(Duration::ZERO, "node-loss", round),
+                fleet: self.crowd.to_plan(Duration::ZERO, "node-loss", round),
                 ready_file: self.ready_file.clone(),
                 wait: self.wait,
                 redo: self.redo,
@@ -221,7 +221,7 @@ impl NodeLoss {
 }
 
 #[derive(Args)]
-pub(super) struct Rolling {
+pub(super) struct RollingArgs {
     #[command(flatten)]
     common: CommonArgs,
     /// Instances of the service, each with a client of its own
@@ -257,7 +257,7 @@ pub(super) struct Rolling {
     idle_priority: bool,
 }
 
-impl Rolling {
+impl RollingArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         let instances = self.instances.clamp(1, rolling::INSTANCES_MAX);
         self.common.run_rounds("rolling", |target, round| {
@@ -280,7 +280,7 @@ impl Rolling {
 }
 
 #[derive(Args)]
-pub(super) struct Mixed {
+pub(super) struct MixedArgs {
     #[command(flatten)]
     crowd: FleetArgs,
     /// Interval between metadata changes, each by another client; 0s for none
@@ -291,10 +291,10 @@ pub(super) struct Mixed {
     rate: usize,
 }
 
-impl Mixed {
+impl MixedArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         self.crowd.common.run_rounds("mixed", |target, round| {
-            let fleet = self.crowd.plan(self.change_every, "mixed", round);
+            let fleet = self.crowd.to_plan(self.change_every, "mixed", round);
             mixed::run(&mixed::Plan { fleet, rate: self.rate }, target)
         })
     }

@@ -14,7 +14,7 @@ use std::time::Duration;
 const DEFAULT_QUIET: Duration = Duration::from_secs(5);
 
 #[derive(Args)]
-pub(super) struct Unary {
+pub(super) struct UnaryArgs {
     #[command(flatten)]
     common: CommonArgs,
     /// HTTP/2 and socket implementation of the clients
@@ -44,7 +44,7 @@ pub(super) struct Unary {
     services: Option<usize>,
 }
 
-impl Unary {
+impl UnaryArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         let uses_many_keys = matches!(
             self.request,
@@ -67,7 +67,7 @@ impl Unary {
 }
 
 #[derive(Args)]
-pub(super) struct Idle {
+pub(super) struct IdleArgs {
     #[command(flatten)]
     common: CommonArgs,
     /// Number of idle clients
@@ -84,7 +84,7 @@ pub(super) struct Idle {
     hold: Duration,
 }
 
-impl Idle {
+impl IdleArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         let plan = idle::Plan {
             clients: self.clients.max(1),
@@ -97,7 +97,7 @@ impl Idle {
 }
 
 #[derive(Args)]
-pub(super) struct Fanout {
+pub(super) struct FanoutArgs {
     #[command(flatten)]
     common: CommonArgs,
     /// HTTP/2 and socket implementation of the clients
@@ -124,7 +124,7 @@ pub(super) struct Fanout {
     quiet: Option<Duration>,
 }
 
-impl Fanout {
+impl FanoutArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         self.common.run_rounds("fanout", |target, round| {
             let plan = fanout::Plan {
@@ -146,7 +146,7 @@ impl Fanout {
 }
 
 #[derive(Args)]
-pub(super) struct Config {
+pub(super) struct ConfigArgs {
     #[command(flatten)]
     common: CommonArgs,
     /// Clients; each listens, and the first ones also publish
@@ -178,7 +178,7 @@ pub(super) struct Config {
     patience: Duration,
 }
 
-impl Config {
+impl ConfigArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         let configs = self.configs.clamp(1, config::CONFIGS_MAX);
         self.common.run_rounds("config", |target, round| {
@@ -200,7 +200,7 @@ impl Config {
 }
 
 #[derive(Args)]
-pub(super) struct Echo {
+pub(super) struct EchoArgs {
     /// HOST:PORT of the echo server; no port offset is added
     address: SocketAddr,
     /// Bytes of a request [default: those of a HealthCheck]
@@ -232,7 +232,7 @@ pub(super) struct Echo {
     out: Option<PathBuf>,
 }
 
-impl Echo {
+impl EchoArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         let plan = echo::Plan {
             connections: self.connections.max(1),
@@ -264,7 +264,7 @@ impl Echo {
 }
 
 #[derive(Args)]
-pub(super) struct Locks {
+pub(super) struct LocksArgs {
     #[command(flatten)]
     common: CommonArgs,
     /// Use etcd's lock service; its client port is the target's port + 1000
@@ -284,7 +284,7 @@ pub(super) struct Locks {
     warmup: Duration,
 }
 
-impl Locks {
+impl LocksArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         if self.common.threads > 1 {
             return Err(io::Error::other("locks supports one thread"));
@@ -304,7 +304,7 @@ impl Locks {
 }
 
 #[derive(Args)]
-pub(super) struct Closes {
+pub(super) struct ClosesArgs {
     #[command(flatten)]
     common: CommonArgs,
     /// Clients that connect first and stay idle
@@ -321,7 +321,7 @@ pub(super) struct Closes {
     alone: bool,
 }
 
-impl Closes {
+impl ClosesArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         if !self.common.bind.is_empty() {
             return Err(io::Error::other("closes does not support --bind"));

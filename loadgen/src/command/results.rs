@@ -1,11 +1,11 @@
 //! Commands for stored results: print, draw, compare.
 
-use super::print;
+use super::print_stdout;
 use clap::Args;
-use nacre_loadgen::report::compare::compare;
-use nacre_loadgen::report::curve::svg;
+use nacre_loadgen::report::compare::compare_runs;
+use nacre_loadgen::report::curve::render_svg;
 use nacre_loadgen::report::file::Run;
-use nacre_loadgen::report::{Report, human_bytes, human_ns};
+use nacre_loadgen::report::{Report, format_bytes, format_ns};
 use std::path::PathBuf;
 use std::{fs, io};
 
@@ -13,7 +13,7 @@ use std::{fs, io};
 const VERSUS: &str = "vs";
 
 #[derive(Args)]
-pub(super) struct ReportFiles {
+pub(super) struct ReportArgs {
     /// Result files, or directories of them
     #[arg(required = true)]
     files: Vec<PathBuf>,
@@ -25,25 +25,25 @@ pub(super) struct ReportFiles {
     series: Vec<String>,
 }
 
-impl ReportFiles {
+impl ReportArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         let mut runs = Run::read_all(&self.files)?;
         for run in &mut runs {
-            print(&run.text())?;
+            print_stdout(&run.to_text())?;
             if !self.series.is_empty() {
                 run.series.retain(|(name, _)| self.series.contains(name));
             }
         }
         if let Some(path) = &self.svg {
-            fs::write(path, svg(&runs))?;
-            print(&format!("{}\n", path.display()))?;
+            fs::write(path, render_svg(&runs))?;
+            print_stdout(&format!("{}\n", path.display()))?;
         }
         Ok(true)
     }
 }
 
 #[derive(Args)]
-pub(super) struct CompareFiles {
+pub(super) struct CompareArgs {
     /// OLD NEW, each a result file or a folder of them; or OLD... vs NEW...
     #[arg(required = true)]
     files: Vec<PathBuf>,
@@ -52,24 +52,24 @@ pub(super) struct CompareFiles {
     fail_over: f64,
 }
 
-impl CompareFiles {
+impl CompareArgs {
     pub(super) fn run(self) -> io::Result<bool> {
-        let (old, new) = split_sides(&self.files)?;
-        let comparison = compare(&Run::read_all(old)?, &Run::read_all(new)?, self.fail_over)?;
-        print(&comparison.text)?;
+        let (old, new) = split_old_and_new(&self.files)?;
+        let comparison = compare_runs(&Run::read_all(old)?, &Run::read_all(new)?, self.fail_over)?;
+        print_stdout(&comparison.text)?;
         if comparison.regressions > 0 {
             let text = format!(
                 "{} figures are worse by more than {}\n",
                 comparison.regressions, self.fail_over
             );
-            print(&text)?;
+            print_stdout(&text)?;
         }
         Ok(comparison.regressions == 0)
     }
 }
 
 /// Splits the paths into old and new at `vs`. Without `vs`, there must be exactly two paths.
-fn split_sides(files: &[PathBuf]) -> io::Result<(&[PathBuf], &[PathBuf])> {
+fn split_old_and_new(files: &[PathBuf]) -> io::Result<(&[PathBuf], &[PathBuf])> {
     let halves = match files.iter().position(|file| file.as_os_str() == VERSUS) {
         Some(at) => (&files[..at], &files[at + 1..]),
         None if files.len() == 2 => files.split_at(1),
@@ -82,9 +82,9 @@ fn split_sides(files: &[PathBuf]) -> io::Result<(&[PathBuf], &[PathBuf])> {
 }
 
 /// A Markdown table with one column per target: medians over the rounds.
-pub(super) fn side_by_side(reports: &[Vec<Report>]) -> String {
+pub(super) fn format_median_table(reports: &[Vec<Report>]) -> String {
     let mut names: Vec<&str> = Vec::new();
-    for name in reports.iter().flatten().flat_map(Report::names) {
+    for name in reports.iter().flatten().flat_map(Report::figure_names) {
         if !names.contains(&name) {
             names.push(name);
         }
@@ -94,7 +94,7 @@ pub(super) fn side_by_side(reports: &[Vec<Report>]) -> String {
     let mut text = table_row("median", targets);
     text += &table_row("---", reports.iter().map(|_| "---:".to_owned()));
     for name in names {
-        text += &table_row(name, reports.iter().map(|rounds| median(rounds, name)));
+        text += &table_row(name, reports.iter().map(|rounds| format_median(rounds, name)));
     }
     let failed =
         reports.iter().map(|rounds| rounds.iter().filter(|report| !report.is_success()).count());
@@ -106,13 +106,13 @@ fn table_row(name: &str, cells: impl Iterator<Item = String>) -> String {
     format!("| {name} |{cells}\n")
 }
 
-fn median(reports: &[Report], name: &str) -> String {
+fn format_median(reports: &[Report], name: &str) -> String {
     let mut values: Vec<f64> = reports.iter().filter_map(|report| report.get(name)).collect();
     values.sort_by(f64::total_cmp);
     match values.get(values.len() / 2) {
         None => "-".to_owned(),
-        Some(value) if name.contains("_ns_") => human_ns(*value as u64),
-        Some(value) if name.contains("bytes") => human_bytes(*value),
+        Some(value) if name.contains("_ns_") => format_ns(*value as u64),
+        Some(value) if name.contains("bytes") => format_bytes(*value),
         Some(value) => format!("{value:.3}"),
     }
 }
@@ -122,10 +122,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sides_need_two_paths_or_a_vs_separator() {
+    fn compare_requires_two_paths_or_a_vs_separator() {
         let paths = |text: &str| -> Vec<PathBuf> { text.split(' ').map(PathBuf::from).collect() };
-        let lengths =
-            |text: &str| split_sides(&paths(text)).map(|(old, new)| (old.len(), new.len())).ok();
+        let lengths = |text: &str| {
+            split_old_and_new(&paths(text)).map(|(old, new)| (old.len(), new.len())).ok()
+        };
         assert_eq!(lengths("a b"), Some((1, 1)));
         assert_eq!(lengths("a b vs c"), Some((2, 1)));
         assert_eq!(lengths("a"), None);
@@ -142,7 +143,7 @@ mod tests {
         };
         let reports =
             [vec![report("a", 1.0), report("a", 9.0), report("a", 2.0)], vec![report("b", 5.0)]];
-        let text = side_by_side(&reports);
+        let text = format_median_table(&reports);
         assert!(text.starts_with("| median | a | b |\n| --- | ---: | ---: |\n"), "{text}");
         assert!(text.contains("| x | 2.000 | 5.000 |"), "{text}");
         assert!(text.contains("| runs with faults | 0 | 0 |"), "{text}");

@@ -1,6 +1,6 @@
 //! Spreads clients over enough source addresses to avoid running out of ephemeral ports.
 
-use crate::engine::Address;
+use crate::engine::RawSocketAddr;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// The kernel's default port range, used when the actual one cannot be read.
@@ -9,7 +9,7 @@ const DEFAULT_PORT_RANGE: (usize, usize) = (32_768, 60_999);
 /// The local addresses that clients connect from. On loopback, all of 127/8 can be used.
 #[derive(Default)]
 pub(crate) struct SourceAddresses {
-    addresses: Vec<Address>,
+    addresses: Vec<RawSocketAddr>,
     clients_per_address: usize,
 }
 
@@ -17,7 +17,7 @@ impl SourceAddresses {
     /// Distributes clients evenly over the `bind` addresses. Without any, addresses are generated
     /// only if one source has too few ports and the target is on loopback.
     pub(crate) fn new(target: IpAddr, clients: usize, bind: &[IpAddr]) -> Self {
-        let address = |ip: IpAddr| Address::from(SocketAddr::new(ip, 0));
+        let address = |ip: IpAddr| RawSocketAddr::from(SocketAddr::new(ip, 0));
         if !bind.is_empty() {
             let addresses = bind.iter().copied().map(address).collect();
             return Self { addresses, clients_per_address: clients.div_ceil(bind.len()).max(1) };
@@ -31,7 +31,7 @@ impl SourceAddresses {
         Self { addresses: addresses.collect(), clients_per_address: clients_each }
     }
 
-    pub(crate) fn get(&self, client: usize) -> Option<Address> {
+    pub(crate) fn get(&self, client: usize) -> Option<RawSocketAddr> {
         self.addresses.get(client.checked_div(self.clients_per_address)?).copied()
     }
 }
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sources_are_added_when_ports_run_out() {
+    fn source_addresses_are_added_when_ports_run_out() {
         let loopback = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let each = clients_per_source();
         assert!(each > 0 && each < 32_768 / 2, "{each}");

@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 
 /// `sockaddr_in` or `sockaddr_in6`, depending on the family field.
 #[derive(Clone, Copy)]
-pub union Address {
+pub union RawSocketAddr {
     family: libc::sa_family_t,
     four: libc::sockaddr_in,
     six: libc::sockaddr_in6,
 }
 
-impl Address {
+impl RawSocketAddr {
     /// `AF_INET` or `AF_INET6`.
     pub(super) fn family(&self) -> i32 {
         // SAFETY: every variant begins with the family, and `From` is the only constructor.
@@ -18,7 +18,7 @@ impl Address {
     }
 
     /// Pointer and length for the kernel; valid as long as `self` does not move.
-    pub(super) fn raw(&self) -> (*const libc::sockaddr, libc::socklen_t) {
+    pub(super) fn as_raw_parts(&self) -> (*const libc::sockaddr, libc::socklen_t) {
         let bytes = if self.family() == libc::AF_INET {
             size_of::<libc::sockaddr_in>()
         } else {
@@ -28,7 +28,7 @@ impl Address {
     }
 }
 
-impl From<SocketAddr> for Address {
+impl From<SocketAddr> for RawSocketAddr {
     fn from(addr: SocketAddr) -> Self {
         match addr {
             SocketAddr::V4(addr) => Self {
@@ -58,13 +58,13 @@ mod tests {
 
     #[test]
     fn encodes_ipv4_and_ipv6_in_network_order() {
-        let four = Address::from("127.0.0.1:8848".parse::<SocketAddr>().unwrap());
-        assert_eq!((four.family(), four.raw().1), (libc::AF_INET, 16));
+        let four = RawSocketAddr::from("127.0.0.1:8848".parse::<SocketAddr>().unwrap());
+        assert_eq!((four.family(), four.as_raw_parts().1), (libc::AF_INET, 16));
         // SAFETY: the union was built from an IPv4 address.
         let inner = unsafe { four.four };
         assert_eq!(inner.sin_port.to_ne_bytes(), 8848u16.to_be_bytes());
         assert_eq!(inner.sin_addr.s_addr.to_ne_bytes(), [127, 0, 0, 1]);
-        let six = Address::from("[::1]:9848".parse::<SocketAddr>().unwrap());
-        assert_eq!((six.family(), six.raw().1), (libc::AF_INET6, 28));
+        let six = RawSocketAddr::from("[::1]:9848".parse::<SocketAddr>().unwrap());
+        assert_eq!((six.family(), six.as_raw_parts().1), (libc::AF_INET6, 28));
     }
 }

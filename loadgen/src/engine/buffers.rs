@@ -19,13 +19,13 @@ pub(super) const GROUP_ID: u16 = 0;
 const PAGE_BYTES: usize = 4_096;
 
 /// The buffers and the ring of free buffer ids. Must outlive the io_uring it is registered with.
-pub(super) struct Buffers {
+pub(super) struct BufferRing {
     entries: *mut BufRingEntry,
     memory: *mut u8,
     tail: u16,
 }
 
-impl Buffers {
+impl BufferRing {
     /// Allocates the buffers without registering them.
     pub(super) fn new() -> Self {
         // SAFETY: both layouts have a non-zero size; failure is handled.
@@ -45,7 +45,7 @@ impl Buffers {
             submitter.register_buf_ring_with_flags(self.entries as u64, COUNT, GROUP_ID, 0)?;
         }
         for id in 0..COUNT {
-            self.put(id);
+            self.recycle(id);
         }
         self.publish();
         Ok(())
@@ -60,7 +60,7 @@ impl Buffers {
     }
 
     /// Returns a buffer to the ring; the kernel sees it after [`Self::publish`].
-    pub(super) fn put(&mut self, id: u16) {
+    pub(super) fn recycle(&mut self, id: u16) {
         debug_assert!(id < COUNT);
         let at = usize::from(self.tail % COUNT);
         // SAFETY: `at` is inside the ring; the kernel reads an entry only below the tail.
@@ -82,7 +82,7 @@ impl Buffers {
     }
 }
 
-impl Drop for Buffers {
+impl Drop for BufferRing {
     fn drop(&mut self) {
         // SAFETY: allocated in `new` with these layouts; the io_uring is gone by now.
         unsafe {

@@ -1,8 +1,8 @@
 //! One io_uring with its table of direct descriptors.
 
-use super::Event;
-use super::address::Address;
-use super::buffers::{self, Buffers};
+use super::SocketEvent;
+use super::address::RawSocketAddr;
+use super::buffers::{self, BufferRing};
 use io_uring::squeue::{Entry, Flags};
 use io_uring::types::{DestinationSlot, Fd, Fixed, SubmitArgs, Timespec};
 use io_uring::{IoUring, cqueue, opcode};
@@ -35,9 +35,9 @@ enum Operation {
 
 /// The state of one direct descriptor.
 #[derive(Default)]
-struct Slot {
+struct SocketSlot {
     /// Destination and source of a pending connect. Boxed, because the kernel reads them later.
-    addresses: Option<Box<(Address, Option<Address>)>>,
+    addresses: Option<Box<(RawSocketAddr, Option<RawSocketAddr>)>>,
     /// The buffer of the current send, and how many of its bytes were sent.
     sending: Option<Vec<u8>>,
     sent: u32,
@@ -52,20 +52,20 @@ struct Slot {
 }
 
 /// Keep `SocketSlot` small: a run may have a million of them.
-const _: () = assert!(size_of::<Slot>() <= 48);
+const _: () = assert!(size_of::<SocketSlot>() <= 48);
 
 pub(super) struct Ring {
     /// Fields are dropped in order: the io_uring must be dropped before `buffers` and `slots`.
     uring: IoUring,
-    slots: Vec<Slot>,
-    buffers: Buffers,
+    slots: Vec<SocketSlot>,
+    buffers: BufferRing,
     queued: Vec<Entry>,
     completed: Vec<cqueue::Entry>,
     /// Slots, with their generation, whose multishot receive has ended and must be resubmitted.
     rearm: VecDeque<(u32, u16)>,
     /// Addresses of abandoned connects. Kept alive because unsubmitted entries may point to them.
     #[allow(clippy::vec_box, reason = "what the kernel may point to must not move")]
-    retired_addresses: Vec<Box<(Address, Option<Address>)>>,
+    retired_addresses: Vec<Box<(RawSocketAddr, Option<RawSocketAddr>)>>,
     /// Whether a poll for completions of the other rings is active.
     polls_others: bool,
 }
@@ -85,10 +85,10 @@ impl Ring {
             .setup_clamp()
             .setup_cqsize(CQ_ENTRIES)
             .build(SQ_ENTRIES)?;
-        let mut buffers = Buffers::new();
+        let mut buffers = BufferRing::new();
         buffers.register(&uring.submitter())?;
         uring.submitter().register_files_sparse(sockets as u32)?;
-        let slots = std::iter::repeat_with(Slot::default).take(sockets).collect();
+        let slots = std::iter::repeat_with(SocketSlot::default).take(sockets).collect();
         let (queued, completed, retired) = (Vec::new(), Vec::new(), Vec::new());
         let rearm = VecDeque::new();
         let polls_others = false;
@@ -109,14 +109,14 @@ impl Ring {
     }
 
     /// Arms a poll on `others`, the epoll descriptor of the other rings, so they can wake this one.
-    pub(super) fn poll_others(&mut self, others: RawFd) {
+    pub(super) fn poll_other_rings(&mut self, others: RawFd) {
         if !std::mem::replace(&mut self.polls_others, true) {
             let poll = opcode::PollAdd::new(Fd(others), libc::POLLIN as u32).build();
             self.queued.push(poll.user_data(u64::from(Operation::PollOtherRings as u8) << 56));
         }
     }
 
-    pub(super) fn connect(&mut self, at: u32, to: Address, from: Option<Address>) {
+    pub(super) fn connect(&mut self, at: u32, to: RawSocketAddr, from: Option<RawSocketAddr>) {
         let slot = &mut self.slots[at as usize];
         assert!(!slot.open, "a socket is connected once at a time");
         slot.generation = slot.generation.wrapping_add(1);
@@ -135,24 +135,24 @@ impl Ring {
             return;
         };
         slot.connect_pending = false;
-        let (to, (to_raw, to_len)) = (addresses.0, addresses.0.raw());
-        let from_raw = addresses.1.as_ref().map(Address::raw);
+        let (to, (to_raw, to_len)) = (addresses.0, addresses.0.as_raw_parts());
+        let from_raw = addresses.1.as_ref().map(RawSocketAddr::as_raw_parts);
         let target = DestinationSlot::try_from_slot_target(at).expect("slots are few");
         let socket =
             opcode::Socket::new(to.family(), libc::SOCK_STREAM, 0).file_index(Some(target)).build();
         self.queue_linked(at, socket);
-        self.set_option(at, libc::IPPROTO_TCP, libc::TCP_NODELAY);
+        self.queue_socket_option(at, libc::IPPROTO_TCP, libc::TCP_NODELAY);
         if let Some((from_raw, from_len)) = from_raw {
             // Defer the port choice to the connect, so that only the (source, destination) pair
             // must be unique, not the source alone.
-            self.set_option(at, libc::IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT);
+            self.queue_socket_option(at, libc::IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT);
             self.queue_linked(at, opcode::Bind::new(Fixed(at), from_raw, from_len).build());
         }
         let connect = opcode::Connect::new(Fixed(at), to_raw, to_len).build();
         self.queue(at, Operation::Connect, connect);
     }
 
-    fn set_option(&mut self, at: u32, level: i32, name: i32) {
+    fn queue_socket_option(&mut self, at: u32, level: i32, name: i32) {
         let option = opcode::SetSockOpt::new(
             Fixed(at),
             level as u32,
@@ -209,7 +209,7 @@ impl Ring {
         self.queue(at, Operation::Close, opcode::Close::new(Fixed(at)).build());
     }
 
-    fn receive(&mut self, at: u32) {
+    fn queue_receive(&mut self, at: u32) {
         let entry = opcode::RecvMulti::new(Fixed(at), buffers::GROUP_ID).build();
         self.queue(at, Operation::Receive, entry);
     }
@@ -289,7 +289,7 @@ impl Ring {
         Ok(())
     }
 
-    pub(super) fn reap(&mut self, mut on_event: impl FnMut(u32, Event<'_>)) {
+    pub(super) fn drain_events(&mut self, mut on_event: impl FnMut(u32, SocketEvent<'_>)) {
         let mut completed = std::mem::take(&mut self.completed);
         completed.extend(self.uring.completion());
         for entry in completed.drain(..) {
@@ -303,7 +303,7 @@ impl Ring {
             let Some((at, generation)) = self.rearm.pop_front() else { break };
             let slot = &self.slots[at as usize];
             if slot.open && slot.generation == generation {
-                self.receive(at);
+                self.queue_receive(at);
             }
         }
     }
@@ -313,7 +313,7 @@ impl Ring {
         !self.rearm.is_empty()
     }
 
-    fn complete(&mut self, entry: &cqueue::Entry, on_event: &mut impl FnMut(u32, Event<'_>)) {
+    fn complete(&mut self, entry: &cqueue::Entry, on_event: &mut impl FnMut(u32, SocketEvent<'_>)) {
         let data = entry.user_data();
         let (at, generation) = (data as u32, (data >> 32) as u16);
         let job = data >> 56;
@@ -335,8 +335,8 @@ impl Ring {
                 if result < 0 {
                     self.report_lost(at, Some(result), on_event);
                 } else {
-                    self.receive(at);
-                    on_event(at, Event::Connected);
+                    self.queue_receive(at);
+                    on_event(at, SocketEvent::Connected);
                 }
             }
             // A failed step cancels the steps linked after it, so report only its own error.
@@ -358,16 +358,16 @@ impl Ring {
         &mut self,
         entry: &cqueue::Entry,
         current: bool,
-        on_event: &mut impl FnMut(u32, Event<'_>),
+        on_event: &mut impl FnMut(u32, SocketEvent<'_>),
     ) {
         let at = entry.user_data() as u32;
         let result = entry.result();
         let live = current && self.slots[at as usize].open;
         if let Some(id) = cqueue::buffer_select(entry.flags()) {
             if live && result > 0 {
-                on_event(at, Event::Received(self.buffers.get(id, result as usize)));
+                on_event(at, SocketEvent::Received(self.buffers.get(id, result as usize)));
             }
-            self.buffers.put(id);
+            self.buffers.recycle(id);
         }
         if cqueue::more(entry.flags()) || !current {
             return;
@@ -386,7 +386,7 @@ impl Ring {
         at: u32,
         result: i32,
         current: bool,
-        on_event: &mut impl FnMut(u32, Event<'_>),
+        on_event: &mut impl FnMut(u32, SocketEvent<'_>),
     ) {
         let slot = &mut self.slots[at as usize];
         let Some(len) = slot.sending.as_ref().map(Vec::len) else { return };
@@ -398,7 +398,7 @@ impl Ring {
         }
         let bytes = slot.sending.take().unwrap_or_default();
         if current && result > 0 {
-            on_event(at, Event::Sent(bytes));
+            on_event(at, SocketEvent::Sent(bytes));
         } else if current {
             self.report_lost(at, Some(result), on_event);
         }
@@ -409,13 +409,13 @@ impl Ring {
         &mut self,
         at: u32,
         result: Option<i32>,
-        on_event: &mut impl FnMut(u32, Event<'_>),
+        on_event: &mut impl FnMut(u32, SocketEvent<'_>),
     ) {
         if !self.slots[at as usize].open {
             return;
         }
         self.close(at);
-        on_event(at, Event::Lost(result.map(|code| io::Error::from_raw_os_error(-code))));
+        on_event(at, SocketEvent::Lost(result.map(|code| io::Error::from_raw_os_error(-code))));
     }
 }
 

@@ -8,9 +8,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::ReadBuf;
 
-pub(super) struct Socket(TcpStream);
+pub(super) struct TokioCompatSocket(TcpStream);
 
-impl Socket {
+impl TokioCompatSocket {
     pub(super) async fn connect(address: SocketAddr) -> io::Result<Self> {
         let failed = |error| io::Error::other(format!("cannot connect to {address}: {error}"));
         let stream = TcpStream::connect(address).await.map_err(failed)?;
@@ -19,7 +19,7 @@ impl Socket {
     }
 }
 
-impl tokio::io::AsyncRead for Socket {
+impl tokio::io::AsyncRead for TokioCompatSocket {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -31,7 +31,7 @@ impl tokio::io::AsyncRead for Socket {
     }
 }
 
-impl tokio::io::AsyncWrite for Socket {
+impl tokio::io::AsyncWrite for TokioCompatSocket {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

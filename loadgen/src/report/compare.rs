@@ -6,7 +6,7 @@
 //! intervals serve as repetitions, and a larger minimum spread applies.
 
 use super::file::Run;
-use super::{QUANTILES, human_ns, merge_histograms};
+use super::{QUANTILES, format_ns, merge_histograms};
 use crate::series::TimeSlice;
 use std::io;
 
@@ -67,8 +67,8 @@ impl FigureDiff {
         single: bool,
         higher_is_better: bool,
     ) -> Option<Self> {
-        let (old_mean, old_var) = log_stats(old)?;
-        let (new_mean, new_var) = log_stats(new)?;
+        let (old_mean, old_var) = log_mean_and_variance(old)?;
+        let (new_mean, new_var) = log_mean_and_variance(new)?;
         let (old_n, new_n) = (old.len() as f64, new.len() as f64);
         let degrees = old.len() + new.len() - 2;
         let mut spread: f64 = 0.0;
@@ -93,7 +93,7 @@ impl FigureDiff {
         (1.0 / self.spread..=self.spread).contains(&self.ratio)
     }
 
-    fn text(&self, human: fn(f64) -> String, is_worse: bool) -> String {
+    fn format_row(&self, human: fn(f64) -> String, is_worse: bool) -> String {
         let verdict = match (self.is_within_noise(), is_worse, self.ratio > 1.0) {
             (true, ..) => "no difference seen",
             (_, true, _) => "WORSE",
@@ -112,7 +112,7 @@ impl FigureDiff {
 }
 
 /// The mean and variance of the logarithms; `None` if `samples` is empty or one is not positive.
-fn log_stats(samples: &[f64]) -> Option<(f64, f64)> {
+fn log_mean_and_variance(samples: &[f64]) -> Option<(f64, f64)> {
     if samples.is_empty() || samples.iter().any(|value| *value <= 0.0) {
         return None;
     }
@@ -124,7 +124,7 @@ fn log_stats(samples: &[f64]) -> Option<(f64, f64)> {
 
 /// Compares all workloads that both sides have run. `fail_over` is the greatest accepted ratio.
 /// Returns an error when the sides have no workload in common.
-pub fn compare(old: &[Run], new: &[Run], fail_over: f64) -> io::Result<Comparison> {
+pub fn compare_runs(old: &[Run], new: &[Run], fail_over: f64) -> io::Result<Comparison> {
     let mut result = Comparison { text: String::new(), regressions: 0, compared: 0 };
     let mut seen: Vec<(&str, &str)> = Vec::new();
     for run in new {
@@ -161,16 +161,17 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Com
         let is_worse = !line.is_within_noise() && line.ratio > fail_over;
         result.compared += 1;
         result.regressions += usize::from(is_worse);
-        result.text += &line.text(human, is_worse);
+        result.text += &line.format_row(human, is_worse);
     };
     let single = old.len() < 2 || new.len() < 2;
     for (name, _) in &new[0].series {
-        let (old, new) = (Samples::new(old, name, single), Samples::new(new, name, single));
+        let (old, new) =
+            (SeriesSamples::new(old, name, single), SeriesSamples::new(new, name, single));
         for (label, quantile) in QUANTILES.iter().take(QUANTILES.len() - 1) {
             let label = format!("{name} {label}");
             let samples = (old.quantile(*quantile), new.quantile(*quantile));
             add_line(FigureDiff::new(label, &samples.0, &samples.1, single, false), |ns| {
-                human_ns(ns as u64)
+                format_ns(ns as u64)
             });
         }
     }
@@ -195,9 +196,9 @@ fn compare_workload(old: &[&Run], new: &[&Run], fail_over: f64, result: &mut Com
 }
 
 /// The old or new samples of one series: a histogram per run, or per interval for a single run.
-struct Samples(Vec<hdrhistogram::Histogram<u64>>);
+struct SeriesSamples(Vec<hdrhistogram::Histogram<u64>>);
 
-impl Samples {
+impl SeriesSamples {
     fn new(runs: &[&Run], name: &str, single: bool) -> Self {
         let slices_of = |run: &&Run| -> Vec<TimeSlice> {
             let series = run.series.iter().find(|(it, _)| it == name);
@@ -220,7 +221,7 @@ impl Samples {
         if !repeats.is_empty() {
             return repeats;
         }
-        let mut all = crate::series::latency_histogram();
+        let mut all = crate::series::new_latency_histogram();
         self.0.iter().for_each(|part| all.add(part).expect("one set of bounds"));
         Some(&all).filter(enough).map(value_of).into_iter().collect()
     }
@@ -263,21 +264,21 @@ mod tests {
     #[test]
     fn only_slowdowns_over_the_threshold_are_regressions() {
         let old = runs(1..4, 100_000, u64::MAX);
-        let same = compare(&old, &runs(4..7, 100_000, u64::MAX), 1.1).unwrap();
+        let same = compare_runs(&old, &runs(4..7, 100_000, u64::MAX), 1.1).unwrap();
         assert_eq!(same.regressions, 0, "{}", same.text);
         assert!(same.text.contains("no difference seen"), "{}", same.text);
-        let slow = compare(&old, &runs(4..7, 130_000, u64::MAX), 1.1).unwrap();
+        let slow = compare_runs(&old, &runs(4..7, 130_000, u64::MAX), 1.1).unwrap();
         assert!(slow.regressions >= 4, "{}", slow.text);
-        let fast = compare(&old, &runs(4..7, 70_000, u64::MAX), 1.1).unwrap();
+        let fast = compare_runs(&old, &runs(4..7, 70_000, u64::MAX), 1.1).unwrap();
         assert!(fast.regressions == 0 && fast.text.contains("better"), "{}", fast.text);
-        let allowed = compare(&old, &runs(4..7, 130_000, u64::MAX), 1.5).unwrap();
+        let allowed = compare_runs(&old, &runs(4..7, 130_000, u64::MAX), 1.5).unwrap();
         assert!(allowed.regressions == 0 && allowed.text.contains("within"), "{}", allowed.text);
     }
 
     #[test]
     fn stalls_affect_only_tail_percentiles() {
         let verdict =
-            compare(&runs(1..4, 100_000, u64::MAX), &runs(4..7, 100_000, 60), 1.1).unwrap();
+            compare_runs(&runs(1..4, 100_000, u64::MAX), &runs(4..7, 100_000, 60), 1.1).unwrap();
         assert_eq!(verdict.regressions, 2, "{}", verdict.text);
         for line in verdict.text.lines().filter(|line| line.contains("latency p")) {
             assert_eq!(line.contains("WORSE"), line.contains("p99"), "{line}");
@@ -287,9 +288,9 @@ mod tests {
     #[test]
     fn single_runs_get_a_wider_spread() {
         let old = runs(1..2, 100_000, u64::MAX);
-        let verdict = compare(&old, &runs(2..3, 112_000, u64::MAX), 1.1).unwrap();
+        let verdict = compare_runs(&old, &runs(2..3, 112_000, u64::MAX), 1.1).unwrap();
         assert_eq!(verdict.regressions, 0, "{}", verdict.text);
-        let verdict = compare(&old, &runs(2..3, 150_000, u64::MAX), 1.1).unwrap();
+        let verdict = compare_runs(&old, &runs(2..3, 150_000, u64::MAX), 1.1).unwrap();
         assert!(verdict.regressions >= 3, "{}", verdict.text);
     }
 
@@ -298,7 +299,7 @@ mod tests {
         let mut empty = run(1, 1_000, u64::MAX);
         empty.series.clear();
         empty.figures.clear();
-        let error = compare(&[run(1, 1_000, u64::MAX)], &[empty], 1.1).expect_err("an error");
+        let error = compare_runs(&[run(1, 1_000, u64::MAX)], &[empty], 1.1).expect_err("an error");
         assert!(error.to_string().contains("no figure in common"), "{error}");
     }
 
@@ -306,6 +307,6 @@ mod tests {
     fn comparison_without_common_workload_fails() {
         let mut other = run(1, 1_000, u64::MAX);
         other.workload = "else".into();
-        assert!(compare(&[run(1, 1_000, u64::MAX)], &[other], 1.1).is_err());
+        assert!(compare_runs(&[run(1, 1_000, u64::MAX)], &[other], 1.1).is_err());
     }
 }

@@ -1,7 +1,7 @@
 //! Draws latency curves as SVG: by percentile on a log scale, and over time.
 
 use super::file::Run;
-use super::{human_ns, merge_histograms};
+use super::{format_ns, merge_histograms};
 use crate::series::TimeSlice;
 use hdrhistogram::Histogram;
 use std::fmt::Write;
@@ -55,14 +55,14 @@ impl LogAxis {
     }
 
     /// Returns the distance in pixels from the top of the panel to the latency `ns`.
-    fn y(&self, ns: u64) -> f64 {
+    fn y_offset(&self, ns: u64) -> f64 {
         let log = (ns.max(1) as f64).log10();
         PANEL * (1.0 - (log - self.low) / (self.high - self.low))
     }
 }
 
 /// Draws up to `CURVES_MAX` latency series, and notes in the image how many were omitted.
-pub fn svg(runs: &[Run]) -> String {
+pub fn render_svg(runs: &[Run]) -> String {
     let mut curves: Vec<Curve<'_>> = Vec::new();
     for run in runs {
         for (name, slices) in &run.series {
@@ -128,7 +128,7 @@ fn draw_percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
             let beyond = 10f64.powf(-nines);
             // End the curve where less than one sample is above the percentile.
             (total.len() as f64 * beyond >= 1.0)
-                .then(|| (x(nines), top + axis.y(total.value_at_quantile(1.0 - beyond))))
+                .then(|| (x(nines), top + axis.y_offset(total.value_at_quantile(1.0 - beyond))))
         });
         draw_line(curve, "2", points, out);
     }
@@ -157,8 +157,8 @@ fn draw_over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
         draw_tick(x(at), &format!("{at:.1} s"), top, out);
     }
     for (curve, points) in curves.iter().zip(&drawn) {
-        draw_line(curve, "1", points.iter().map(|p| (x(p.0), top + axis.y(p.1))), out);
-        draw_line(curve, "2.5", points.iter().map(|p| (x(p.0), top + axis.y(p.2))), out);
+        draw_line(curve, "1", points.iter().map(|p| (x(p.0), top + axis.y_offset(p.1))), out);
+        draw_line(curve, "2.5", points.iter().map(|p| (x(p.0), top + axis.y_offset(p.2))), out);
     }
 }
 
@@ -172,13 +172,13 @@ fn draw_frame(title: &str, axis: &LogAxis, top: f64, out: &mut String) {
     draw_text(MARGIN, top - 10.0, "start", title, out);
     for decade in axis.low as i32..=axis.high as i32 {
         let ns = 10u64.saturating_pow(decade.unsigned_abs());
-        let y = top + axis.y(ns);
+        let y = top + axis.y_offset(ns);
         let _ = writeln!(
             out,
             "<line x1=\"{MARGIN}\" x2=\"{}\" y1=\"{y:.1}\" y2=\"{y:.1}\" stroke=\"#ddd\"/>",
             MARGIN + WIDTH
         );
-        draw_text(MARGIN - 6.0, y + 4.0, "end", &human_ns(ns), out);
+        draw_text(MARGIN - 6.0, y + 4.0, "end", &format_ns(ns), out);
     }
 }
 
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn curves_are_monotonic_and_within_the_panels() {
         let mut series = Series::default();
-        series.begin(0, Duration::from_secs(3));
+        series.restart(0, Duration::from_secs(3));
         for at in 0..3_000u64 {
             series.record(at * 1_000_000, 10_000 + at * 1_000);
         }
@@ -241,8 +241,8 @@ mod tests {
         report.series("latency", "latency", &series);
         let dir = std::env::temp_dir().join(format!("nacre-curve-{}", std::process::id()));
         let path = report.write(&dir, "one").unwrap();
-        let drawn = svg(&[Run::read(&path).unwrap()]);
-        let repeats = svg(&[Run::read(&path).unwrap(), Run::read(&path).unwrap()]);
+        let drawn = render_svg(&[Run::read(&path).unwrap()]);
+        let repeats = render_svg(&[Run::read(&path).unwrap(), Run::read(&path).unwrap()]);
         assert_eq!(repeats.matches("<polyline").count(), 3, "repeats are one curve");
         std::fs::remove_dir_all(dir).unwrap();
         assert!(drawn.contains("latency: a&lt;b test: x &amp; y"), "{drawn}");
@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn no_runs_give_a_valid_empty_svg() {
-        let drawn = svg(&[]);
+        let drawn = render_svg(&[]);
         assert!(drawn.starts_with("<svg") && drawn.ends_with("</svg>\n"));
     }
 }

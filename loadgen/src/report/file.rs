@@ -1,7 +1,7 @@
 //! The result file of a run: a standard HdrHistogram log (V2), with all other data as JSON in one
 //! comment line. Values are nanoseconds. Each entry is one interval, tagged with its series' name.
 
-use super::{Report, human_ns, merge_histograms, table};
+use super::{Report, format_ns, format_table, merge_histograms};
 use crate::series::TimeSlice;
 use hdrhistogram::Histogram;
 use hdrhistogram::serialization::interval_log::{
@@ -36,7 +36,7 @@ impl Report {
     fn encode_log(&self) -> io::Result<Vec<u8>> {
         let document = json!({
             "target": self.target, "scenario": self.scenario, "workload": self.workload,
-            "context": run_context(), "figures": self.figures, "notes": self.notes,
+            "context": run_environment(), "figures": self.figures, "notes": self.notes,
             "faults": self.failures,
         });
         let mut bytes = format!("{COMMENT_PREFIX}{document}\n").into_bytes();
@@ -59,7 +59,7 @@ impl Report {
 }
 
 /// The environment of the run: host, kernel, command, commit.
-fn run_context() -> Value {
+fn run_environment() -> Value {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default().trim().to_owned();
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let command: Vec<_> = std::env::args().collect();
@@ -151,12 +151,12 @@ impl Run {
         format!("{} {}: {}", self.target, self.scenario, self.workload)
     }
 
-    pub fn text(&self) -> String {
+    pub fn to_text(&self) -> String {
         let mut lines = Vec::new();
         for (name, value) in &self.figures {
             let value = value.as_f64().unwrap_or(0.0);
             let text = match name.contains("_ns_") {
-                true => human_ns(value as u64),
+                true => format_ns(value as u64),
                 false => format!("{value:.3}"),
             };
             lines.push((name.clone(), text));
@@ -170,7 +170,7 @@ impl Run {
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             lines.push((name.to_owned(), text));
         }
-        let mut text = format!("{}\n{}", self.title(), table(&lines));
+        let mut text = format!("{}\n{}", self.title(), format_table(&lines));
         for note in &self.notes {
             text += &format!("  NOTE: {note}\n");
         }
@@ -213,12 +213,12 @@ fn parse_series(bytes: &[u8]) -> Result<Vec<(String, Vec<TimeSlice>)>, String> {
 }
 
 fn parse_slice(entry: &IntervalLogHistogram<'_>) -> Result<TimeSlice, String> {
-    let bytes = from_base64(entry.encoded_histogram()).ok_or("a histogram is not Base64")?;
+    let bytes = decode_base64(entry.encoded_histogram()).ok_or("a histogram is not Base64")?;
     let read: Histogram<u64> = Deserializer::new()
         .deserialize(&mut bytes.as_slice())
         .map_err(|error| format!("{error:?}"))?;
     // Copy into a histogram with our standard bounds, so that it can be merged with others.
-    let mut histogram = crate::series::latency_histogram();
+    let mut histogram = crate::series::new_latency_histogram();
     match histogram.add(&read) {
         Ok(()) => Ok(TimeSlice::new(entry.start_timestamp(), entry.duration(), &histogram)),
         Err(error) => Err(format!("{error:?}")),
@@ -226,7 +226,7 @@ fn parse_slice(entry: &IntervalLogHistogram<'_>) -> Result<TimeSlice, String> {
 }
 
 /// Decodes base64 (RFC 4648, 4); `None` if it is invalid.
-fn from_base64(text: &str) -> Option<Vec<u8>> {
+fn decode_base64(text: &str) -> Option<Vec<u8>> {
     let (mut bits, mut count) = (0u32, 0);
     let mut out = Vec::with_capacity(text.len() / 4 * 3);
     for byte in text.trim_end_matches('=').bytes() {
@@ -251,13 +251,13 @@ fn from_base64(text: &str) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::series::{Series, latency_histogram, record};
+    use crate::series::{Series, new_latency_histogram, record};
     use std::time::Duration;
 
     #[test]
     fn result_file_round_trips() {
         let mut series = Series::default();
-        series.begin(0, Duration::from_secs(4));
+        series.restart(0, Duration::from_secs(4));
         for (now_s, ns) in [(0, 900), (1, 1_500), (2, 2_000_000), (3, u64::MAX)] {
             series.record(now_s * 1_000_000_000, ns);
         }
@@ -273,16 +273,16 @@ mod tests {
         assert_eq!((name.as_str(), slices.len()), ("latency", 4));
         assert_eq!(slices[3].start, Duration::from_secs(3));
         assert_eq!(&merge_histograms(slices), series.total());
-        let text = run.text();
+        let text = run.to_text();
         assert!(text.contains("FAULT: something") && text.contains("4.250"), "{text}");
     }
 
     #[test]
     fn invalid_result_files_are_rejected() {
         let mut report = Report::new("nacre", "test", "x".into());
-        let mut histogram = latency_histogram();
+        let mut histogram = new_latency_histogram();
         record(&mut histogram, 5);
-        report.histogram("a", "a", &histogram, Duration::from_secs(1));
+        report.add_histogram("a", "a", &histogram, Duration::from_secs(1));
         let good = String::from_utf8(report.encode_log().unwrap()).unwrap();
         let parse = |text: &str| Run::parse(Path::new("f"), text.as_bytes());
         assert!(parse(&good).is_ok());
@@ -301,8 +301,8 @@ mod tests {
         for (text, bytes) in
             [("", ""), ("Zg==", "f"), ("Zm8=", "fo"), ("Zm9v", "foo"), ("Zm9vYmFy", "foobar")]
         {
-            assert_eq!(from_base64(text).unwrap(), bytes.as_bytes());
+            assert_eq!(decode_base64(text).unwrap(), bytes.as_bytes());
         }
-        assert_eq!(from_base64("Zm 9"), None);
+        assert_eq!(decode_base64("Zm 9"), None);
     }
 }

@@ -1,6 +1,6 @@
 //! Merges the reports of a run's concurrent threads.
 
-use super::{Report, RowSource, TableRow, human_bytes, merge_histograms};
+use super::{Report, RowSource, TableRow, format_bytes, merge_histograms};
 use crate::series::TimeSlice;
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ enum MergeRule {
 }
 
 impl MergeRule {
-    fn new(name: &str, is_count: bool) -> Self {
+    fn for_figure(name: &str, is_count: bool) -> Self {
         if is_count || name.ends_with("_per_s") {
             Self::Sum
         } else if name.starts_with("server_cpu_us_per_") || name.ends_with("_bytes_per_client") {
@@ -47,7 +47,8 @@ impl Report {
             return parts.remove(0);
         }
         let mut merged = Self::new(&parts[0].target, &parts[0].scenario, parts[0].workload.clone());
-        for name in parts.iter().flat_map(Self::names).filter(|name| !name.contains("_ns_")) {
+        for name in parts.iter().flat_map(Self::figure_names).filter(|name| !name.contains("_ns_"))
+        {
             let values: Vec<f64> = parts.iter().filter_map(|part| part.get(name)).collect();
             merged.add_hidden_figure(name, merge_rule(&parts, name).apply(&values));
         }
@@ -79,7 +80,7 @@ impl Report {
 
 fn merge_rule(parts: &[Report], name: &str) -> MergeRule {
     let mut lines = parts.iter().flat_map(|part| &part.lines);
-    MergeRule::new(
+    MergeRule::for_figure(
         name,
         lines.any(|line| matches!(&line.source, RowSource::Count(it) if it == name)),
     )
@@ -90,7 +91,7 @@ fn format_figure(parts: &[Report], line: &TableRow, name: &str, value: f64) -> S
     let same = parts.iter().filter(|part| part.get(name) == Some(value));
     match same.flat_map(|part| &part.lines).find(|other| other.source == line.source) {
         Some(other) => other.text.clone(),
-        None if name.contains("bytes") => human_bytes(value),
+        None if name.contains("bytes") => format_bytes(value),
         None if name.contains("_us_") => format!("{value:.3} µs"),
         None => format!("{value:.0}"),
     }
@@ -117,7 +118,7 @@ mod tests {
     /// The report of a thread that made `requests` requests while the server used 1,000 µs of CPU.
     fn thread_report(requests: u64, latency_ns: u64, busy: f64) -> Report {
         let mut report = Report::new("nacre", "test", "x".into());
-        report.count("pushes", requests, "pushes");
+        report.add_count("pushes", requests, "pushes");
         report.add_figure("requests_per_s", requests as f64, "requests/s", requests.to_string());
         report.add_hidden_figure("server_cpu_us_per_request", 1_000.0 / requests as f64);
         report.add_figure("own_cpu_share", busy, "generator CPU", format!("{busy} busy"));

@@ -3,7 +3,7 @@
 
 use super::Target;
 use super::clients::GroupSettings;
-use super::clients::phases::{self, Phases};
+use super::clients::phases::{self, PhaseSettings};
 use crate::report::Report;
 use std::io;
 use std::time::Duration;
@@ -57,8 +57,9 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         run: plan.run.clone(),
     };
     let phases =
-        Phases { warmup_clients: plan.warmup_clients, settle: plan.settle, hold: plan.hold };
+        PhaseSettings { warmup_clients: plan.warmup_clients, settle: plan.settle, hold: plan.hold };
     target.run_on_threads("churn", workload, |target, report| {
-        phases::connect(settings.clone(), &phases, target, report)?.hold(&phases, target, report)
+        phases::connect(settings.clone(), &phases, target, report)?
+            .run_measurement(&phases, target, report)
     })
 }

@@ -12,22 +12,22 @@ pub(super) mod phases;
 pub(super) mod redo;
 mod topology;
 
-use super::deployments::Deployments;
+use super::deployments::RestartScheduler;
 use super::feed;
 use super::schedule::Schedule;
-use super::{report_counts, report_lost_connections, report_wrong_responses};
+use super::{report_errors, report_lost_connections, report_wrong_responses};
 use crate::check::ResponseChecker;
 use crate::drive::{EventContext, EventLoop, Scenario};
-use crate::progress::Progress;
+use crate::progress::ProgressBar;
 use crate::push;
 use crate::report::Report;
 use crate::series::Series;
-use crate::session::{Event, Script, SessionError};
-use crate::team::{self, Team};
+use crate::session::{Event, SessionError, Shared};
+use crate::team::{self, ThreadGroup};
 use mix::MixedCalls;
 use nacre_proto::client::request::HealthCheckRequest;
-use oracle::{ListCache, ListSource, Oracle};
-use redo::Redo;
+use oracle::{ListCache, ListOracle, ListSource};
+use redo::Reconnector;
 use std::io;
 use std::time::Duration;
 use topology::Topology;
@@ -73,10 +73,10 @@ pub(super) struct GroupSettings {
 pub(super) struct ClientGroup {
     settings: GroupSettings,
     topology: Topology,
-    pub(super) oracle: Oracle,
+    pub(super) oracle: ListOracle,
     lists: ListCache,
     /// Per client, the number of confirmed setup steps (registrations and subscriptions).
-    steps: Vec<u8>,
+    setup_steps: Vec<u8>,
     /// Completed steps of all clients, to detect progress.
     pub(super) steps_done: u64,
     pub(super) complete: usize,
@@ -84,8 +84,8 @@ pub(super) struct ClientGroup {
     keepalives: Schedule,
     changes: Schedule,
     changer_stride: u64,
-    pub(super) deployments: Deployments,
-    pub(super) redo: Option<Redo>,
+    pub(super) deployments: RestartScheduler,
+    pub(super) redo: Option<Reconnector>,
     pub(super) mix: Option<MixedCalls>,
     health_check: Vec<u8>,
     pub(super) keepalives_done: u64,
@@ -114,19 +114,19 @@ impl ClientGroup {
             .with_fan_out(fan_out);
         let kinds = ["InstanceResponse", "SubscribeServiceResponse", "HealthCheckResponse"];
         Self {
-            oracle: Oracle::new(topology),
+            oracle: ListOracle::new(topology),
             lists: ListCache::default(),
-            steps: vec![0; topology.clients],
+            setup_steps: vec![0; topology.clients],
             steps_done: 0,
             complete: 0,
             requested: 0,
             keepalives: Schedule::new(Duration::ZERO, 0, 0),
             changes: Schedule::new(Duration::ZERO, 0, 0),
             changer_stride: coprime_stride(settings.changers as u64),
-            deployments: Deployments::new(topology.clients),
+            deployments: RestartScheduler::new(topology.clients),
             redo: None,
             mix: None,
-            health_check: Script::message(&HealthCheckRequest::default()),
+            health_check: Shared::encode(&HealthCheckRequest::default()),
             keepalives_done: 0,
             keepalive: Series::default(),
             change_response: Series::default(),
@@ -152,7 +152,7 @@ impl ClientGroup {
         // Each client sends its keep-alive at a fixed offset; unconnected clients are skipped.
         self.keepalives = Schedule::new(self.settings.keepalive, until, drive.now_ns());
         let mut progress =
-            Progress::new("clients", self.complete as u64, until as u64, drive.now_ns());
+            ProgressBar::new("clients", self.complete as u64, until as u64, drive.now_ns());
         let mut last_change = ((0, 0, 0), drive.now_ns());
         // Clients that fail over do not count as lost.
         let reconnects = self.redo.is_some();
@@ -192,7 +192,7 @@ impl ClientGroup {
             &mut self.change_each,
             &mut self.change_last,
         ] {
-            series.begin(now_ns, time);
+            series.restart(now_ns, time);
         }
         drive.take_max_poll_gap_ns();
         self.changes = Schedule::new(self.settings.change_period, self.settings.changers, now_ns);
@@ -204,12 +204,12 @@ impl ClientGroup {
         self.keepalives = Schedule::new(period, self.requested, now_ns);
     }
 
-    pub(super) fn clients(&self) -> usize {
+    pub(super) fn client_count(&self) -> usize {
         self.topology.clients
     }
 
     /// Keeps the clients running until all threads have reached this barrier.
-    pub(super) fn barrier(&mut self, team: &Team, drive: &mut EventLoop) -> io::Result<()> {
+    pub(super) fn barrier(&mut self, team: &ThreadGroup, drive: &mut EventLoop) -> io::Result<()> {
         team.barrier(|| {
             self.run_once(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive)
         })
@@ -222,10 +222,10 @@ impl ClientGroup {
     }
 
     /// Runs the scheduled calls for `time`. Ends early when no client is left, or on Ctrl-C.
-    pub(super) fn hold(&mut self, time: Duration, drive: &mut EventLoop) -> io::Result<()> {
+    pub(super) fn run_for(&mut self, time: Duration, drive: &mut EventLoop) -> io::Result<()> {
         let (begin_ns, seconds) = (drive.now_ns(), time.as_secs());
         let end_ns = begin_ns + time.as_nanos() as u64;
-        let mut progress = Progress::new("seconds", 0, seconds, begin_ns);
+        let mut progress = ProgressBar::new("seconds", 0, seconds, begin_ns);
         while drive.now_ns() < end_ns
             && self.has_connected_clients(drive)
             && !drive.is_interrupted()
@@ -242,20 +242,20 @@ impl ClientGroup {
 
     /// Runs one event-loop iteration: starts the due calls, then waits until `until_ns` at most.
     pub(super) fn run_once(&mut self, until_ns: u64, drive: &mut EventLoop) -> io::Result<()> {
-        let wake_ns = until_ns.min(self.start_due(drive));
+        let wake_ns = until_ns.min(self.start_due_calls(drive));
         drive.run_once(Duration::from_nanos(wake_ns.saturating_sub(drive.now_ns())), self)
     }
 
     /// Starts all calls that are due, and returns when the next one is due.
-    pub(super) fn start_due(&mut self, drive: &mut EventLoop) -> u64 {
+    pub(super) fn start_due_calls(&mut self, drive: &mut EventLoop) -> u64 {
         let mut wake_ns = self.start_keepalives(drive).min(self.start_changes(drive));
-        wake_ns = wake_ns.min(self.start_deployment(drive));
+        wake_ns = wake_ns.min(self.restart_due_client(drive));
         if let Some(mut redo) = self.redo.take() {
             wake_ns = wake_ns.min(redo.start_due(self, drive));
             self.redo = Some(redo);
         }
         if let Some(mut mix) = self.mix.take() {
-            wake_ns = wake_ns.min(mix.start_due(self, drive));
+            wake_ns = wake_ns.min(mix.start_due_calls(self, drive));
             self.mix = Some(mix);
         }
         wake_ns
@@ -274,14 +274,14 @@ impl ClientGroup {
     }
 
     /// Restarts a client if that is due, and returns when the next restart is due.
-    fn start_deployment(&mut self, drive: &mut EventLoop) -> u64 {
+    fn restart_due_client(&mut self, drive: &mut EventLoop) -> u64 {
         let Self { topology, oracle, deployments, .. } = self;
-        let is_settled = |client: u32| {
+        let is_quiescent = |client: u32| {
             (0..topology.per_client)
-                .map(|at| topology.service_of(topology.instance(client as usize, at)))
+                .map(|at| topology.service_of(topology.instance_index(client as usize, at)))
                 .all(|service| !oracle.is_pending(service))
         };
-        if let Some(client) = deployments.restart_due(drive, is_settled) {
+        if let Some(client) = deployments.restart_due_client(drive, is_quiescent) {
             self.reset_client(client);
         }
         self.deployments.due_ns()
@@ -289,14 +289,14 @@ impl ClientGroup {
 
     /// Gives the next registration of a restarted client new metadata, and measures its delivery.
     fn begin_deployed_change(&mut self, client: u32, now_ns: u64) {
-        let step = usize::from(self.steps[client as usize]);
+        let step = usize::from(self.setup_steps[client as usize]);
         if step >= self.topology.per_client || !self.deployments.is_restarting(client) {
             return;
         }
-        let instance = self.topology.instance(client as usize, step);
+        let instance = self.topology.instance_index(client as usize, step);
         if !self.oracle.is_pending(self.topology.service_of(instance)) {
             self.changed += 1;
-            self.oracle.begin_change(instance, self.oracle.sequence(instance) + 1, now_ns);
+            self.oracle.begin_change(instance, self.oracle.last_sequence(instance) + 1, now_ns);
         }
     }
 
@@ -317,12 +317,12 @@ impl ClientGroup {
         let changer = (u128::from(number) * u128::from(self.changer_stride)) % u128::from(changers);
         let client = (changer * self.topology.clients as u128 / u128::from(changers)) as usize;
         let at = (number / changers) as usize % self.topology.per_client;
-        let instance = self.topology.instance(client, at);
+        let instance = self.topology.instance_index(client, at);
         let busy = self.oracle.is_pending(self.topology.service_of(instance));
-        if busy || usize::from(self.steps[client]) < self.topology.steps() {
+        if busy || usize::from(self.setup_steps[client]) < self.topology.setup_step_count() {
             return false;
         }
-        let sequence = self.oracle.sequence(instance) + 1;
+        let sequence = self.oracle.last_sequence(instance) + 1;
         let message = self.registration_request(instance, sequence);
         let started = drive.call(client as u32, &message, TAG_CHANGE, intended_ns);
         if started {
@@ -335,36 +335,36 @@ impl ClientGroup {
     fn registration_request(&self, instance: usize, sequence: u64) -> Vec<u8> {
         let service = self.topology.service_of(instance);
         let instance = feed::instance(instance, sequence, self.settings.metadata_bytes);
-        Script::message(&feed::register_request(&self.settings.run, service, instance))
+        Shared::encode(&feed::register_request(&self.settings.run, service, instance))
     }
 
     /// Returns the client's next registration or subscription and its tag, or `None` if complete.
-    fn next_step(&self, client: u32) -> Option<(Vec<u8>, u32)> {
-        let (client, step) = (client as usize, usize::from(self.steps[client as usize]));
+    fn next_setup_request(&self, client: u32) -> Option<(Vec<u8>, u32)> {
+        let (client, step) = (client as usize, usize::from(self.setup_steps[client as usize]));
         let each = self.topology.per_client;
         if step < each {
-            let instance = self.topology.instance(client, step);
-            let message = self.registration_request(instance, self.oracle.sequence(instance));
+            let instance = self.topology.instance_index(client, step);
+            let message = self.registration_request(instance, self.oracle.last_sequence(instance));
             return Some((message, TAG_REGISTER));
         }
-        let service = (step < self.topology.steps())
+        let service = (step < self.topology.setup_step_count())
             .then(|| self.topology.subscribed_service(client, step - each))?;
-        let message = Script::message(&feed::subscribe_request(&self.settings.run, service, true));
+        let message = Shared::encode(&feed::subscribe_request(&self.settings.run, service, true));
         Some((message, TAG_SUBSCRIBE))
     }
 
     /// Handles a confirmed registration or subscription: starts the next, or completes the client.
-    fn on_step_done(&mut self, cx: &mut EventContext<'_>) {
+    fn on_setup_step_done(&mut self, cx: &mut EventContext<'_>) {
         let client = cx.client;
-        self.steps[client as usize] += 1;
+        self.setup_steps[client as usize] += 1;
         self.steps_done += 1;
         self.begin_deployed_change(client, cx.now_ns);
-        match self.next_step(client) {
+        match self.next_setup_request(client) {
             Some((message, tag)) => self.start_call(cx, &message, tag),
             None => {
                 self.complete += 1;
-                self.deployments.finish(client);
-                self.redo.iter_mut().for_each(|redo| redo.on_complete(client, cx.now_ns));
+                self.deployments.finish_restart(client);
+                self.redo.iter_mut().for_each(|redo| redo.on_client_complete(client, cx.now_ns));
             }
         }
     }
@@ -376,8 +376,8 @@ impl ClientGroup {
 
     /// Resets a client whose connection was lost. Returns whether it had been complete.
     fn reset_client(&mut self, client: u32) -> bool {
-        let step = std::mem::take(&mut self.steps[client as usize]);
-        let was_complete = usize::from(step) == self.topology.steps();
+        let step = std::mem::take(&mut self.setup_steps[client as usize]);
+        let was_complete = usize::from(step) == self.topology.setup_step_count();
         self.complete -= usize::from(was_complete);
         self.oracle.forget_pushes(client as usize);
         // Other clients now receive lists without this client's instances, which is not an error.
@@ -395,7 +395,7 @@ impl ClientGroup {
             && drive.now_ns() - progress_ns < self.settings.timeout.as_nanos() as u64
             && !drive.is_interrupted()
         {
-            self.hold(Duration::from_millis(100), drive)?;
+            self.run_for(Duration::from_millis(100), drive)?;
             let now = count_stale(self, drive);
             if now < left {
                 progress_ns = drive.now_ns();
@@ -407,7 +407,7 @@ impl ClientGroup {
 
     /// Checks an instance list received by push or response, and records the change's latency.
     fn on_list(&mut self, client: u32, now_ns: u64, body: &[u8], source: ListSource) {
-        let Some(list) = self.lists.read(body) else {
+        let Some(list) = self.lists.get_or_decode(body) else {
             self.unreadable += 1;
             return;
         };
@@ -428,20 +428,25 @@ impl ClientGroup {
     }
 
     /// Reports all counts and failures. `stale` comes from [`Self::wait_for_convergence`].
-    pub(super) fn report(&mut self, stale: usize, drive: &mut EventLoop, report: &mut Report) {
-        report.count("pushes", self.pushes, "pushes");
-        report.count("changes", self.changed, "changes");
+    pub(super) fn report_results(
+        &mut self,
+        stale: usize,
+        drive: &mut EventLoop,
+        report: &mut Report,
+    ) {
+        report.add_count("pushes", self.pushes, "pushes");
+        report.add_count("changes", self.changed, "changes");
         report.series("keepalive", "keep-alive", &self.keepalive);
         report.series("change_answer", "change to its answer", &self.change_response);
         report.series("change_each", "change to each subscriber", &self.change_each);
         report.series("change_last", "change to last subscriber", &self.change_last);
-        self.mix.iter().for_each(|mix| mix.report(report));
+        self.mix.iter().for_each(|mix| mix.report_results(report));
         report_lost_connections(drive, report);
         let errors = self.oracle.errors();
         let longest_ns = drive.take_max_poll_gap_ns();
         let interrupted = drive.is_interrupted();
         if interrupted {
-            report.note("interrupted: figures are of the part that was run".to_owned());
+            report.add_note("interrupted: figures are of the part that was run".to_owned());
         }
         let mut counts = vec![
             (errors.out_of_order, "lists older than one before them"),
@@ -457,17 +462,18 @@ impl ClientGroup {
         if longest_ns < SLOW_ITERATION_NS {
             counts.push((errors.duplicate, "repeated pushes"));
         } else if errors.duplicate > 0 {
-            let own = crate::report::human_ns(longest_ns);
+            let own = crate::report::format_ns(longest_ns);
             let count = errors.duplicate;
-            report.note(format!(
+            report.add_note(format!(
                 "{count} repeated pushes; the generator's acks were up to {own} late"
             ));
         }
         if self.skipped > 0 {
             let skipped = self.skipped;
-            report.note(format!("{skipped} changes left out: the last one was still on its way"));
+            report
+                .add_note(format!("{skipped} changes left out: the last one was still on its way"));
         }
-        report_counts(&counts, report);
+        report_errors(&counts, report);
         for checker in &self.checkers {
             report_wrong_responses(checker, self.first_failure.as_deref(), report);
         }
@@ -494,15 +500,15 @@ impl Scenario for ClientGroup {
                     return;
                 }
                 self.begin_deployed_change(client, cx.now_ns);
-                if let Some((message, tag)) = self.next_step(client) {
+                if let Some((message, tag)) = self.next_setup_request(client) {
                     self.start_call(&mut cx, &message, tag);
                 }
             }
             Event::Response { tag: TAG_REGISTER, message, .. } => {
                 self.checkers[0].check(message);
-                let at = usize::from(self.steps[cx.client as usize]);
-                self.oracle.on_registered(self.topology.instance(cx.client as usize, at));
-                self.on_step_done(&mut cx);
+                let at = usize::from(self.setup_steps[cx.client as usize]);
+                self.oracle.on_registered(self.topology.instance_index(cx.client as usize, at));
+                self.on_setup_step_done(&mut cx);
             }
             Event::Response { tag: TAG_SUBSCRIBE, message, .. } => {
                 self.checkers[1].check(message);
@@ -512,7 +518,7 @@ impl Scenario for ClientGroup {
                     }
                     Err(_) => self.unreadable += 1,
                 }
-                self.on_step_done(&mut cx);
+                self.on_setup_step_done(&mut cx);
             }
             Event::Response { tag: TAG_KEEPALIVE, intended_ns, message } => {
                 self.checkers[2].check(message);
@@ -548,7 +554,7 @@ impl Scenario for ClientGroup {
         }
     }
 
-    fn on_lost(&mut self, client: u32, now_ns: u64) {
+    fn on_connection_lost(&mut self, client: u32, now_ns: u64) {
         let was_complete = self.reset_client(client);
         if let Some(redo) = &mut self.redo {
             redo.on_disconnected(client, was_complete, now_ns);

@@ -7,10 +7,10 @@
 
 mod kernel;
 
-use super::{Target, report_counts};
+use super::{Target, report_errors};
 use crate::engine::interrupt;
-use crate::progress::Progress;
-use crate::report::{Report, human_bytes};
+use crate::progress::ProgressBar;
+use crate::report::{Report, format_bytes};
 use kernel::ResourceUsage;
 use nacre_client::clock;
 use nacre_client::http2::frame::{flag, kind};
@@ -71,7 +71,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let idle =
         client::connect_many(address, &Profile::default(), stay).map_err(io::Error::other)?;
     let before = ResourceUsage::read(address, target.server.as_ref())?;
-    if before.sockets() < stay as u64 {
+    if before.socket_count() < stay as u64 {
         let reason =
             format!("{address} has no sockets here: its server has to run on this machine");
         return Err(io::Error::other(reason));
@@ -81,7 +81,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     if let Err(error) = cycler.run(started) {
         report.fail(format!("after {} connections: {error}", cycler.done));
     }
-    cycler.report(started.elapsed(), &mut report);
+    cycler.report_results(started.elapsed(), &mut report);
     let ended = clock::now();
     let mut after = ResourceUsage::read(address, target.server.as_ref())?;
     while has_usage_grown(plan, &before, &after) && ended.elapsed() < plan.timeout {
@@ -89,14 +89,14 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         after = ResourceUsage::read(address, target.server.as_ref())?;
     }
     report_leaks(plan, &before, &after, &mut report);
-    report_counts(&[(count_unresponsive(&idle), "idle clients get no response")], &mut report);
+    report_errors(&[(count_unresponsive(&idle), "idle clients get no response")], &mut report);
     Ok(report)
 }
 
 impl ConnectionCycler<'_> {
     fn run(&mut self, started: Instant) -> Result<(), RawError> {
         let total = self.plan.connections;
-        let mut progress = Progress::new("connections", 0, total as u64, 0);
+        let mut progress = ProgressBar::new("connections", 0, total as u64, 0);
         while self.done < total && !interrupt::is_interrupted() {
             self.run_batch(BATCH_SIZE.min(total - self.done))?;
             progress.update(self.done as u64, started.elapsed().as_nanos() as u64);
@@ -136,33 +136,33 @@ impl ConnectionCycler<'_> {
         Ok(())
     }
 
-    fn report(&self, time: Duration, report: &mut Report) {
+    fn report_results(&self, time: Duration, report: &mut Report) {
         let rate = self.done as f64 / time.as_secs_f64();
-        report.count("connections", self.done as u64, "connections");
+        report.add_count("connections", self.done as u64, "connections");
         report.add_figure("connections_per_s", rate, "connections/s", format!("{rate:.0}"));
-        report.count("closed_by_server", self.closed_by_server, "closed by the server first");
+        report.add_count("closed_by_server", self.closed_by_server, "closed by the server first");
         if self.unclosed > 0 {
             let (count, seconds) = (self.unclosed, self.plan.timeout.as_secs_f64());
             let more = if count >= UNCLOSED_MAX { "; the client closed the others" } else { "" };
             report.fail(format!("{count} not closed by the server within {seconds} s{more}"));
         }
         if interrupt::is_interrupted() {
-            report.note("interrupted: figures are of the part that was run".to_owned());
+            report.add_note("interrupted: figures are of the part that was run".to_owned());
         }
     }
 }
 
 /// Whether more sockets or files are open than before the run. The kernel may release them later.
 fn has_usage_grown(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage) -> bool {
-    after.sockets() > before.sockets()
+    after.socket_count() > before.socket_count()
         || (plan.is_dedicated_host && after.files > before.files + FILES_TOLERANCE)
 }
 
 /// Reports sockets, files and memory that were not released after the last connection closed.
 fn report_leaks(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage, report: &mut Report) {
-    let leaked = after.sockets().saturating_sub(before.sockets());
-    report.count("sockets_kept", leaked, "server's sockets kept");
-    report.line(
+    let leaked = after.socket_count().saturating_sub(before.socket_count());
+    report.add_count("sockets_kept", leaked, "server's sockets kept");
+    report.add_text_row(
         "server's sockets",
         format!("{} -> {}", before.format_states(), after.format_states()),
     );
@@ -176,7 +176,7 @@ fn report_leaks(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage, repo
         report.fail(format!("{files} files more are open on this machine"));
     }
     let grown = after.kernel_bytes.saturating_sub(before.kernel_bytes);
-    let bytes = |count: u64| human_bytes(count as f64);
+    let bytes = |count: u64| format_bytes(count as f64);
     let text = format!("{} -> {}", bytes(before.kernel_bytes), bytes(after.kernel_bytes));
     report.add_figure("kernel_bytes_grown", grown as f64, "kernel memory", text);
     if plan.is_dedicated_host && grown > KERNEL_BYTES_MAX {

@@ -9,18 +9,18 @@ mod content;
 mod listener;
 pub(super) mod wire;
 
-use super::deployments::Deployments;
+use super::deployments::RestartScheduler;
 use super::schedule::Schedule;
-use super::{CostSnapshot, Target, report_counts, report_lost_connections, report_wrong_responses};
+use super::{CostSnapshot, Target, report_errors, report_lost_connections, report_wrong_responses};
 use crate::check::ResponseChecker;
 use crate::drive::{EventContext, EventLoop, Scenario};
-use crate::progress::Progress;
+use crate::progress::ProgressBar;
 use crate::push;
 use crate::report::Report;
 use crate::series::Series;
-use crate::session::{Event, Script};
-use crate::team::{self, Team};
-use content::Contents;
+use crate::session::{Event, Shared};
+use crate::team::{self, ThreadGroup};
+use content::ContentGenerator;
 use listener::{Listeners, Step};
 use nacre_proto::client::request::HealthCheckRequest;
 use serde::Deserialize;
@@ -91,8 +91,8 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         plan.query_rate,
         plan.hold.as_secs_f64()
     );
-    target.check_divisible(plan.clients, "clients")?;
-    target.check_divisible(plan.configs / plan.per_client.max(1), "sets of configs")?;
+    target.check_one_per_thread(plan.clients, "clients")?;
+    target.check_one_per_thread(plan.configs / plan.per_client.max(1), "sets of configs")?;
     // Each thread has its own configs, with as many listeners each as in a single-threaded run.
     target.run_on_threads("config", workload, |target, report| {
         let team = &target.team;
@@ -109,21 +109,21 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 }
 
 fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
-    let mut drive = target.event_loop("config", plan.clients)?;
+    let mut drive = target.new_event_loop("config", plan.clients)?;
     let mut clients = ConfigClients::set_up(plan, &mut drive)?;
     clients.barrier(&target.team, &mut drive)?;
     drive.limit_sends(WORK_PER_ITERATION);
     let server = target.server.as_ref();
     clients.start_load(&drive);
     clients.start_measurement(&mut drive);
-    let before = CostSnapshot::now(server, &drive)?;
-    clients.hold(plan.hold, &mut drive)?;
-    let after = CostSnapshot::now(server, &drive)?;
+    let before = CostSnapshot::capture(server, &drive)?;
+    clients.run_for(plan.hold, &mut drive)?;
+    let after = CostSnapshot::capture(server, &drive)?;
     let behind = clients.wait_for_convergence(&mut drive)?;
-    report.count("clients_held", drive.ready_count() as u64, "clients held");
-    after.report_server(&before, Some(("publish", clients.published)), report);
-    after.report_generator(&before, report);
-    clients.report(behind, &drive, report);
+    report.add_count("clients_held", drive.ready_count() as u64, "clients held");
+    after.report_server_usage(&before, Some(("publish", clients.published)), report);
+    after.report_generator_cpu(&before, report);
+    clients.report_results(behind, &drive, report);
     clients.remove_configs(&mut drive)
 }
 
@@ -135,14 +135,14 @@ struct Notification {
 
 pub(super) struct ConfigClients<'a> {
     plan: &'a Plan,
-    contents: Contents,
+    contents: ContentGenerator,
     /// The config, body and sequence number of the last correct query response.
     last_read: Option<(usize, Vec<u8>, u64)>,
     listeners: Listeners,
     publishes: Schedule,
     queries: Schedule,
     keepalives: Schedule,
-    pub(super) deployments: Deployments,
+    pub(super) deployments: RestartScheduler,
     /// Number of finished calls of [`ConfigClients::run_for_all_configs`]. Only calls with
     /// `counted_tag` count, because responses to earlier publishes may arrive during the removal.
     completed: usize,
@@ -183,17 +183,17 @@ impl<'a> ConfigClients<'a> {
         ];
         Self {
             plan,
-            contents: Contents::new(plan.content_bytes),
+            contents: ContentGenerator::new(plan.content_bytes),
             last_read: None,
             listeners: Listeners::new(plan.clients, plan.per_client, plan.configs),
             publishes: never,
             queries: never,
             keepalives: never,
-            deployments: Deployments::new(plan.clients),
+            deployments: RestartScheduler::new(plan.clients),
             completed: 0,
             counted_tag: 0,
             published: 0,
-            health_check: Script::message(&HealthCheckRequest::default()),
+            health_check: Shared::encode(&HealthCheckRequest::default()),
             checkers: kinds.map(ResponseChecker::any_success),
             publish: Series::default(),
             query: Series::default(),
@@ -221,18 +221,18 @@ impl<'a> ConfigClients<'a> {
         let period = plan.keepalive * SETUP_KEEPALIVE_FACTOR;
         clients.keepalives = Schedule::new(period, plan.clients, drive.now_ns());
         for first in (0..plan.clients).step_by(SETUP_BATCH) {
-            drive.open(plan.clients.min(first + SETUP_BATCH), &mut clients)?;
+            drive.open_clients(plan.clients.min(first + SETUP_BATCH), &mut clients)?;
             clients.send_keepalives(drive);
         }
         if let (lost @ 1.., reasons) = drive.lost_connections() {
             return Err(io::Error::other(format!("{lost} clients failed to connect: {reasons:?}")));
         }
         clients.run_for_all_configs("configs published", TAG_PUBLISH, drive)?;
-        if let (1.., reason) = clients.checkers[0].wrong() {
+        if let (1.., reason) = clients.checkers[0].errors() {
             let reason = reason.unwrap_or_default();
             return Err(io::Error::other(format!("the configs cannot be published: {reason}")));
         }
-        clients.listen(drive)?;
+        clients.start_listening(drive)?;
         Ok(clients)
     }
 
@@ -240,13 +240,13 @@ impl<'a> ConfigClients<'a> {
         self.run_for_all_configs("configs removed", TAG_REMOVE, drive)
     }
 
-    pub(super) fn barrier(&mut self, team: &Team, drive: &mut EventLoop) -> io::Result<()> {
-        team.barrier(|| self.hold(team::POLL_INTERVAL, drive))
+    pub(super) fn barrier(&mut self, team: &ThreadGroup, drive: &mut EventLoop) -> io::Result<()> {
+        team.barrier(|| self.run_for(team::POLL_INTERVAL, drive))
     }
 
     /// The listen request of a client that has no contents yet.
     fn initial_listen_request(&self, client: usize) -> Vec<u8> {
-        let configs = (0..self.plan.per_client).map(|at| self.listeners.config(client, at));
+        let configs = (0..self.plan.per_client).map(|at| self.listeners.config_number(client, at));
         wire::listen(&self.plan.run, configs.map(|config| (config, String::new())))
     }
 
@@ -259,13 +259,13 @@ impl<'a> ConfigClients<'a> {
     ) -> io::Result<()> {
         let (total, mut started) = (self.plan.configs, 0);
         (self.completed, self.counted_tag) = (0, tag);
-        let mut progress = Progress::new(label, 0, total as u64, drive.now_ns());
+        let mut progress = ProgressBar::new(label, 0, total as u64, drive.now_ns());
         let mut last_change = (0, drive.now_ns());
         while self.completed < total && drive.ready_count() > 0 && !drive.is_interrupted() {
             while started < total && started < self.completed + IN_FLIGHT {
                 let message = match tag {
                     TAG_REMOVE => wire::remove(&self.plan.run, started),
-                    _ => wire::publish(&self.plan.run, started, self.contents.text(started, 0)),
+                    _ => wire::publish(&self.plan.run, started, self.contents.generate(started, 0)),
                 };
                 let client = (started % self.plan.clients) as u32;
                 if !drive.call(client, &message, tag | (started as u32) << 8, drive.now_ns()) {
@@ -292,7 +292,7 @@ impl<'a> ConfigClients<'a> {
     }
 
     /// Sends every client's initial listen request, and waits until all have fetched their configs.
-    fn listen(&mut self, drive: &mut EventLoop) -> io::Result<()> {
+    fn start_listening(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         for client in 0..self.plan.clients {
             let message = self.initial_listen_request(client);
             let started = drive.call(client as u32, &message, TAG_LISTEN_ALL, drive.now_ns());
@@ -329,16 +329,16 @@ impl<'a> ConfigClients<'a> {
             &mut self.content,
             &mut self.content_last,
         ] {
-            series.begin(now_ns, plan.hold);
+            series.restart(now_ns, plan.hold);
         }
     }
 
-    pub(super) fn hold(&mut self, time: Duration, drive: &mut EventLoop) -> io::Result<()> {
+    pub(super) fn run_for(&mut self, time: Duration, drive: &mut EventLoop) -> io::Result<()> {
         let (begin_ns, seconds) = (drive.now_ns(), time.as_secs());
         let end_ns = begin_ns + time.as_nanos() as u64;
-        let mut progress = Progress::new("seconds", 0, seconds, begin_ns);
+        let mut progress = ProgressBar::new("seconds", 0, seconds, begin_ns);
         while drive.now_ns() < end_ns && drive.ready_count() > 0 && !drive.is_interrupted() {
-            let wake_ns = self.start_due(drive).min(end_ns);
+            let wake_ns = self.start_due_calls(drive).min(end_ns);
             let wait = Duration::from_nanos(wake_ns.saturating_sub(drive.now_ns()));
             drive.run_once(wait, self)?;
             progress.update((drive.now_ns() - begin_ns) / 1_000_000_000, drive.now_ns());
@@ -346,7 +346,7 @@ impl<'a> ConfigClients<'a> {
         Ok(())
     }
 
-    fn start_due(&mut self, drive: &mut EventLoop) -> u64 {
+    fn start_due_calls(&mut self, drive: &mut EventLoop) -> u64 {
         let now_ns = drive.now_ns();
         for _ in 0..STARTS_PER_ITERATION {
             let Some((number, intended_ns)) = self.publishes.pop_due(now_ns) else { break };
@@ -356,23 +356,24 @@ impl<'a> ConfigClients<'a> {
             let Some((number, intended_ns)) = self.queries.pop_due(now_ns) else { break };
             let (client, at) =
                 (number as usize % self.plan.clients, number as usize % self.plan.per_client);
-            let message = wire::query(&self.plan.run, self.listeners.config(client, at), false);
-            let seen = u32::from(self.listeners.last_seen(client, at));
+            let message =
+                wire::encode_query(&self.plan.run, self.listeners.config_number(client, at), false);
+            let seen = u32::from(self.listeners.last_seen_sequence(client, at));
             let tag = TAG_SCHEDULED_QUERY | (at as u32) << 8 | seen << 16;
-            self.call(client as u32, &message, tag, intended_ns, drive);
+            self.start_call(client as u32, &message, tag, intended_ns, drive);
         }
         self.send_keepalives(drive);
         // Skip clients with a publish in flight, whose outcome would become unknown.
         let is_eligible = |client| {
             self.listeners
-                .unacknowledged()
+                .unacked_configs()
                 .all(|config| config % self.plan.clients != client as usize)
         };
-        if let Some(client) = self.deployments.restart_due(drive, is_eligible) {
-            self.listeners.reset(client as usize);
+        if let Some(client) = self.deployments.restart_due_client(drive, is_eligible) {
+            self.listeners.reset_client(client as usize);
             self.steps.retain(|(other, ..)| *other != client);
         }
-        self.run_queued_steps(drive);
+        self.run_listener_steps(drive);
         if !self.steps.is_empty() {
             return now_ns;
         }
@@ -389,12 +390,12 @@ impl<'a> ConfigClients<'a> {
                 continue;
             }
             let message = std::mem::take(&mut self.health_check);
-            self.call(client, &message, TAG_KEEPALIVE, intended_ns, drive);
+            self.start_call(client, &message, TAG_KEEPALIVE, intended_ns, drive);
             self.health_check = message;
         }
     }
 
-    fn call(
+    fn start_call(
         &mut self,
         client: u32,
         message: &[u8],
@@ -412,7 +413,7 @@ impl<'a> ConfigClients<'a> {
             self.skipped += 1;
             return;
         };
-        let text = self.contents.text(config, sequence);
+        let text = self.contents.generate(config, sequence);
         let message = wire::publish(&self.plan.run, config, text);
         let client = (config % self.plan.clients) as u32;
         if drive.call(client, &message, TAG_PUBLISH | (config as u32) << 8, intended_ns) {
@@ -447,21 +448,21 @@ impl<'a> ConfigClients<'a> {
             if left == 0 || over {
                 return Ok(left);
             }
-            self.hold(Duration::from_millis(50), drive)?;
+            self.run_for(Duration::from_millis(50), drive)?;
         }
     }
 
-    fn queue_step(&mut self, client: u32, at: usize, step: Step) {
+    fn queue_listener_step(&mut self, client: u32, at: usize, step: Step) {
         if step != Step::Idle {
             self.steps.push_back((client, at as u8, step));
         }
     }
 
-    fn run_queued_steps(&mut self, drive: &mut EventLoop) {
+    fn run_listener_steps(&mut self, drive: &mut EventLoop) {
         for _ in 0..WORK_PER_ITERATION {
             let Some((client, at, step)) = self.steps.pop_front() else { return };
             let run = &self.plan.run;
-            let config = self.listeners.config(client as usize, usize::from(at));
+            let config = self.listeners.config_number(client as usize, usize::from(at));
             let (message, tag) = match step {
                 Step::Idle => continue,
                 Step::Listen(version) => {
@@ -469,9 +470,9 @@ impl<'a> ConfigClients<'a> {
                         .map_or_else(String::new, |version| self.contents.md5_hex(config, version));
                     (wire::listen(run, [(config, md5)]), TAG_LISTEN)
                 }
-                Step::Query => (wire::query(run, config, true), TAG_QUERY),
+                Step::Query => (wire::encode_query(run, config, true), TAG_QUERY),
             };
-            self.call(client, &message, tag | u32::from(at) << 8, drive.now_ns(), drive);
+            self.start_call(client, &message, tag | u32::from(at) << 8, drive.now_ns(), drive);
         }
     }
 
@@ -492,9 +493,9 @@ impl<'a> ConfigClients<'a> {
                     .collect();
                 let range = if kind == TAG_LISTEN { at..at + 1 } else { 0..self.plan.per_client };
                 for at in range {
-                    let differs = changed.contains(&self.listeners.config(client, at));
+                    let differs = changed.contains(&self.listeners.config_number(client, at));
                     let step = self.listeners.on_listen_response(client, at, differs);
-                    self.queue_step(cx.client, at, step);
+                    self.queue_listener_step(cx.client, at, step);
                 }
             }
             _ => {
@@ -503,12 +504,12 @@ impl<'a> ConfigClients<'a> {
                 let seen = if kind == TAG_SCHEDULED_QUERY {
                     (at >> 8) as u16
                 } else {
-                    self.listeners.last_seen(client, at)
+                    self.listeners.last_seen_sequence(client, at)
                 };
                 let at = at & 0xff;
                 let sequence =
-                    self.verify_content(self.listeners.config(client, at), is_valid, body);
-                self.stale += u64::from(sequence.is_some_and(|now| is_before(now, seen)));
+                    self.verify_content(self.listeners.config_number(client, at), is_valid, body);
+                self.stale += u64::from(sequence.is_some_and(|now| is_older_sequence(now, seen)));
                 if kind == TAG_QUERY {
                     let (step, delivery) = self.listeners.on_query_response(client, at, sequence);
                     if let Some(delivery) = delivery {
@@ -518,7 +519,7 @@ impl<'a> ConfigClients<'a> {
                             self.content_last.record(cx.now_ns, latency_ns);
                         }
                     }
-                    self.queue_step(cx.client, at, step);
+                    self.queue_listener_step(cx.client, at, step);
                 }
             }
         }
@@ -554,7 +555,8 @@ impl<'a> ConfigClients<'a> {
         let notified = serde_json::from_slice::<Notification>(body).ok();
         let config = notified.and_then(|notified| wire::config_number(&notified.data_id));
         let client = cx.client as usize;
-        let Some(at) = config.and_then(|config| self.listeners.find(client, config)) else {
+        let Some(at) = config.and_then(|config| self.listeners.find_listener(client, config))
+        else {
             self.unexpected += 1;
             return;
         };
@@ -567,7 +569,7 @@ impl<'a> ConfigClients<'a> {
                 self.notify_last.record(cx.now_ns, latency_ns);
             }
         }
-        self.queue_step(cx.client, at, step);
+        self.queue_listener_step(cx.client, at, step);
     }
 
     /// Reports how much of the notification latency may be caused by the generator.
@@ -580,15 +582,15 @@ impl<'a> ConfigClients<'a> {
         report.series("notify_blind", "of which unread by the generator, at most", &self.unread);
         if unread > notify * UNREAD_SHARE_MAX {
             let percent = unread / notify * 100.0;
-            report.note(format!(
+            report.add_note(format!(
                 "THE GENERATOR WAS THE BOTTLENECK of notifications: up to {percent:.0} % of p50"
             ));
         }
     }
 
-    pub(super) fn report(&self, behind: usize, drive: &EventLoop, report: &mut Report) {
-        report.count("published", self.published, "published");
-        report.count("notifications", self.notifications, "notifications");
+    pub(super) fn report_results(&self, behind: usize, drive: &EventLoop, report: &mut Report) {
+        report.add_count("published", self.published, "published");
+        report.add_count("notifications", self.notifications, "notifications");
         report.series("publish", "publish", &self.publish);
         report.series("query", "query", &self.query);
         report.series("keepalive", "keep-alive", &self.keepalive);
@@ -600,12 +602,12 @@ impl<'a> ConfigClients<'a> {
         report_lost_connections(drive, report);
         if self.skipped > 0 {
             let skipped = self.skipped;
-            report.note(format!("{skipped} publishes left out: the last was still on its way"));
+            report.add_note(format!("{skipped} publishes left out: the last was still on its way"));
         }
         if drive.is_interrupted() {
-            report.note("interrupted: figures are of the part that was run".to_owned());
+            report.add_note("interrupted: figures are of the part that was run".to_owned());
         } else {
-            report_counts(&[(behind as u64, "listeners without the last content")], report);
+            report_errors(&[(behind as u64, "listeners without the last content")], report);
         }
         let counts = [
             (self.wrong, "contents that are not as published"),
@@ -614,16 +616,16 @@ impl<'a> ConfigClients<'a> {
             (self.buffer_full, "calls found no room"),
             (self.failed, "calls failed"),
         ];
-        report_counts(&counts, report);
+        report_errors(&counts, report);
         if let Some(reason) = &self.first_wrong {
-            report.note(format!("first: {reason}"));
+            report.add_note(format!("first: {reason}"));
         }
         self.checkers.iter().for_each(|checker| report_wrong_responses(checker, None, report));
     }
 }
 
 /// Returns true if `sequence` is older than `other`, comparing the low 16 bits with wraparound.
-fn is_before(sequence: u64, other: u16) -> bool {
+fn is_older_sequence(sequence: u64, other: u16) -> bool {
     ((sequence as u16).wrapping_sub(other) as i16) < 0
 }
 
@@ -631,7 +633,7 @@ impl Scenario for ConfigClients<'_> {
     fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {
-                if self.deployments.finish(cx.client) {
+                if self.deployments.finish_restart(cx.client) {
                     let message = self.initial_listen_request(cx.client as usize);
                     self.buffer_full += u64::from(!cx.call(&message, TAG_LISTEN_ALL, cx.now_ns));
                 }

@@ -1,8 +1,8 @@
 //! CPU time and memory of server and generator, and whether the generator was the bottleneck.
 
 use crate::drive::EventLoop;
-use crate::probe::Probe;
-use crate::report::{Report, human_bytes};
+use crate::probe::ProcessProbe;
+use crate::report::{Report, format_bytes};
 use crate::series::Series;
 use std::io;
 
@@ -27,14 +27,14 @@ pub(super) struct CostSnapshot {
 
 impl CostSnapshot {
     /// Takes a snapshot now. The server's values are zero if it is not measured.
-    pub(super) fn now(server: Option<&Probe>, drive: &EventLoop) -> io::Result<Self> {
-        Self::at(server, drive.now_ns())
+    pub(super) fn capture(server: Option<&ProcessProbe>, drive: &EventLoop) -> io::Result<Self> {
+        Self::take(server, drive.now_ns())
     }
 
     /// Takes a snapshot with the timestamp `at_ns`. A server that has exited counts as zero usage;
     /// the run fails through its lost connections instead.
-    pub(super) fn at(server: Option<&Probe>, at_ns: u64) -> io::Result<Self> {
-        let all = |probe: &Probe| {
+    pub(super) fn take(server: Option<&ProcessProbe>, at_ns: u64) -> io::Result<Self> {
+        let all = |probe: &ProcessProbe| {
             Ok::<_, io::Error>((
                 probe.cpu_ns()?,
                 probe.run_queue_wait_ns()?,
@@ -42,7 +42,7 @@ impl CostSnapshot {
             ))
         };
         let server = server.and_then(|probe| all(probe).ok());
-        let own = all(&Probe::current_thread())?;
+        let own = all(&ProcessProbe::current_thread())?;
         let (server_cpu_ns, server_starved_ns, server_resident) = server.unwrap_or_default();
         Ok(Self {
             has_server: server.is_some(),
@@ -73,14 +73,14 @@ impl CostSnapshot {
         let measured_ns = self.at_ns - before.at_ns;
         let rate = done as f64 * 1e9 / measured_ns.max(1) as f64;
         report.add_figure("requests_per_s", rate, "requests/s", format!("{rate:.0}"));
-        self.report_server(before, Some(("request", done)), report);
-        self.report_generator(before, report);
+        self.report_server_usage(before, Some(("request", done)), report);
+        self.report_generator_cpu(before, report);
         report.series("latency", "latency", latency);
     }
 
     /// Reports the server's CPU time since `before`, in total and per event if events are counted.
     /// Does nothing when it is not measured.
-    pub(super) fn report_server(
+    pub(super) fn report_server_usage(
         &self,
         before: &Self,
         done: Option<(&str, u64)>,
@@ -90,7 +90,7 @@ impl CostSnapshot {
             return;
         }
         if !self.has_server {
-            report.note("the server's process has ended: no figures for it".to_owned());
+            report.add_note("the server's process has ended: no figures for it".to_owned());
             return;
         }
         let share = self.time_share(before, |costs| costs.server_cpu_ns);
@@ -110,7 +110,7 @@ impl CostSnapshot {
             );
         }
         let resident = self.server_resident as f64;
-        let text = human_bytes(resident);
+        let text = format_bytes(resident);
         report.add_figure("server_resident_bytes", resident, "server resident", text);
     }
 
@@ -122,7 +122,7 @@ impl CostSnapshot {
                 "server_bytes_after",
                 resident,
                 "resident after they closed",
-                human_bytes(resident),
+                format_bytes(resident),
             );
         }
     }
@@ -135,7 +135,7 @@ impl CostSnapshot {
         let per_client = |after: u64, before: u64| (after as f64 - before as f64) / clients as f64;
         if self.has_server && before.has_server {
             let bytes = per_client(self.server_resident, before.server_resident);
-            let text = human_bytes(bytes);
+            let text = format_bytes(bytes);
             report.add_figure("server_bytes_per_client", bytes, "server memory/client", text);
         }
         let bytes = per_client(self.own_resident, before.own_resident);
@@ -143,7 +143,7 @@ impl CostSnapshot {
             "own_bytes_per_client",
             bytes,
             "generator memory/client",
-            human_bytes(bytes),
+            format_bytes(bytes),
         );
     }
 
@@ -166,7 +166,7 @@ impl CostSnapshot {
             text = format!("server {server:.1} µs, {text}");
             report.add_hidden_figure(&format!("server_cpu_us_per_{item}"), server);
         }
-        report.line(&format!("CPU/{item}"), text);
+        report.add_text_row(&format!("CPU/{item}"), text);
     }
 
     /// Adds a note if the generator, not the server, limited the rate since `before`.
@@ -176,14 +176,14 @@ impl CostSnapshot {
         if own + starved > GENERATOR_CPU_MAX {
             let percent = own * 100.0;
             let starved = describe_cpu_wait(starved);
-            report.note(format!(
+            report.add_note(format!(
                 "THE GENERATOR WAS THE BOTTLENECK of {what}: {percent:.0} % of a core{starved}"
             ));
         }
     }
 
     /// Reports the generator's CPU time since `before`, and warns if it was the bottleneck.
-    pub(super) fn report_generator(&self, before: &Self, report: &mut Report) {
+    pub(super) fn report_generator_cpu(&self, before: &Self, report: &mut Report) {
         let own = self.time_share(before, |costs| costs.own_cpu_ns);
         let starved = self.time_share(before, |costs| costs.own_starved_ns);
         let mut text = format!("{:.0} % of a core{}", own * 100.0, describe_cpu_wait(starved));

@@ -8,9 +8,9 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 /// Number of clients to try per deployment; busy ones are skipped.
-const ATTEMPTS: usize = 8;
+const RESTART_ATTEMPTS: usize = 8;
 
-pub(super) struct Deployments {
+pub(super) struct RestartScheduler {
     schedule: Schedule,
     clients: u64,
     /// Spreads consecutive deployments over the services.
@@ -21,7 +21,7 @@ pub(super) struct Deployments {
     skipped: u64,
 }
 
-impl Deployments {
+impl RestartScheduler {
     pub(super) fn new(clients: usize) -> Self {
         Self {
             schedule: Schedule::new(Duration::ZERO, 0, 0),
@@ -50,13 +50,13 @@ impl Deployments {
 
     /// If a deployment is due, reconnects an eligible client, whose calls in flight are lost. The
     /// caller resets that client's state.
-    pub(super) fn restart_due(
+    pub(super) fn restart_due_client(
         &mut self,
         drive: &mut EventLoop,
         is_eligible: impl Fn(u32) -> bool,
     ) -> Option<u32> {
         self.schedule.pop_due(drive.now_ns())?;
-        for _ in 0..ATTEMPTS {
+        for _ in 0..RESTART_ATTEMPTS {
             self.last_client = (self.last_client + self.stride) % self.clients;
             let client = self.last_client as u32;
             if drive.is_ready(client) && !self.is_restarting(client) && is_eligible(client) {
@@ -76,15 +76,15 @@ impl Deployments {
     }
 
     /// Ends a client's restart. Returns false if it was not restarting.
-    pub(super) fn finish(&mut self, client: u32) -> bool {
+    pub(super) fn finish_restart(&mut self, client: u32) -> bool {
         self.restarting.remove(&client)
     }
 
-    pub(super) fn report(&self, module: &str, report: &mut Report) {
+    pub(super) fn report_results(&self, module: &str, report: &mut Report) {
         let label = format!("{module} clients restarted");
-        report.count(&format!("{module}_restarts"), self.started, &label);
+        report.add_count(&format!("{module}_restarts"), self.started, &label);
         if self.skipped > 0 {
-            report.note(format!("{} deployments skipped: the clients were busy", self.skipped));
+            report.add_note(format!("{} deployments skipped: the clients were busy", self.skipped));
         }
     }
 }

@@ -7,8 +7,8 @@
 use super::schedule::Schedule;
 use super::{CostSnapshot, Target, report_losses};
 use crate::drive::sources::SourceAddresses;
-use crate::drive::{CONNECT_TIMEOUT, CONNECTING_MAX, count_reason};
-use crate::engine::{Address, Engine, Event, interrupt};
+use crate::drive::{CONNECT_TIMEOUT, CONNECTING_MAX, count_loss_reason};
+use crate::engine::{Engine, RawSocketAddr, SocketEvent, interrupt};
 use crate::report::Report;
 use crate::series::Series;
 use nacre_client::clock;
@@ -43,7 +43,7 @@ pub struct Plan {
 }
 
 #[derive(Debug, Default)]
-struct Connection {
+struct EchoConnection {
     connected: bool,
     sending: bool,
     dirty: bool,
@@ -56,16 +56,16 @@ struct Connection {
     started_ns: VecDeque<u64>,
 }
 
-impl Connection {
+impl EchoConnection {
     /// The number of bytes that may still arrive for the requests sent.
     fn expected_bytes(&self, response_bytes: usize) -> usize {
         (self.started_ns.len() - self.queued) * response_bytes - self.partial
     }
 }
 
-struct Load {
+struct EchoState {
     response_bytes: usize,
-    conns: Vec<Connection>,
+    conns: Vec<EchoConnection>,
     dirty: Vec<u32>,
     pool: Vec<Vec<u8>>,
     connected: usize,
@@ -81,9 +81,9 @@ struct Load {
     latency: Series,
 }
 
-struct Echo {
+struct EchoDriver {
     engine: Engine,
-    load: Load,
+    load: EchoState,
     /// Start times of the requests in open-loop mode.
     schedule: Schedule,
     request_bytes: usize,
@@ -92,8 +92,8 @@ struct Echo {
 }
 
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
-    let mut echo = Echo::new(plan)?;
-    echo.connect(target)?;
+    let mut echo = EchoDriver::new(plan)?;
+    echo.connect_all(target)?;
     echo.schedule.restart(echo.now_ns);
     if echo.load.closed_loop {
         for at in 0..plan.in_flight {
@@ -103,14 +103,14 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let server = target.server.as_ref();
     let begin_ns = echo.now_ns + plan.warmup.as_nanos() as u64;
     echo.load.window = (begin_ns, begin_ns + plan.duration.as_nanos() as u64);
-    echo.load.latency.begin(begin_ns, plan.duration);
+    echo.load.latency.restart(begin_ns, plan.duration);
     echo.run_until(begin_ns)?;
-    let before = CostSnapshot::at(server, echo.now_ns)?;
+    let before = CostSnapshot::take(server, echo.now_ns)?;
     echo.load.done = 0;
     echo.run_until(echo.load.window.1)?;
     let done = echo.load.done;
-    let after = CostSnapshot::at(server, echo.now_ns)?;
-    echo.drain()?;
+    let after = CostSnapshot::take(server, echo.now_ns)?;
+    echo.drain_in_flight()?;
     let pace = match plan.rate {
         Some(rate) => format!("open loop {rate}/s"),
         None => format!("closed loop, {} in flight", plan.in_flight),
@@ -133,11 +133,11 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     Ok(report)
 }
 
-impl Echo {
+impl EchoDriver {
     fn new(plan: &Plan) -> io::Result<Self> {
-        let load = Load {
+        let load = EchoState {
             response_bytes: plan.response_bytes,
-            conns: std::iter::repeat_with(Connection::default).take(plan.connections).collect(),
+            conns: std::iter::repeat_with(EchoConnection::default).take(plan.connections).collect(),
             dirty: Vec::new(),
             pool: Vec::new(),
             connected: 0,
@@ -156,10 +156,10 @@ impl Echo {
     }
 
     /// Opens all connections, a limited number at a time. Fails if one fails or progress stalls.
-    fn connect(&mut self, target: &Target) -> io::Result<()> {
+    fn connect_all(&mut self, target: &Target) -> io::Result<()> {
         let connections = self.load.conns.len();
         let sources = SourceAddresses::new(target.address.ip(), connections, &target.bind);
-        let address = Address::from(target.address);
+        let address = RawSocketAddr::from(target.address);
         let (mut opened, mut last_change) = (0, (0, self.now_ns));
         while self.load.connected < connections {
             while opened < connections && opened < self.load.connected + CONNECTING_MAX {
@@ -198,7 +198,7 @@ impl Echo {
     }
 
     /// Stops starting requests and waits for the outstanding responses.
-    fn drain(&mut self) -> io::Result<()> {
+    fn drain_in_flight(&mut self) -> io::Result<()> {
         self.load.closed_loop = false;
         let end_ns = self.now_ns + DRAIN_TIMEOUT.as_nanos() as u64;
         while self.load.in_flight > 0 && self.now_ns < end_ns && self.load.connected > 0 {
@@ -225,7 +225,7 @@ impl Echo {
         engine.wait(wait)?;
         self.now_ns = self.epoch.elapsed().as_nanos() as u64;
         let (now_ns, mut closing) = (self.now_ns, Vec::new());
-        engine.reap(|at, event| {
+        engine.drain_events(|at, event| {
             if let Err(reason) = load.on_event(at, event, now_ns) {
                 load.on_lost(at, reason);
                 closing.push(at);
@@ -236,7 +236,7 @@ impl Echo {
     }
 }
 
-impl Load {
+impl EchoState {
     fn queue_request(&mut self, at: u32, now_ns: u64) {
         let conn = &mut self.conns[at as usize];
         conn.started_ns.push_back(now_ns);
@@ -253,14 +253,14 @@ impl Load {
     }
 
     /// Handles an event of a connection. An error closes the connection.
-    fn on_event(&mut self, at: u32, event: Event<'_>, now_ns: u64) -> Result<(), String> {
+    fn on_event(&mut self, at: u32, event: SocketEvent<'_>, now_ns: u64) -> Result<(), String> {
         let conn = &mut self.conns[at as usize];
         match event {
-            Event::Connected => {
+            SocketEvent::Connected => {
                 conn.connected = true;
                 self.connected += 1;
             }
-            Event::Sent(mut batch) => {
+            SocketEvent::Sent(mut batch) => {
                 conn.sending = false;
                 batch.clear();
                 self.pool.push(batch);
@@ -268,10 +268,10 @@ impl Load {
                     self.mark_dirty(at);
                 }
             }
-            Event::Received(_) if conn.closed => {}
-            Event::Received(bytes) => return self.on_received(at, bytes.len(), now_ns),
-            Event::Lost(None) => return Err("closed by the server".to_owned()),
-            Event::Lost(Some(error)) => return Err(error.to_string()),
+            SocketEvent::Received(_) if conn.closed => {}
+            SocketEvent::Received(bytes) => return self.on_received(at, bytes.len(), now_ns),
+            SocketEvent::Lost(None) => return Err("closed by the server".to_owned()),
+            SocketEvent::Lost(Some(error)) => return Err(error.to_string()),
         }
         Ok(())
     }
@@ -305,7 +305,7 @@ impl Load {
             self.connected -= usize::from(conn.connected);
             self.in_flight -= conn.started_ns.len() as u64;
             self.lost += 1;
-            count_reason(&mut self.reasons, reason);
+            count_loss_reason(&mut self.reasons, reason);
         }
     }
 }

@@ -12,10 +12,10 @@ use super::clients::{ClientGroup, GroupSettings};
 use super::feed;
 use super::{CostSnapshot, Driver, Target, report_lost_connections};
 use crate::drive::{EventContext, EventLoop, Scenario};
-use crate::report::{Report, human_ns};
+use crate::report::{Report, format_ns};
 use crate::series::Series;
-use crate::session::{Event, Script};
-use crate::team::{self, Team};
+use crate::session::{Event, Shared};
+use crate::team::{self, ThreadGroup};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,7 +58,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         let every = plan.bystander_interval.as_secs_f64() * 1e3;
         workload += &format!(", {} bystanders, a change every {every} ms", plan.bystanders);
     }
-    target.check_divisible(plan.subscribers, "subscribers")?;
+    target.check_one_per_thread(plan.subscribers, "subscribers")?;
     if target.driver == Driver::H2 && plan.bystanders > 0 {
         return Err(io::Error::other("--driver h2 does not support --bystanders"));
     }
@@ -69,22 +69,22 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         let plan = Plan { subscribers, bystanders, ..plan.clone() };
         let audience = Subscribers::new(bystanders as u32, subscribers, broadcast.clone());
         match target.driver {
-            Driver::Native => run_native(&plan, audience, target, report),
+            Driver::Native => run_on_native_driver(&plan, audience, target, report),
             Driver::H2 => h2::run(&plan, audience, target, report),
         }
     })
 }
 
-fn run_native(
+fn run_on_native_driver(
     plan: &Plan,
     audience: Subscribers,
     target: &Target,
     report: &mut Report,
 ) -> io::Result<()> {
     let (team, server) = (&target.team, target.server.as_ref());
-    let drive = &mut target.event_loop("naming", plan.bystanders + plan.subscribers + 1)?;
-    let mut clients = AllClients::open(plan, team, audience, drive)?;
-    clients.subscribe(drive)?;
+    let drive = &mut target.new_event_loop("naming", plan.bystanders + plan.subscribers + 1)?;
+    let mut clients = FanoutClients::open(plan, team, audience, drive)?;
+    clients.subscribe_all(drive)?;
     clients.barrier(drive)?;
     if team.is_leader() {
         for sequence in 1..=WARMUP_CHANGES {
@@ -95,15 +95,15 @@ fn run_native(
     let quiet = clients.measure_baseline(drive)?;
     clients.audience.start_measurement(plan, drive.now_ns());
     clients.barrier(drive)?;
-    let before = CostSnapshot::now(server, drive)?;
+    let before = CostSnapshot::capture(server, drive)?;
     if team.is_leader() {
         clients.send_measured_changes(drive)?;
     }
     clients.barrier(drive)?;
-    let after = CostSnapshot::now(server, drive)?;
-    after.report_server(&before, Some(("push", clients.audience.pushes_measured)), report);
-    after.report_generator(&before, report);
-    clients.report(quiet, drive, report)?;
+    let after = CostSnapshot::capture(server, drive)?;
+    after.report_server_usage(&before, Some(("push", clients.audience.pushes_measured)), report);
+    after.report_generator_cpu(&before, report);
+    clients.report_results(quiet, drive, report)?;
     // The publisher's disconnect changes the list, so all threads must have reported.
     clients.barrier(drive)
 }
@@ -115,26 +115,26 @@ pub(super) fn report_bystanders(quiet: &Series, loaded: &Series, report: &mut Re
     let p99 = |series: &Series| series.total().value_at_quantile(0.99);
     if !quiet.is_empty() && !loaded.is_empty() {
         let ratio = p99(loaded) as f64 / p99(quiet).max(1) as f64;
-        let (before, during) = (human_ns(p99(quiet)), human_ns(p99(loaded)));
+        let (before, during) = (format_ns(p99(quiet)), format_ns(p99(loaded)));
         let text = format!("{ratio:.2} times ({before} to {during})");
         report.add_figure("beside_p99_ratio", ratio, "bystanders' p99", text);
     }
 }
 
 /// All clients, numbered in this order: bystanders, subscribers of the one service, the publisher.
-struct AllClients<'a> {
+struct FanoutClients<'a> {
     plan: &'a Plan,
-    team: &'a Team,
+    team: &'a ThreadGroup,
     bystanders: Option<ClientGroup>,
     audience: Subscribers,
     /// Latencies of the bystanders' changes during broadcasts.
     loaded: Series,
 }
 
-impl<'a> AllClients<'a> {
+impl<'a> FanoutClients<'a> {
     fn open(
         plan: &'a Plan,
-        team: &'a Team,
+        team: &'a ThreadGroup,
         audience: Subscribers,
         drive: &mut EventLoop,
     ) -> io::Result<Self> {
@@ -156,7 +156,7 @@ impl<'a> AllClients<'a> {
         }
         let mut clients =
             Self { plan, team, bystanders: group, audience, loaded: Series::default() };
-        drive.open(
+        drive.open_clients(
             plan.bystanders + plan.subscribers + usize::from(team.is_leader()),
             &mut clients,
         )?;
@@ -165,7 +165,8 @@ impl<'a> AllClients<'a> {
     }
 
     fn run_once(&mut self, until_ns: u64, drive: &mut EventLoop) -> io::Result<()> {
-        let due_ns = self.bystanders.as_mut().map_or(u64::MAX, |group| group.start_due(drive));
+        let due_ns =
+            self.bystanders.as_mut().map_or(u64::MAX, |group| group.start_due_calls(drive));
         let wait = until_ns.min(due_ns).saturating_sub(drive.now_ns());
         drive.run_once(Duration::from_nanos(wait), self)
     }
@@ -192,12 +193,12 @@ impl<'a> AllClients<'a> {
     }
 
     /// Registers the publisher's instance, then subscribes all subscribers to its service.
-    fn subscribe(&mut self, drive: &mut EventLoop) -> io::Result<()> {
+    fn subscribe_all(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         if self.team.is_leader() {
-            self.publish(0, drive)?;
+            self.publish_change(0, drive)?;
         }
         self.barrier(drive)?;
-        let message = Script::message(&feed::subscribe_request(&self.plan.run, 0, true));
+        let message = Shared::encode(&feed::subscribe_request(&self.plan.run, 0, true));
         for at in 0..self.plan.subscribers {
             let client = (self.plan.bystanders + at) as u32;
             if !drive.call(client, &message, TAG_SUBSCRIBE, drive.now_ns()) {
@@ -217,10 +218,10 @@ impl<'a> AllClients<'a> {
         Ok(())
     }
 
-    fn publish(&mut self, sequence: u64, drive: &mut EventLoop) -> io::Result<()> {
+    fn publish_change(&mut self, sequence: u64, drive: &mut EventLoop) -> io::Result<()> {
         let publisher = (self.plan.bystanders + self.plan.subscribers) as u32;
         let instance = feed::instance(0, sequence, 0);
-        let message = Script::message(&feed::register_request(&self.plan.run, 0, instance));
+        let message = Shared::encode(&feed::register_request(&self.plan.run, 0, instance));
         self.audience.begin_change(sequence, drive.now_ns());
         if !drive.call(publisher, &message, TAG_REGISTER, drive.now_ns()) {
             return Err(io::Error::other("the publisher cannot call"));
@@ -240,7 +241,7 @@ impl<'a> AllClients<'a> {
     /// Missed deliveries are reported at the end.
     fn broadcast(&mut self, sequence: u64, drive: &mut EventLoop) -> io::Result<()> {
         self.swap_bystander_series();
-        let published = self.publish(sequence, drive);
+        let published = self.publish_change(sequence, drive);
         let mut last_change = (usize::MAX, drive.now_ns());
         while self.audience.remaining() > 0 && drive.ready_count() > 0 && !drive.is_interrupted() {
             // Poll, because deliveries to other threads' subscribers cause no event here.
@@ -256,7 +257,7 @@ impl<'a> AllClients<'a> {
         }
         // Record the ack latency only in single-threaded runs: other threads' acks are not visible.
         if self.team.size() == 1 {
-            self.audience.record_acked(drive.now_ns());
+            self.audience.record_ack_latency(drive.now_ns());
         }
         self.swap_bystander_series();
         match published {
@@ -285,25 +286,25 @@ impl<'a> AllClients<'a> {
         }
         let Some(group) = &mut self.bystanders else { return Ok(Series::default()) };
         let time = self.plan.interval.saturating_mul(self.plan.changes as u32);
-        self.loaded.begin(drive.now_ns(), time);
+        self.loaded.restart(drive.now_ns(), time);
         let mut between = Series::default();
-        between.begin(drive.now_ns(), time);
+        between.restart(drive.now_ns(), time);
         Ok(std::mem::replace(&mut group.change_each, between))
     }
 
-    fn report(
+    fn report_results(
         &mut self,
         quiet: Series,
         drive: &mut EventLoop,
         report: &mut Report,
     ) -> io::Result<()> {
-        self.audience.report(report);
+        self.audience.report_results(report);
         if self.bystanders.is_some() {
             report_bystanders(&quiet, &self.loaded, report);
             if let Some(mut group) = self.bystanders.take() {
                 self.wait_for_convergence(&mut group, drive)?;
                 let stale = group.oracle.count_stale(|client| drive.is_ready(client));
-                group.report(stale, drive, report);
+                group.report_results(stale, drive, report);
             }
         } else {
             report_lost_connections(drive, report);
@@ -350,7 +351,7 @@ impl Scenario for EventRouter<'_> {
     }
 }
 
-impl Scenario for AllClients<'_> {
+impl Scenario for FanoutClients<'_> {
     fn on_event(&mut self, cx: EventContext<'_>, event: Event<'_>) {
         match &mut self.bystanders {
             Some(group) if cx.client < self.audience.first_client => group.on_event(cx, event),
@@ -358,11 +359,11 @@ impl Scenario for AllClients<'_> {
         }
     }
 
-    fn on_lost(&mut self, client: u32, now_ns: u64) {
+    fn on_connection_lost(&mut self, client: u32, now_ns: u64) {
         if let Some(group) =
             self.bystanders.as_mut().filter(|_| client < self.audience.first_client)
         {
-            group.on_lost(client, now_ns);
+            group.on_connection_lost(client, now_ns);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Request templates: each is serialized once, and its variable fields are overwritten in place.
 
 use crate::scenario::config::wire;
-use crate::session::Script;
+use crate::session::Shared;
 use nacre_proto::client::request::{InstanceRequest, SubscribeServiceRequest};
 use nacre_proto::client::{Instance, Map, NamedMessage};
 
@@ -19,7 +19,7 @@ pub fn service_name(run: &str, service: usize) -> String {
 }
 
 /// The sequence number as it appears in metadata.
-pub fn sequence_text(sequence: u64) -> String {
+pub fn format_sequence(sequence: u64) -> String {
     format!("{sequence:0SEQUENCE_DIGITS$}")
 }
 
@@ -31,7 +31,7 @@ pub fn service_number(name: &str) -> Option<usize> {
 /// The `number`-th instance of a run, with about `metadata_bytes` of metadata.
 pub fn instance(number: usize, sequence: u64, metadata_bytes: usize) -> Instance {
     let [_, b, c, d] = (number as u32).to_be_bytes();
-    let mut metadata = Map::from([(SEQUENCE_KEY.to_owned(), sequence_text(sequence))]);
+    let mut metadata = Map::from([(SEQUENCE_KEY.to_owned(), format_sequence(sequence))]);
     let padding = metadata_bytes.saturating_sub(SEQUENCE_KEY.len() + SEQUENCE_DIGITS);
     if let Some(padding) = padding.checked_sub(PADDING_KEY.len()).filter(|bytes| *bytes > 0) {
         metadata.insert(PADDING_KEY.to_owned(), "x".repeat(padding));
@@ -82,15 +82,15 @@ pub struct WriteRequests {
 
 impl WriteRequests {
     /// Creates a generator of registrations, with the services divided among the clients.
-    pub fn new(run: &str, services: usize, clients: usize) -> Self {
-        let message = Script::message(&register_request(run, 0, instance(0, 0, 0)));
+    pub fn for_services(run: &str, services: usize, clients: usize) -> Self {
+        let message = Shared::encode(&register_request(run, 0, instance(0, 0, 0)));
         Self::from_template(message, &service_name(run, 0), services, clients)
     }
 
     /// Creates a generator of config publishes, with the configs divided among the clients.
-    pub fn publishes(run: &str, configs: usize, clients: usize, content_bytes: usize) -> Self {
+    pub fn for_configs(run: &str, configs: usize, clients: usize, content_bytes: usize) -> Self {
         let padding = "x".repeat(content_bytes.saturating_sub(SEQUENCE_DIGITS));
-        let message = wire::publish(run, 0, sequence_text(0) + &padding);
+        let message = wire::publish(run, 0, format_sequence(0) + &padding);
         Self::from_template(message, &wire::data_id(run, 0), configs, clients)
     }
 
@@ -107,7 +107,7 @@ impl WriteRequests {
             found.expect("the request was built with this text")
         };
         let service_at = find(name) + name.len() - SERVICE_DIGITS;
-        let sequence_at = find(&sequence_text(0));
+        let sequence_at = find(&format_sequence(0));
         let turns = vec![0; clients];
         Self {
             service_offset: service_at,
@@ -120,13 +120,13 @@ impl WriteRequests {
         }
     }
 
-    fn owned_count(&self, client: usize) -> usize {
+    fn owned_service_count(&self, client: usize) -> usize {
         (self.services.saturating_sub(client)).div_ceil(self.clients).max(1)
     }
 
-    fn next(&mut self, client: u32) -> &[u8] {
+    fn next_message(&mut self, client: u32) -> &[u8] {
         let client = client as usize % self.clients;
-        let own = self.owned_count(client);
+        let own = self.owned_service_count(client);
         let calls = &mut self.calls_per_client[client];
         let service = (client + (*calls % own) * self.clients) % self.services;
         *calls += 1;
@@ -139,10 +139,10 @@ impl WriteRequests {
 
 impl RequestSource {
     /// The next message of this client; `number` counts the calls of the run.
-    pub fn next(&mut self, client: u32, number: u64) -> &[u8] {
+    pub fn next_message(&mut self, client: u32, number: u64) -> &[u8] {
         match self {
             Self::Cycle(messages) => &messages[number as usize % messages.len()],
-            Self::Register(register) => register.next(client),
+            Self::Register(register) => register.next_message(client),
         }
     }
 
@@ -151,13 +151,14 @@ impl RequestSource {
     pub fn all_sent(&self, started: u64) -> bool {
         match self {
             Self::Cycle(messages) => started >= messages.len() as u64,
-            Self::Register(register) => (0..register.clients)
-                .all(|client| register.calls_per_client[client] >= register.owned_count(client)),
+            Self::Register(register) => (0..register.clients).all(|client| {
+                register.calls_per_client[client] >= register.owned_service_count(client)
+            }),
         }
     }
 
     pub fn cycle<M: NamedMessage>(requests: impl IntoIterator<Item = M>) -> Self {
-        Self::Cycle(requests.into_iter().map(|request| Script::message(&request)).collect())
+        Self::Cycle(requests.into_iter().map(|request| Shared::encode(&request)).collect())
     }
 }
 
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn names_round_trip_and_metadata_has_the_requested_size() {
+    fn service_names_round_trip_and_metadata_has_requested_size() {
         assert_eq!(service_number(&service_name("load-3", 71)), Some(71));
         assert_eq!(service_number("short"), None);
         assert_eq!(service_number("load-abcdefg"), None);
@@ -195,14 +196,14 @@ mod tests {
 
     #[test]
     fn each_client_cycles_through_its_own_services() {
-        let mut feed = RequestSource::Register(WriteRequests::new("load", 5, 2));
+        let mut feed = RequestSource::Register(WriteRequests::for_services("load", 5, 2));
         let mut names = |client| -> Vec<String> {
-            (0..4).map(|number| service_and_sequence(feed.next(client, number)).0).collect()
+            (0..4).map(|number| service_and_sequence(feed.next_message(client, number)).0).collect()
         };
         let name = |service| service_name("load", service);
         assert_eq!(names(0), [name(0), name(2), name(4), name(0)]);
         assert_eq!(names(1), [name(1), name(3), name(1), name(3)]);
-        let last = service_and_sequence(feed.next(0, 0));
-        assert_eq!(last.1, sequence_text(9));
+        let last = service_and_sequence(feed.next_message(0, 0));
+        assert_eq!(last.1, format_sequence(9));
     }
 }

@@ -3,7 +3,7 @@
 
 use super::Target;
 use super::clients::GroupSettings;
-use super::clients::phases::{self, Phases};
+use super::clients::phases::{self, PhaseSettings};
 use crate::report::Report;
 use std::io;
 use std::time::Duration;
@@ -40,11 +40,11 @@ impl Plan {
         }
     }
 
-    pub(super) fn phases(&self) -> Phases {
-        Phases { warmup_clients: self.warmup_clients, settle: self.settle, hold: self.hold }
+    pub(super) fn phases(&self) -> PhaseSettings {
+        PhaseSettings { warmup_clients: self.warmup_clients, settle: self.settle, hold: self.hold }
     }
 
-    pub(super) fn workload(&self) -> String {
+    pub(super) fn describe_workload(&self) -> String {
         format!(
             "{} clients, {} a service, keep-alive {} s, held {} s, a change every {} ms",
             self.clients,
@@ -57,8 +57,8 @@ impl Plan {
 }
 
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
-    target.run_on_threads("fleet", plan.workload(), |target, report| {
-        phases::connect(plan.group_settings(), &plan.phases(), target, report)?.hold(
+    target.run_on_threads("fleet", plan.describe_workload(), |target, report| {
+        phases::connect(plan.group_settings(), &plan.phases(), target, report)?.run_measurement(
             &plan.phases(),
             target,
             report,

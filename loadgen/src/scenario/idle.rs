@@ -35,7 +35,7 @@ impl Scenario for IdleClients {
 }
 
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
-    target.check_divisible(plan.clients, "clients")?;
+    target.check_one_per_thread(plan.clients, "clients")?;
     let workload = format!("{} clients held {} s", plan.clients, plan.hold.as_secs_f64());
     target.run_on_threads("idle", workload, |target, report| {
         let clients = target.team.share(plan.clients);
@@ -46,46 +46,46 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 
 fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     let mut idle = IdleClients::default();
-    let mut drive = target.event_loop("naming", plan.clients)?;
+    let mut drive = target.new_event_loop("naming", plan.clients)?;
     let warm = plan.warmup_clients.min(plan.clients);
     let server = target.server.as_ref();
-    drive.open(warm, &mut idle)?;
+    drive.open_clients(warm, &mut idle)?;
     drive.barrier(&mut idle)?;
     drive.run_for(plan.settle, &mut idle)?;
-    let first = CostSnapshot::now(server, &drive)?;
-    drive.open(plan.clients, &mut idle)?;
+    let first = CostSnapshot::capture(server, &drive)?;
+    drive.open_clients(plan.clients, &mut idle)?;
     drive.barrier(&mut idle)?;
-    let connected = CostSnapshot::now(server, &drive)?;
+    let connected = CostSnapshot::capture(server, &drive)?;
     drive.run_for(plan.settle, &mut idle)?;
     let pushes = idle.pushes;
-    let before = CostSnapshot::now(server, &drive)?;
+    let before = CostSnapshot::capture(server, &drive)?;
     drive.run_for(plan.hold, &mut idle)?;
-    let after = CostSnapshot::now(server, &drive)?;
+    let after = CostSnapshot::capture(server, &drive)?;
     let detections = idle.pushes - pushes;
 
     let grown = plan.clients - warm;
-    report.count("clients_held", drive.ready_count() as u64, "clients held");
+    report.add_count("clients_held", drive.ready_count() as u64, "clients held");
     if grown > 0 {
         let rate = grown as f64 * 1e9 / (connected.at_ns - first.at_ns).max(1) as f64;
         report.add_figure("connects_per_s", rate, "connects/s", format!("{rate:.0}"));
         connected.report_cpu_per_item(&first, "connect", grown as u64, report);
         connected.note_bottleneck(&first, "the connect rate", report);
     }
-    report.count("detections", detections, "detections answered");
+    report.add_count("detections", detections, "detections answered");
     before.report_memory(&first, grown, report);
     let each = (detections > 0).then_some(("detection", detections));
-    after.report_server(&before, each, report);
-    after.report_generator(&before, report);
+    after.report_server_usage(&before, each, report);
+    after.report_generator_cpu(&before, report);
     report_lost_connections(&drive, report);
     if idle.acks_missed > 0 {
         report.fail(format!("{} pushes found no window to be acked", idle.acks_missed));
     }
     if drive.is_interrupted() {
-        report.note("interrupted: figures are of the part that was run".to_owned());
+        report.add_note("interrupted: figures are of the part that was run".to_owned());
     }
     drive.barrier(&mut idle)?;
     drive.close_all();
     drive.run_for(plan.settle, &mut idle)?;
-    CostSnapshot::now(server, &drive)?.report_after_close(report);
+    CostSnapshot::capture(server, &drive)?.report_after_close(report);
     Ok(())
 }

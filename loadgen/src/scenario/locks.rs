@@ -7,8 +7,8 @@ use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection};
 use crate::report::Report;
 use crate::series::Series;
-use crate::team::Team;
-use api::Session;
+use crate::team::ThreadGroup;
+use api::LockClient;
 use glommio::spawn_local;
 use glommio::timer::sleep;
 use std::cell::{Cell, RefCell};
@@ -36,7 +36,7 @@ pub struct Plan {
 }
 
 #[derive(Default)]
-struct Totals {
+struct LockStats {
     is_finished: bool,
     lock_cycles: u64,
     latency: Series,
@@ -57,21 +57,21 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         1,
         "locks",
         format!("{} clients, {locks}", plan.clients),
-        |target, report| h2_driver::block_on(target, measure(plan, target, report)),
+        |target, report| h2_driver::block_on(target, measure_locks(plan, target, report)),
     )
 }
 
-async fn measure(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
+async fn measure_locks(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     let mut connections = Vec::new();
     for index in 0..plan.clients.min(CONNECTIONS_MAX) {
         let address = target.node_address(target.first_node(index));
         connections.push(Rc::new(Connection::open(address, "/").await?));
     }
-    let (totals, shared) = (Rc::new(RefCell::new(Totals::default())), Rc::new(Cell::new(None)));
+    let (totals, shared) = (Rc::new(RefCell::new(LockStats::default())), Rc::new(Cell::new(None)));
     let mut sessions = Vec::new();
     for (client, connection) in (0..plan.clients).zip(connections.iter().cycle()) {
         let name = format!("{}-{}", plan.run, if plan.is_contended { 0 } else { client });
-        let session = Session::open(connection.clone(), plan.is_etcd, name, client);
+        let session = LockClient::open(connection.clone(), plan.is_etcd, name, client);
         sessions.push(h2_driver::timeout(DRAIN_TIMEOUT, "the lease", session).await?);
     }
     let spawn = |(client, session)| {
@@ -80,14 +80,14 @@ async fn measure(plan: &Plan, target: &Target, report: &mut Report) -> io::Resul
     };
     let tasks: Vec<_> = sessions.into_iter().enumerate().map(spawn).collect();
 
-    wait(&target.team, plan.warmup).await;
-    let before = CostSnapshot::at(target.server.as_ref(), target.team.now_ns())?;
-    totals.borrow_mut().latency.begin(before.at_ns, plan.duration);
-    totals.borrow_mut().handover.begin(before.at_ns, plan.duration);
+    sleep_interruptibly(&target.team, plan.warmup).await;
+    let before = CostSnapshot::take(target.server.as_ref(), target.team.now_ns())?;
+    totals.borrow_mut().latency.restart(before.at_ns, plan.duration);
+    totals.borrow_mut().handover.restart(before.at_ns, plan.duration);
     totals.borrow_mut().lock_cycles = 0;
-    wait(&target.team, plan.duration).await;
-    let after = CostSnapshot::at(target.server.as_ref(), target.team.now_ns())?;
-    let measured = totals.replace(Totals { is_finished: true, ..Totals::default() });
+    sleep_interruptibly(&target.team, plan.duration).await;
+    let after = CostSnapshot::take(target.server.as_ref(), target.team.now_ns())?;
+    let measured = totals.replace(LockStats { is_finished: true, ..LockStats::default() });
     after.report_requests(&before, measured.lock_cycles, &measured.latency, report);
     report.series("handover", "handover", &measured.handover);
 
@@ -103,7 +103,7 @@ async fn measure(plan: &Plan, target: &Target, report: &mut Report) -> io::Resul
     Ok(())
 }
 
-async fn wait(team: &Team, time: Duration) {
+async fn sleep_interruptibly(team: &ThreadGroup, time: Duration) {
     let end_ns = team.now_ns() + time.as_nanos() as u64;
     while team.now_ns() < end_ns && !interrupt::is_interrupted() {
         sleep(POLL_INTERVAL).await;
@@ -112,10 +112,10 @@ async fn wait(team: &Team, time: Duration) {
 
 async fn run_client(
     client: usize,
-    session: Session,
+    session: LockClient,
     last_release: Rc<Cell<Option<LastRelease>>>,
-    totals: Rc<RefCell<Totals>>,
-    team: Team,
+    totals: Rc<RefCell<LockStats>>,
+    team: ThreadGroup,
 ) -> io::Result<()> {
     while !totals.borrow().is_finished {
         let started_ns = team.now_ns();

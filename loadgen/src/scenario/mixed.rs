@@ -15,7 +15,7 @@ pub struct Plan {
 }
 
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
-    let workload = format!("{}, {} mixed calls/s", plan.fleet.workload(), plan.rate);
+    let workload = format!("{}, {} mixed calls/s", plan.fleet.describe_workload(), plan.rate);
     let phases = plan.fleet.phases();
     target.run_on_threads("mixed", workload, |target, report| {
         let mut connected = phases::connect(plan.fleet.group_settings(), &phases, target, report)?;
@@ -25,6 +25,6 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         );
         mix.start_measurement(phases.hold, connected.drive.now_ns());
         connected.group.mix = Some(mix);
-        connected.hold(&phases, target, report)
+        connected.run_measurement(&phases, target, report)
     })
 }

@@ -5,9 +5,9 @@
 
 use super::clients::ClientGroup;
 use super::clients::phases::{self, ConnectedGroup};
-use super::clients::redo::Redo;
-use super::{CostSnapshot, Target, fleet, report_counts};
-use crate::progress::Progress;
+use super::clients::redo::Reconnector;
+use super::{CostSnapshot, Target, fleet, report_errors};
+use crate::progress::ProgressBar;
 use crate::report::Report;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -31,23 +31,24 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     if target.other_nodes.is_empty() {
         return Err(io::Error::other("node-loss needs several addresses in --target"));
     }
-    let workload = format!("{}, redo every {} s", plan.fleet.workload(), plan.redo.as_secs_f64());
+    let workload =
+        format!("{}, redo every {} s", plan.fleet.describe_workload(), plan.redo.as_secs_f64());
     let fleet = fleet::Plan { change_every: Duration::ZERO, ..plan.fleet.clone() };
     target.run_on_threads("node-loss", workload, |target, report| {
         let mut connected =
             phases::connect(fleet.group_settings(), &fleet.phases(), target, report)?;
-        prepare(&mut connected, plan, target, report)?;
+        prepare_for_node_loss(&mut connected, plan, target, report)?;
         await_failover(&mut connected, plan, report)?;
         // Disconnects load the cluster, so wait until every thread has finished measuring.
         connected.group.barrier(&target.team, &mut connected.drive)?;
         report_failover(&mut connected, report);
-        connected.finish(report)
+        connected.verify_and_report(report)
     })
 }
 
 /// Waits until all instance lists are complete, then signals that a node may be stopped. Any later
 /// incomplete list counts as an error.
-fn prepare(
+fn prepare_for_node_loss(
     ConnectedGroup { group, drive }: &mut ConnectedGroup,
     plan: &Plan,
     target: &Target,
@@ -65,7 +66,7 @@ fn prepare(
     group.start_measurement(plan.wait.min(Duration::from_secs(120)), drive);
     group.oracle.set_steady(false);
     group.oracle.expect_complete_lists();
-    group.redo.iter_mut().for_each(|redo| redo.restart(plan.redo));
+    group.redo.iter_mut().for_each(|redo| redo.reset_stats(plan.redo));
     group.barrier(&target.team, drive)?;
     if target.team.is_leader() && !drive.is_interrupted() {
         eprintln!("all clients are complete: stop a node now");
@@ -91,21 +92,23 @@ fn await_failover(
         group.run_once(drive.now_ns() + POLL_WAIT_NS, drive)?;
     }
     // Measure the generator's CPU usage only until the clients have recovered.
-    let (before, mut after) = (CostSnapshot::now(None, drive)?, None);
-    let mut progress = Progress::new("clients", 0, group.clients() as u64, before.at_ns);
+    let (before, mut after) = (CostSnapshot::capture(None, drive)?, None);
+    let mut progress = ProgressBar::new("clients", 0, group.client_count() as u64, before.at_ns);
     loop {
         let (failover, now_ns) = (failover(group), drive.now_ns());
         let absent = failover.lost - failover.recovered;
         if absent > 0 {
             progress.update(group.complete as u64, now_ns);
         } else if after.as_ref().is_none_or(|it: &CostSnapshot| it.at_ns < failover.last_ns) {
-            after = Some(CostSnapshot::now(None, drive)?);
+            after = Some(CostSnapshot::capture(None, drive)?);
         }
         let time = if absent == 0 { plan.fleet.hold } else { plan.fleet.timeout };
         let quiet_ns = now_ns - failover.last_ns.max(before.at_ns);
         if quiet_ns > time.as_nanos() as u64 || drive.is_interrupted() {
-            report_counts(&[(absent, "clients have not returned")], report);
-            after.unwrap_or(CostSnapshot::now(None, drive)?).report_generator(&before, report);
+            report_errors(&[(absent, "clients have not returned")], report);
+            after
+                .unwrap_or(CostSnapshot::capture(None, drive)?)
+                .report_generator_cpu(&before, report);
             return Ok(());
         }
         group.run_once(now_ns + POLL_WAIT_NS, drive)?;
@@ -116,8 +119,8 @@ fn report_failover(ConnectedGroup { group, drive }: &mut ConnectedGroup, report:
     let (_, reasons) = drive.take_losses();
     let Some(redo) = &group.redo else { return };
     let outage = redo.failover;
-    report.count("clients_lost", outage.lost, "clients disconnected");
-    report.count("clients_returned", outage.recovered, "clients returned");
+    report.add_count("clients_lost", outage.lost, "clients disconnected");
+    report.add_count("clients_returned", outage.recovered, "clients returned");
     if let Some(first_ns) = outage.first_ns.filter(|_| outage.recovered == outage.lost) {
         let seconds = (outage.last_ns - first_ns) as f64 / 1e9;
         report.add_figure(
@@ -127,17 +130,17 @@ fn report_failover(ConnectedGroup { group, drive }: &mut ConnectedGroup, report:
             format!("{seconds:.2} s"),
         );
     }
-    report.count("asked_to_leave", redo.redirected, "clients redirected");
+    report.add_count("asked_to_leave", redo.redirected, "clients redirected");
     report.series("outage", "outage of each client", &redo.outage);
     let (errors, missing) = (group.oracle.errors(), group.oracle.missing_instances());
-    report.count("missing_instances", missing, "live instances ever missing");
-    report.count("incomplete_lists", errors.incomplete, "lists without a live instance");
+    report.add_count("missing_instances", missing, "live instances ever missing");
+    report.add_count("incomplete_lists", errors.incomplete, "lists without a live instance");
     let counts = [
         (missing, "live instances were missing from a subscriber's list"),
         (errors.surplus, "lists with a duplicate or unknown instance"),
     ];
-    report_counts(&counts, report);
+    report_errors(&counts, report);
     if !reasons.is_empty() {
-        report.note(Redo::describe_losses(&reasons));
+        report.add_note(Reconnector::describe_losses(&reasons));
     }
 }

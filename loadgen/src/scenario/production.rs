@@ -70,13 +70,13 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
             run: target.team.name_prefix(&plan.run),
             ..*plan
         };
-        let run_thread = if index < threads { run_naming } else { run_config };
+        let run_thread = if index < threads { run_naming_thread } else { run_config_thread };
         run_thread(&plan, target, report)
     })
 }
 
-fn run_naming(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
-    let drive = &mut target.event_loop("naming", plan.applications)?;
+fn run_naming_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
+    let drive = &mut target.new_event_loop("naming", plan.applications)?;
     let settings = GroupSettings {
         clients: plan.applications,
         per_client: REGISTRATIONS,
@@ -95,29 +95,29 @@ fn run_naming(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     group.barrier(&target.team, drive)?;
     group.set_keepalive(plan.keepalive, drive.now_ns());
     group.deployments.start(plan.deploy_rate, drive.now_ns());
-    group.hold(plan.warmup, drive)?;
+    group.run_for(plan.warmup, drive)?;
 
     group.start_measurement(plan.hold, drive);
     // Lists may lack the instances of restarting applications, so this is not a steady state.
     group.oracle.set_steady(false);
     group.deployments.start(plan.deploy_rate, drive.now_ns());
-    let before = CostSnapshot::now(target.server.as_ref(), drive)?;
-    group.hold(plan.hold, drive)?;
-    let after = CostSnapshot::now(target.server.as_ref(), drive)?;
+    let before = CostSnapshot::capture(target.server.as_ref(), drive)?;
+    group.run_for(plan.hold, drive)?;
+    let after = CostSnapshot::capture(target.server.as_ref(), drive)?;
 
     group.stop_changes();
     group.connect_up_to(plan.applications, drive)?;
     let stale = group.wait_for_convergence(drive)?;
-    report.count("clients_held", drive.ready_count() as u64, "clients held");
-    after.report_server(&before, None, report);
-    after.report_generator(&before, report);
-    group.deployments.report("naming", report);
-    group.report(stale, drive, report);
+    report.add_count("clients_held", drive.ready_count() as u64, "clients held");
+    after.report_server_usage(&before, None, report);
+    after.report_generator_cpu(&before, report);
+    group.deployments.report_results("naming", report);
+    group.report_results(stale, drive, report);
     group.barrier(&target.team, drive)
 }
 
-fn run_config(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
-    let drive = &mut target.event_loop("config", plan.applications)?;
+fn run_config_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
+    let drive = &mut target.new_event_loop("config", plan.applications)?;
     let settings = config::Plan {
         clients: plan.applications,
         configs: plan.applications / REPLICAS * LISTENERS,
@@ -135,19 +135,19 @@ fn run_config(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     clients.barrier(&target.team, drive)?;
     clients.start_load(drive);
     clients.deployments.start(plan.deploy_rate, drive.now_ns());
-    clients.hold(plan.warmup, drive)?;
+    clients.run_for(plan.warmup, drive)?;
 
     clients.start_measurement(drive);
     clients.deployments.start(plan.deploy_rate, drive.now_ns());
-    let before = CostSnapshot::now(None, drive)?;
-    clients.hold(plan.hold, drive)?;
-    let after = CostSnapshot::now(None, drive)?;
+    let before = CostSnapshot::capture(None, drive)?;
+    clients.run_for(plan.hold, drive)?;
+    let after = CostSnapshot::capture(None, drive)?;
 
     let behind = clients.wait_for_convergence(drive)?;
-    report.count("clients_held", drive.ready_count() as u64, "clients held");
-    after.report_generator(&before, report);
-    clients.deployments.report("config", report);
-    clients.report(behind, drive, report);
+    report.add_count("clients_held", drive.ready_count() as u64, "clients held");
+    after.report_generator_cpu(&before, report);
+    clients.deployments.report_results("config", report);
+    clients.report_results(behind, drive, report);
     clients.barrier(&target.team, drive)?;
     if plan.keeps_configs { Ok(()) } else { clients.remove_configs(drive) }
 }

@@ -5,9 +5,9 @@
 
 use super::clients::ClientGroup;
 use super::clients::phases::{self, ConnectedGroup};
-use super::clients::redo::Redo;
+use super::clients::redo::Reconnector;
 use super::{CostSnapshot, Target, fleet};
-use crate::progress::Progress;
+use crate::progress::ProgressBar;
 use crate::report::Report;
 use std::io;
 use std::process::{Child, Command};
@@ -27,22 +27,26 @@ pub struct Plan {
 
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let redo = plan.redo.as_secs_f64();
-    let workload = format!("{}, redo every {redo} s", plan.fleet.workload());
+    let workload = format!("{}, redo every {redo} s", plan.fleet.describe_workload());
     target.run_on_threads("reconnect", workload, |target, report| {
         let mut fleet =
             phases::connect(plan.fleet.group_settings(), &plan.fleet.phases(), target, report)?;
-        let clients = fleet.group.clients();
-        fleet.group.redo.get_or_insert_with(|| Redo::new(clients, plan.redo)).restart(plan.redo);
-        fleet.hold_until_restart(plan, report)?;
+        let clients = fleet.group.client_count();
+        fleet
+            .group
+            .redo
+            .get_or_insert_with(|| Reconnector::new(clients, plan.redo))
+            .reset_stats(plan.redo);
+        fleet.run_until_restart(plan, report)?;
         fleet.group.barrier(&target.team, &mut fleet.drive)?;
         let restart = plan.restart.as_deref().filter(|_| target.team.is_leader());
         let mut command = restart.map(spawn_shell).transpose()?;
         let outcome = fleet.await_recovery(plan, target, report);
         if let Some(command) = &mut command {
-            report_command(command, report)?;
+            check_restart_command(command, report)?;
         }
         outcome?;
-        fleet.finish(report)
+        fleet.verify_and_report(report)
     })
 }
 
@@ -52,7 +56,7 @@ fn spawn_shell(command: &str) -> io::Result<Child> {
 }
 
 /// Fails the report if the restart command exited with an error. A running command is left alone.
-fn report_command(command: &mut Child, report: &mut Report) -> io::Result<()> {
+fn check_restart_command(command: &mut Child, report: &mut Report) -> io::Result<()> {
     if let Some(status) = command.try_wait()?.filter(|status| !status.success()) {
         report.fail(format!("the restart command ended with {status}"));
     }
@@ -62,11 +66,12 @@ fn report_command(command: &mut Child, report: &mut Report) -> io::Result<()> {
 impl ConnectedGroup {
     /// Keeps the clients connected for the `hold` time or until the server stops. If the server is
     /// still up, checks that every client has the correct instance list.
-    fn hold_until_restart(&mut self, plan: &Plan, report: &mut Report) -> io::Result<()> {
+    fn run_until_restart(&mut self, plan: &Plan, report: &mut Report) -> io::Result<()> {
         let Self { group, drive } = self;
         group.start_measurement(plan.fleet.hold, drive);
         let end_ns = drive.now_ns() + plan.fleet.hold.as_nanos() as u64;
-        let has_lost = |group: &ClientGroup| group.redo.as_ref().is_some_and(Redo::has_lost);
+        let has_lost =
+            |group: &ClientGroup| group.redo.as_ref().is_some_and(Reconnector::has_lost_connection);
         while drive.now_ns() < end_ns && !has_lost(group) && !drive.is_interrupted() {
             group.run_once(end_ns, drive)?;
         }
@@ -85,8 +90,8 @@ impl ConnectedGroup {
         target: &Target,
         report: &mut Report,
     ) -> io::Result<()> {
-        let clients = self.group.clients();
-        let before = CostSnapshot::now(target.server.as_ref(), &self.drive)?;
+        let clients = self.group.client_count();
+        let before = CostSnapshot::capture(target.server.as_ref(), &self.drive)?;
         let wait_ns = self.drive.now_ns() + plan.wait.as_nanos() as u64;
         while self.first_lost_ns().is_none() {
             if self.drive.now_ns() > wait_ns || self.drive.is_interrupted() {
@@ -96,7 +101,7 @@ impl ConnectedGroup {
             self.group.run_once(wait_ns, &mut self.drive)?;
         }
         let stopped_ns = self.first_lost_ns().unwrap_or_default();
-        let mut progress = Progress::new("clients reconnected", 0, clients as u64, stopped_ns);
+        let mut progress = ProgressBar::new("clients reconnected", 0, clients as u64, stopped_ns);
         let mut last_change = (self.group.steps_done, self.drive.now_ns());
         while self.group.complete < clients || self.drive.connecting_count() > 0 {
             let now_ns = self.drive.now_ns();
@@ -113,9 +118,9 @@ impl ConnectedGroup {
             }
         }
         drop(progress);
-        let after = CostSnapshot::now(target.server.as_ref(), &self.drive)?;
+        let after = CostSnapshot::capture(target.server.as_ref(), &self.drive)?;
         self.report_recovery(stopped_ns, report);
-        after.report_generator(&before, report);
+        after.report_generator_cpu(&before, report);
         Ok(())
     }
 
@@ -129,14 +134,14 @@ impl ConnectedGroup {
         let seconds = redo.last_complete_ns.saturating_sub(stopped_ns) as f64 / 1e9;
         let text = format!("{seconds:.2} s");
         report.add_figure("whole_again_s", seconds, "first loss to last complete client", text);
-        report.count("clients_lost", redo.lost, "clients lost");
-        report.count("asked_to_leave", redo.redirected, "clients asked to reconnect");
+        report.add_count("clients_lost", redo.lost, "clients lost");
+        report.add_count("asked_to_leave", redo.redirected, "clients asked to reconnect");
         report.series("outage", "outage of each client", &redo.outage);
         let errors = self.group.oracle.errors();
-        report.count("empty_lists", errors.emptied, "empty lists shown meanwhile");
-        report.count("shrunk_lists", errors.shrunk, "partial lists shown meanwhile");
+        report.add_count("empty_lists", errors.emptied, "empty lists shown meanwhile");
+        report.add_count("shrunk_lists", errors.shrunk, "partial lists shown meanwhile");
         if !reasons.is_empty() {
-            report.note(Redo::describe_losses(&reasons));
+            report.add_note(Reconnector::describe_losses(&reasons));
         }
     }
 }

@@ -71,7 +71,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         plan.every.as_millis(),
         plan.bystanders
     );
-    target.check_divisible(plan.subscribers, "subscribers")?;
+    target.check_one_per_thread(plan.subscribers, "subscribers")?;
     let threads = target.threads;
     let deployment = Deployment::default();
     target.run_on_n_threads(SUBSCRIBER_THREAD + threads, "rolling", workload, |target, report| {
@@ -91,7 +91,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 }
 
 fn run_bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
-    let (team, drive) = (&target.team, &mut target.event_loop("naming", plan.bystanders)?);
+    let (team, drive) = (&target.team, &mut target.new_event_loop("naming", plan.bystanders)?);
     let mut group = ClientGroup::new(GroupSettings {
         clients: plan.bystanders,
         per_client: 1,
@@ -107,7 +107,7 @@ fn run_bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Resu
     group.barrier(team, drive)?;
     group.barrier(team, drive)?;
     group.start_measurement(plan.quiet, drive);
-    group.hold(plan.quiet, drive)?;
+    group.run_for(plan.quiet, drive)?;
     group.wait_for_convergence(drive)?;
     let quiet = std::mem::take(&mut group.change_each);
     group.barrier(team, drive)?;
@@ -116,7 +116,7 @@ fn run_bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Resu
     group.barrier(team, drive)?;
     let stale = group.wait_for_convergence(drive)?;
     fanout::report_bystanders(&quiet, &std::mem::take(&mut group.change_each), report);
-    report.count("disconnects", drive.lost_connections().0, "disconnects");
-    group.report(stale, drive, report);
+    report.add_count("disconnects", drive.lost_connections().0, "disconnects");
+    group.report_results(stale, drive, report);
     group.barrier(team, drive)
 }

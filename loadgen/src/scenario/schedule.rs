@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn late_events_keep_their_intended_time() {
+    fn late_events_keep_their_scheduled_time() {
         let mut schedule = Schedule::new(Duration::from_nanos(10), 3, 100);
         assert_eq!(schedule.pop_due(99), None);
         let times: Vec<_> = std::iter::from_fn(|| schedule.pop_due(112)).collect();

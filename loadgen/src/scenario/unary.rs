@@ -14,7 +14,7 @@ use super::{CostSnapshot, Driver, Target};
 use crate::check::ResponseChecker;
 use crate::drive::{EventLoop, Traffic};
 use crate::report::Report;
-use load::{Load, Pacer};
+use load::{Pacer, UnaryWorkload};
 use nacre_proto::client::request::{
     BatchInstanceRequest, HealthCheckRequest, ServerCheckRequest, ServiceListRequest,
     ServiceQueryRequest, SubscribeServiceRequest,
@@ -71,12 +71,12 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     {
         return Err(io::Error::other("etcd requests need --driver h2"));
     }
-    target.check_divisible(plan.connections, "connections")?;
+    target.check_one_per_thread(plan.connections, "connections")?;
     match plan.rate {
-        Some(rate) => target.check_divisible(rate as usize, "calls per second")?,
-        None => target.check_divisible(plan.in_flight, "calls in flight")?,
+        Some(rate) => target.check_one_per_thread(rate as usize, "calls per second")?,
+        None => target.check_one_per_thread(plan.in_flight, "calls in flight")?,
     }
-    target.run_on_threads(request_name(plan.request), workload(plan), |target, report| {
+    target.run_on_threads(request_name(plan.request), describe_workload(plan), |target, report| {
         let team = &target.team;
         let plan = Plan {
             connections: team.share(plan.connections),
@@ -87,33 +87,33 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
             ..*plan
         };
         match target.driver {
-            Driver::Native => run_native(&plan, target, report),
+            Driver::Native => run_on_native_driver(&plan, target, report),
             Driver::H2 => h2::run(&plan, target, report),
         }
     })
 }
 
-fn run_native(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
-    let mut drive = target.event_loop("naming", plan.connections)?;
-    prepare(plan, &mut drive)?;
-    let (feed, checker) = load_requests(plan);
-    let mut load = Load::new(feed, checker, plan.rate.is_none());
+fn run_on_native_driver(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
+    let mut drive = target.new_event_loop("naming", plan.connections)?;
+    connect_and_seed(plan, &mut drive)?;
+    let (feed, checker) = measured_requests(plan);
+    let mut load = UnaryWorkload::new(feed, checker, plan.rate.is_none());
     drive.barrier(&mut load)?;
     let begin_ns = drive.now_ns() + plan.warmup.as_nanos() as u64;
     load.window = (begin_ns, begin_ns + plan.duration.as_nanos() as u64);
-    load.latency.begin(begin_ns, plan.duration);
+    load.latency.restart(begin_ns, plan.duration);
     let mut pacer = Pacer::new(plan, drive.now_ns());
     pacer.run_until(begin_ns, &mut drive, &mut load)?;
     end_warmup(&mut load.checker, report);
     let server = target.server.as_ref();
-    let before = CostSnapshot::now(server, &drive)?;
+    let before = CostSnapshot::capture(server, &drive)?;
     let first = drive.traffic();
     load.succeeded = 0;
     pacer.run_until(load.window.1, &mut drive, &mut load)?;
     let (done, last) = (load.succeeded, drive.traffic());
-    let after = CostSnapshot::now(server, &drive)?;
+    let after = CostSnapshot::capture(server, &drive)?;
     let late = pacer.backlog_len();
-    load.drain(&mut drive)?;
+    load.drain_in_flight(&mut drive)?;
     after.report_requests(&before, done, &load.latency, report);
     report_wire_sizes(first, last, done, report);
     load.report_failures(&drive, late, report);
@@ -123,9 +123,9 @@ fn run_native(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
 /// Ends the warm-up. Nacos serves a new config only some time after acknowledging the publish, so
 /// warm-up errors that begin with "config data not exist" become a note, not a failure.
 fn end_warmup(checker: &mut ResponseChecker, report: &mut Report) {
-    if checker.wrong().1.is_some_and(|first| first.contains("config data not exist")) {
+    if checker.errors().1.is_some_and(|first| first.contains("config data not exist")) {
         let count = checker.take_wrong_count();
-        report.note(format!("{count} warm-up queries failed, first: config data not exist"));
+        report.add_note(format!("{count} warm-up queries failed, first: config data not exist"));
     }
 }
 
@@ -155,7 +155,7 @@ pub fn request_name(request: Request) -> &'static str {
     }
 }
 
-fn workload(plan: &Plan) -> String {
+fn describe_workload(plan: &Plan) -> String {
     let load = match plan.rate {
         Some(rate) => format!("open loop {rate}/s"),
         None => format!("closed loop, {} in flight", plan.in_flight),
@@ -166,10 +166,11 @@ fn workload(plan: &Plan) -> String {
 }
 
 /// Connects all clients and registers the data that the requests need.
-fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
+fn connect_and_seed(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     let empty = RequestSource::Cycle(Vec::new());
-    let mut setup = Load::new(empty, ResponseChecker::any_success("InstanceResponse"), true);
-    drive.open(plan.connections, &mut setup)?;
+    let mut setup =
+        UnaryWorkload::new(empty, ResponseChecker::any_success("InstanceResponse"), true);
+    drive.open_clients(plan.connections, &mut setup)?;
     if drive.ready_count() == 0 {
         let (_, reasons) = drive.lost_connections();
         return Err(io::Error::other(format!("no client could set up: {reasons:?}")));
@@ -182,7 +183,7 @@ fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     }
     setup.window = (0, u64::MAX);
     setup.start_closed_loop(drive, plan.connections, plan.in_flight.max(plan.connections));
-    while !setup.all_sent() || setup.finished() < setup.limit {
+    while !setup.stop_if_all_sent() || setup.finished() < setup.limit {
         drive.run_once(Duration::from_millis(100), &mut setup)?;
         setup.retry_blocked(drive);
         setup.check_preparation(drive)?;
@@ -190,7 +191,7 @@ fn prepare(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
             return Err(io::Error::new(io::ErrorKind::Interrupted, "interrupted while preparing"));
         }
     }
-    match setup.checker.wrong() {
+    match setup.checker.errors() {
         (0, _) => Ok(()),
         (count, reason) => {
             let reason = reason.unwrap_or_default();
@@ -219,12 +220,12 @@ fn setup_requests(plan: &Plan) -> Option<(RequestSource, ResponseChecker)> {
 }
 
 fn register_requests(plan: &Plan) -> RequestSource {
-    RequestSource::Register(WriteRequests::new(&plan.run, plan.services, plan.connections))
+    RequestSource::Register(WriteRequests::for_services(&plan.run, plan.services, plan.connections))
 }
 
 fn publish_requests(plan: &Plan) -> RequestSource {
     let (configs, clients) = (plan.services, plan.connections);
-    RequestSource::Register(WriteRequests::publishes(&plan.run, configs, clients, CONTENT_BYTES))
+    RequestSource::Register(WriteRequests::for_configs(&plan.run, configs, clients, CONTENT_BYTES))
 }
 
 fn batch_request(run: &str, service: usize) -> BatchInstanceRequest {
@@ -239,7 +240,7 @@ fn batch_request(run: &str, service: usize) -> BatchInstanceRequest {
 }
 
 /// Returns the requests of the measured phase and their response checker.
-fn load_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
+fn measured_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let service = |at| Some(feed::service_name(&plan.run, at));
     let (public, group) = (Some("public".to_owned()), Some("DEFAULT_GROUP".to_owned()));
     match plan.request {
@@ -260,9 +261,9 @@ fn load_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
         Request::EtcdPut => etcd::put_requests(plan),
         Request::EtcdRange => etcd::range_requests(plan),
         Request::ConfigQuery => {
-            let query = |at| wire::query(&plan.run, at, false);
+            let query = |at| wire::encode_query(&plan.run, at, false);
             let feed = RequestSource::Cycle((0..plan.services).map(query).collect());
-            (feed, ResponseChecker::new("ConfigQueryResponse", Box::new(check_content)))
+            (feed, ResponseChecker::new("ConfigQueryResponse", Box::new(check_content_length)))
         }
         Request::ServiceQuery => {
             let requests = (0..plan.services).map(|at| ServiceQueryRequest {
@@ -274,7 +275,7 @@ fn load_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
             });
             (
                 RequestSource::cycle(requests),
-                ResponseChecker::new("QueryServiceResponse", Box::new(check_instances)),
+                ResponseChecker::new("QueryServiceResponse", Box::new(check_instance_count)),
             )
         }
         Request::ServiceList => {
@@ -310,7 +311,7 @@ fn load_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     }
 }
 
-fn check_instances(body: &[u8]) -> Result<(), String> {
+fn check_instance_count(body: &[u8]) -> Result<(), String> {
     let response: QueryServiceResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
     match response.service_info.map_or(0, |info| info.hosts.len()) {
         QUERY_INSTANCES => Ok(()),
@@ -318,7 +319,7 @@ fn check_instances(body: &[u8]) -> Result<(), String> {
     }
 }
 
-fn check_content(body: &[u8]) -> Result<(), String> {
+fn check_content_length(body: &[u8]) -> Result<(), String> {
     let response: ConfigQueryResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
     match response.content.map_or(0, |content| content.len()) {
         CONTENT_BYTES => Ok(()),

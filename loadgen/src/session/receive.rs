@@ -1,11 +1,11 @@
 //! The receiving half of a session: turns frames into events and sends the required replies.
 
 use super::{
-    Call, Event, PartialHeaderBlock, Phase, Script, Session, SessionError, TAG_INTERNAL, TAG_PROBE,
-    TAG_SERVER_CHECK, WINDOW_BYTES,
+    Event, PartialHeaderBlock, PendingCall, Session, SessionError, SetupPhase, Shared,
+    TAG_INTERNAL, TAG_PROBE, TAG_SERVER_CHECK, WINDOW_BYTES,
 };
 use nacre_client::envelope;
-use nacre_client::http2::frame::{self, HEAD_BYTES, Head, flag, kind, setting};
+use nacre_client::http2::frame::{self, HEAD_BYTES, Header, flag, kind, setting};
 use nacre_client::http2::hpack;
 use nacre_proto::client::response::{Response, ServerCheckResponse};
 
@@ -18,20 +18,20 @@ const MESSAGE_BYTES_MAX: usize = 10 << 20;
 /// Size of each WINDOW_UPDATE sent while a long response arrives.
 const WINDOW_STEP_BYTES: usize = 256 << 10;
 
-type OnEvent<'a> = &'a mut dyn FnMut(&mut Session, &mut Script, Event<'_>);
+type OnEvent<'a> = &'a mut dyn FnMut(&mut Session, &mut Shared, Event<'_>);
 
 impl Session {
     /// Parses received bytes and calls `on_event` for each event. An error ends the session.
     pub fn receive(
         &mut self,
         bytes: &[u8],
-        script: &mut Script,
+        script: &mut Shared,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         if self.partial_frame.is_empty() {
             let used = self.handle_frames(bytes, script, on_event)?;
             if used < bytes.len() {
-                self.partial_frame = script.buffer();
+                self.partial_frame = script.take_buffer();
                 self.partial_frame.extend_from_slice(&bytes[used..]);
             }
             return Ok(());
@@ -52,12 +52,12 @@ impl Session {
     fn handle_frames(
         &mut self,
         bytes: &[u8],
-        script: &mut Script,
+        script: &mut Shared,
         on_event: OnEvent<'_>,
     ) -> Result<usize, SessionError> {
         let mut used = 0;
         while let Some(head) = bytes[used..].first_chunk::<HEAD_BYTES>() {
-            let head = Head::parse(head);
+            let head = Header::parse(head);
             if head.len > frame::FRAME_BYTES_MAX {
                 return Err(SessionError::Malformed("frame over 16,384 bytes"));
             }
@@ -71,9 +71,9 @@ impl Session {
 
     fn handle_frame(
         &mut self,
-        head: &Head,
+        head: &Header,
         payload: &[u8],
-        script: &mut Script,
+        script: &mut Shared,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         if self.partial_headers.is_some() != (head.kind == kind::CONTINUATION) {
@@ -117,9 +117,9 @@ impl Session {
 
     fn handle_settings(
         &mut self,
-        head: &Head,
+        head: &Header,
         payload: &[u8],
-        script: &mut Script,
+        script: &mut Shared,
     ) -> Result<(), SessionError> {
         if head.has(flag::ACK) {
             return Ok(());
@@ -147,9 +147,9 @@ impl Session {
 
     fn handle_data(
         &mut self,
-        head: &Head,
+        head: &Header,
         payload: &[u8],
-        script: &mut Script,
+        script: &mut Shared,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         self.replenish_window(head, script);
@@ -170,7 +170,7 @@ impl Session {
             return Err(SessionError::Malformed("answer over 10 MiB"));
         }
         let steps = call.body.len() / WINDOW_STEP_BYTES;
-        append(&mut call.body, bytes);
+        append_message_bytes(&mut call.body, bytes);
         if head.has(flag::END_STREAM) {
             self.end_call(at, script, on_event)?;
         } else if call.body.len() / WINDOW_STEP_BYTES > steps {
@@ -181,7 +181,7 @@ impl Session {
     }
 
     /// Sends a WINDOW_UPDATE once half of the receive window is consumed.
-    fn replenish_window(&mut self, head: &Head, script: &mut Script) {
+    fn replenish_window(&mut self, head: &Header, script: &mut Shared) {
         let len = head.len as u32;
         self.recv_consumed += len;
         if self.recv_consumed > WINDOW_BYTES / 2 {
@@ -200,14 +200,14 @@ impl Session {
     fn handle_push_data(
         &mut self,
         bytes: &[u8],
-        script: &mut Script,
+        script: &mut Shared,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         let mut pushed = std::mem::take(&mut self.partial_push);
         let is_fresh = pushed.is_empty();
         let mut rest = bytes;
         if !is_fresh {
-            append(&mut pushed, bytes);
+            append_message_bytes(&mut pushed, bytes);
             rest = &pushed;
         }
         while let Some((message, used)) = split_message(rest)? {
@@ -228,7 +228,7 @@ impl Session {
         } else if !is_fresh && rest.len() == pushed.len() {
             self.partial_push = pushed;
         } else {
-            let mut partial = script.buffer();
+            let mut partial = script.take_buffer();
             partial.extend_from_slice(rest);
             script.recycle(pushed);
             self.partial_push = partial;
@@ -236,18 +236,18 @@ impl Session {
         Ok(())
     }
 
-    fn become_ready(&mut self, script: &mut Script, on_event: OnEvent<'_>) {
-        if self.phase != Phase::Ready {
-            self.phase = Phase::Ready;
+    fn become_ready(&mut self, script: &mut Shared, on_event: OnEvent<'_>) {
+        if self.phase != SetupPhase::Ready {
+            self.phase = SetupPhase::Ready;
             on_event(self, script, Event::Ready);
         }
     }
 
     fn handle_headers(
         &mut self,
-        head: &Head,
+        head: &Header,
         payload: &[u8],
-        script: &mut Script,
+        script: &mut Shared,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         let mut ends_stream = head.has(flag::END_STREAM);
@@ -282,7 +282,7 @@ impl Session {
         stream: u32,
         ends_stream: bool,
         bytes: &[u8],
-        script: &mut Script,
+        script: &mut Shared,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         let mut grpc_status = None;
@@ -318,7 +318,7 @@ impl Session {
         &mut self,
         stream: u32,
         code: u32,
-        script: &mut Script,
+        script: &mut Shared,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         if stream == self.push_stream {
@@ -327,7 +327,7 @@ impl Session {
         if let Some(at) = self.calls.iter().position(|call| call.stream == stream) {
             self.cancel_upload(stream);
             let call = self.calls.remove(at);
-            let Call { tag, intended_ns, body, .. } = call;
+            let PendingCall { tag, intended_ns, body, .. } = call;
             script.recycle(body);
             if tag > TAG_INTERNAL {
                 return Err(SessionError::Reset(code));
@@ -341,12 +341,12 @@ impl Session {
     fn end_call(
         &mut self,
         at: usize,
-        script: &mut Script,
+        script: &mut Shared,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
-        let Call { stream, tag, intended_ns, status, body } = self.calls.remove(at);
+        let PendingCall { stream, tag, intended_ns, status, body } = self.calls.remove(at);
         self.cancel_upload(stream);
-        if self.calls.is_empty() && self.phase != Phase::Ready {
+        if self.calls.is_empty() && self.phase != SetupPhase::Ready {
             self.calls = Vec::new();
         }
         let outcome = match split_message(&body) {
@@ -373,7 +373,7 @@ impl Session {
         &mut self,
         tag: u32,
         message: &[u8],
-        script: &mut Script,
+        script: &mut Shared,
         on_event: OnEvent<'_>,
     ) -> Result<(), SessionError> {
         let malformed = SessionError::Malformed("answer to the set-up");
@@ -385,12 +385,12 @@ impl Session {
             }
             let check: ServerCheckResponse =
                 serde_json::from_slice(payload.body).map_err(|_| malformed)?;
-            self.open_stream(script);
+            self.open_push_stream(script);
             if check.support_ability_negotiation {
-                self.phase = Phase::Negotiating;
+                self.phase = SetupPhase::Negotiating;
                 return Ok(());
             }
-            self.phase = Phase::Probing;
+            self.phase = SetupPhase::Probing;
         } else if outcome.result_code == 200 {
             self.become_ready(script, on_event);
             return Ok(());
@@ -405,7 +405,7 @@ impl Session {
 }
 
 /// Appends to an incomplete gRPC message. The buffer grows once, to the length in its prefix.
-fn append(message: &mut Vec<u8>, bytes: &[u8]) {
+fn append_message_bytes(message: &mut Vec<u8>, bytes: &[u8]) {
     if let Some(&[_, a, b, c, d]) = message.first_chunk() {
         let length = (u32::from_be_bytes([a, b, c, d]) as usize).min(MESSAGE_BYTES_MAX);
         message.reserve_exact((envelope::PREFIX_BYTES + length).saturating_sub(message.len()));

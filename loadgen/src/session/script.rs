@@ -1,6 +1,6 @@
 //! State shared by all sessions to one target: header blocks, setup messages and a buffer pool.
 
-use crate::auth::Token;
+use crate::auth::AccessToken;
 use nacre_client::envelope;
 use nacre_client::http2::hpack::{self, FieldPool, Indexing};
 use nacre_proto::client::NamedMessage;
@@ -31,7 +31,7 @@ const FIELDS: [(&str, &str); 4] = [
 ];
 
 #[derive(Debug)]
-pub struct Script {
+pub struct Shared {
     /// Header block of the first unary call: literals that enter the dynamic table.
     first: Vec<u8>,
     /// Header block of the bidirectional stream, which adds one more literal: its path.
@@ -46,23 +46,23 @@ pub struct Script {
     pub(super) setup: Vec<u8>,
     pub(super) health_check: Vec<u8>,
     pub(super) pool: FieldPool,
-    pub(super) token: Option<Token>,
+    pub(super) token: Option<AccessToken>,
     free_buffers: Vec<Vec<u8>>,
 }
 
-impl Script {
+impl Shared {
     /// Creates the shared state for clients with the label `module` that connect to `authority`.
     pub fn new(authority: &str, module: &str) -> Self {
         Self {
-            first: first_block(authority),
+            first: first_header_block(authority),
             stream: stream_block(),
-            repeated: repeated_block(),
-            plain_unary: plain_block(authority, UNARY_PATH),
-            plain_stream: plain_block(authority, STREAM_PATH),
+            repeated: repeated_header_block(),
+            plain_unary: unindexed_header_block(authority, UNARY_PATH),
+            plain_stream: unindexed_header_block(authority, STREAM_PATH),
             table_bytes: table_bytes(authority),
-            server_check: Self::message(&ServerCheckRequest::default()),
+            server_check: Self::encode(&ServerCheckRequest::default()),
             setup: Self::setup_message(module),
-            health_check: Self::message(&HealthCheckRequest::default()),
+            health_check: Self::encode(&HealthCheckRequest::default()),
             pool: FieldPool::default(),
             token: None,
             free_buffers: Vec::new(),
@@ -70,14 +70,14 @@ impl Script {
     }
 
     #[must_use]
-    pub fn with_token(self, token: Option<Token>) -> Self {
+    pub fn with_token(self, token: Option<AccessToken>) -> Self {
         Self { token, ..self }
     }
 
     /// Builds the ConnectionSetup message that a client with the label `module` sends first.
     pub fn setup_message(module: &str) -> Vec<u8> {
         let labels = [("source", "sdk"), ("module", module), ("AppName", "nacre-loadgen")];
-        Self::message(&ConnectionSetupRequest {
+        Self::encode(&ConnectionSetupRequest {
             // Identify as the Go SDK. For Java clients the server repeats the first push as a
             // workaround (`docs/clients.md`), which the scenarios would report as a failure.
             client_version: "Nacos-Go-Client:v2.2.7".into(),
@@ -88,14 +88,14 @@ impl Script {
     }
 
     /// Encodes a request as a complete gRPC message, with the metadata that the Java SDK sends.
-    pub fn message<M: NamedMessage>(request: &M) -> Vec<u8> {
+    pub fn encode<M: NamedMessage>(request: &M) -> Vec<u8> {
         let body = serde_json::to_vec(request).expect("requests have text keys only");
         let mut message = Vec::new();
         envelope::encode_message(M::NAME, CLIENT_IP, &[], &body, &mut message);
         message
     }
 
-    pub(super) fn unary_block(&self, plain: bool, sent_literals: bool) -> &[u8] {
+    pub(super) fn unary_header_block(&self, plain: bool, sent_literals: bool) -> &[u8] {
         match (plain, sent_literals) {
             (true, _) => &self.plain_unary,
             (false, false) => &self.first,
@@ -112,7 +112,7 @@ impl Script {
         self.table_bytes
     }
 
-    pub(super) fn buffer(&mut self) -> Vec<u8> {
+    pub(super) fn take_buffer(&mut self) -> Vec<u8> {
         self.free_buffers.pop().unwrap_or_default()
     }
 
@@ -124,8 +124,8 @@ impl Script {
         }
     }
 
-    pub(super) fn ack(&mut self, push_kind: &str, request_id: &str) -> Vec<u8> {
-        let mut message = self.buffer();
+    pub(super) fn encode_ack(&mut self, push_kind: &str, request_id: &str) -> Vec<u8> {
+        let mut message = self.take_buffer();
         Self::put_ack(push_kind, request_id, &mut message);
         message
     }
@@ -140,11 +140,11 @@ impl Script {
     }
 }
 
-fn first_block(authority: &str) -> Vec<u8> {
+fn first_header_block(authority: &str) -> Vec<u8> {
     let mut block = Vec::new();
     hpack::put_field(":authority", authority, Indexing::Incremental, &mut block);
     hpack::put_field(":path", UNARY_PATH, Indexing::Incremental, &mut block);
-    put_method(&mut block);
+    put_method_and_scheme(&mut block);
     for (name, value) in FIELDS {
         hpack::put_field(name, value, Indexing::Incremental, &mut block);
     }
@@ -155,42 +155,42 @@ fn first_block(authority: &str) -> Vec<u8> {
 /// and adds the stream's path as the newest entry.
 fn stream_block() -> Vec<u8> {
     let mut block = Vec::new();
-    hpack::put_dynamic(FIELDS.len() + 1, &mut block);
+    hpack::put_dynamic_index(FIELDS.len() + 1, &mut block);
     hpack::put_field(":path", STREAM_PATH, Indexing::Incremental, &mut block);
-    put_method(&mut block);
-    put_fields_after_stream(&mut block);
+    put_method_and_scheme(&mut block);
+    put_common_field_indices(&mut block);
     block
 }
 
 /// Builds the header block of later calls. It refers to the HPACK entries of
 /// [`first_header_block`], shifted by the one that [`stream_block`] added.
-fn repeated_block() -> Vec<u8> {
+fn repeated_header_block() -> Vec<u8> {
     let mut block = Vec::new();
-    hpack::put_dynamic(FIELDS.len() + 2, &mut block);
-    hpack::put_dynamic(FIELDS.len() + 1, &mut block);
-    put_method(&mut block);
-    put_fields_after_stream(&mut block);
+    hpack::put_dynamic_index(FIELDS.len() + 2, &mut block);
+    hpack::put_dynamic_index(FIELDS.len() + 1, &mut block);
+    put_method_and_scheme(&mut block);
+    put_common_field_indices(&mut block);
     block
 }
 
-fn put_fields_after_stream(block: &mut Vec<u8>) {
+fn put_common_field_indices(block: &mut Vec<u8>) {
     for at in 0..FIELDS.len() {
-        hpack::put_dynamic(FIELDS.len() - at, block);
+        hpack::put_dynamic_index(FIELDS.len() - at, block);
     }
 }
 
-fn plain_block(authority: &str, path: &str) -> Vec<u8> {
+fn unindexed_header_block(authority: &str, path: &str) -> Vec<u8> {
     let mut block = Vec::new();
     hpack::put_field(":authority", authority, Indexing::Without, &mut block);
     hpack::put_field(":path", path, Indexing::Without, &mut block);
-    put_method(&mut block);
+    put_method_and_scheme(&mut block);
     for (name, value) in FIELDS {
         hpack::put_field(name, value, Indexing::Without, &mut block);
     }
     block
 }
 
-fn put_method(block: &mut Vec<u8>) {
+fn put_method_and_scheme(block: &mut Vec<u8>) {
     hpack::put_field(":method", "POST", Indexing::Incremental, block);
     hpack::put_field(":scheme", "http", Indexing::Incremental, block);
 }
@@ -206,8 +206,8 @@ mod tests {
     use nacre_client::http2::hpack::Decoder;
 
     #[test]
-    fn later_blocks_decode_to_the_same_fields() {
-        let script = Script::new("127.0.0.1:9848", "naming");
+    fn indexed_header_blocks_decode_like_the_literal_one() {
+        let script = Shared::new("127.0.0.1:9848", "naming");
         let (mut decoder, mut pool) = (Decoder::default(), FieldPool::default());
         let mut read = |block: &[u8]| {
             let mut fields = Vec::new();

@@ -2,15 +2,15 @@
 
 use super::*;
 use nacre_client::envelope;
-use nacre_client::http2::frame::{HEAD_BYTES, Head, setting};
+use nacre_client::http2::frame::{HEAD_BYTES, Header, setting};
 use nacre_client::http2::hpack::{self, FieldPool, Indexing};
 use nacre_proto::client::request::HealthCheckRequest;
 use serde_json::{Value, json};
 
 /// A mock server that owns the session under test, sends frames to it and decodes its output.
-struct Peer {
+struct ScriptedServer {
     session: Session,
-    script: Script,
+    script: Shared,
     decoder: Decoder,
     pool: FieldPool,
     events: Vec<String>,
@@ -25,15 +25,15 @@ struct SentRequest {
     body: Value,
 }
 
-impl Peer {
+impl ScriptedServer {
     fn new() -> Self {
-        let mut script = Script::new("127.0.0.1:9848", "naming");
+        let mut script = Shared::new("127.0.0.1:9848", "naming");
         let session = Session::new(&mut script);
         let (decoder, pool, events) = (Decoder::default(), FieldPool::default(), Vec::new());
         Self { session, script, decoder, pool, events }
     }
 
-    fn ready() -> Self {
+    fn after_setup() -> Self {
         let mut peer = Self::new();
         let check = peer.take_requests().remove(0);
         assert_eq!((check.kind.as_str(), check.stream), ("ServerCheckRequest", 1));
@@ -44,13 +44,13 @@ impl Peer {
         let mut bytes = Vec::new();
         put_response_head(3, &mut bytes);
         put_message(3, "SetupAckRequest", &json!({"abilityTable": {}}), &mut bytes);
-        peer.feed(&bytes).unwrap();
+        peer.send_to_session(&bytes).unwrap();
         assert_eq!(peer.events, ["ready"]);
         peer.events.clear();
         peer
     }
 
-    fn feed(&mut self, bytes: &[u8]) -> Result<(), SessionError> {
+    fn send_to_session(&mut self, bytes: &[u8]) -> Result<(), SessionError> {
         let events = &mut self.events;
         self.session.receive(bytes, &mut self.script, &mut |_, _, event| {
             events.push(match event {
@@ -66,11 +66,11 @@ impl Peer {
     }
 
     fn respond(&mut self, stream: u32, kind: &str, body: &Value) {
-        self.feed(&response_frames(stream, kind, body)).unwrap();
+        self.send_to_session(&response_frames(stream, kind, body)).unwrap();
     }
 
-    fn call(&mut self, tag: u32) -> bool {
-        let message = Script::message(&HealthCheckRequest::default());
+    fn start_health_check(&mut self, tag: u32) -> bool {
+        let message = Shared::encode(&HealthCheckRequest::default());
         self.session.call(&mut self.script, &message, tag, 0)
     }
 
@@ -80,7 +80,7 @@ impl Peer {
         let mut rest = out.strip_prefix(frame::PREFACE).unwrap_or(&out);
         let (mut seen, mut path) = (Vec::new(), String::new());
         while let Some(head) = rest.first_chunk::<HEAD_BYTES>() {
-            let head = Head::parse(head);
+            let head = Header::parse(head);
             let payload = &rest[HEAD_BYTES..HEAD_BYTES + head.len];
             rest = &rest[HEAD_BYTES + head.len..];
             match head.kind {
@@ -137,8 +137,8 @@ fn response_frames(stream: u32, kind: &str, body: &Value) -> Vec<u8> {
 }
 
 #[test]
-fn session_without_negotiation_probes_until_registered() {
-    let mut peer = Peer::new();
+fn setup_without_negotiation_retries_health_check_until_registered() {
+    let mut peer = ScriptedServer::new();
     peer.respond(1, "ServerCheckResponse", &json!({}));
     let kinds: Vec<_> = peer.take_requests().into_iter().map(|seen| seen.kind).collect();
     assert_eq!(kinds, ["ServerCheckRequest", "ConnectionSetupRequest", "HealthCheckRequest"]);
@@ -151,9 +151,9 @@ fn session_without_negotiation_probes_until_registered() {
 
 #[test]
 fn rejected_server_check_fails_the_session() {
-    let mut peer = Peer::new();
+    let mut peer = ScriptedServer::new();
     let rejection = json!({"resultCode": 500, "errorCode": 300});
-    let outcome = peer.feed(&response_frames(1, "ErrorResponse", &rejection));
+    let outcome = peer.send_to_session(&response_frames(1, "ErrorResponse", &rejection));
     assert_eq!(outcome, Err(SessionError::Rejected(300)));
 }
 
@@ -165,10 +165,10 @@ fn responses_are_decoded_for_any_chunk_size() {
         bytes
     };
     for step in [1, 2, 7, 9, 64, whole.len()] {
-        let mut peer = Peer::ready();
-        assert!(peer.call(4));
+        let mut peer = ScriptedServer::after_setup();
+        assert!(peer.start_health_check(4));
         for chunk in whole.chunks(step) {
-            peer.feed(chunk).unwrap();
+            peer.send_to_session(chunk).unwrap();
         }
         let expected = ["answer 4 HealthCheckResponse 15", "push NotifySubscriberRequest"];
         assert_eq!(peer.events, expected, "in steps of {step}");
@@ -178,8 +178,8 @@ fn responses_are_decoded_for_any_chunk_size() {
 
 #[test]
 fn long_response_is_reassembled_and_triggers_window_updates() {
-    let mut peer = Peer::ready();
-    assert!(peer.call(0));
+    let mut peer = ScriptedServer::after_setup();
+    assert!(peer.start_health_check(0));
     let text = "x".repeat(600 << 10);
     peer.take_requests();
     peer.respond(5, "HealthCheckResponse", &json!({"message": text}));
@@ -187,7 +187,7 @@ fn long_response_is_reassembled_and_triggers_window_updates() {
     let mut returned = [0u32; 2];
     let mut rest = &out[..];
     while let Some(head) = rest.first_chunk::<HEAD_BYTES>() {
-        let head = Head::parse(head);
+        let head = Header::parse(head);
         if head.kind == kind::WINDOW_UPDATE {
             let increment = frame::read_u31(&rest[HEAD_BYTES..]).unwrap();
             returned[usize::from(head.stream == 5)] += increment;
@@ -201,9 +201,9 @@ fn long_response_is_reassembled_and_triggers_window_updates() {
 
 #[test]
 fn failed_call_does_not_affect_other_calls() {
-    let mut peer = Peer::ready();
+    let mut peer = ScriptedServer::after_setup();
     for tag in 0..4 {
-        assert!(peer.call(tag));
+        assert!(peer.start_health_check(tag));
     }
     let mut bytes = Vec::new();
     frame::put_frame(kind::RST_STREAM, 0, 5, &8u32.to_be_bytes(), &mut bytes);
@@ -211,7 +211,7 @@ fn failed_call_does_not_affect_other_calls() {
     put_trailers(7, "12", &mut bytes);
     put_trailers(9, "0", &mut bytes);
     bytes.extend_from_slice(&response_frames(11, "HealthCheckResponse", &json!({})));
-    peer.feed(&bytes).unwrap();
+    peer.send_to_session(&bytes).unwrap();
     let expected = [
         "failed 0 RST_STREAM 8",
         "failed 1 grpc-status 12",
@@ -224,15 +224,15 @@ fn failed_call_does_not_affect_other_calls() {
 
 #[test]
 fn calls_respect_flow_control_and_the_stream_limit() {
-    let mut peer = Peer::ready();
+    let mut peer = ScriptedServer::after_setup();
     let mut bytes = Vec::new();
     frame::put_settings(&[(setting::MAX_CONCURRENT_STREAMS, 2)], &mut bytes);
-    peer.feed(&bytes).unwrap();
-    assert!(peer.call(0));
-    assert!(!peer.call(1), "the push stream counts towards the limit");
+    peer.send_to_session(&bytes).unwrap();
+    assert!(peer.start_health_check(0));
+    assert!(!peer.start_health_check(1), "the push stream counts towards the limit");
     peer.respond(5, "HealthCheckResponse", &json!({}));
     let mut started = 0;
-    while peer.call(2) {
+    while peer.start_health_check(2) {
         started += 1;
         let stream = peer.session.next_stream - 2;
         peer.respond(stream, "HealthCheckResponse", &json!({}));
@@ -241,25 +241,25 @@ fn calls_respect_flow_control_and_the_stream_limit() {
     }
     let mut bytes = Vec::new();
     frame::put_window_update(0, 1_000, &mut bytes);
-    peer.feed(&bytes).unwrap();
-    assert!(peer.call(3));
+    peer.send_to_session(&bytes).unwrap();
+    assert!(peer.start_health_check(3));
     let mut bytes = Vec::new();
     frame::put_settings(&[(setting::INITIAL_WINDOW_SIZE, 3)], &mut bytes);
     frame::put_window_update(0, 100_000, &mut bytes);
-    peer.feed(&bytes).unwrap();
+    peer.send_to_session(&bytes).unwrap();
     peer.respond(peer.session.next_stream - 2, "HealthCheckResponse", &json!({}));
-    assert!(!peer.call(4), "a stream's window is too small for the message");
+    assert!(!peer.start_health_check(4), "a stream's window is too small for the message");
 }
 
 #[test]
 fn sends_literals_to_server_without_hpack_table() {
     for size in [0, 300, 2_000] {
-        let mut peer = Peer::ready();
+        let mut peer = ScriptedServer::after_setup();
         let mut bytes = Vec::new();
         frame::put_settings(&[(setting::HEADER_TABLE_SIZE, size)], &mut bytes);
-        peer.feed(&bytes).unwrap();
+        peer.send_to_session(&bytes).unwrap();
         for tag in 0..3 {
-            assert!(peer.call(tag));
+            assert!(peer.start_health_check(tag));
         }
         let paths: Vec<_> = peer.take_requests().into_iter().map(|seen| seen.path).collect();
         assert_eq!(paths, vec!["/Request/request"; 3], "with a table of {size}");
@@ -268,10 +268,10 @@ fn sends_literals_to_server_without_hpack_table() {
 }
 
 #[test]
-fn health_check_size_matches_echo_request() {
-    let mut peer = Peer::ready();
+fn health_check_size_matches_the_echo_scenario_default() {
+    let mut peer = ScriptedServer::after_setup();
     for tag in 0..3 {
-        assert!(peer.call(tag));
+        assert!(peer.start_health_check(tag));
         let bytes = peer.session.take_output().len();
         assert_eq!(bytes, crate::scenario::echo::REQUEST_BYTES, "call {tag}");
     }
@@ -279,7 +279,7 @@ fn health_check_size_matches_echo_request() {
 
 #[test]
 fn acks_carry_the_push_type_and_id() {
-    let mut peer = Peer::ready();
+    let mut peer = ScriptedServer::after_setup();
     assert!(peer.session.acknowledge(&mut peer.script, "NotifySubscriberRequest", "17"));
     let ack = peer.take_requests().remove(0);
     assert_eq!((ack.stream, ack.kind.as_str()), (3, "NotifySubscriberResponse"));
@@ -289,16 +289,16 @@ fn acks_carry_the_push_type_and_id() {
 
 #[test]
 fn pings_are_acked_and_goaway_is_reported() {
-    let mut peer = Peer::ready();
+    let mut peer = ScriptedServer::after_setup();
     let mut bytes = Vec::new();
     frame::put_frame(kind::PING, 0, 0, b"12345678", &mut bytes);
-    peer.feed(&bytes).unwrap();
+    peer.send_to_session(&bytes).unwrap();
     let mut expected = Vec::new();
     frame::put_frame(kind::PING, flag::ACK, 0, b"12345678", &mut expected);
     assert_eq!(peer.session.take_output(), expected);
     let mut bytes = Vec::new();
     frame::put_frame(kind::GOAWAY, 0, 0, &[0, 0, 0, 1, 0, 0, 0, 11], &mut bytes);
-    assert_eq!(peer.feed(&bytes), Err(SessionError::GoAway(11)));
+    assert_eq!(peer.send_to_session(&bytes), Err(SessionError::GoAway(11)));
 }
 
 #[test]
@@ -312,15 +312,15 @@ fn invalid_http2_ends_the_session() {
         ("stream ended", vec![0, 0, 0, kind::DATA, 1, 0, 0, 0, 3]),
         ("stream reset", vec![0, 0, 4, kind::RST_STREAM, 0, 0, 0, 0, 3, 0, 0, 0, 8]),
     ] {
-        let mut peer = Peer::ready();
-        assert!(peer.feed(&bytes).is_err(), "{what}");
+        let mut peer = ScriptedServer::after_setup();
+        assert!(peer.send_to_session(&bytes).is_err(), "{what}");
     }
 }
 
 #[test]
 fn header_block_split_over_continuation_frames_is_decoded() {
-    let mut peer = Peer::ready();
-    assert!(peer.call(0));
+    let mut peer = ScriptedServer::after_setup();
+    assert!(peer.start_health_check(0));
     let mut block = Vec::new();
     hpack::put_field(":status", "200", Indexing::Incremental, &mut block);
     hpack::put_field("x", "y", Indexing::Incremental, &mut block);
@@ -330,7 +330,7 @@ fn header_block_split_over_continuation_frames_is_decoded() {
     frame::put_frame(kind::CONTINUATION, flag::END_HEADERS, 5, &block[3..], &mut bytes);
     put_message(5, "HealthCheckResponse", &json!({}), &mut bytes);
     put_trailers(5, "0", &mut bytes);
-    peer.feed(&bytes).unwrap();
+    peer.send_to_session(&bytes).unwrap();
     assert_eq!(peer.events, ["answer 0 HealthCheckResponse 2"]);
 }
 
@@ -338,7 +338,7 @@ fn header_block_split_over_continuation_frames_is_decoded() {
 fn idle_session_holds_no_buffers() {
     // With its socket state, engine slot and table entries a client takes less than 1 KiB.
     assert!(size_of::<Session>() <= 320, "{}", size_of::<Session>());
-    let mut peer = Peer::ready();
+    let mut peer = ScriptedServer::after_setup();
     peer.take_requests();
     let session = &peer.session;
     assert_eq!(session.out.capacity() + session.partial_frame.capacity(), 0);
@@ -362,9 +362,9 @@ fn corrupt_input_fails_the_session_without_panic() {
             let at = random as usize % bytes.len();
             bytes[at] = (random >> 32) as u8;
         }
-        let mut peer = Peer::ready();
-        assert!(peer.call(0));
-        rejected += usize::from(peer.feed(&bytes).is_err());
+        let mut peer = ScriptedServer::after_setup();
+        assert!(peer.start_health_check(0));
+        rejected += usize::from(peer.send_to_session(&bytes).is_err());
         assert!(peer.session.partial_frame.len() <= bytes.len());
     }
     assert!(rejected > 1_000, "{rejected}");

@@ -1,6 +1,6 @@
 //! Tests of the blocking test client and of [`RawPeer`].
 
-use crate::registry::Registry;
+use crate::registry::MockRegistry;
 use nacre_client::http2::frame::kind;
 use nacre_client::raw::{RawError, RawPeer};
 use nacre_client::{AckMode, Client, ClientError, Profile, ServiceName, addresses, instance};
@@ -21,22 +21,22 @@ fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
 
 #[test]
 fn client_connects_with_and_without_ability_negotiation() {
-    let modern = Registry::start(true);
+    let modern = MockRegistry::start(true);
     let client = Client::connect(modern.addr, Profile::default()).unwrap();
     assert!(client.server_abilities().unwrap()["fuzzyWatch"]);
     let id = client.connection_id().unwrap();
     assert!(id.ends_with(&format!("_127.0.0.1_{}", client.local_addr().port())), "{id}");
     let old = Client::connect(modern.addr, Profile::default().without_abilities()).unwrap();
     assert!(old.server_abilities().is_none());
-    let legacy = Registry::start(false);
+    let legacy = MockRegistry::start(false);
     let client = Client::connect(legacy.addr, Profile::default()).unwrap();
     assert!(client.server_abilities().is_none());
     client.health_check().unwrap();
 }
 
 #[test]
-fn registers_queries_lists_and_receives_pushes() {
-    let registry = Registry::start(true);
+fn client_registers_queries_lists_and_receives_pushes() {
+    let registry = MockRegistry::start(true);
     let publisher = Client::connect(registry.addr, Profile::default()).unwrap();
     let subscriber = Client::connect(registry.addr, Profile::default()).unwrap();
     let service = ServiceName::public("orders");
@@ -49,15 +49,15 @@ fn registers_queries_lists_and_receives_pushes() {
     let ack = format!("NotifySubscriberResponse {}", push.request_id.unwrap());
     wait_until("the ack", || registry.acks().contains(&ack));
     assert_eq!(subscriber.query(&service, "", false).unwrap().hosts.len(), 1);
-    let (count, names) = subscriber.list("public", "DEFAULT_GROUP", 1, 10).unwrap();
+    let (count, names) = subscriber.list_services("public", "DEFAULT_GROUP", 1, 10).unwrap();
     assert_eq!((count, names), (1, vec!["orders".to_owned()]));
     publisher.kill();
     subscriber.wait_service(TIMEOUT, |info| info.hosts.is_empty()).unwrap();
 }
 
 #[test]
-fn acknowledges_according_to_ack_mode() {
-    let registry = Registry::start(true);
+fn client_acknowledges_pushes_according_to_ack_mode() {
+    let registry = MockRegistry::start(true);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     client.set_ack_mode(AckMode::Manual);
     registry.broadcast("NotifySubscriberRequest", &json!({"requestId": "1", "serviceInfo": {}}));
@@ -85,21 +85,21 @@ fn acknowledges_according_to_ack_mode() {
 
 #[test]
 fn client_distinguishes_nacos_grpc_and_timeout_errors() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let no_setup = Profile { setup: false, ..Profile::default() };
     let client = Client::connect(registry.addr, no_setup).unwrap();
     assert_eq!(client.health_check().unwrap_err().error_code(), Some(301));
     let error = client.call_bytes("/No/method", Vec::new()).unwrap_err();
     assert!(matches!(error, ClientError::Grpc { status: 12, .. }), "{error}");
     let response = client.call_raw("ServerCheckRequest", b"{}", &[]).unwrap();
-    assert_eq!(response.outcome().unwrap().result_code, 200);
+    assert_eq!(response.parse_status().unwrap().result_code, 200);
     let error = client.next_push(Duration::from_millis(1)).unwrap_err();
     assert!(matches!(error, ClientError::Timeout { .. }), "{error}");
 }
 
 #[test]
 fn paused_client_receives_pushes_after_resuming() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     client.pause_reading();
     registry.broadcast("NotifySubscriberRequest", &json!({"requestId": "1", "serviceInfo": {}}));
@@ -114,8 +114,8 @@ fn paused_client_receives_pushes_after_resuming() {
 }
 
 #[test]
-fn disconnects_gracefully_or_by_reset() {
-    let registry = Registry::start(true);
+fn server_sees_disconnect_by_fin_rst_and_goaway() {
+    let registry = MockRegistry::start(true);
     let client = Client::connect(registry.addr, Profile::default()).unwrap();
     wait_until("the stream", || registry.stream_count() == 1);
     drop(client);
@@ -135,7 +135,7 @@ fn disconnects_gracefully_or_by_reset() {
 
 #[test]
 fn raw_peer_sends_and_reads_frames() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let mut peer = RawPeer::handshake(registry.addr, TIMEOUT).unwrap();
     peer.send_unary(1, "ServerCheckRequest", b"{}").unwrap();
     let response = peer.read_response(1, TIMEOUT).unwrap();

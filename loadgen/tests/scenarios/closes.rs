@@ -1,6 +1,6 @@
 //! Tests of `closes`: a server that releases closed connections, and one that leaks them.
 
-use crate::registry::Registry;
+use crate::registry::MockRegistry;
 use nacre_loadgen::scenario::Target;
 use nacre_loadgen::scenario::closes::{self, Plan};
 use std::io::{Read, Write};
@@ -15,21 +15,21 @@ const PLAN: Plan = Plan {
 };
 
 /// Starts a proxy that never closes a connection, and returns its address.
-fn leaking_proxy(to: SocketAddr) -> SocketAddr {
+fn start_leaking_proxy(to: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
         for client in listener.incoming() {
             let (client, server) = (client.unwrap(), TcpStream::connect(to).unwrap());
             let back = (server.try_clone().unwrap(), client.try_clone().unwrap());
-            std::thread::spawn(move || forward(client, server));
-            std::thread::spawn(move || forward(back.0, back.1));
+            std::thread::spawn(move || forward_and_leak(client, server));
+            std::thread::spawn(move || forward_and_leak(back.0, back.1));
         }
     });
     address
 }
 
-fn forward(mut from: TcpStream, mut to: TcpStream) {
+fn forward_and_leak(mut from: TcpStream, mut to: TcpStream) {
     let mut bytes = [0; 16_384];
     while let Ok(read @ 1..) = from.read(&mut bytes) {
         if to.write_all(&bytes[..read]).is_err() {
@@ -40,8 +40,8 @@ fn forward(mut from: TcpStream, mut to: TcpStream) {
 }
 
 #[test]
-fn server_that_releases_sockets_passes() {
-    let registry = Registry::start(true);
+fn no_leak_is_reported_when_the_server_releases_sockets() {
+    let registry = MockRegistry::start(true);
     let report = closes::run(&PLAN, &Target::new("registry", registry.addr)).unwrap();
     assert!(report.is_success(), "{}", report.text());
     assert_eq!(report.get("connections"), Some(200.0));
@@ -50,7 +50,7 @@ fn server_that_releases_sockets_passes() {
 
 #[test]
 fn leaked_sockets_are_detected() {
-    let address = leaking_proxy(Registry::start(true).addr);
+    let address = start_leaking_proxy(MockRegistry::start(true).addr);
     let plan = Plan { timeout: Duration::from_secs(1), ..PLAN };
     let report = closes::run(&plan, &Target::new("hoarder", address)).unwrap();
     let text = report.text();

@@ -1,7 +1,7 @@
 //! Tests against several nodes: failover, redirects, and detection of incomplete instance lists.
 
 use crate::load::{fleet_plan, wait_for};
-use crate::registry::{Registry, RegistryFault};
+use crate::registry::{MockRegistry, RegistryFault};
 use nacre_loadgen::report::Report;
 use nacre_loadgen::scenario::{Target, fleet, node_loss};
 use serde_json::json;
@@ -9,8 +9,8 @@ use std::time::Duration;
 
 const CLIENTS: usize = 48;
 
-fn cluster() -> ([Registry; 3], Target) {
-    let first = Registry::start(true);
+fn start_cluster() -> ([MockRegistry; 3], Target) {
+    let first = MockRegistry::start(true);
     let nodes = [first.clone(), first.add_node(), first.add_node()];
     let other_nodes = vec![nodes[1].addr, nodes[2].addr];
     (nodes, Target { other_nodes, threads: 2, ..Target::new("cluster", first.addr) })
@@ -39,7 +39,7 @@ fn run_node_loss(target: &Target, disturb: impl FnOnce() + Send) -> Report {
 
 #[test]
 fn clients_of_a_lost_node_fail_over_to_the_next_one() {
-    let (nodes, target) = cluster();
+    let (nodes, target) = start_cluster();
     nodes[0].retain_instances();
     let report = run_node_loss(&target, || nodes[0].disconnect_all());
     assert!(report.is_success(), "{}", report.text());
@@ -51,7 +51,7 @@ fn clients_of_a_lost_node_fail_over_to_the_next_one() {
 
 #[test]
 fn instances_that_vanish_with_their_node_are_detected() {
-    let (nodes, target) = cluster();
+    let (nodes, target) = start_cluster();
     let report = run_node_loss(&target, || nodes[0].disconnect_all());
     assert!(report.text().contains("live instances were missing"), "{}", report.text());
     let missing = report.get("missing_instances").unwrap();
@@ -60,25 +60,25 @@ fn instances_that_vanish_with_their_node_are_detected() {
 
 #[test]
 fn an_instance_that_is_missing_from_one_push_is_detected() {
-    let (nodes, target) = cluster();
+    let (nodes, target) = start_cluster();
     nodes[0].retain_instances();
     let report = run_node_loss(&target, || {
-        nodes[0].inject(RegistryFault::MissingHost);
+        nodes[0].inject_fault(RegistryFault::MissingHost);
         nodes[0].disconnect_all();
     });
     assert!(report.text().contains("live instances were missing"), "{}", report.text());
 }
 
 #[test]
-fn a_redirect_is_acknowledged_and_leads_to_the_named_node() {
-    let (nodes, target) = cluster();
+fn redirected_clients_ack_and_reconnect_to_the_named_node() {
+    let (nodes, target) = start_cluster();
     nodes[0].retain_instances();
     let report = run_node_loss(&target, || {
         let port = (nodes[2].addr.port() - 1_000).to_string();
         let redirect = json!({"requestId": "9", "serverIp": "127.0.0.1", "serverPort": port});
         nodes[0].broadcast("ConnectResetRequest", &redirect);
         wait_for("all clients on the last node", || nodes[2].accepted_count() == 16 + CLIENTS);
-        let accepted = nodes.each_ref().map(Registry::accepted_count);
+        let accepted = nodes.each_ref().map(MockRegistry::accepted_count);
         assert_eq!(accepted, [16, 16, 16 + CLIENTS]);
         let acks = || nodes[0].acks().iter().filter(|it| *it == "ConnectResetResponse 9").count();
         wait_for("the acknowledgements", || acks() > 0);

@@ -1,6 +1,6 @@
 //! Tests of the command line: result files, comparisons, exit codes.
 
-use crate::registry::Registry;
+use crate::registry::MockRegistry;
 use nacre_loadgen::report::file::Run;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -28,7 +28,7 @@ fn run_loadgen(arguments: &[&str]) -> Output {
 /// `ulimit -n 300` leaves 44 sockets per io_uring, so 100 clients need three rings.
 #[test]
 fn fleet_runs_on_several_rings_and_writes_a_result_file() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let out = temp_dir("rings");
     let port = registry.addr.port() - 1_000;
     let command = format!(
@@ -59,7 +59,7 @@ fn fleet_runs_on_several_rings_and_writes_a_result_file() {
 
 #[test]
 fn ctrl_c_prints_a_partial_report() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let port = registry.addr.port() - 1_000;
     let mut child = Command::new(LOADGEN)
         .args(["fleet", "--target", &format!("reg=127.0.0.1:{port}"), "--clients", "20"])
@@ -67,7 +67,7 @@ fn ctrl_c_prints_a_partial_report() {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    while registry.health_checks() < 100 {
+    while registry.health_check_count() < 100 {
         std::thread::yield_now();
     }
     let pid = child.id().to_string();
@@ -82,21 +82,21 @@ fn ctrl_c_prints_a_partial_report() {
 const PAUSE_EVERY: Duration = Duration::from_millis(20);
 const PAUSE_LENGTH: Duration = Duration::from_millis(60);
 
-fn pausing_proxy(to: SocketAddr) -> SocketAddr {
+fn start_slow_proxy(to: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
         for client in listener.incoming() {
             let (client, server) = (client.unwrap(), TcpStream::connect(to).unwrap());
             let back = (server.try_clone().unwrap(), client.try_clone().unwrap());
-            std::thread::spawn(move || forward(client, server, true));
-            std::thread::spawn(move || forward(back.0, back.1, false));
+            std::thread::spawn(move || forward_bytes(client, server, true));
+            std::thread::spawn(move || forward_bytes(back.0, back.1, false));
         }
     });
     address
 }
 
-fn forward(mut from: TcpStream, mut to: TcpStream, pauses: bool) {
+fn forward_bytes(mut from: TcpStream, mut to: TcpStream, pauses: bool) {
     to.set_nodelay(true).unwrap();
     let (mut bytes, mut last) = ([0; 16_384], Instant::now());
     while let Ok(read @ 1..) = from.read(&mut bytes) {
@@ -110,7 +110,7 @@ fn forward(mut from: TcpStream, mut to: TcpStream, pauses: bool) {
     }
 }
 
-fn measure(target: SocketAddr, out: &Path) {
+fn run_unary_rounds(target: SocketAddr, out: &Path) {
     let target = format!("reg=127.0.0.1:{}", target.port() - 1_000);
     let done = run_loadgen(&[
         "unary",
@@ -135,11 +135,11 @@ fn measure(target: SocketAddr, out: &Path) {
 }
 
 /// Compares a server with itself, and with itself behind the slow proxy.
-fn compare(root: &Path, registry: &Registry) {
+fn assert_compare_verdicts(root: &Path, registry: &MockRegistry) {
     let [old, same, slow] = ["old", "same", "slow"].map(|name| root.join(name));
-    measure(registry.addr, &old);
-    measure(registry.addr, &same);
-    measure(pausing_proxy(registry.addr), &slow);
+    run_unary_rounds(registry.addr, &old);
+    run_unary_rounds(registry.addr, &same);
+    run_unary_rounds(start_slow_proxy(registry.addr), &slow);
     // Test machines are noisy, so only a 2x slowdown counts as a regression here.
     for (new, code, expected) in [(&same, 0, "no difference seen"), (&slow, 1, "WORSE")] {
         let paths = [old.to_str().unwrap(), new.to_str().unwrap()];
@@ -151,9 +151,9 @@ fn compare(root: &Path, registry: &Registry) {
 
 #[test]
 fn compare_flags_only_the_slowed_server() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let root = temp_dir("compare");
-    compare(&root, &registry);
+    assert_compare_verdicts(&root, &registry);
     let old = root.join("old");
     let done = run_loadgen(&["compare", "/nonexistent", old.to_str().unwrap()]);
     assert_eq!(done.status.code(), Some(2), "{}", output_text(&done));
@@ -162,8 +162,8 @@ fn compare_flags_only_the_slowed_server() {
 
 #[test]
 fn targets_alternate_and_share_a_summary_table() {
-    let (one, two) = (Registry::start(true), Registry::start(false));
-    let target = |name: &str, registry: &Registry| {
+    let (one, two) = (MockRegistry::start(true), MockRegistry::start(false));
+    let target = |name: &str, registry: &MockRegistry| {
         format!("{name}=127.0.0.1:{}", registry.addr.port() - 1_000)
     };
     let done = run_loadgen(&[

@@ -1,8 +1,8 @@
 //! Tests the fleet and config scenarios against a correct server and against injected faults.
 
 use crate::load::{fleet_plan, probed_target};
-use crate::registry::{Registry, RegistryFault};
-use nacre_loadgen::probe::Probe;
+use crate::registry::{MockRegistry, RegistryFault};
+use nacre_loadgen::probe::ProcessProbe;
 use nacre_loadgen::report::Report;
 use nacre_loadgen::scenario::{Target, churn, config, fleet, mixed, reconnect};
 use std::time::Duration;
@@ -25,8 +25,8 @@ fn churn_plan() -> churn::Plan {
 }
 
 #[test]
-fn churn_ends_with_correct_lists() {
-    let registry = Registry::start(true);
+fn churn_run_ends_with_correct_instance_lists() {
+    let registry = MockRegistry::start(true);
     let report = churn::run(&churn_plan(), &probed_target(&registry)).unwrap();
     assert!(report.is_success(), "{}", report.text());
     assert!(report.get("changes").unwrap() >= 10.0, "{}", report.text());
@@ -35,8 +35,8 @@ fn churn_ends_with_correct_lists() {
 
 #[test]
 fn lost_push_is_detected_among_many_subscriptions() {
-    let registry = Registry::start(true);
-    registry.inject(RegistryFault::LostPush);
+    let registry = MockRegistry::start(true);
+    registry.inject_fault(RegistryFault::LostPush);
     let plan = churn::Plan { timeout: Duration::from_secs(1), ..churn_plan() };
     let report = churn::run(&plan, &probed_target(&registry)).unwrap();
     assert!(report.text().contains("have a wrong list"), "{}", report.text());
@@ -44,7 +44,7 @@ fn lost_push_is_detected_among_many_subscriptions() {
 
 #[test]
 fn mixed_calls_succeed_during_a_fleet_run() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let plan = mixed::Plan { fleet: fleet_plan(), rate: 400 };
     let report = mixed::run(&plan, &probed_target(&registry)).unwrap();
     assert!(report.is_success(), "{}", report.text());
@@ -64,12 +64,12 @@ fn reconnect_plan() -> reconnect::Plan {
 
 #[test]
 fn clients_recover_with_correct_lists_after_restart() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let plan = reconnect_plan();
     let restarting = registry.clone();
     let restarter = std::thread::spawn(move || {
         // Restart only after all clients are set up, while no change is in progress.
-        while restarting.health_checks() < 2 * 47 {
+        while restarting.health_check_count() < 2 * 47 {
             std::thread::yield_now();
         }
         restarting.disconnect_all();
@@ -85,10 +85,10 @@ fn clients_recover_with_correct_lists_after_restart() {
 
 #[test]
 fn clients_reconnect_on_connect_reset() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let redirecting = registry.clone();
     let redirector = std::thread::spawn(move || {
-        while redirecting.health_checks() < 2 * 47 {
+        while redirecting.health_check_count() < 2 * 47 {
             std::thread::yield_now();
         }
         redirecting.broadcast("ConnectResetRequest", &serde_json::json!({"requestId": "9"}));
@@ -101,8 +101,8 @@ fn clients_reconnect_on_connect_reset() {
 }
 
 #[test]
-fn server_that_does_not_stop_is_reported() {
-    let registry = Registry::start(true);
+fn reconnect_run_fails_if_the_server_never_stops() {
+    let registry = MockRegistry::start(true);
     let plan = reconnect::Plan {
         wait: Duration::from_millis(50),
         restart: Some("exit 3".into()),
@@ -115,12 +115,12 @@ fn server_that_does_not_stop_is_reported() {
 
 #[test]
 fn server_killed_mid_run_still_produces_report() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let mut process = std::process::Command::new("sleep").arg("1000").spawn().unwrap();
-    let server = Probe::from_pid(process.id()).unwrap();
+    let server = ProcessProbe::from_pid(process.id()).unwrap();
     let dying = registry.clone();
     let killer = std::thread::spawn(move || {
-        while dying.health_checks() < 2 * 47 {
+        while dying.health_check_count() < 2 * 47 {
             std::thread::yield_now();
         }
         process.kill().unwrap();
@@ -153,7 +153,7 @@ fn config_plan() -> config::Plan {
 
 #[test]
 fn config_run_ends_with_every_listener_up_to_date() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let report = config::run(&config_plan(), &probed_target(&registry)).unwrap();
     assert!(report.is_success(), "{}", report.text());
     assert!(report.get("published").unwrap() > 10.0, "{}", report.text());
@@ -168,7 +168,7 @@ fn config_run_ends_with_every_listener_up_to_date() {
 /// The content exceeds the flow-control windows of both sides.
 #[test]
 fn a_config_of_a_megabyte_reaches_its_listeners() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let plan = config::Plan {
         clients: 3,
         configs: 1,
@@ -185,8 +185,8 @@ fn a_config_of_a_megabyte_reaches_its_listeners() {
 }
 
 fn run_config_with_fault(fault: RegistryFault) -> Report {
-    let registry = Registry::start(true);
-    registry.inject(fault);
+    let registry = MockRegistry::start(true);
+    registry.inject_fault(fault);
     let plan = config::Plan { timeout: Duration::from_secs(1), ..config_plan() };
     let report = config::run(&plan, &probed_target(&registry)).unwrap();
     assert!(!report.is_success(), "{fault:?}: {}", report.text());
@@ -194,21 +194,21 @@ fn run_config_with_fault(fault: RegistryFault) -> Report {
 }
 
 #[test]
-fn lost_notifications_are_detected() {
+fn lost_config_notifications_are_detected() {
     let text = run_config_with_fault(RegistryFault::LostNotification).text();
     assert!(text.contains("without the last content"), "{text}");
 }
 
 #[test]
-fn stale_contents_are_detected() {
+fn stale_config_content_is_detected() {
     let text = run_config_with_fault(RegistryFault::StaleContent).text();
     assert!(text.contains("older than one before"), "{text}");
 }
 
 #[test]
 fn one_wrong_byte_in_a_config_is_detected() {
-    let registry = Registry::start(true);
-    registry.inject(RegistryFault::WrongContent);
+    let registry = MockRegistry::start(true);
+    registry.inject_fault(RegistryFault::WrongContent);
     let plan = config::Plan { timeout: Duration::from_secs(1), ..config_plan() };
     let error = config::run(&plan, &probed_target(&registry)).unwrap_err().to_string();
     assert!(error.contains("is not as published"), "{error}");

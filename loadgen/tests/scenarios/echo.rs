@@ -1,6 +1,6 @@
 //! Tests of `echo` against correct and faulty servers that frame requests by byte count.
 
-use nacre_loadgen::probe::Probe;
+use nacre_loadgen::probe::ProcessProbe;
 use nacre_loadgen::report::Report;
 use nacre_loadgen::scenario::Target;
 use nacre_loadgen::scenario::echo::{self, Plan};
@@ -32,7 +32,7 @@ fn plan() -> Plan {
 type Responder = fn(requests: u64, answered: u64) -> Option<usize>;
 
 /// Starts a server whose writes do not align with responses; returns its address and request count.
-fn serve(responder: Responder) -> (SocketAddr, Arc<AtomicU64>) {
+fn start_server(responder: Responder) -> (SocketAddr, Arc<AtomicU64>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let requests = Arc::new(AtomicU64::new(0));
@@ -63,15 +63,16 @@ fn serve_connection(mut stream: TcpStream, responder: Responder, counter: &Atomi
     }
 }
 
-fn run(plan: &Plan, address: SocketAddr) -> Report {
-    echo::run(plan, &Target::new("bytes", address).with_probe(Probe::current_process())).unwrap()
+fn run_echo(plan: &Plan, address: SocketAddr) -> Report {
+    echo::run(plan, &Target::new("bytes", address).with_probe(ProcessProbe::current_process()))
+        .unwrap()
 }
 
 #[test]
 fn responses_are_counted_by_bytes() {
-    let (address, requests) = serve(|requests, _| Some(requests as usize * RESPONSE_BYTES));
+    let (address, requests) = start_server(|requests, _| Some(requests as usize * RESPONSE_BYTES));
     // Run long enough to record CPU time even on a busy machine.
-    let report = run(&Plan { duration: Duration::from_secs(1), ..plan() }, address);
+    let report = run_echo(&Plan { duration: Duration::from_secs(1), ..plan() }, address);
     assert!(report.is_success(), "{}", report.text());
     let measured = report.get("requests_per_s").unwrap();
     // The measured rate excludes warm-up and draining, so it should be below the server's count.
@@ -83,9 +84,9 @@ fn responses_are_counted_by_bytes() {
 
 #[test]
 fn open_loop_sends_only_scheduled_requests() {
-    let (address, requests) = serve(|requests, _| Some(requests as usize * RESPONSE_BYTES));
+    let (address, requests) = start_server(|requests, _| Some(requests as usize * RESPONSE_BYTES));
     let plan = Plan { rate: Some(100), duration: Duration::from_secs(1), ..plan() };
-    let report = run(&plan, address);
+    let report = run_echo(&plan, address);
     assert!(report.is_success(), "{}", report.text());
     // 102 requests are due in 1.02 s. On a busy machine the run may end before the last are sent.
     let seen = requests.load(Ordering::Relaxed);
@@ -94,32 +95,32 @@ fn open_loop_sends_only_scheduled_requests() {
 
 #[test]
 fn missing_response_is_detected() {
-    let (address, _) = serve(|requests, answered| {
+    let (address, _) = start_server(|requests, answered| {
         let dropped = (answered..answered + requests).contains(&CORRECT_REQUESTS);
         Some((requests as usize - usize::from(dropped)) * RESPONSE_BYTES)
     });
-    let report = run(&Plan { duration: Duration::from_secs(1), ..plan() }, address);
+    let report = run_echo(&Plan { duration: Duration::from_secs(1), ..plan() }, address);
     assert!(report.text().contains("3 requests unanswered"), "{}", report.text());
 }
 
 #[test]
 fn oversized_response_is_detected() {
-    let (address, _) = serve(|requests, answered| {
+    let (address, _) = start_server(|requests, answered| {
         let extra = usize::from(answered > CORRECT_REQUESTS) * RESPONSE_BYTES * 3;
         Some(requests as usize * RESPONSE_BYTES + extra)
     });
-    let report = run(&Plan { duration: Duration::from_secs(60), ..plan() }, address);
+    let report = run_echo(&Plan { duration: Duration::from_secs(60), ..plan() }, address);
     let text = report.text();
     assert!(text.contains("connections lost") && text.contains("more bytes"), "{text}");
 }
 
 #[test]
 fn server_disconnect_is_reported() {
-    let (address, _) = serve(|requests, answered| {
+    let (address, _) = start_server(|requests, answered| {
         (answered < CORRECT_REQUESTS).then_some(requests as usize * RESPONSE_BYTES)
     });
     let plan = Plan { duration: Duration::from_secs(60), ..plan() };
-    let report = run(&plan, address);
+    let report = run_echo(&plan, address);
     assert!(report.text().contains("3 connections lost"), "{}", report.text());
 }
 

@@ -1,7 +1,7 @@
 //! Short runs of the load scenarios through the io_uring engine.
 
-use crate::registry::{Registry, RegistryFault};
-use nacre_loadgen::probe::Probe;
+use crate::registry::{MockRegistry, RegistryFault};
+use nacre_loadgen::probe::ProcessProbe;
 use nacre_loadgen::report::Report;
 use nacre_loadgen::scenario::unary::{self, Plan, Request};
 use nacre_loadgen::scenario::{Target, fanout, fleet, idle};
@@ -30,12 +30,12 @@ pub fn plan(request: Request) -> Plan {
 }
 
 /// Returns a target whose CPU and memory probe measures the test process itself.
-pub fn probed_target(registry: &Registry) -> Target {
-    Target::new("registry", registry.addr).with_probe(Probe::current_process())
+pub fn probed_target(registry: &MockRegistry) -> Target {
+    Target::new("registry", registry.addr).with_probe(ProcessProbe::current_process())
 }
 
 /// Runs the plan, retrying if no response was measured: a busy machine may stall for a whole run.
-fn run(plan: &Plan, registry: &Registry) -> Report {
+fn run(plan: &Plan, registry: &MockRegistry) -> Report {
     for _ in 0..5 {
         let report = unary::run(plan, &probed_target(registry)).unwrap();
         assert!(report.is_success(), "{}", report.text());
@@ -50,9 +50,9 @@ fn run(plan: &Plan, registry: &Registry) -> Report {
 }
 
 #[test]
-fn every_request_kind_passes_its_check() {
+fn unary_run_succeeds_for_every_naming_request_kind() {
     for negotiates in [true, false] {
-        let registry = Registry::start(negotiates);
+        let registry = MockRegistry::start(negotiates);
         for request in [
             Request::HealthCheck,
             Request::ServerCheck,
@@ -71,8 +71,8 @@ fn every_request_kind_passes_its_check() {
 }
 
 #[test]
-fn the_open_loop_keeps_its_rate() {
-    let registry = Registry::start(true);
+fn open_loop_sends_at_the_configured_rate() {
+    let registry = MockRegistry::start(true);
     let plan =
         Plan { rate: Some(500), duration: Duration::from_secs(1), ..plan(Request::HealthCheck) };
     let rate = run(&plan, &registry).get("requests_per_s").unwrap();
@@ -81,7 +81,7 @@ fn the_open_loop_keeps_its_rate() {
 
 #[test]
 fn run_succeeds_with_more_calls_in_flight_than_the_stream_limit() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let duration = Duration::from_secs(1);
     run(
         &Plan { connections: 1, in_flight: 500, duration, ..plan(Request::HealthCheck) },
@@ -91,7 +91,7 @@ fn run_succeeds_with_more_calls_in_flight_than_the_stream_limit() {
 
 #[test]
 fn idle_clients_stay_connected_and_ack_detections() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let plan = idle::Plan {
         clients: 40,
         warmup_clients: 10,
@@ -116,8 +116,8 @@ fn idle_clients_stay_connected_and_ack_detections() {
 }
 
 #[test]
-fn a_change_reaches_every_subscriber() {
-    let registry = Registry::start(true);
+fn fanout_change_reaches_every_subscriber() {
+    let registry = MockRegistry::start(true);
     let plan = fanout::Plan {
         subscribers: 30,
         changes: 5,
@@ -134,7 +134,7 @@ fn a_change_reaches_every_subscriber() {
 
 #[test]
 fn bystanders_are_measured_before_and_during_a_broadcast() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let plan = fanout::Plan {
         subscribers: 30,
         changes: 5,
@@ -165,8 +165,8 @@ pub fn fleet_plan() -> fleet::Plan {
 }
 
 #[test]
-fn fleet_ends_with_correct_lists() {
-    let registry = Registry::start(false);
+fn fleet_run_ends_with_correct_instance_lists() {
+    let registry = MockRegistry::start(false);
     let plan = fleet_plan();
     let report = fleet::run(&plan, &probed_target(&registry)).unwrap();
     assert!(report.is_success(), "{}", report.text());
@@ -175,14 +175,14 @@ fn fleet_ends_with_correct_lists() {
 }
 
 fn run_fleet_with_fault(fault: RegistryFault) -> String {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let faulty = registry.clone();
     let injector = std::thread::spawn(move || {
         // Wait until all clients are set up and have the correct instance lists.
-        while faulty.health_checks() < 2 * 47 {
+        while faulty.health_check_count() < 2 * 47 {
             std::thread::yield_now();
         }
-        faulty.inject(fault);
+        faulty.inject_fault(fault);
     });
     let hold = Duration::from_millis(1_500);
     let plan = fleet::Plan { hold, timeout: Duration::from_millis(500), ..fleet_plan() };
@@ -202,8 +202,8 @@ fn stale_lists_and_wrong_responses_are_detected() {
     assert!(text.contains("stale lists"), "{text}");
     let text = run_fleet_with_fault(RegistryFault::WrongType);
     assert!(text.contains("wrong answers"), "{text}");
-    let registry = Registry::start(true);
-    registry.inject(RegistryFault::WrongType);
+    let registry = MockRegistry::start(true);
+    registry.inject_fault(RegistryFault::WrongType);
     let plan = plan(Request::HealthCheck);
     let report = unary::run(&plan, &Target::new("liar", registry.addr)).unwrap();
     assert!(report.text().contains("wrong answers"), "{}", report.text());
@@ -211,16 +211,16 @@ fn stale_lists_and_wrong_responses_are_detected() {
 
 #[test]
 fn lost_push_is_detected() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let plan = fleet::Plan { timeout: Duration::from_millis(300), ..fleet_plan() };
-    registry.inject(RegistryFault::LostPush);
+    registry.inject_fault(RegistryFault::LostPush);
     let report = fleet::run(&plan, &Target::new("liar", registry.addr)).unwrap();
     assert!(report.text().contains("have a wrong list"), "{}", report.text());
 }
 
 #[test]
 fn server_disconnect_is_reported() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let plan = Plan { duration: Duration::from_secs(60), ..plan(Request::HealthCheck) };
     let gone = registry.clone();
     let killer = std::thread::spawn(move || {

@@ -83,24 +83,24 @@ struct Node {
 
 /// A running mock registry; it runs until the process exits.
 #[derive(Clone)]
-pub struct Registry {
+pub struct MockRegistry {
     pub addr: SocketAddr,
     node: Arc<Node>,
     state: Arc<Mutex<State>>,
 }
 
-impl Registry {
+impl MockRegistry {
     /// Starts a registry on a free loopback port. It sends `SetupAckRequest` if `negotiates`.
     pub fn start(negotiates: bool) -> Self {
-        Self::listen(Arc::new(Mutex::new(State { negotiates, ..State::default() })))
+        Self::spawn_listener(Arc::new(Mutex::new(State { negotiates, ..State::default() })))
     }
 
     /// Adds a cluster node: another listener that serves the same state.
     pub fn add_node(&self) -> Self {
-        Self::listen(self.state.clone())
+        Self::spawn_listener(self.state.clone())
     }
 
-    fn listen(state: Arc<Mutex<State>>) -> Self {
+    fn spawn_listener(state: Arc<Mutex<State>>) -> Self {
         let node = Arc::new(Node::default());
         let (sender, receiver) = std::sync::mpsc::sync_channel(1);
         let (shared, own) = (state.clone(), node.clone());
@@ -145,7 +145,7 @@ impl Registry {
         self.state.lock().unwrap().acks.clone()
     }
 
-    pub fn inject(&self, fault: RegistryFault) {
+    pub fn inject_fault(&self, fault: RegistryFault) {
         self.state.lock().unwrap().fault = fault;
     }
 
@@ -159,7 +159,7 @@ impl Registry {
         }
     }
 
-    pub fn health_checks(&self) -> u64 {
+    pub fn health_check_count(&self) -> u64 {
         self.state.lock().unwrap().health_checks
     }
 
@@ -218,7 +218,7 @@ impl ClientConnection {
                 touched.push(service.clone());
             }
         }
-        touched.iter().for_each(|service| state.push(service));
+        touched.iter().for_each(|service| state.push_to_subscribers(service));
     }
 
     async fn serve_request(self, request: Request<RecvStream>, mut respond: SendResponse<Bytes>) {
@@ -253,7 +253,7 @@ impl ClientConnection {
         let body: Value = serde_json::from_slice(request.body).unwrap();
         let is_subscription = request.kind == "SubscribeServiceRequest";
         let guard = if is_subscription { Some(self.subscribing.lock().await) } else { None };
-        let (kind, response) = self.handle(request.kind, &body);
+        let (kind, response) = self.handle_request(request.kind, &body);
         let mut out = Vec::new();
         envelope::encode_message(&kind, "", &[], response.to_string().as_bytes(), &mut out);
         let _ = stream.send_data(out.into(), false);
@@ -264,7 +264,7 @@ impl ClientConnection {
         }
     }
 
-    fn handle(&self, kind: &str, body: &Value) -> (String, Value) {
+    fn handle_request(&self, kind: &str, body: &Value) -> (String, Value) {
         let mut state = self.state.lock().unwrap();
         if kind == "ServerCheckRequest" {
             let id = format!("1718000000000_{}_{}", self.peer.ip(), self.peer.port());
@@ -296,12 +296,12 @@ impl ClientConnection {
                     publishers.remove(&self.id);
                 }
                 response["type"] = body["type"].clone();
-                state.push(&service);
+                state.push_to_subscribers(&service);
             }
             "BatchInstanceRequest" => {
                 let instances = body["instances"].as_array().unwrap().clone();
                 state.services.entry(service.clone()).or_default().insert(self.id, instances);
-                state.push(&service);
+                state.push_to_subscribers(&service);
             }
             "SubscribeServiceRequest" => {
                 let outbox = state.streams[&self.id].clone();
@@ -387,7 +387,7 @@ impl State {
                 if self.fault != RegistryFault::LostNotification
                     || !self.notifications.is_multiple_of(10)
                 {
-                    self.notify(&name);
+                    self.notify_listeners(&name);
                 }
                 "ConfigPublishResponse"
             }
@@ -396,11 +396,11 @@ impl State {
                 "ConfigRemoveResponse"
             }
             "ConfigBatchListenRequest" => {
-                response["changedConfigs"] = self.listen(body, id).into();
+                response["changedConfigs"] = self.handle_listen(body, id).into();
                 "ConfigChangeBatchListenResponse"
             }
             "ConfigQueryRequest" => {
-                self.query(&name, &mut response);
+                self.handle_config_query(&name, &mut response);
                 "ConfigQueryResponse"
             }
             _ => {
@@ -411,7 +411,7 @@ impl State {
         (kind.into(), response)
     }
 
-    fn notify(&mut self, name: &str) {
+    fn notify_listeners(&mut self, name: &str) {
         self.revision += 1;
         let body = json!({"headers": {}, "requestId": self.revision.to_string(), "dataId": name,
             "group": "DEFAULT_GROUP", "tenant": "public", "module": "config"});
@@ -421,20 +421,20 @@ impl State {
         }
     }
 
-    fn listen(&mut self, body: &Value, id: u64) -> Vec<Value> {
+    fn handle_listen(&mut self, body: &Value, id: u64) -> Vec<Value> {
         let mut changed = Vec::new();
         for context in body["configListenContexts"].as_array().unwrap() {
             let name = context["dataId"].as_str().unwrap();
             let config = self.configs.entry(name.to_owned()).or_default();
             config.listeners.insert(id, self.streams[&id].clone());
-            if context["md5"] != Md5::default().hex(config.content.as_bytes()) {
+            if context["md5"] != Md5::default().hex_digest(config.content.as_bytes()) {
                 changed.push(json!({"dataId": name, "group": "DEFAULT_GROUP", "tenant": "public"}));
             }
         }
         changed
     }
 
-    fn query(&mut self, name: &str, response: &mut Value) {
+    fn handle_config_query(&mut self, name: &str, response: &mut Value) {
         let Some(config) = self.configs.get(name) else {
             *response = json!({"resultCode": 500, "errorCode": 300, "success": false,
                 "message": "config data not exist"});
@@ -446,7 +446,7 @@ impl State {
         if is_faulty && self.fault == RegistryFault::StaleContent && !config.previous.is_empty() {
             content = config.previous.clone();
         }
-        response["md5"] = Md5::default().hex(content.as_bytes()).into();
+        response["md5"] = Md5::default().hex_digest(content.as_bytes()).into();
         if is_faulty && self.fault == RegistryFault::WrongContent {
             content.pop();
             content.push('?');
@@ -462,7 +462,7 @@ impl State {
             "reachProtectionThreshold": false, "valid": true})
     }
 
-    fn push(&mut self, service: &str) {
+    fn push_to_subscribers(&mut self, service: &str) {
         self.revision += 1;
         let mut body = json!({"headers": {}, "requestId": self.revision.to_string(),
             "serviceInfo": self.service_info(service), "module": "naming"});

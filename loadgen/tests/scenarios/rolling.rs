@@ -1,12 +1,12 @@
 //! Tests of the rolling deployment: a correct server, and the faults that it must detect.
 
 use crate::load::wait_for;
-use crate::registry::{Registry, RegistryFault};
+use crate::registry::{MockRegistry, RegistryFault};
 use nacre_loadgen::report::Report;
 use nacre_loadgen::scenario::{Target, rolling};
 use std::time::Duration;
 
-fn plan() -> rolling::Plan {
+fn default_plan() -> rolling::Plan {
     rolling::Plan {
         instances: 7,
         subscribers: 21,
@@ -22,21 +22,21 @@ fn plan() -> rolling::Plan {
     }
 }
 
-fn run(plan: &rolling::Plan, registry: &Registry) -> Report {
+fn run(plan: &rolling::Plan, registry: &MockRegistry) -> Report {
     rolling::run(plan, &Target { threads: 2, ..Target::new("registry", registry.addr) }).unwrap()
 }
 
 /// Runs with `fault` injected. Bystanders make no changes, so only deployment pushes are affected.
 fn run_with_fault(fault: RegistryFault) -> Report {
-    let registry = Registry::start(true);
-    registry.inject(fault);
+    let registry = MockRegistry::start(true);
+    registry.inject_fault(fault);
     let timeout = Duration::from_secs(3);
-    run(&rolling::Plan { bystander_every: Duration::ZERO, timeout, ..plan() }, &registry)
+    run(&rolling::Plan { bystander_every: Duration::ZERO, timeout, ..default_plan() }, &registry)
 }
 
 #[test]
 fn all_subscribers_end_with_the_new_instances() {
-    let report = run(&plan(), &Registry::start(true));
+    let report = run(&default_plan(), &MockRegistry::start(true));
     assert!(report.is_success(), "{}", report.text());
     for name in ["disconnects", "wrong_final_lists", "incomplete_lists"] {
         assert_eq!(report.get(name), Some(0.0), "{name}: {}", report.text());
@@ -61,21 +61,21 @@ fn list_that_omits_a_live_instance_is_detected() {
 
 #[test]
 fn the_loss_of_a_live_instance_is_detected_in_a_cluster() {
-    let registry = Registry::start(true);
-    registry.inject(RegistryFault::MissingHost);
+    let registry = MockRegistry::start(true);
+    registry.inject_fault(RegistryFault::MissingHost);
     let other_nodes = vec![registry.add_node().addr];
     let target = Target { other_nodes, ..Target::new("cluster", registry.addr) };
     let timeout = Duration::from_secs(3);
-    let plan = rolling::Plan { bystander_every: Duration::ZERO, timeout, ..plan() };
+    let plan = rolling::Plan { bystander_every: Duration::ZERO, timeout, ..default_plan() };
     let text = rolling::run(&plan, &target).unwrap().text();
     assert!(text.contains("lists lost a live instance"), "{text}");
 }
 
 #[test]
 fn disconnects_are_counted() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     // The long baseline phase (`quiet`) ends early when the bystanders are disconnected.
-    let plan = rolling::Plan { quiet: Duration::from_secs(60), ..plan() };
+    let plan = rolling::Plan { quiet: Duration::from_secs(60), ..default_plan() };
     let report = std::thread::scope(|scope| {
         scope.spawn(|| {
             wait_for("all subscriptions", || registry.subscription_count() == 21 + 2);

@@ -1,14 +1,14 @@
 //! Tests multi-threaded runs on both drivers.
 
 use crate::load::{fleet_plan, plan, wait_for};
-use crate::registry::{Registry, RegistryFault};
+use crate::registry::{MockRegistry, RegistryFault};
 use nacre_loadgen::report::Report;
 use nacre_loadgen::report::file::Run;
 use nacre_loadgen::scenario::unary::{self, Request};
 use nacre_loadgen::scenario::{Driver, Target, fanout, fleet};
 use std::time::Duration;
 
-fn target(registry: &Registry, driver: Driver) -> Target {
+fn target(registry: &MockRegistry, driver: Driver) -> Target {
     Target { threads: 3, driver, ..Target::new("registry", registry.addr) }
 }
 
@@ -23,7 +23,7 @@ fn sample_count(report: &Report, series: &str) -> u64 {
 
 #[test]
 fn fleet_clients_are_divided_among_threads() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let report = fleet::run(&fleet_plan(), &target(&registry, Driver::Native)).unwrap();
     assert!(report.is_success(), "{}", report.text());
     assert_eq!((report.get("clients_held"), registry.accepted_count()), (Some(47.0), 47));
@@ -35,7 +35,7 @@ fn fleet_clients_are_divided_among_threads() {
 #[test]
 fn every_push_of_every_thread_is_in_the_histogram() {
     for driver in [Driver::Native, Driver::H2] {
-        let registry = Registry::start(true);
+        let registry = MockRegistry::start(true);
         let plan = fanout::Plan {
             subscribers: 20,
             changes: 5,
@@ -57,7 +57,7 @@ fn every_push_of_every_thread_is_in_the_histogram() {
 #[test]
 fn the_h2_driver_makes_every_scheduled_call() {
     for (request, negotiates) in [(Request::ServiceQuery, true), (Request::Register, false)] {
-        let registry = Registry::start(negotiates);
+        let registry = MockRegistry::start(negotiates);
         let plan =
             unary::Plan { rate: Some(300), duration: Duration::from_secs(1), ..plan(request) };
         let report = unary::run(&plan, &target(&registry, Driver::H2)).unwrap();
@@ -68,12 +68,12 @@ fn the_h2_driver_makes_every_scheduled_call() {
 
 #[test]
 fn the_h2_driver_detects_wrong_responses_and_lost_connections() {
-    let registry = Registry::start(true);
+    let registry = MockRegistry::start(true);
     let plan = unary::Plan { duration: Duration::from_secs(60), ..plan(Request::HealthCheck) };
     let report = std::thread::scope(|scope| {
         scope.spawn(|| {
-            wait_for("the load", || registry.health_checks() > 100);
-            registry.inject(RegistryFault::WrongType);
+            wait_for("the load", || registry.health_check_count() > 100);
+            registry.inject_fault(RegistryFault::WrongType);
             wait_for("wrong responses", || registry.wrong_type_count() > 100);
             registry.disconnect_all();
         });

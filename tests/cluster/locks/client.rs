@@ -44,7 +44,7 @@ impl TypedClient {
         method: &str,
         request: &impl Message,
     ) -> Result<R, String> {
-        self.start(method, request).response(WAIT).expect("a response")
+        self.start(method, request).read_response(WAIT).expect("a response")
     }
 
     /// Retries while the status is UNAVAILABLE: a busy machine can cause an election at any time.

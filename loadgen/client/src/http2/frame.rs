@@ -43,7 +43,7 @@ pub mod setting {
 
 /// The nine bytes before each frame's payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Head {
+pub struct Header {
     /// Payload bytes, at most 2^24 - 1.
     pub len: usize,
     pub kind: u8,
@@ -52,7 +52,7 @@ pub struct Head {
     pub stream: u32,
 }
 
-impl Head {
+impl Header {
     pub fn parse(bytes: &[u8; HEAD_BYTES]) -> Self {
         let len = u32::from_be_bytes([0, bytes[0], bytes[1], bytes[2]]) as usize;
         let stream = u32::from_be_bytes([bytes[5], bytes[6], bytes[7], bytes[8]]) & 0x7fff_ffff;
@@ -91,7 +91,7 @@ pub fn put_window_update(stream: u32, increment: u32, out: &mut Vec<u8>) {
 
 /// Removes padding and priority from a DATA or HEADERS payload. `None` when the padding is longer
 /// than the frame (RFC 9113, 6.1).
-pub fn strip_padding<'a>(head: &Head, payload: &'a [u8]) -> Option<&'a [u8]> {
+pub fn strip_padding<'a>(head: &Header, payload: &'a [u8]) -> Option<&'a [u8]> {
     let mut rest = payload;
     let mut padding = 0;
     if head.has(flag::PADDED) {
@@ -124,11 +124,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn head_round_trips() {
+    fn frame_head_round_trips() {
         let mut out = Vec::new();
         put_head(0x12_3456, kind::DATA, flag::END_STREAM, 0x7fff_ffff, &mut out);
-        let head = Head::parse(out.first_chunk().unwrap());
-        assert_eq!(head, Head { len: 0x12_3456, kind: kind::DATA, flags: 1, stream: 0x7fff_ffff });
+        let head = Header::parse(out.first_chunk().unwrap());
+        assert_eq!(
+            head,
+            Header { len: 0x12_3456, kind: kind::DATA, flags: 1, stream: 0x7fff_ffff }
+        );
     }
 
     #[test]
@@ -151,7 +154,7 @@ mod tests {
 
     #[test]
     fn padding_longer_than_the_frame_is_rejected() {
-        let head = |kind, flags| Head { len: 0, kind, flags, stream: 1 };
+        let head = |kind, flags| Header { len: 0, kind, flags, stream: 1 };
         let padded = head(kind::DATA, flag::PADDED);
         assert_eq!(strip_padding(&padded, &[2, b'x', 0, 0]), Some(&b"x"[..]));
         assert_eq!(strip_padding(&padded, &[2, 0]), None);

@@ -77,13 +77,13 @@ impl Decoder {
         pool: &mut FieldPool,
         mut on_field: impl FnMut(&[u8], &[u8]),
     ) -> Result<(), HpackError> {
-        let mut input = Input(block);
+        let mut input = BlockReader(block);
         while let Some(&first) = input.0.first() {
             if first & 0x80 != 0 {
-                let index = input.integer(7)?;
-                self.field(index, |name, value| on_field(name, value))?;
+                let index = input.read_integer(7)?;
+                self.lookup(index, |name, value| on_field(name, value))?;
             } else if first & 0xe0 == 0x20 {
-                let size = input.integer(5)?;
+                let size = input.read_integer(5)?;
                 if size > TABLE_BYTES {
                     return Err(HpackError("table size over the one offered"));
                 }
@@ -101,20 +101,20 @@ impl Decoder {
         Ok(())
     }
 
-    fn decode_literal(&self, input: &mut Input<'_>, prefix: u8) -> Result<Field, HpackError> {
-        let index = input.integer(prefix)?;
+    fn decode_literal(&self, input: &mut BlockReader<'_>, prefix: u8) -> Result<Field, HpackError> {
+        let index = input.read_integer(prefix)?;
         let name = match index {
-            0 => input.string()?,
+            0 => input.read_string()?,
             _ => {
                 let mut name = Vec::new();
-                self.field(index, |known, _| name.extend_from_slice(known))?;
+                self.lookup(index, |known, _| name.extend_from_slice(known))?;
                 name
             }
         };
-        Ok(Field { name, value: input.string()? })
+        Ok(Field { name, value: input.read_string()? })
     }
 
-    fn field(&self, index: usize, on_field: impl FnOnce(&[u8], &[u8])) -> Result<(), HpackError> {
+    fn lookup(&self, index: usize, on_field: impl FnOnce(&[u8], &[u8])) -> Result<(), HpackError> {
         if let Some((name, value)) = index.checked_sub(1).and_then(|at| table::STATIC.get(at)) {
             on_field(name.as_bytes(), value.as_bytes());
             return Ok(());
@@ -150,23 +150,23 @@ fn field_bytes(field: &Field) -> usize {
     field.name.len() + field.value.len() + ENTRY_OVERHEAD_BYTES
 }
 
-struct Input<'a>(&'a [u8]);
+struct BlockReader<'a>(&'a [u8]);
 
-impl Input<'_> {
-    fn byte(&mut self) -> Result<u8, HpackError> {
+impl BlockReader<'_> {
+    fn read_byte(&mut self) -> Result<u8, HpackError> {
         let (first, rest) = self.0.split_first().ok_or(HpackError("ends inside a field"))?;
         self.0 = rest;
         Ok(*first)
     }
 
-    fn integer(&mut self, prefix: u8) -> Result<usize, HpackError> {
+    fn read_integer(&mut self, prefix: u8) -> Result<usize, HpackError> {
         let limit = (1usize << prefix) - 1;
-        let mut value = usize::from(self.byte()?) & limit;
+        let mut value = usize::from(self.read_byte()?) & limit;
         if value < limit {
             return Ok(value);
         }
         for at in 0..INTEGER_BYTES_MAX {
-            let byte = self.byte()?;
+            let byte = self.read_byte()?;
             value += usize::from(byte & 0x7f) << (7 * at);
             if byte & 0x80 == 0 {
                 return Ok(value);
@@ -175,9 +175,9 @@ impl Input<'_> {
         Err(HpackError("integer too long"))
     }
 
-    fn string(&mut self) -> Result<Vec<u8>, HpackError> {
+    fn read_string(&mut self) -> Result<Vec<u8>, HpackError> {
         let is_huffman = self.0.first().is_some_and(|first| first & 0x80 != 0);
-        let len = self.integer(7)?;
+        let len = self.read_integer(7)?;
         let (text, rest) =
             self.0.split_at_checked(len).ok_or(HpackError("ends inside a string"))?;
         self.0 = rest;
@@ -215,7 +215,7 @@ pub fn put_field(name: &str, value: &str, indexing: Indexing, out: &mut Vec<u8>)
 }
 
 /// Appends the index of a dynamic-table entry; 0 is the newest.
-pub fn put_dynamic(age: usize, out: &mut Vec<u8>) {
+pub fn put_dynamic_index(age: usize, out: &mut Vec<u8>) {
     put_integer(table::STATIC.len() + 1 + age, 7, 0x80, out);
 }
 
@@ -266,7 +266,7 @@ mod tests {
         Ok(fields)
     }
 
-    fn pairs(fields: &[(&str, &str)]) -> Vec<(String, String)> {
+    fn to_owned_pairs(fields: &[(&str, &str)]) -> Vec<(String, String)> {
         fields.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect()
     }
 
@@ -284,12 +284,12 @@ mod tests {
         let common = [("cache-control", "private"), ("date", date), ("location", location)];
         let mut expected = vec![(":status", "302")];
         expected.extend(common);
-        assert_eq!(decode_all(&mut decoder, &first), Ok(pairs(&expected)));
+        assert_eq!(decode_all(&mut decoder, &first), Ok(to_owned_pairs(&expected)));
         assert_eq!(decoder.bytes, 222);
         // C.6.2: 307 evicts 302; everything else is indexed.
         let second = [0x48, 0x83, 0x64, 0x0e, 0xff, 0xc1, 0xc0, 0xbf];
         expected[0] = (":status", "307");
-        assert_eq!(decode_all(&mut decoder, &second), Ok(pairs(&expected)));
+        assert_eq!(decode_all(&mut decoder, &second), Ok(to_owned_pairs(&expected)));
         assert_eq!(decoder.bytes, 222);
     }
 
@@ -300,8 +300,8 @@ mod tests {
         put_field(":path", "/Request/request", Indexing::Incremental, &mut block);
         put_field("te", "trailers", Indexing::Incremental, &mut block);
         put_field("x-once", &"v".repeat(300), Indexing::Without, &mut block);
-        put_dynamic(0, &mut block);
-        put_dynamic(1, &mut block);
+        put_dynamic_index(0, &mut block);
+        put_dynamic_index(1, &mut block);
         let mut decoder = Decoder::default();
         let long = "v".repeat(300);
         let expected = [
@@ -312,7 +312,7 @@ mod tests {
             ("te", "trailers"),
             (":path", "/Request/request"),
         ];
-        assert_eq!(decode_all(&mut decoder, &block), Ok(pairs(&expected)));
+        assert_eq!(decode_all(&mut decoder, &block), Ok(to_owned_pairs(&expected)));
     }
 
     #[test]
@@ -342,12 +342,12 @@ mod tests {
         assert!(decoder.entries.is_empty() && decoder.bytes == 0);
         let mut again = Vec::new();
         put_field("a", "b", Indexing::Incremental, &mut again);
-        put_dynamic(0, &mut again);
+        put_dynamic_index(0, &mut again);
         assert!(decode_all(&mut decoder, &again).is_err(), "an entry over the size is not kept");
     }
 
     #[test]
-    fn the_pool_shares_equal_fields() {
+    fn decoders_share_equal_fields_through_the_pool() {
         let mut pool = FieldPool::default();
         let mut block = Vec::new();
         put_field("grpc-status", "0", Indexing::Incremental, &mut block);

@@ -9,9 +9,9 @@ use crate::check::ResponseChecker;
 use crate::report::Report;
 use crate::scenario::feed;
 use crate::scenario::schedule::Schedule;
-use crate::scenario::{report_counts, report_wrong_responses};
+use crate::scenario::{report_errors, report_wrong_responses};
 use crate::series::Series;
-use crate::session::Script;
+use crate::session::Shared;
 use nacre_proto::client::request::{InstanceRequest, ServiceListRequest, ServiceQueryRequest};
 use std::time::Duration;
 
@@ -67,14 +67,14 @@ impl MixedCalls {
 
     pub(in crate::scenario) fn start_measurement(&mut self, time: Duration, now_ns: u64) {
         self.schedule = Schedule::new(Duration::from_secs(1), self.rate, now_ns);
-        self.series.iter_mut().for_each(|series| series.begin(now_ns, time));
+        self.series.iter_mut().for_each(|series| series.restart(now_ns, time));
     }
 
     pub(super) fn stop(&mut self) {
         self.schedule = Schedule::new(Duration::ZERO, 0, 0);
     }
 
-    pub(super) fn start_due(&mut self, group: &ClientGroup, drive: &mut EventLoop) -> u64 {
+    pub(super) fn start_due_calls(&mut self, group: &ClientGroup, drive: &mut EventLoop) -> u64 {
         for _ in 0..STARTS_PER_ITERATION {
             let Some((number, intended_ns)) = self.schedule.pop_due(drive.now_ns()) else { break };
             let client = (number % group.topology.clients as u64) as u32;
@@ -82,7 +82,7 @@ impl MixedCalls {
             let at = number as usize % group.topology.per_client;
             let message = match kind {
                 QUERY => query_request(group, client, at),
-                LIST => page_request(group, number),
+                LIST => service_list_request(group, number),
                 _ => self.instance_request(client, "registerInstance"),
             };
             let tag = TAG_MIX | kind << 8 | (at as u32) << 16;
@@ -94,7 +94,7 @@ impl MixedCalls {
     fn instance_request(&self, client: u32, operation: &str) -> Vec<u8> {
         let instance = feed::instance(client as usize, 0, 0);
         let service = client as usize % TRANSIENT_SERVICES;
-        Script::message(&InstanceRequest {
+        Shared::encode(&InstanceRequest {
             operation: operation.into(),
             ..feed::register_request(&self.run, service, instance)
         })
@@ -125,7 +125,7 @@ impl MixedCalls {
     /// Checks that the list in a query response is for the right service, complete and current.
     fn check_list(&mut self, group: &mut ClientGroup, client: u32, at: usize, message: &[u8]) {
         let body = nacre_client::envelope::decode(message).map(|payload| payload.body);
-        let list = body.ok().and_then(|body| group.lists.read(body));
+        let list = body.ok().and_then(|body| group.lists.get_or_decode(body));
         let service = group.topology.subscribed_service(client as usize, at);
         match list.filter(|list| list.is_complete(service, group.topology.instance_count(service)))
         {
@@ -134,24 +134,24 @@ impl MixedCalls {
         }
     }
 
-    pub(super) fn report(&self, report: &mut Report) {
+    pub(super) fn report_results(&self, report: &mut Report) {
         for ((name, label, _), series) in CALL_KINDS.iter().zip(&self.series) {
             report.series(name, label, series);
         }
         // Stale responses are not failures: a push can overtake a response on another connection.
-        report.count("answers_behind", self.stale, "answers a push had overtaken");
+        report.add_count("answers_behind", self.stale, "answers a push had overtaken");
         let counts = [
             (self.wrong, "queries answered with another or a partial list"),
             (self.skipped, "calls left out: no room on their connection"),
         ];
-        report_counts(&counts, report);
+        report_errors(&counts, report);
         self.checkers.iter().for_each(|checker| report_wrong_responses(checker, None, report));
     }
 }
 
 fn query_request(group: &ClientGroup, client: u32, at: usize) -> Vec<u8> {
     let service = group.topology.subscribed_service(client as usize, at);
-    Script::message(&ServiceQueryRequest {
+    Shared::encode(&ServiceQueryRequest {
         namespace: Some("public".into()),
         service_name: Some(feed::service_name(&group.settings.run, service)),
         group_name: Some("DEFAULT_GROUP".into()),
@@ -160,9 +160,9 @@ fn query_request(group: &ClientGroup, client: u32, at: usize) -> Vec<u8> {
     })
 }
 
-fn page_request(group: &ClientGroup, number: u64) -> Vec<u8> {
-    let pages = group.topology.services().div_ceil(PAGE_SIZE) as u64;
-    Script::message(&ServiceListRequest {
+fn service_list_request(group: &ClientGroup, number: u64) -> Vec<u8> {
+    let pages = group.topology.service_count().div_ceil(PAGE_SIZE) as u64;
+    Shared::encode(&ServiceListRequest {
         namespace: Some("public".into()),
         service_name: Some(String::new()),
         group_name: Some("DEFAULT_GROUP".into()),

@@ -26,14 +26,14 @@ pub(in crate::scenario) struct InstanceList {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Body<'a> {
+struct PushBody<'a> {
     #[serde(borrow)]
-    service_info: Info<'a>,
+    service_info: ServiceInfoView<'a>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Info<'a> {
+struct ServiceInfoView<'a> {
     #[serde(borrow)]
     name: Cow<'a, str>,
     #[serde(borrow)]
@@ -70,8 +70,8 @@ pub(in crate::scenario) struct ListCache {
 
 impl ListCache {
     /// Decodes the instance list in `body`, or returns the cached one if the bytes are equal.
-    pub(in crate::scenario) fn read(&mut self, body: &[u8]) -> Option<Rc<InstanceList>> {
-        let (before, after) = push::split_around_id(body);
+    pub(in crate::scenario) fn get_or_decode(&mut self, body: &[u8]) -> Option<Rc<InstanceList>> {
+        let (before, after) = push::split_around_request_id(body);
         let sample = sampled_hash(before, after);
         for (at, _) in self.samples.iter().enumerate().filter(|(_, it)| **it == sample) {
             let (bytes, split, list) = &self.recent[at];
@@ -79,7 +79,7 @@ impl ListCache {
                 return Some(list.clone());
             }
         }
-        let list = Rc::new(InstanceList::read(body)?);
+        let list = Rc::new(InstanceList::parse(body)?);
         if self.recent.len() < RECENT_LISTS_MAX {
             self.samples.push(sample);
             self.recent.push(([before, after].concat(), before.len(), list.clone()));
@@ -106,8 +106,8 @@ fn sampled_hash(before: &[u8], after: &[u8]) -> u64 {
 
 impl InstanceList {
     /// Parses the JSON body of a push or of a subscribe response.
-    pub(super) fn read(body: &[u8]) -> Option<Self> {
-        let body: Body<'_> = serde_json::from_slice(body).ok()?;
+    pub(super) fn parse(body: &[u8]) -> Option<Self> {
+        let body: PushBody<'_> = serde_json::from_slice(body).ok()?;
         let mut hosts = Vec::with_capacity(body.service_info.hosts.len());
         for host in body.service_info.hosts {
             let ip: std::net::Ipv4Addr = host.ip.parse().ok()?;
@@ -129,8 +129,8 @@ impl InstanceList {
 
     /// Returns each host's instance number, as passed to [`feed::instance`]. An address that the
     /// generator did not register yields an out-of-range number.
-    pub(in crate::scenario) fn instances(&self) -> impl Iterator<Item = usize> {
-        self.hosts.iter().map(|(ip, _)| ip.wrapping_sub(address(0)) as usize)
+    pub(in crate::scenario) fn instance_numbers(&self) -> impl Iterator<Item = usize> {
+        self.hosts.iter().map(|(ip, _)| ip.wrapping_sub(instance_ip(0)) as usize)
     }
 
     /// Whether the list is for this service and has `hosts` hosts.
@@ -193,7 +193,7 @@ pub(in crate::scenario) struct ListErrors {
 const UNREGISTERED: u32 = u32::MAX;
 
 /// The expected lists, and the last one that each client received.
-pub(in crate::scenario) struct Oracle {
+pub(in crate::scenario) struct ListOracle {
     topology: Topology,
     /// The last received list, per client and subscription.
     seen: Vec<SeenList>,
@@ -210,14 +210,14 @@ pub(in crate::scenario) struct Oracle {
     errors: ListErrors,
 }
 
-impl Oracle {
+impl ListOracle {
     pub(in crate::scenario) fn new(topology: Topology) -> Self {
         Self {
             topology,
-            seen: vec![SeenList::default(); topology.subscriptions()],
-            pushed: vec![false; topology.subscriptions()],
-            lists: vec![0; topology.services()],
-            sequences: vec![UNREGISTERED; topology.instances()],
+            seen: vec![SeenList::default(); topology.total_subscriptions()],
+            pushed: vec![false; topology.total_subscriptions()],
+            lists: vec![0; topology.service_count()],
+            sequences: vec![UNREGISTERED; topology.total_instances()],
             pending: HashMap::new(),
             steady: false,
             missing: None,
@@ -230,7 +230,7 @@ impl Oracle {
         if self.sequences[instance] == UNREGISTERED {
             self.sequences[instance] = 0;
             let list = &mut self.lists[self.topology.service_of(instance)];
-            *list = list.wrapping_add(fingerprint(address(instance), 0));
+            *list = list.wrapping_add(fingerprint(instance_ip(instance), 0));
         }
     }
 
@@ -239,7 +239,7 @@ impl Oracle {
         self.pending.contains_key(&service)
     }
 
-    pub(super) fn sequence(&self, instance: usize) -> u64 {
+    pub(super) fn last_sequence(&self, instance: usize) -> u64 {
         match self.sequences[instance] {
             UNREGISTERED => 0,
             sequence => u64::from(sequence),
@@ -248,7 +248,7 @@ impl Oracle {
 
     pub(super) fn begin_change(&mut self, instance: usize, sequence: u64, started_ns: u64) {
         let service = self.topology.service_of(instance);
-        let (ip, before) = (address(instance), self.sequence(instance));
+        let (ip, before) = (instance_ip(instance), self.last_sequence(instance));
         self.sequences[instance] = sequence as u32;
         let list = &mut self.lists[service];
         let pending = PendingChange {
@@ -282,7 +282,7 @@ impl Oracle {
     /// Counts a wrong list as incomplete or surplus, if complete lists are expected.
     fn record_missing(&mut self, list: &InstanceList) {
         let Some(missing) = &mut self.missing else { return };
-        let listed: HashSet<usize> = list.instances().collect();
+        let listed: HashSet<usize> = list.instance_numbers().collect();
         let first = list.service * self.topology.per_service;
         let all = first..first + self.topology.instance_count(list.service);
         let absent: Vec<usize> = all.filter(|instance| !listed.contains(instance)).collect();
@@ -294,7 +294,7 @@ impl Oracle {
     /// Clears a disconnected client's push history, so that its next push is not a duplicate.
     pub(super) fn forget_pushes(&mut self, client: usize) {
         for at in 0..self.topology.subscriptions_per_client() {
-            self.pushed[self.topology.instance(client, at)] = false;
+            self.pushed[self.topology.instance_index(client, at)] = false;
         }
     }
 
@@ -310,7 +310,7 @@ impl Oracle {
             self.errors.unexpected += 1;
             return None;
         };
-        let index = self.topology.instance(client, at);
+        let index = self.topology.instance_index(client, at);
         self.compare_with_previous(index, list, source);
         let is_current = list.fingerprint == self.lists[service];
         if !is_current {
@@ -321,7 +321,7 @@ impl Oracle {
             return None;
         };
         let received = &mut pending.received[rank];
-        let has_change = list.hosts.contains(&(address(pending.instance), pending.sequence));
+        let has_change = list.hosts.contains(&(instance_ip(pending.instance), pending.sequence));
         // In the steady state, the list must be the one from just before or after this change.
         let is_before = !*received && list.fingerprint == pending.before;
         let is_stale =
@@ -384,7 +384,7 @@ impl Oracle {
 }
 
 /// Returns the IPv4 address that [`feed::instance`] assigns to an instance number.
-fn address(instance: usize) -> u32 {
+fn instance_ip(instance: usize) -> u32 {
     10 << 24 | (instance as u32 & 0xff_ffff)
 }
 
@@ -412,34 +412,34 @@ mod tests {
     }
 
     fn list(service: usize, hosts: &[(usize, u64)], last_ref_time: i64) -> InstanceList {
-        InstanceList::read(&body(service, hosts, last_ref_time, "1")).unwrap()
+        InstanceList::parse(&body(service, hosts, last_ref_time, "1")).unwrap()
     }
 
     #[test]
     fn cache_decodes_equal_lists_once() {
         let mut cache = ListCache::default();
-        let first = cache.read(&body(0, &[(1, 7)], 5, "1")).unwrap();
-        assert!(Rc::ptr_eq(&first, &cache.read(&body(0, &[(1, 7)], 5, "22")).unwrap()));
-        assert_eq!(cache.read(&body(0, &[(1, 7)], 6, "1")).unwrap().last_ref_time, 6);
+        let first = cache.get_or_decode(&body(0, &[(1, 7)], 5, "1")).unwrap();
+        assert!(Rc::ptr_eq(&first, &cache.get_or_decode(&body(0, &[(1, 7)], 5, "22")).unwrap()));
+        assert_eq!(cache.get_or_decode(&body(0, &[(1, 7)], 6, "1")).unwrap().last_ref_time, 6);
         for time in 10..10 + RECENT_LISTS_MAX as i64 {
-            cache.read(&body(0, &[(1, 7)], time, "1")).unwrap();
+            cache.get_or_decode(&body(0, &[(1, 7)], time, "1")).unwrap();
         }
         assert_eq!(cache.recent.len(), RECENT_LISTS_MAX);
         let last = 9 + RECENT_LISTS_MAX as i64;
-        let again = cache.read(&body(0, &[(1, 7)], last, "333")).unwrap();
-        assert!(Rc::ptr_eq(&again, &cache.read(&body(0, &[(1, 7)], last, "4")).unwrap()));
-        assert!(cache.read(b"{}").is_none());
+        let again = cache.get_or_decode(&body(0, &[(1, 7)], last, "333")).unwrap();
+        assert!(Rc::ptr_eq(&again, &cache.get_or_decode(&body(0, &[(1, 7)], last, "4")).unwrap()));
+        assert!(cache.get_or_decode(b"{}").is_none());
     }
 
-    fn oracle_with_two_clients() -> Oracle {
-        let mut oracle = Oracle::new(Topology::new(2, 1, 2));
+    fn oracle_with_two_clients() -> ListOracle {
+        let mut oracle = ListOracle::new(Topology::new(2, 1, 2));
         oracle.on_registered(0);
         oracle.on_registered(1);
         oracle
     }
 
     #[test]
-    fn received_lists_are_compared_with_expected_ones() {
+    fn wrong_instance_list_counts_as_stale() {
         let mut oracle = oracle_with_two_clients();
         assert!(oracle.check(0, &list(0, &[(1, 0), (0, 0)], 5), ListSource::Push).is_none());
         assert_eq!(oracle.count_stale(|_| true), 1, "client 1 has received no list");
@@ -476,10 +476,10 @@ mod tests {
     }
 
     #[test]
-    fn change_is_tracked_until_the_last_subscriber() {
-        let mut oracle = Oracle::new(Topology::new(3, 1, 2));
+    fn change_is_pending_until_all_subscribers_receive_it() {
+        let mut oracle = ListOracle::new(Topology::new(3, 1, 2));
         (0..3).for_each(|instance| oracle.on_registered(instance));
-        oracle.begin_change(1, oracle.sequence(1) + 1, 100);
+        oracle.begin_change(1, oracle.last_sequence(1) + 1, 100);
         assert!(oracle.is_pending(0) && !oracle.is_pending(1));
         let (old, new) = (list(0, &[(0, 0), (1, 0)], 5), list(0, &[(0, 0), (1, 1)], 6));
         let delivery = oracle.check(0, &new, ListSource::Push).unwrap();

@@ -1,6 +1,6 @@
 //! Runs a client group through its phases (connect, measure, converge) and reports their cost.
 
-use super::redo::{self, Redo};
+use super::redo::{self, Reconnector};
 use super::{ClientGroup, EventLoop, GroupSettings};
 use crate::report::Report;
 use crate::scenario::{CostSnapshot, Target};
@@ -8,7 +8,7 @@ use std::io;
 use std::time::Duration;
 
 #[derive(Debug, Clone, Copy)]
-pub(in crate::scenario) struct Phases {
+pub(in crate::scenario) struct PhaseSettings {
     /// Clients to connect before the memory baseline, so that the server's pools are allocated.
     pub(in crate::scenario) warmup_clients: usize,
     /// Pause before each measurement.
@@ -25,32 +25,32 @@ pub(in crate::scenario) struct ConnectedGroup {
 /// Each thread has its own services. With a cluster target, the clients fail over between nodes.
 pub(in crate::scenario) fn connect(
     settings: GroupSettings,
-    phases: &Phases,
+    phases: &PhaseSettings,
     target: &Target,
     report: &mut Report,
 ) -> io::Result<ConnectedGroup> {
     let team = &target.team;
     let (all, per_service) = (settings.clients, settings.per_service.min(settings.clients));
-    target.check_divisible(all / per_service.max(1), "services")?;
+    target.check_one_per_thread(all / per_service.max(1), "services")?;
     let clients = team.share(all);
     let (changers, run) = (team.share(settings.changers), team.name_prefix(&settings.run));
     let settings = GroupSettings { clients, changers, run, ..settings };
-    let mut drive = target.event_loop("naming", clients)?;
+    let mut drive = target.new_event_loop("naming", clients)?;
     let mut group = ClientGroup::new(settings);
     if target.node_count() > 1 {
-        group.redo = Some(Redo::new(clients, redo::REDO_PERIOD));
+        group.redo = Some(Reconnector::new(clients, redo::REDO_PERIOD));
     }
     let server = target.server.as_ref();
     let warm = team.share(phases.warmup_clients).min(clients);
     group.connect_up_to(warm, &mut drive)?;
     group.barrier(team, &mut drive)?;
-    group.hold(phases.settle, &mut drive)?;
-    let first = CostSnapshot::now(server, &drive)?;
+    group.run_for(phases.settle, &mut drive)?;
+    let first = CostSnapshot::capture(server, &drive)?;
     group.connect_up_to(clients, &mut drive)?;
     group.barrier(team, &mut drive)?;
-    let complete = CostSnapshot::now(server, &drive)?;
-    group.hold(phases.settle, &mut drive)?;
-    let held = CostSnapshot::now(server, &drive)?;
+    let complete = CostSnapshot::capture(server, &drive)?;
+    group.run_for(phases.settle, &mut drive)?;
+    let held = CostSnapshot::capture(server, &drive)?;
     let grown = clients - warm;
     if grown > 0 {
         let rate = grown as f64 * 1e9 / (complete.at_ns - first.at_ns).max(1) as f64;
@@ -64,33 +64,33 @@ pub(in crate::scenario) fn connect(
 
 impl ConnectedGroup {
     /// Runs the measurement phase, then checks the instance lists and reports all results.
-    pub(in crate::scenario) fn hold(
+    pub(in crate::scenario) fn run_measurement(
         &mut self,
-        phases: &Phases,
+        phases: &PhaseSettings,
         target: &Target,
         report: &mut Report,
     ) -> io::Result<()> {
         let Self { group, drive } = self;
         let server = target.server.as_ref();
         group.start_measurement(phases.hold, drive);
-        let before = CostSnapshot::now(server, drive)?;
+        let before = CostSnapshot::capture(server, drive)?;
         let keepalives = group.keepalives_done;
-        group.hold(phases.hold, drive)?;
-        let after = CostSnapshot::now(server, drive)?;
+        group.run_for(phases.hold, drive)?;
+        let after = CostSnapshot::capture(server, drive)?;
         let keepalives = group.keepalives_done - keepalives;
-        report.count("clients_held", drive.ready_count() as u64, "clients held");
+        report.add_count("clients_held", drive.ready_count() as u64, "clients held");
         if let Some(redo) = &group.redo {
-            report.count("asked_to_leave", redo.redirected, "clients redirected");
-            report.count("clients_returned", redo.failover.recovered, "clients failed over");
+            report.add_count("asked_to_leave", redo.redirected, "clients redirected");
+            report.add_count("clients_returned", redo.failover.recovered, "clients failed over");
         }
-        after.report_server(&before, Some(("keepalive", keepalives)), report);
-        after.report_generator(&before, report);
-        self.finish(report)
+        after.report_server_usage(&before, Some(("keepalive", keepalives)), report);
+        after.report_generator_cpu(&before, report);
+        self.verify_and_report(report)
     }
 
-    pub(in crate::scenario) fn finish(&mut self, report: &mut Report) -> io::Result<()> {
+    pub(in crate::scenario) fn verify_and_report(&mut self, report: &mut Report) -> io::Result<()> {
         let stale = self.group.wait_for_convergence(&mut self.drive)?;
-        self.group.report(stale, &mut self.drive, report);
+        self.group.report_results(stale, &mut self.drive, report);
         Ok(())
     }
 }

@@ -33,7 +33,7 @@ const GRPC_OFFSET: u16 = 1_000;
 
 /// Counts the clients whose connection has failed, excluding those that were only redirected.
 #[derive(Debug, Clone, Copy, Default)]
-pub(in crate::scenario) struct Failover {
+pub(in crate::scenario) struct FailoverStats {
     pub(in crate::scenario) lost: u64,
     pub(in crate::scenario) recovered: u64,
     /// The time of the first loss and of the last recovery.
@@ -43,7 +43,7 @@ pub(in crate::scenario) struct Failover {
 
 /// Schedules the reconnects of disconnected clients, and records their outages.
 #[derive(Debug)]
-pub(in crate::scenario) struct Redo {
+pub(in crate::scenario) struct Reconnector {
     /// Period of the task that registers and subscribes again.
     period_ns: u64,
     attempts: Vec<u8>,
@@ -59,7 +59,7 @@ pub(in crate::scenario) struct Redo {
     pending_disconnects: Vec<u32>,
     /// The IP address and gRPC port to which a client was redirected.
     redirects: HashMap<u32, (IpAddr, Option<u16>)>,
-    pub(in crate::scenario) failover: Failover,
+    pub(in crate::scenario) failover: FailoverStats,
     pub(in crate::scenario) first_lost_ns: Option<u64>,
     pub(in crate::scenario) last_complete_ns: u64,
     pub(in crate::scenario) lost: u64,
@@ -68,7 +68,7 @@ pub(in crate::scenario) struct Redo {
     pub(in crate::scenario) outage: Series,
 }
 
-impl Redo {
+impl Reconnector {
     pub(in crate::scenario) fn new(clients: usize, period: Duration) -> Self {
         Self {
             period_ns: period.as_nanos() as u64,
@@ -80,7 +80,7 @@ impl Redo {
             failing_over: vec![false; clients],
             pending_disconnects: Vec::new(),
             redirects: HashMap::new(),
-            failover: Failover::default(),
+            failover: FailoverStats::default(),
             first_lost_ns: None,
             last_complete_ns: 0,
             lost: 0,
@@ -90,7 +90,7 @@ impl Redo {
     }
 
     /// Sets the redo period and resets the statistics. Reconnects in progress continue.
-    pub(in crate::scenario) fn restart(&mut self, period: Duration) {
+    pub(in crate::scenario) fn reset_stats(&mut self, period: Duration) {
         self.period_ns = period.as_nanos() as u64;
         (self.first_lost_ns, self.lost, self.redirected) = (None, 0, 0);
         (self.failover, self.outage) = Default::default();
@@ -114,7 +114,7 @@ impl Redo {
             self.lost_ns[client as usize] = now_ns;
             if self.first_lost_ns.is_none() {
                 self.first_lost_ns = Some(now_ns);
-                self.outage.begin(now_ns, Duration::from_secs(60));
+                self.outage.restart(now_ns, Duration::from_secs(60));
             }
         }
         let attempts = &mut self.attempts[client as usize];
@@ -136,7 +136,7 @@ impl Redo {
         redoes
     }
 
-    pub(super) fn on_complete(&mut self, client: u32, now_ns: u64) {
+    pub(super) fn on_client_complete(&mut self, client: u32, now_ns: u64) {
         if std::mem::take(&mut self.failing_over[client as usize]) {
             self.failover.recovered += 1;
             self.failover.last_ns = now_ns;
@@ -148,7 +148,7 @@ impl Redo {
         }
     }
 
-    pub(in crate::scenario) fn has_lost(&self) -> bool {
+    pub(in crate::scenario) fn has_lost_connection(&self) -> bool {
         self.first_lost_ns.is_some()
     }
 
@@ -180,7 +180,7 @@ impl Redo {
         }
         while let Some(client) = pop_due(&mut self.redos, now_ns) {
             if std::mem::take(&mut self.awaits_redo[client as usize])
-                && let Some((message, tag)) = group.next_step(client)
+                && let Some((message, tag)) = group.next_setup_request(client)
             {
                 // If the client has disconnected again, its next reconnect reschedules this step.
                 let _ = drive.call(client, &message, tag, now_ns);
@@ -221,9 +221,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backoff_grows_and_resets_on_success() {
-        let mut redo = Redo::new(2, Duration::from_secs(3));
-        let due_ns = |redo: &mut Redo| redo.reconnects.pop().unwrap().0.0;
+    fn reconnect_backoff_grows_and_resets_on_success() {
+        let mut redo = Reconnector::new(2, Duration::from_secs(3));
+        let due_ns = |redo: &mut Reconnector| redo.reconnects.pop().unwrap().0.0;
         redo.schedule_reconnect(0, true, 1_000);
         assert_eq!((due_ns(&mut redo), redo.lost), (1_000, 1));
         for attempt in 1..=60u64 {
@@ -235,7 +235,7 @@ mod tests {
         assert!(!redo.schedule_redo(1, 5_000), "client 1 connects for the first time");
         let Reverse((redo_ns, client)) = redo.redos.pop().unwrap();
         assert!(client == 0 && (5_000..5_000 + 3_000_000_000).contains(&redo_ns));
-        redo.on_complete(0, 9_000);
+        redo.on_client_complete(0, 9_000);
         let outage = redo.outage.total();
         assert!(outage.len() == 1 && (8_000..8_010).contains(&outage.max()));
         redo.schedule_reconnect(0, true, 10_000);

@@ -27,24 +27,24 @@ impl Topology {
         self.per_client * self.fan_out
     }
 
-    pub(super) fn subscriptions(&self) -> usize {
-        self.instances() * self.fan_out
+    pub(super) fn total_subscriptions(&self) -> usize {
+        self.total_instances() * self.fan_out
     }
 
-    pub(super) fn steps(&self) -> usize {
+    pub(super) fn setup_step_count(&self) -> usize {
         self.per_client + self.subscriptions_per_client()
     }
 
-    pub(super) fn instances(&self) -> usize {
+    pub(super) fn total_instances(&self) -> usize {
         self.clients * self.per_client
     }
 
-    pub(super) fn services(&self) -> usize {
-        self.instances().div_ceil(self.per_service)
+    pub(super) fn service_count(&self) -> usize {
+        self.total_instances().div_ceil(self.per_service)
     }
 
     /// Returns the global index of a client's instance (or subscription) number `at`.
-    pub(super) fn instance(&self, client: usize, at: usize) -> usize {
+    pub(super) fn instance_index(&self, client: usize, at: usize) -> usize {
         at * self.clients + client
     }
 
@@ -54,14 +54,15 @@ impl Topology {
 
     /// Returns an instance of the service that the client's subscription `at` is for. A client with
     /// one instance subscribes to its own service; with several, to those of other clients.
-    fn subscription(&self, client: usize, at: usize) -> usize {
-        let shift = if self.per_client == 1 { 0 } else { self.instances() / 2 + self.per_service };
+    fn subscribed_instance(&self, client: usize, at: usize) -> usize {
+        let shift =
+            if self.per_client == 1 { 0 } else { self.total_instances() / 2 + self.per_service };
         let shift = shift + at / self.per_client * self.per_service;
-        (self.instance(client, at) + shift) % self.instances()
+        (self.instance_index(client, at) + shift) % self.total_instances()
     }
 
     pub(super) fn subscribed_service(&self, client: usize, at: usize) -> usize {
-        self.service_of(self.subscription(client, at))
+        self.service_of(self.subscribed_instance(client, at))
     }
 
     /// Returns (index among the client's subscriptions, index among the service's subscribers).
@@ -73,7 +74,7 @@ impl Topology {
         let at = (0..self.subscriptions_per_client())
             .find(|at| self.subscribed_service(client, *at) == service)?;
         let earlier = at / self.per_client * self.instance_count(service);
-        Some((at, earlier + self.subscription(client, at) % self.per_service))
+        Some((at, earlier + self.subscribed_instance(client, at) % self.per_service))
     }
 
     pub(super) fn subscriber_count(&self, service: usize) -> usize {
@@ -81,7 +82,7 @@ impl Topology {
     }
 
     pub(super) fn instance_count(&self, service: usize) -> usize {
-        self.per_service.min(self.instances() - service * self.per_service)
+        self.per_service.min(self.total_instances() - service * self.per_service)
     }
 }
 
@@ -100,7 +101,7 @@ mod tests {
             (47, 5, 10, 4),
         ] {
             let topology = Topology::new(clients, each, per_service).with_fan_out(fan_out);
-            let mut seen = vec![Vec::new(); topology.services()];
+            let mut seen = vec![Vec::new(); topology.service_count()];
             for client in 0..clients {
                 for at in 0..each * fan_out {
                     let service = topology.subscribed_service(client, at);
@@ -114,7 +115,7 @@ mod tests {
                 assert_eq!(ranks.len(), topology.subscriber_count(service));
                 assert!(ranks.iter().all(|rank| *rank < topology.subscriber_count(service)));
             }
-            let own = (0..each).map(|at| topology.service_of(topology.instance(0, at)));
+            let own = (0..each).map(|at| topology.service_of(topology.instance_index(0, at)));
             let own: std::collections::BTreeSet<_> = own.collect();
             assert_eq!(own.len(), each, "one instance a service");
         }
@@ -123,9 +124,7 @@ mod tests {
     #[test]
     fn client_with_one_service_subscribes_to_its_own() {
         let topology = Topology::new(100, 1, 10);
-        assert!(
-            (0..100).all(|c| topology.subscribed_service(c, 0)
-                == topology.service_of(topology.instance(c, 0)))
-        );
+        assert!((0..100).all(|c| topology.subscribed_service(c, 0)
+            == topology.service_of(topology.instance_index(c, 0))));
     }
 }

@@ -1,6 +1,6 @@
 //! Reads kernel resource usage from `/proc`: the server's sockets, open files, memory.
 
-use crate::probe::Probe;
+use crate::probe::ProcessProbe;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::{fs, io};
@@ -36,7 +36,7 @@ pub(super) struct ResourceUsage {
 }
 
 impl ResourceUsage {
-    pub fn read(server: SocketAddr, process: Option<&Probe>) -> io::Result<Self> {
+    pub fn read(server: SocketAddr, process: Option<&ProcessProbe>) -> io::Result<Self> {
         let table = if server.is_ipv4() { "/proc/net/tcp" } else { "/proc/net/tcp6" };
         let files = fs::read_to_string("/proc/sys/fs/file-nr")?;
         let memory = fs::read_to_string("/proc/meminfo")?;
@@ -45,12 +45,12 @@ impl ResourceUsage {
             states: count_by_state(&fs::read_to_string(table)?, server.port()),
             files: first_number(&files),
             kernel_bytes: first_number(slab) * 1_024,
-            server_bytes: process.map(Probe::resident_bytes).transpose()?,
+            server_bytes: process.map(ProcessProbe::resident_bytes).transpose()?,
         })
     }
 
     /// Counts the server's sockets, including those of closed connections that it has not released.
-    pub fn sockets(&self) -> u64 {
+    pub fn socket_count(&self) -> u64 {
         self.states.values().sum()
     }
 
@@ -99,7 +99,7 @@ mod tests {
 ";
         let usage =
             ResourceUsage { states: count_by_state(table, 9_848), ..ResourceUsage::default() };
-        assert_eq!(usage.sockets(), 2);
+        assert_eq!(usage.socket_count(), 2);
         assert_eq!(usage.format_states(), "1 close wait, 1 established");
     }
 
@@ -108,8 +108,8 @@ mod tests {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let peer = std::net::TcpStream::connect(address).unwrap();
-        let usage = ResourceUsage::read(address, Some(&Probe::current_process())).unwrap();
-        assert_eq!(usage.sockets(), 1, "{usage:?}");
+        let usage = ResourceUsage::read(address, Some(&ProcessProbe::current_process())).unwrap();
+        assert_eq!(usage.socket_count(), 1, "{usage:?}");
         assert!(usage.files > 0 && usage.kernel_bytes > 0 && usage.server_bytes > Some(0));
         drop(peer);
     }

@@ -14,7 +14,7 @@ const PADDING: &str = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTU
 const RECENT_MAX: usize = 8;
 
 #[derive(Debug, Clone)]
-pub(super) struct Contents {
+pub(super) struct ContentGenerator {
     bytes: usize,
     md5: Md5,
     /// Cache of recently generated contents; all listeners of a config query the same one.
@@ -29,13 +29,13 @@ struct CachedContent {
     md5: String,
 }
 
-impl Contents {
+impl ContentGenerator {
     /// Contents are padded to `bytes`; their header (sequence and config number) may be longer.
     pub(super) fn new(bytes: usize) -> Self {
         Self { bytes, md5: Md5::default(), recent: RefCell::default() }
     }
 
-    pub(super) fn text(&self, config: usize, sequence: u64) -> String {
+    pub(super) fn generate(&self, config: usize, sequence: u64) -> String {
         let mut text = format!("{sequence:0SEQUENCE_DIGITS$} {config}\n");
         while text.len() < self.bytes {
             text.push_str(&PADDING[..(self.bytes - text.len()).min(PADDING.len())]);
@@ -60,8 +60,8 @@ impl Contents {
         {
             return f(cached);
         }
-        let text = self.text(config, sequence);
-        let sum = self.md5.hex(text.as_bytes());
+        let text = self.generate(config, sequence);
+        let sum = self.md5.hex_digest(text.as_bytes());
         recent.truncate(RECENT_MAX - 1);
         recent.push_front(CachedContent { config, sequence, text, md5: sum });
         f(&recent[0])
@@ -90,8 +90,8 @@ mod tests {
     #[test]
     fn any_difference_in_content_or_md5_is_detected() {
         for bytes in [0, 14, 100, 1_024] {
-            let contents = Contents::new(bytes);
-            let (text, sum) = (contents.text(3, 71), contents.md5_hex(3, 71));
+            let contents = ContentGenerator::new(bytes);
+            let (text, sum) = (contents.generate(3, 71), contents.md5_hex(3, 71));
             assert!(text.len() == bytes.max(15), "{}", text.len());
             assert_eq!(contents.verify(3, &text, &sum), Ok(71));
             assert!(contents.verify(4, &text, &sum).is_err());

@@ -75,18 +75,18 @@ impl Listeners {
     }
 
     /// Discards the contents of a client that restarts.
-    pub(super) fn reset(&mut self, client: usize) {
+    pub(super) fn reset_client(&mut self, client: usize) {
         self.listeners[client * self.per_client..][..self.per_client].fill(Listener::NEW);
     }
 
     /// Returns the config that a client's `at`-th listener watches.
-    pub(super) fn config(&self, client: usize, at: usize) -> usize {
+    pub(super) fn config_number(&self, client: usize, at: usize) -> usize {
         (client * self.per_client + at) % self.configs
     }
 
     /// Returns the index of the client's listener for `config`, if it has one.
-    pub(super) fn find(&self, client: usize, config: usize) -> Option<usize> {
-        (0..self.per_client).find(|at| self.config(client, *at) == config)
+    pub(super) fn find_listener(&self, client: usize, config: usize) -> Option<usize> {
+        (0..self.per_client).find(|at| self.config_number(client, *at) == config)
     }
 
     /// The index of a client among the listeners of a config.
@@ -122,7 +122,7 @@ impl Listeners {
     }
 
     /// The configs whose publish has no response yet.
-    pub(super) fn unacknowledged(&self) -> impl Iterator<Item = usize> {
+    pub(super) fn unacked_configs(&self) -> impl Iterator<Item = usize> {
         self.pending.iter().filter(|(_, change)| !change.acked).map(|(config, _)| *config)
     }
 
@@ -138,7 +138,7 @@ impl Listeners {
     /// Handles a change notification. Returns the listener's next request, and a delivery if the
     /// listener did not know of the change yet.
     pub(super) fn on_notify(&mut self, client: usize, at: usize) -> (Step, Option<Delivery>) {
-        let (config, rank) = (self.config(client, at), self.listener_index(client, at));
+        let (config, rank) = (self.config_number(client, at), self.listener_index(client, at));
         let pending = self.pending.get_mut(&config);
         let fresh = pending.filter(|pending| !pending.notified[rank] && !pending.received[rank]);
         let delivery = fresh.map(|pending| {
@@ -151,7 +151,7 @@ impl Listeners {
             listener.needs_relisten = true;
             return (Step::Idle, delivery);
         }
-        (listener.listen(), delivery)
+        (listener.start_listen(), delivery)
     }
 
     /// Handles the response to a listen request. `differs` means that the server has newer content.
@@ -162,7 +162,7 @@ impl Listeners {
             return Step::Query;
         }
         if std::mem::take(&mut listener.needs_relisten) {
-            return listener.listen();
+            return listener.start_listen();
         }
         listener.phase = Phase::Idle;
         Step::Idle
@@ -176,14 +176,14 @@ impl Listeners {
         at: usize,
         sequence: Option<u64>,
     ) -> (Step, Option<Delivery>) {
-        let (config, rank) = (self.config(client, at), self.listener_index(client, at));
+        let (config, rank) = (self.config_number(client, at), self.listener_index(client, at));
         let listener = &mut self.listeners[client * self.per_client + at];
         let Some(sequence) = sequence else {
             listener.phase = Phase::Idle;
             return (Step::Idle, None);
         };
         listener.sequence = sequence as u32;
-        (listener.listen(), self.record_delivery(config, rank, sequence))
+        (listener.start_listen(), self.record_delivery(config, rank, sequence))
     }
 
     fn record_delivery(&mut self, config: usize, rank: usize, sequence: u64) -> Option<Delivery> {
@@ -201,7 +201,7 @@ impl Listeners {
     }
 
     /// The low 16 bits of the sequence number of a listener's content, or zero if it has none.
-    pub(super) fn last_seen(&self, client: usize, at: usize) -> u16 {
+    pub(super) fn last_seen_sequence(&self, client: usize, at: usize) -> u16 {
         match self.listeners[client * self.per_client + at].sequence {
             NO_CONTENT => 0,
             sequence => sequence as u16,
@@ -213,7 +213,7 @@ impl Listeners {
         let mut behind = 0;
         for client in 0..self.clients {
             let wrong = |at: &usize| {
-                let newest = self.newest[self.config(client, *at)];
+                let newest = self.newest[self.config_number(client, *at)];
                 self.listeners[client * self.per_client + at].sequence != newest
             };
             let count = (0..self.per_client).filter(wrong).count();
@@ -226,7 +226,7 @@ impl Listeners {
 impl Listener {
     const NEW: Self = Self { sequence: NO_CONTENT, phase: Phase::Listening, needs_relisten: false };
 
-    fn listen(&mut self) -> Step {
+    fn start_listen(&mut self) -> Step {
         self.phase = Phase::Listening;
         Step::Listen((self.sequence != NO_CONTENT).then_some(u64::from(self.sequence)))
     }
@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn listener_repeats_until_it_is_up_to_date() {
+    fn listener_listens_and_queries_until_up_to_date() {
         let mut all = Listeners::new(1, 1, 1);
         assert_eq!(all.count_stale(|_| true), 1);
         assert_eq!(all.on_listen_response(0, 0, true), Step::Query);
@@ -263,11 +263,11 @@ mod tests {
         assert_eq!(all.next_sequence(0), None, "the publish has no response yet");
         all.on_published(0);
         assert_eq!(all.next_sequence(0), Some(2));
-        assert_eq!(all.last_seen(0, 0), 1);
+        assert_eq!(all.last_seen_sequence(0, 0), 1);
     }
 
     #[test]
-    fn last_notification_ignores_up_to_date_listeners() {
+    fn last_notified_listener_is_the_last_to_learn_of_the_change() {
         let mut all = Listeners::new(3, 1, 1);
         (0..3).for_each(|client| assert_eq!(all.on_listen_response(client, 0, false), Step::Idle));
         all.begin_publish(0, 1, 70);
@@ -290,8 +290,8 @@ mod tests {
             let mut seen = vec![0; configs];
             for client in 0..clients {
                 for at in 0..each {
-                    let config = all.config(client, at);
-                    assert_eq!(all.find(client, config), Some(at));
+                    let config = all.config_number(client, at);
+                    assert_eq!(all.find_listener(client, config), Some(at));
                     assert_eq!(all.listener_index(client, at), seen[config]);
                     seen[config] += 1;
                 }

@@ -1,6 +1,6 @@
 //! Config requests and responses, as the Java SDK encodes them (`grpc-protocol.md` 11.3).
 
-use crate::session::Script;
+use crate::session::Shared;
 use nacre_proto::client::{Map, NamedMessage};
 use serde::{Deserialize, Serialize};
 
@@ -89,7 +89,7 @@ fn module() -> String {
 
 pub(in crate::scenario) fn publish(run: &str, config: usize, content: String) -> Vec<u8> {
     let pairs = [("encryptedDataKey", ""), ("type", "text")];
-    Script::message(&ConfigPublishRequest {
+    Shared::encode(&ConfigPublishRequest {
         key: Key::new(run, config),
         content,
         addition_map: pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
@@ -99,21 +99,21 @@ pub(in crate::scenario) fn publish(run: &str, config: usize, content: String) ->
 }
 
 /// A query request; `notify` is set if a notification caused it.
-pub(in crate::scenario) fn query(run: &str, config: usize, notify: bool) -> Vec<u8> {
+pub(in crate::scenario) fn encode_query(run: &str, config: usize, notify: bool) -> Vec<u8> {
     let key = Key::new(run, config);
-    Script::message(&ConfigQueryRequest { key, notify, module: module(), ..Default::default() })
+    Shared::encode(&ConfigQueryRequest { key, notify, module: module(), ..Default::default() })
 }
 
 pub(super) fn remove(run: &str, config: usize) -> Vec<u8> {
     let key = Key::new(run, config);
-    Script::message(&ConfigRemoveRequest { key, module: module(), ..Default::default() })
+    Shared::encode(&ConfigRemoveRequest { key, module: module(), ..Default::default() })
 }
 
 /// A listen request for several configs, each with the md5 that the client has.
 pub(super) fn listen(run: &str, configs: impl IntoIterator<Item = (usize, String)>) -> Vec<u8> {
     let contexts =
         configs.into_iter().map(|(at, md5)| ListenContext { key: Key::new(run, at), md5 });
-    Script::message(&ConfigBatchListenRequest {
+    Shared::encode(&ConfigBatchListenRequest {
         listen: true,
         config_listen_contexts: contexts.collect(),
         module: module(),
@@ -140,7 +140,7 @@ mod tests {
     use nacre_client::envelope;
     use serde_json::{Value, json};
 
-    fn body(message: &[u8], kind: &str) -> Value {
+    fn decode_body(message: &[u8], kind: &str) -> Value {
         let (message, _) = envelope::split_message(message).unwrap().unwrap();
         let payload = envelope::decode(message).unwrap();
         assert_eq!(payload.kind, kind);
@@ -158,16 +158,16 @@ mod tests {
         let mut expected = json!({"headers": {}, "content": "x", "module": "config",
             "additionMap": {"encryptedDataKey": "", "type": "text"}});
         key(&mut expected);
-        assert_eq!(body(&publish("r", 7, "x".into()), "ConfigPublishRequest"), expected);
+        assert_eq!(decode_body(&publish("r", 7, "x".into()), "ConfigPublishRequest"), expected);
         let mut expected = json!({"headers": {}, "notify": false, "module": "config"});
         key(&mut expected);
-        assert_eq!(body(&query("r", 7, false), "ConfigQueryRequest"), expected);
+        assert_eq!(decode_body(&encode_query("r", 7, false), "ConfigQueryRequest"), expected);
         let mut context = json!({"md5": "c32a"});
         key(&mut context);
         let expected = json!({"headers": {}, "listen": true, "module": "config",
             "configListenContexts": [context]});
         let listened = listen("r", [(7, "c32a".to_owned())]);
-        assert_eq!(body(&listened, "ConfigBatchListenRequest"), expected);
+        assert_eq!(decode_body(&listened, "ConfigBatchListenRequest"), expected);
         assert_eq!(config_number(&data_id("r", 7)), Some(7));
         assert_eq!(config_number("7"), None);
     }

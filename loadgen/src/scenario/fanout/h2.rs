@@ -6,8 +6,8 @@ use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection, barrier, timeout};
 use crate::report::Report;
 use crate::scenario::{CostSnapshot, Target, feed, report_losses};
-use crate::session::Script;
-use crate::team::{self, Team};
+use crate::session::Shared;
+use crate::team::{self, ThreadGroup};
 use bytes::Bytes;
 use glommio::timer::sleep;
 use std::cell::RefCell;
@@ -18,7 +18,7 @@ use std::time::Duration;
 /// The client that changes the service; only the first thread has one.
 struct Publisher<'a> {
     plan: &'a Plan,
-    team: &'a Team,
+    team: &'a ThreadGroup,
     connection: Connection,
     subscribers: &'a RefCell<Subscribers>,
 }
@@ -37,11 +37,11 @@ pub(super) fn run(
             let connection = Connection::open_nacos(target.address, |_| {}).await?;
             publisher
                 .insert(Publisher { plan, team, connection, subscribers: &audience })
-                .publish(0)
+                .publish_change(0)
                 .await?;
         }
         barrier(team).await?;
-        let subscribers = subscribe(plan, target, &audience).await?;
+        let subscribers = connect_subscribers(plan, target, &audience).await?;
         barrier(team).await?;
         if let Some(publisher) = &publisher {
             for sequence in 1..=WARMUP_CHANGES {
@@ -52,19 +52,23 @@ pub(super) fn run(
         sleep(plan.quiet).await;
         audience.borrow_mut().start_measurement(plan, team.now_ns());
         barrier(team).await?;
-        let before = CostSnapshot::at(server, team.now_ns())?;
+        let before = CostSnapshot::take(server, team.now_ns())?;
         if let Some(publisher) = &publisher
             && let Err(error) = publisher.send_measured_changes().await
         {
             audience.borrow_mut().fail(&error);
         }
         barrier(team).await?;
-        let after = CostSnapshot::at(server, team.now_ns())?;
-        after.report_server(&before, Some(("push", audience.borrow().pushes_measured)), report);
-        after.report_generator(&before, report);
-        audience.borrow().report(report);
+        let after = CostSnapshot::take(server, team.now_ns())?;
+        after.report_server_usage(
+            &before,
+            Some(("push", audience.borrow().pushes_measured)),
+            report,
+        );
+        after.report_generator_cpu(&before, report);
+        audience.borrow().report_results(report);
         let all = || subscribers.iter().chain(publisher.iter().map(|it| &it.connection));
-        let (lost, reasons) = h2_driver::count_losses(all());
+        let (lost, reasons) = h2_driver::count_lost_connections(all());
         report_losses(lost, &reasons, report);
         // The publisher's disconnect changes the list, so all threads must have reported.
         barrier(team).await?;
@@ -75,12 +79,12 @@ pub(super) fn run(
     })
 }
 
-async fn subscribe(
+async fn connect_subscribers(
     plan: &Plan,
     target: &Target,
     audience: &Rc<RefCell<Subscribers>>,
 ) -> io::Result<Vec<Connection>> {
-    let message = Bytes::from(Script::message(&feed::subscribe_request(&plan.run, 0, true)));
+    let message = Bytes::from(Shared::encode(&feed::subscribe_request(&plan.run, 0, true)));
     let mut subscribers = Vec::new();
     for client in (0..plan.subscribers).take_while(|_| !interrupt::is_interrupted()) {
         let (shared, team) = (audience.clone(), target.team.clone());
@@ -99,9 +103,9 @@ async fn subscribe(
 }
 
 impl Publisher<'_> {
-    async fn publish(&self, sequence: u64) -> io::Result<()> {
+    async fn publish_change(&self, sequence: u64) -> io::Result<()> {
         let instance = feed::instance(0, sequence, 0);
-        let message = Script::message(&feed::register_request(&self.plan.run, 0, instance));
+        let message = Shared::encode(&feed::register_request(&self.plan.run, 0, instance));
         self.subscribers.borrow_mut().begin_change(sequence, self.team.now_ns());
         let response =
             timeout(STALL_TIMEOUT, "register", self.connection.call(message.into())).await?;
@@ -111,7 +115,7 @@ impl Publisher<'_> {
 
     /// Sends a change and waits until every subscriber has it, or until the broadcast stalls.
     async fn broadcast(&self, sequence: u64) -> io::Result<()> {
-        self.publish(sequence).await?;
+        self.publish_change(sequence).await?;
         let mut last_change = (usize::MAX, self.team.now_ns());
         loop {
             let (waiting, now_ns) = (self.subscribers.borrow().remaining(), self.team.now_ns());

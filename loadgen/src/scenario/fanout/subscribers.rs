@@ -6,7 +6,7 @@ use crate::drive::Scenario;
 use crate::push;
 use crate::report::Report;
 use crate::scenario::feed::{self, SEQUENCE_KEY};
-use crate::scenario::report_counts;
+use crate::scenario::report_errors;
 use crate::series::Series;
 use crate::session::Event;
 use nacre_client::envelope::Envelope;
@@ -94,7 +94,7 @@ impl Subscribers {
             &mut self.last_latency,
             &mut self.ack_latency,
         ] {
-            series.begin(now_ns, time);
+            series.restart(now_ns, time);
         }
     }
 
@@ -118,7 +118,7 @@ impl Subscribers {
     }
 
     /// Records the latency from the change until the kernel accepted its last acknowledgement.
-    pub(super) fn record_acked(&mut self, now_ns: u64) {
+    pub(super) fn record_ack_latency(&mut self, now_ns: u64) {
         if self.remaining() == 0 && self.current_sequence() >= self.first_measured {
             self.ack_latency.record(now_ns, self.latency_ns(now_ns));
         }
@@ -134,7 +134,7 @@ impl Subscribers {
 
     /// Returns an error for the first rejected or failed call.
     pub(super) fn check_errors(&self) -> io::Result<()> {
-        let wrong = self.register_checker.wrong().1.or(self.subscribe_checker.wrong().1);
+        let wrong = self.register_checker.errors().1.or(self.subscribe_checker.errors().1);
         match wrong.or(self.first_error.as_deref()) {
             Some(reason) => Err(io::Error::other(reason.to_owned())),
             None => Ok(()),
@@ -177,7 +177,7 @@ impl Subscribers {
             push.service_info.hosts.iter().any(|host| {
                 let metadata = host.metadata.as_ref();
                 let value = metadata.and_then(|pairs| pairs.get(SEQUENCE_KEY));
-                value.is_some_and(|value| *value == feed::sequence_text(sequence))
+                value.is_some_and(|value| *value == feed::format_sequence(sequence))
             })
         });
         self.invalid_pushes += u64::from(!is_valid);
@@ -210,7 +210,7 @@ impl Subscribers {
         }
     }
 
-    pub(super) fn report(&self, report: &mut Report) {
+    pub(super) fn report_results(&self, report: &mut Report) {
         report.series("first", "change to first subscriber", &self.first_latency);
         report.series("each", "change to each subscriber", &self.each_latency);
         report.series("last", "change to last subscriber", &self.last_latency);
@@ -223,7 +223,7 @@ impl Subscribers {
             (self.invalid_pushes, "pushes with other instances than published"),
             (self.acks_missed, "pushes that found no window to be acked"),
         ];
-        report_counts(&counts, report);
+        report_errors(&counts, report);
         if let Err(error) = self.check_errors() {
             report.fail(error.to_string());
         }

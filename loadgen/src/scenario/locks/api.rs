@@ -43,7 +43,7 @@ pub(super) struct UnlockRequest {
     key: String,
 }
 
-pub(super) struct Session {
+pub(super) struct LockClient {
     connection: Rc<Connection>,
     name: String,
     owner: String,
@@ -52,12 +52,12 @@ pub(super) struct Session {
 }
 
 /// The request that releases an acquired lock.
-pub(super) enum Release {
+pub(super) enum ReleaseRequest {
     Nacre(ReleaseLockRequest),
     Etcd(UnlockRequest),
 }
 
-impl Session {
+impl LockClient {
     pub(super) async fn open(
         connection: Rc<Connection>,
         is_etcd: bool,
@@ -85,12 +85,12 @@ impl Session {
         R::decode(response).map_err(io::Error::other)
     }
 
-    pub(super) async fn acquire(&self) -> io::Result<Release> {
+    pub(super) async fn acquire(&self) -> io::Result<ReleaseRequest> {
         let name = self.name.clone();
         if let Some(lease) = self.etcd_lease {
             let request = LockRequest { name, lease };
             let LockResponse { key } = self.call("/v3lockpb.Lock/Lock", &request).await?;
-            return Ok(Release::Etcd(UnlockRequest { key }));
+            return Ok(ReleaseRequest::Etcd(UnlockRequest { key }));
         }
         let (key, owner) = (Some(Key { name, ..Key::default() }), self.owner.clone());
         let lease_ms = LEASE_S * 1_000;
@@ -98,14 +98,14 @@ impl Session {
         let AcquireLockResponse { acquired, fencing_token, .. } =
             self.call("/nacre.lock.v1.LockService/AcquireLock", &request).await?;
         let release = ReleaseLockRequest { key: request.key, owner: request.owner, fencing_token };
-        let release = acquired.then_some(Release::Nacre(release));
+        let release = acquired.then_some(ReleaseRequest::Nacre(release));
         release.ok_or_else(|| io::Error::other("the lock was not acquired"))
     }
 
-    pub(super) async fn release(&self, release: Release) -> io::Result<()> {
+    pub(super) async fn release(&self, release: ReleaseRequest) -> io::Result<()> {
         match release {
-            Release::Etcd(request) => self.call("/v3lockpb.Lock/Unlock", &request).await,
-            Release::Nacre(request) => {
+            ReleaseRequest::Etcd(request) => self.call("/v3lockpb.Lock/Unlock", &request).await,
+            ReleaseRequest::Nacre(request) => {
                 let ReleaseLockResponse { released } =
                     self.call("/nacre.lock.v1.LockService/ReleaseLock", &request).await?;
                 released.then_some(()).ok_or_else(|| io::Error::other("the lock was not held"))

@@ -6,9 +6,9 @@ use crate::drive::{EventContext, EventLoop, Scenario};
 use crate::push;
 use crate::report::Report;
 use crate::scenario::schedule::Schedule;
-use crate::scenario::{Target, report_counts, report_lost_connections, report_wrong_responses};
-use crate::session::{Event, Script};
-use crate::team::{self, Team};
+use crate::scenario::{Target, report_errors, report_lost_connections, report_wrong_responses};
+use crate::session::{Event, Shared};
+use crate::team::{self, ThreadGroup};
 use nacre_proto::client::request::HealthCheckRequest;
 use std::io;
 use std::time::Duration;
@@ -22,14 +22,14 @@ const POLL_WAIT_MAX: Duration = Duration::from_millis(10);
 
 /// Callback for the body of each response and each pushed instance list.
 pub(super) trait ListReceiver {
-    fn receive(&mut self, client: u32, body: &[u8], now_ns: u64);
+    fn on_instance_list(&mut self, client: u32, body: &[u8], now_ns: u64);
 }
 
 pub(super) struct RollingGroup<R> {
     pub(super) drive: EventLoop,
     pub(super) events: EventHandler<R>,
     clients: usize,
-    team: Team,
+    team: ThreadGroup,
     timeout: Duration,
     keepalives: Schedule,
     health_check: Vec<u8>,
@@ -55,7 +55,7 @@ impl<R: ListReceiver> RollingGroup<R> {
         receiver: R,
         target: &Target,
     ) -> io::Result<Self> {
-        let drive = target.event_loop("naming", clients)?;
+        let drive = target.new_event_loop("naming", clients)?;
         Ok(Self {
             keepalives: Schedule::new(plan.keepalive, clients, drive.now_ns()),
             drive,
@@ -71,7 +71,7 @@ impl<R: ListReceiver> RollingGroup<R> {
             clients,
             team: target.team.clone(),
             timeout: plan.timeout,
-            health_check: Script::message(&HealthCheckRequest::default()),
+            health_check: Shared::encode(&HealthCheckRequest::default()),
         })
     }
 
@@ -116,7 +116,7 @@ impl<R: ListReceiver> RollingGroup<R> {
     }
 
     /// Connects the clients with an index below `end` that have not been connected before.
-    pub(super) fn connect(&mut self, end: usize) -> io::Result<()> {
+    pub(super) fn connect_up_to(&mut self, end: usize) -> io::Result<()> {
         let left = self.run_until_converged(|group| {
             group.drive.connect_more(end);
             end - group.drive.opened_count() + group.drive.connecting_count()
@@ -125,7 +125,7 @@ impl<R: ListReceiver> RollingGroup<R> {
     }
 
     /// Sends `message(client)` from each connected client in `clients` and awaits the responses.
-    pub(super) fn call(
+    pub(super) fn call_from_each(
         &mut self,
         mut clients: std::ops::Range<usize>,
         message: impl Fn(usize) -> Vec<u8>,
@@ -150,14 +150,14 @@ impl<R: ListReceiver> RollingGroup<R> {
         Err(io::Error::new(io::ErrorKind::TimedOut, format!("{left} {what} made no progress")))
     }
 
-    pub(super) fn report(&self, report: &mut Report) {
-        report.count("disconnects", self.drive.lost_connections().0, "disconnects");
+    pub(super) fn report_results(&self, report: &mut Report) {
+        report.add_count("disconnects", self.drive.lost_connections().0, "disconnects");
         report_lost_connections(&self.drive, report);
         let EventHandler { checker, keepalive_checker, failed, buffer_full, .. } = &self.events;
         report_wrong_responses(checker, None, report);
         report_wrong_responses(keepalive_checker, None, report);
         let counts = [(*failed, "calls failed"), (*buffer_full, "calls or acks found no room")];
-        report_counts(&counts, report);
+        report_errors(&counts, report);
     }
 }
 
@@ -179,7 +179,7 @@ impl<R: ListReceiver> Scenario for EventHandler<R> {
                 if self.checker.check(message)
                     && let Ok(payload) = nacre_client::envelope::decode(message)
                 {
-                    self.receiver.receive(cx.client, payload.body, cx.now_ns);
+                    self.receiver.on_instance_list(cx.client, payload.body, cx.now_ns);
                 }
             }
             Event::Failed { tag, .. } => {
@@ -191,13 +191,13 @@ impl<R: ListReceiver> Scenario for EventHandler<R> {
             Event::Push(push) => {
                 self.buffer_full += u64::from(!push::acknowledge(&mut cx, &push));
                 if push.kind == "NotifySubscriberRequest" {
-                    self.receiver.receive(cx.client, push.body, cx.now_ns);
+                    self.receiver.on_instance_list(cx.client, push.body, cx.now_ns);
                 }
             }
         }
     }
 
-    fn on_lost(&mut self, client: u32, _now_ns: u64) {
+    fn on_connection_lost(&mut self, client: u32, _now_ns: u64) {
         self.end_request(client);
     }
 }

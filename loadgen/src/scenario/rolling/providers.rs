@@ -3,19 +3,19 @@
 
 use super::group::{ListReceiver, RollingGroup};
 use super::{Deployment, Plan};
-use crate::progress::Progress;
+use crate::progress::ProgressBar;
 use crate::report::Report;
 use crate::scenario::{CostSnapshot, Target, feed};
-use crate::session::Script;
+use crate::session::Shared;
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 /// No-op receiver, because providers do not subscribe.
-struct Providers;
+struct IgnoreLists;
 
-impl ListReceiver for Providers {
-    fn receive(&mut self, _client: u32, _body: &[u8], _now_ns: u64) {}
+impl ListReceiver for IgnoreLists {
+    fn on_instance_list(&mut self, _client: u32, _body: &[u8], _now_ns: u64) {}
 }
 
 pub(super) fn run(
@@ -25,13 +25,14 @@ pub(super) fn run(
     report: &mut Report,
 ) -> io::Result<()> {
     let (instances, server) = (plan.instances, target.server.as_ref());
-    let mut group = RollingGroup::new(plan, 2 * instances, "InstanceResponse", Providers, target)?;
+    let mut group =
+        RollingGroup::new(plan, 2 * instances, "InstanceResponse", IgnoreLists, target)?;
     connect_and_register(plan, 0..instances, &mut group)?;
     group.barrier()?;
     group.barrier()?;
     group.barrier()?;
-    let before = CostSnapshot::now(server, &group.drive)?;
-    let mut progress = Progress::new("instances replaced", 0, instances as u64, before.at_ns);
+    let before = CostSnapshot::capture(server, &group.drive)?;
+    let mut progress = ProgressBar::new("instances replaced", 0, instances as u64, before.at_ns);
     let mut due_ns = before.at_ns;
     for first in (0..instances).step_by(plan.batch) {
         group.run_until(due_ns)?;
@@ -51,7 +52,7 @@ pub(super) fn run(
     drop(progress);
     group.barrier()?;
     group.barrier()?;
-    let after = CostSnapshot::now(server, &group.drive)?;
+    let after = CostSnapshot::capture(server, &group.drive)?;
     let seconds = (after.at_ns - before.at_ns) as f64 / 1e9;
     report.add_figure(
         "deployment_s",
@@ -59,18 +60,18 @@ pub(super) fn run(
         "first batch to last list",
         format!("{seconds:.2} s"),
     );
-    after.report_server(&before, None, report);
-    group.report(report);
+    after.report_server_usage(&before, None, report);
+    group.report_results(report);
     group.barrier()
 }
 
 fn connect_and_register(
     plan: &Plan,
     clients: Range<usize>,
-    group: &mut RollingGroup<Providers>,
+    group: &mut RollingGroup<IgnoreLists>,
 ) -> io::Result<()> {
-    group.connect(clients.end)?;
-    group.call(clients, |client| {
-        Script::message(&feed::register_request(&plan.run, 0, feed::instance(client, 0, 0)))
+    group.connect_up_to(clients.end)?;
+    group.call_from_each(clients, |client| {
+        Shared::encode(&feed::register_request(&plan.run, 0, feed::instance(client, 0, 0)))
     })
 }

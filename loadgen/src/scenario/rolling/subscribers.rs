@@ -9,9 +9,9 @@ use super::group::{ListReceiver, RollingGroup};
 use super::{Deployment, Plan};
 use crate::report::Report;
 use crate::scenario::clients::oracle::{InstanceList, ListCache};
-use crate::scenario::{CostSnapshot, Target, feed, report_counts};
+use crate::scenario::{CostSnapshot, Target, feed, report_errors};
 use crate::series::Series;
-use crate::session::Script;
+use crate::session::Shared;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -31,7 +31,7 @@ enum ListState {
 }
 
 impl ListState {
-    fn new(listed: &[bool]) -> Self {
+    fn classify(listed: &[bool]) -> Self {
         let (old, new) = listed.split_at(listed.len() / 2);
         if old.iter().zip(new).any(|(old, new)| !old && !new) {
             Self::Gap
@@ -49,7 +49,7 @@ impl ListState {
 /// an unknown or duplicate instance.
 fn listed_flags(list: &InstanceList, instances: usize) -> Option<Vec<bool>> {
     let mut listed = vec![false; 2 * instances];
-    for instance in list.instances() {
+    for instance in list.instance_numbers() {
         *listed.get_mut(instance).filter(|is_listed| !**is_listed)? = true;
     }
     Some(listed)
@@ -78,7 +78,7 @@ impl Subscriber {
     }
 }
 
-struct Subscribers<'a> {
+struct SubscriberSet<'a> {
     deployment: &'a Deployment,
     is_cluster: bool,
     instances: usize,
@@ -93,7 +93,7 @@ struct Subscribers<'a> {
     out_of_order: u64,
 }
 
-impl<'a> Subscribers<'a> {
+impl<'a> SubscriberSet<'a> {
     fn new(instances: usize, clients: usize, deployment: &'a Deployment, is_cluster: bool) -> Self {
         let seen = vec![false; 2 * instances];
         let subscriber =
@@ -113,10 +113,10 @@ impl<'a> Subscribers<'a> {
     }
 }
 
-impl ListReceiver for Subscribers<'_> {
-    fn receive(&mut self, client: u32, body: &[u8], now_ns: u64) {
+impl ListReceiver for SubscriberSet<'_> {
+    fn on_instance_list(&mut self, client: u32, body: &[u8], now_ns: u64) {
         self.lists += 1;
-        let Some(list) = self.cache.read(body) else {
+        let Some(list) = self.cache.get_or_decode(body) else {
             self.invalid += 1;
             return;
         };
@@ -127,7 +127,7 @@ impl ListReceiver for Subscribers<'_> {
             return;
         }
         let listed = listed_flags(&list, self.instances);
-        let contents = listed.as_deref().map_or(ListState::Invalid, ListState::new);
+        let contents = listed.as_deref().map_or(ListState::Invalid, ListState::classify);
         let retired = self.deployment.retired.load(Ordering::SeqCst);
         let is_lost = listed.is_some_and(|it| subscriber.loses_live_instance(&it, retired));
         let has_gap = contents == ListState::Gap;
@@ -142,7 +142,7 @@ impl ListReceiver for Subscribers<'_> {
 }
 
 /// Counts the connected subscribers whose last list does not match `contents`.
-fn count_mismatched(group: &RollingGroup<Subscribers<'_>>, contents: ListState) -> usize {
+fn count_mismatched(group: &RollingGroup<SubscriberSet<'_>>, contents: ListState) -> usize {
     let all = group.events.receiver.all.iter().zip(0..);
     all.filter(|(it, client)| it.contents != contents && group.drive.is_ready(*client)).count()
 }
@@ -155,35 +155,35 @@ pub(super) fn run(
     report: &mut Report,
 ) -> io::Result<()> {
     let subscribers =
-        Subscribers::new(plan.instances, clients, deployment, target.node_count() > 1);
+        SubscriberSet::new(plan.instances, clients, deployment, target.node_count() > 1);
     let mut group =
         RollingGroup::new(plan, clients, "SubscribeServiceResponse", subscribers, target)?;
-    group.connect(clients)?;
+    group.connect_up_to(clients)?;
     group.barrier()?;
-    let message = Script::message(&feed::subscribe_request(&plan.run, 0, true));
-    group.call(0..clients, |_| message.clone())?;
+    let message = Shared::encode(&feed::subscribe_request(&plan.run, 0, true));
+    group.call_from_each(0..clients, |_| message.clone())?;
     let wrong_before =
         group.run_until_converged(|group| count_mismatched(group, ListState::Old))?;
-    wait_for_idle(&mut group)?;
+    wait_for_initial_pushes(&mut group)?;
     group.barrier()?;
     group.events.receiver.lists = 0;
     let traffic = group.drive.traffic();
     group.barrier()?;
-    let before = CostSnapshot::now(None, &group.drive)?;
+    let before = CostSnapshot::capture(None, &group.drive)?;
     group.barrier()?;
     group.run_until_converged(|group| count_mismatched(group, ListState::New))?;
     group.barrier()?;
-    CostSnapshot::now(None, &group.drive)?.report_generator(&before, report);
+    CostSnapshot::capture(None, &group.drive)?.report_generator_cpu(&before, report);
     let received = group.drive.traffic().received_bytes - traffic.received_bytes;
-    report.count("received_bytes", received, "bytes received");
-    report_counts(&[(wrong_before as u64, "wrong lists before the deployment")], report);
+    report.add_count("received_bytes", received, "bytes received");
+    report_errors(&[(wrong_before as u64, "wrong lists before the deployment")], report);
     report_lists(&group, deployment.retired_ns.load(Ordering::SeqCst), report);
-    group.report(report);
+    group.report_results(report);
     group.barrier()
 }
 
 /// Waits for each subscription's initial push, so that none arrives during the baseline phase.
-fn wait_for_idle(group: &mut RollingGroup<Subscribers<'_>>) -> io::Result<()> {
+fn wait_for_initial_pushes(group: &mut RollingGroup<SubscriberSet<'_>>) -> io::Result<()> {
     const IDLE_NS: u64 = 500_000_000;
     loop {
         let lists = group.events.receiver.lists;
@@ -195,21 +195,21 @@ fn wait_for_idle(group: &mut RollingGroup<Subscribers<'_>>) -> io::Result<()> {
     }
 }
 
-fn report_lists(group: &RollingGroup<Subscribers<'_>>, deployed_ns: u64, report: &mut Report) {
+fn report_lists(group: &RollingGroup<SubscriberSet<'_>>, deployed_ns: u64, report: &mut Report) {
     let subscribers = &group.events.receiver;
     let mut delays = Series::default();
-    delays.begin(deployed_ns, Duration::ZERO);
+    delays.restart(deployed_ns, Duration::ZERO);
     for subscriber in subscribers.all.iter().filter(|it| it.contents == ListState::New) {
         delays.record(deployed_ns, subscriber.since_ns.saturating_sub(deployed_ns));
     }
     let wrong = subscribers.all.len() as u64 - delays.total().len();
-    report.count("lists", subscribers.lists, "lists received");
-    report.count("wrong_final_lists", wrong, "wrong final lists");
-    report.count("incomplete_lists", subscribers.incomplete, "incomplete lists");
+    report.add_count("lists", subscribers.lists, "lists received");
+    report.add_count("wrong_final_lists", wrong, "wrong final lists");
+    report.add_count("incomplete_lists", subscribers.incomplete, "incomplete lists");
     report.series("final_list", "last batch to final list", &delays);
     let incomplete = if subscribers.is_cluster {
         let label = "lists in which a disconnect overtook a registration";
-        report.count("reordered_lists", subscribers.reordered, label);
+        report.add_count("reordered_lists", subscribers.reordered, label);
         "lists lost a live instance"
     } else {
         "lists lost a live instance, or had neither an instance nor its replacement"
@@ -220,7 +220,7 @@ fn report_lists(group: &RollingGroup<Subscribers<'_>>, deployed_ns: u64, report:
         (subscribers.invalid, "lists were unreadable or had a duplicate or unknown instance"),
         (subscribers.out_of_order, "lists older than one before them"),
     ];
-    report_counts(&counts, report);
+    report_errors(&counts, report);
 }
 
 #[cfg(test)]
@@ -232,14 +232,14 @@ mod tests {
     /// incomplete and how many reordered. Instances 2 and 3 replace 0 and 1.
     fn count_list_errors(is_cluster: bool, lists: &[(usize, &[usize])]) -> (u64, u64) {
         let deployment = Deployment::default();
-        let mut subscribers = Subscribers::new(2, 1, &deployment, is_cluster);
+        let mut subscribers = SubscriberSet::new(2, 1, &deployment, is_cluster);
         for (revision, (retired, list)) in lists.iter().enumerate() {
             deployment.retired.store(*retired, Ordering::SeqCst);
             let hosts: Vec<_> = list.iter().map(|number| feed::instance(*number, 0, 0)).collect();
             let name = feed::service_name("run", 0);
             let info = json!({"name": name, "hosts": hosts, "lastRefTime": revision});
             let body = json!({"requestId": "1", "serviceInfo": info});
-            subscribers.receive(0, body.to_string().as_bytes(), 0);
+            subscribers.on_instance_list(0, body.to_string().as_bytes(), 0);
         }
         assert_eq!(subscribers.invalid, 0);
         (subscribers.incomplete, subscribers.reordered)

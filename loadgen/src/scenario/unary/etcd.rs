@@ -23,8 +23,9 @@ const COUNT_ONE: [u8; 2] = [4 << 3, 1];
 /// Returns `Put` requests that write the run's keys round-robin, and their response checker.
 pub(super) fn put_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let key = feed::service_name(&plan.run, 0);
-    let value = format!("{:x<CONTENT_BYTES$}", feed::sequence_text(0));
-    let message = grpc_message(&[field(KEY, key.as_bytes()), field(PUT_VALUE, value.as_bytes())]);
+    let value = format!("{:x<CONTENT_BYTES$}", feed::format_sequence(0));
+    let message =
+        encode_grpc_message(&[field(KEY, key.as_bytes()), field(PUT_VALUE, value.as_bytes())]);
     let test = |response: &[u8]| match response.first() {
         Some(&HEADER) => Ok(()),
         _ => Err("a PutResponse without a header".to_owned()),
@@ -36,7 +37,7 @@ pub(super) fn put_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
 /// Returns `Range` requests that read one key each, and their response checker.
 pub(super) fn range_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let range = |at| {
-        grpc_message(&[
+        encode_grpc_message(&[
             field(KEY, feed::service_name(&plan.run, at).as_bytes()),
             SERIALIZABLE.into(),
         ])
@@ -53,12 +54,12 @@ fn check_value(response: &[u8]) -> Result<(), String> {
         .strip_suffix(&COUNT_ONE)
         .and_then(|rest| rest.get(..rest.len().checked_sub(CONTENT_BYTES)?));
     match before_value {
-        Some(bytes) if bytes.ends_with(&field_head(STORED_VALUE, CONTENT_BYTES)) => Ok(()),
+        Some(bytes) if bytes.ends_with(&encode_field_head(STORED_VALUE, CONTENT_BYTES)) => Ok(()),
         _ => Err(format!("a RangeResponse without one value of {CONTENT_BYTES} bytes")),
     }
 }
 
-fn field_head(key: u8, mut length: usize) -> Vec<u8> {
+fn encode_field_head(key: u8, mut length: usize) -> Vec<u8> {
     let mut head = vec![key];
     while length >= 0x80 {
         head.push(length as u8 | 0x80);
@@ -69,10 +70,10 @@ fn field_head(key: u8, mut length: usize) -> Vec<u8> {
 }
 
 fn field(key: u8, value: &[u8]) -> Vec<u8> {
-    [&field_head(key, value.len()), value].concat()
+    [&encode_field_head(key, value.len()), value].concat()
 }
 
-fn grpc_message(fields: &[Vec<u8>]) -> Vec<u8> {
+fn encode_grpc_message(fields: &[Vec<u8>]) -> Vec<u8> {
     let body = fields.concat();
     [&[0][..], &(body.len() as u32).to_be_bytes(), &body].concat()
 }

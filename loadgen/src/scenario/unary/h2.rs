@@ -1,16 +1,16 @@
 //! `unary` on the h2 driver: one task per in-flight call.
 
 use super::load::DRAIN_TIMEOUT;
-use super::{Plan, Request, end_warmup, etcd, load_requests, setup_requests};
+use super::{Plan, Request, end_warmup, etcd, measured_requests, setup_requests};
 use crate::check::ResponseChecker;
 use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection};
 use crate::report::Report;
 use crate::scenario::feed::RequestSource;
 use crate::scenario::schedule::Schedule;
-use crate::scenario::{CostSnapshot, Target, report_counts, report_losses, report_wrong_responses};
+use crate::scenario::{CostSnapshot, Target, report_errors, report_losses, report_wrong_responses};
 use crate::series::Series;
-use crate::team::Team;
+use crate::team::ThreadGroup;
 use bytes::Bytes;
 use glommio::spawn_local;
 use glommio::timer::sleep;
@@ -28,16 +28,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Seeding the test data fails after this long without a response.
 const PREPARATION_TIMEOUT_NS: u64 = 30_000_000_000;
 
-struct Load {
-    team: Team,
+struct H2Workload {
+    team: ThreadGroup,
     connections: Rc<[Connection]>,
     closed_loop: bool,
     /// Latencies in this time span are recorded.
     window: Range<u64>,
-    state: RefCell<State>,
+    state: RefCell<CallState>,
 }
 
-struct State {
+struct CallState {
     feed: RequestSource,
     checker: ResponseChecker,
     started: u64,
@@ -53,10 +53,10 @@ struct State {
 pub(super) fn run(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     h2_driver::block_on(target, async {
         let connections = connect(plan, target, plan.request).await?;
-        prepare(plan, target, &connections).await?;
+        preload(plan, target, &connections).await?;
         h2_driver::barrier(&target.team).await?;
-        measure(plan, target, &connections, report).await?;
-        close(&connections).await;
+        run_measurement(plan, target, &connections, report).await?;
+        close_connections(&connections).await;
         Ok(())
     })
 }
@@ -74,25 +74,25 @@ async fn connect(plan: &Plan, target: &Target, request: Request) -> io::Result<R
     Ok(connections.into())
 }
 
-async fn close(connections: &[Connection]) {
+async fn close_connections(connections: &[Connection]) {
     for connection in connections {
         connection.close().await;
     }
 }
 
-async fn prepare(plan: &Plan, target: &Target, connections: &Rc<[Connection]>) -> io::Result<()> {
+async fn preload(plan: &Plan, target: &Target, connections: &Rc<[Connection]>) -> io::Result<()> {
     let Some((feed, checker)) = setup_requests(plan) else { return Ok(()) };
     let writers = match plan.request {
         Request::EtcdRange => connect(plan, target, Request::EtcdPut).await?,
         _ => connections.clone(),
     };
-    let load = Load::new(&target.team, &writers, (feed, checker), true, 0..0);
+    let load = H2Workload::new(&target.team, &writers, (feed, checker), true, 0..0);
     load.start_closed_loop(plan.connections, |state, _| !state.feed.all_sent(state.started));
     let mut last_change = (0, target.team.now_ns());
     loop {
         sleep(POLL_INTERVAL).await;
         let (state, now_ns) = (load.state.borrow(), target.team.now_ns());
-        if let Some(reason) = state.checker.wrong().1.or(state.first_failure.as_deref()) {
+        if let Some(reason) = state.checker.errors().1.or(state.first_failure.as_deref()) {
             return Err(io::Error::other(format!("preparing failed: {reason}")));
         }
         if state.finished == state.started && state.feed.all_sent(state.started) {
@@ -109,12 +109,12 @@ async fn prepare(plan: &Plan, target: &Target, connections: &Rc<[Connection]>) -
         }
     }
     if !Rc::ptr_eq(&writers, connections) {
-        close(&writers).await;
+        close_connections(&writers).await;
     }
     Ok(())
 }
 
-async fn measure(
+async fn run_measurement(
     plan: &Plan,
     target: &Target,
     connections: &Rc<[Connection]>,
@@ -124,19 +124,24 @@ async fn measure(
     let start_ns = team.now_ns();
     let begin_ns = start_ns + plan.warmup.as_nanos() as u64;
     let end_ns = begin_ns + plan.duration.as_nanos() as u64;
-    let load =
-        Load::new(team, connections, load_requests(plan), plan.rate.is_none(), begin_ns..end_ns);
-    load.state.borrow_mut().latency.begin(begin_ns, plan.duration);
-    let pacer = plan.rate.map(|rate| spawn_local(load.clone().open_loop(rate, start_ns)));
+    let load = H2Workload::new(
+        team,
+        connections,
+        measured_requests(plan),
+        plan.rate.is_none(),
+        begin_ns..end_ns,
+    );
+    load.state.borrow_mut().latency.restart(begin_ns, plan.duration);
+    let pacer = plan.rate.map(|rate| spawn_local(load.clone().run_open_loop(rate, start_ns)));
     if pacer.is_none() {
         load.start_closed_loop(plan.in_flight, move |_, now_ns| now_ns < end_ns);
     }
     load.sleep_until(begin_ns).await;
     end_warmup(&mut load.state.borrow_mut().checker, report);
     let (before, done_before) =
-        (CostSnapshot::at(server, team.now_ns())?, load.state.borrow().succeeded);
+        (CostSnapshot::take(server, team.now_ns())?, load.state.borrow().succeeded);
     load.sleep_until(end_ns).await;
-    let (after, done) = (CostSnapshot::at(server, team.now_ns())?, load.state.borrow().succeeded);
+    let (after, done) = (CostSnapshot::take(server, team.now_ns())?, load.state.borrow().succeeded);
     if let Some(pacer) = pacer {
         pacer.await;
     }
@@ -146,7 +151,7 @@ async fn measure(
     }
     let state = load.state.borrow();
     after.report_requests(&before, done - done_before, &state.latency, report);
-    let (lost, reasons) = h2_driver::count_losses(connections.iter());
+    let (lost, reasons) = h2_driver::count_lost_connections(connections.iter());
     report_losses(lost, &reasons, report);
     report_wrong_responses(&state.checker, None, report);
     let failure = format!("calls failed, first: {}", state.first_failure.as_deref().unwrap_or(""));
@@ -155,22 +160,22 @@ async fn measure(
         (load.in_flight(), "calls without a response after the end"),
         (state.omitted, "scheduled calls omitted: too many in progress"),
     ];
-    report_counts(&counts, report);
+    report_errors(&counts, report);
     if interrupt::is_interrupted() {
-        report.note("interrupted: figures are of the part that was run".to_owned());
+        report.add_note("interrupted: figures are of the part that was run".to_owned());
     }
     Ok(())
 }
 
-impl Load {
+impl H2Workload {
     fn new(
-        team: &Team,
+        team: &ThreadGroup,
         connections: &Rc<[Connection]>,
         (feed, checker): (RequestSource, ResponseChecker),
         closed_loop: bool,
         window: Range<u64>,
     ) -> Rc<Self> {
-        let state = RefCell::new(State {
+        let state = RefCell::new(CallState {
             feed,
             checker,
             started: 0,
@@ -207,7 +212,7 @@ impl Load {
     fn start_closed_loop(
         self: &Rc<Self>,
         tasks: usize,
-        continues: impl Fn(&State, u64) -> bool + Copy + 'static,
+        continues: impl Fn(&CallState, u64) -> bool + Copy + 'static,
     ) {
         for task in 0..tasks {
             let (load, client) = (self.clone(), task % self.connections.len());
@@ -225,7 +230,7 @@ impl Load {
         }
     }
 
-    async fn open_loop(self: Rc<Self>, rate: u64, start_ns: u64) {
+    async fn run_open_loop(self: Rc<Self>, rate: u64, start_ns: u64) {
         let mut schedule = Schedule::new(Duration::from_secs(1), rate as usize, start_ns);
         while schedule.due_ns() < self.window.end && !self.is_stopped() {
             let now_ns = self.team.now_ns();
@@ -248,7 +253,7 @@ impl Load {
     fn next_message(&self, client: usize) -> Bytes {
         let state = &mut *self.state.borrow_mut();
         state.started += 1;
-        Bytes::copy_from_slice(state.feed.next(client as u32, state.started - 1))
+        Bytes::copy_from_slice(state.feed.next_message(client as u32, state.started - 1))
     }
 
     /// Makes a call and records its result. Returns false if the call got no response.

@@ -19,13 +19,13 @@ pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of scheduled calls that wait for capacity on a connection.
 const BACKLOG_MAX: usize = 1 << 20;
 
-struct Schedule {
+struct OpenLoopSchedule {
     from_ns: u64,
     rate: u64,
     started: u64,
 }
 
-impl Schedule {
+impl OpenLoopSchedule {
     fn due_ns(&self) -> u64 {
         self.from_ns + (u128::from(self.started) * 1_000_000_000 / u128::from(self.rate)) as u64
     }
@@ -33,14 +33,14 @@ impl Schedule {
 
 pub(super) struct Pacer<'a> {
     plan: &'a Plan,
-    schedule: Option<Schedule>,
+    schedule: Option<OpenLoopSchedule>,
     next_client: usize,
     backlog: VecDeque<u64>,
 }
 
 impl<'a> Pacer<'a> {
     pub(super) fn new(plan: &'a Plan, now_ns: u64) -> Self {
-        let schedule = plan.rate.map(|rate| Schedule { from_ns: now_ns, rate, started: 0 });
+        let schedule = plan.rate.map(|rate| OpenLoopSchedule { from_ns: now_ns, rate, started: 0 });
         Self { plan, schedule, next_client: 0, backlog: VecDeque::new() }
     }
 
@@ -54,7 +54,7 @@ impl<'a> Pacer<'a> {
         &mut self,
         end_ns: u64,
         drive: &mut EventLoop,
-        load: &mut Load,
+        load: &mut UnaryWorkload,
     ) -> io::Result<()> {
         if self.schedule.is_none() && load.started == 0 {
             load.start_closed_loop(drive, self.plan.connections, self.plan.in_flight);
@@ -68,7 +68,7 @@ impl<'a> Pacer<'a> {
                     schedule.started += 1;
                 }
                 wake_ns = wake_ns.min(schedule.due_ns());
-                self.start_due(drive, load);
+                self.start_due_calls(drive, load);
             } else {
                 load.retry_blocked(drive);
             }
@@ -79,7 +79,7 @@ impl<'a> Pacer<'a> {
     }
 
     /// Starts the calls that are due; skips connections without capacity.
-    fn start_due(&mut self, drive: &mut EventLoop, load: &mut Load) {
+    fn start_due_calls(&mut self, drive: &mut EventLoop, load: &mut UnaryWorkload) {
         let mut full = 0;
         while let Some(&intended_ns) = self.backlog.front() {
             let client = self.next_client as u32;
@@ -97,7 +97,7 @@ impl<'a> Pacer<'a> {
     }
 }
 
-pub(super) struct Load {
+pub(super) struct UnaryWorkload {
     pub(super) feed: RequestSource,
     pub(super) checker: ResponseChecker,
     closed_loop: bool,
@@ -117,7 +117,7 @@ pub(super) struct Load {
     pub(super) latency: Series,
 }
 
-impl Load {
+impl UnaryWorkload {
     /// Creates a workload of `feed`'s requests. In a closed loop, each response starts a new call.
     pub(super) fn new(feed: RequestSource, checker: ResponseChecker, closed_loop: bool) -> Self {
         Self {
@@ -139,7 +139,7 @@ impl Load {
     }
 
     /// Returns true once every distinct request has been sent, and then stops further calls.
-    pub(super) fn all_sent(&mut self) -> bool {
+    pub(super) fn stop_if_all_sent(&mut self) -> bool {
         let covered = self.feed.all_sent(self.started);
         if covered {
             self.limit = self.limit.min(self.started);
@@ -176,17 +176,18 @@ impl Load {
     }
 
     fn start_call(&mut self, drive: &mut EventLoop, client: u32, intended_ns: u64) -> bool {
-        let started = drive.call(client, self.feed.next(client, self.started), 0, intended_ns);
+        let started =
+            drive.call(client, self.feed.next_message(client, self.started), 0, intended_ns);
         self.started += u64::from(started);
         started
     }
 
     /// Starts the next closed-loop call on the connection whose call has just ended.
-    fn start_next(&mut self, cx: &mut EventContext<'_>) {
+    fn start_next_call(&mut self, cx: &mut EventContext<'_>) {
         if !self.closed_loop || self.stopping || self.started >= self.limit {
             return;
         }
-        let message = self.feed.next(cx.client, self.started);
+        let message = self.feed.next_message(cx.client, self.started);
         if cx.call(message, 0, cx.now_ns) {
             self.started += 1;
         } else {
@@ -195,7 +196,7 @@ impl Load {
     }
 
     /// Stops starting calls and waits for those in progress.
-    pub(super) fn drain(&mut self, drive: &mut EventLoop) -> io::Result<()> {
+    pub(super) fn drain_in_flight(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         self.stopping = true;
         let end_ns = drive.now_ns() + DRAIN_TIMEOUT.as_nanos() as u64;
         while self.finished() < self.started && drive.now_ns() < end_ns && drive.ready_count() > 0 {
@@ -217,9 +218,9 @@ impl Load {
     pub(super) fn report_failures(&self, drive: &EventLoop, late: u64, report: &mut Report) {
         report_lost_connections(drive, report);
         if drive.is_interrupted() {
-            report.note("interrupted: figures are of the part that was run".to_owned());
+            report.add_note("interrupted: figures are of the part that was run".to_owned());
         }
-        if let (count @ 1.., reason) = self.checker.wrong() {
+        if let (count @ 1.., reason) = self.checker.errors() {
             report.fail(format!("{count} wrong answers, first: {}", reason.unwrap_or_default()));
         }
         if self.failed > 0 {
@@ -242,7 +243,7 @@ impl Load {
     }
 }
 
-impl Scenario for Load {
+impl Scenario for UnaryWorkload {
     fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}
@@ -260,12 +261,12 @@ impl Scenario for Load {
                 if (self.window.0..self.window.1).contains(&time_ns) {
                     self.latency.record(cx.now_ns, cx.now_ns - intended_ns);
                 }
-                self.start_next(&mut cx);
+                self.start_next_call(&mut cx);
             }
             Event::Failed { error, .. } => {
                 self.failed += 1;
                 self.first_failure.get_or_insert_with(|| error.to_string());
-                self.start_next(&mut cx);
+                self.start_next_call(&mut cx);
             }
         }
     }

@@ -172,8 +172,9 @@ fn grpc_requests(node: &Node, reader: &str, revoked: &str) {
 
 fn typed_methods(node: &Node, reader: &str, revoked: &str) {
     for path in nacre_api::typed_api::paths() {
-        let status =
-            |target, token| node.call_typed(path, target, token).status(WAIT).expect("a status");
+        let status = |target, token| {
+            node.call_typed(path, target, token).wait_status(WAIT).expect("a status")
+        };
         for token in ["", revoked] {
             assert!(status(("g", "own"), token).starts_with("16 "), "{path} is UNAUTHENTICATED");
         }

@@ -80,7 +80,7 @@ impl Sessions {
             client.wait_closed(WAIT).expect("the server closes the connection");
         }
         for stream in &mut self.streams {
-            let status = stream.status(WAIT).expect("the stream ends");
+            let status = stream.wait_status(WAIT).expect("the stream ends");
             assert!(status.starts_with("16 "), "UNAUTHENTICATED: {status}");
         }
         assert_eq!(self.poll.response().expect("the poll ends").status, 403);
@@ -148,7 +148,7 @@ pub fn a_lost_permission_ends_typed_streams(node: &Node) {
         let streams = typed_streams(node, &STREAMS[..3], &node.create_user(name, "dev:*:*", "rw"));
         node.admin_ok("DELETE", revocation);
         for mut stream in streams {
-            let status = stream.status(WAIT).expect("the stream ends");
+            let status = stream.wait_status(WAIT).expect("the stream ends");
             assert!(status.starts_with("7 "), "PERMISSION_DENIED: {status}");
         }
     }

@@ -22,16 +22,16 @@ const CODE_LENGTHS: [u8; 257] = [
 ];
 
 /// The symbols in code order, and the first code and first symbol index for each code length.
-struct Table {
+struct DecodeTable {
     symbols: [u16; 257],
     first_code: [u32; CODE_BITS_MAX + 2],
     first_index: [u16; CODE_BITS_MAX + 2],
 }
 
-const TABLE: Table = build();
+const TABLE: DecodeTable = build_table();
 
-const fn build() -> Table {
-    let mut table = Table {
+const fn build_table() -> DecodeTable {
+    let mut table = DecodeTable {
         symbols: [0; 257],
         first_code: [0; CODE_BITS_MAX + 2],
         first_index: [0; CODE_BITS_MAX + 2],
