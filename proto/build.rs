@@ -50,7 +50,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     for file in REFLECTION_SCHEMAS.iter().chain(&EXTERNAL_SCHEMAS) {
         println!("cargo::rerun-if-changed={file}");
     }
-    let descriptors = compile(REFLECTION_SCHEMAS)?.encode_file_descriptor_set();
+    let descriptors = compile_schemas(REFLECTION_SCHEMAS)?.encode_file_descriptor_set();
     fs::write(Path::new(&env::var("OUT_DIR")?).join("descriptors.bin"), descriptors)?;
 
     let files = REFLECTION_SCHEMAS
@@ -61,11 +61,11 @@ fn main() -> Result<(), Box<dyn Error>> {
         .btree_map(SORTED_MAPS)
         .bytes(SHARED_BYTES)
         .type_attribute(".external.envoy.Locality", "#[derive(PartialOrd, Ord)]")
-        .compile_fds(compile(files)?.file_descriptor_set())?;
+        .compile_fds(compile_schemas(files)?.file_descriptor_set())?;
     Ok(())
 }
 
-fn compile(
+fn compile_schemas(
     files: impl IntoIterator<Item = &'static str>,
 ) -> Result<protox::Compiler, protox::Error> {
     let mut compiler = protox::Compiler::new(["."])?;

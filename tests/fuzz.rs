@@ -168,7 +168,7 @@ fn fuzz_text_formats() {
         let text = &*String::from_utf8_lossy(input);
         let _ = (
             form::multipart_boundary(text),
-            nacre_proto::long_poll::read(text),
+            nacre_proto::long_poll::parse(text),
             Network::parse(text),
         );
         let (key, _) = (parse_key(text), parse_group_key(text));

@@ -27,7 +27,7 @@ pub fn payload<M: NamedMessage>(message: &M, client_ip: &str, headers: &[(&str, 
 }
 
 /// Returns the payload's message type name, or "" if it has none.
-pub fn kind(payload: &Payload) -> &str {
+pub fn type_name(payload: &Payload) -> &str {
     payload.metadata.as_ref().map_or("", |metadata| &metadata.kind)
 }
 

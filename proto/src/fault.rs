@@ -11,20 +11,20 @@ struct ErrorDetail {
     /// Description of the error, without a trailing period.
     reason: &'static str,
     /// The JSON field being parsed, as spelled on the wire; `None` outside of any known field.
-    member: Option<&'static str>,
+    field_name: Option<&'static str>,
     /// Byte offset from the start of the body.
     offset: usize,
 }
 
 impl ParseError {
     pub(crate) fn new(reason: &'static str, offset: usize) -> Self {
-        Self(Box::new(ErrorDetail { reason, member: None, offset }))
+        Self(Box::new(ErrorDetail { reason, field_name: None, offset }))
     }
 
     /// Sets the name of the JSON field that failed, unless a nested field has set it already.
     #[cold]
-    pub(crate) fn with_field_name(mut self, member: &'static str) -> Self {
-        self.0.member.get_or_insert(member);
+    pub(crate) fn with_field_name(mut self, field_name: &'static str) -> Self {
+        self.0.field_name.get_or_insert(field_name);
         self
     }
 
@@ -32,8 +32,8 @@ impl ParseError {
         self.0.reason
     }
 
-    pub fn member(&self) -> Option<&'static str> {
-        self.0.member
+    pub fn field_name(&self) -> Option<&'static str> {
+        self.0.field_name
     }
 
     pub fn offset(&self) -> usize {
@@ -43,7 +43,7 @@ impl ParseError {
 
 impl fmt::Display for ParseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.member {
+        match self.0.field_name {
             Some(member) => write!(f, "{} in '{member}', byte {}", self.0.reason, self.0.offset),
             None => write!(f, "{}, byte {}", self.0.reason, self.0.offset),
         }
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn message_has_reason_member_and_offset() {
+    fn message_has_reason_field_name_and_offset() {
         let error = ParseError::new("an integer was expected", 17);
         assert_eq!(error.to_string(), "an integer was expected, byte 17");
         let error = error.with_field_name("port").with_field_name("instance");

@@ -35,16 +35,16 @@ impl<'a> Fields<'a> {
         if self.0.is_empty() {
             return Ok(None);
         }
-        let (number, wire_type) = self.tag()?;
+        let (number, wire_type) = self.read_tag()?;
         if wire_type == 2 {
             return Ok(Some(Field { number, bytes: Some(self.read_delimited()?) }));
         }
-        self.skip(number, wire_type, GROUP_DEPTH_MAX)?;
+        self.skip_value(number, wire_type, GROUP_DEPTH_MAX)?;
         Ok(Some(Field { number, bytes: None }))
     }
 
-    fn tag(&mut self) -> Result<(u32, u8), PayloadError> {
-        let tag = u32::try_from(self.varint()?).map_err(|_| PayloadError::Malformed)?;
+    fn read_tag(&mut self) -> Result<(u32, u8), PayloadError> {
+        let tag = u32::try_from(self.read_varint()?).map_err(|_| PayloadError::Malformed)?;
         if tag < 8 {
             return Err(PayloadError::Malformed);
         }
@@ -52,15 +52,15 @@ impl<'a> Fields<'a> {
     }
 
     #[inline]
-    fn varint(&mut self) -> Result<u64, PayloadError> {
+    fn read_varint(&mut self) -> Result<u64, PayloadError> {
         if let [byte @ 0..0x80, rest @ ..] = self.0 {
             self.0 = rest;
             return Ok(u64::from(*byte));
         }
-        self.multi_byte_varint()
+        self.read_multi_byte_varint()
     }
 
-    fn multi_byte_varint(&mut self) -> Result<u64, PayloadError> {
+    fn read_multi_byte_varint(&mut self) -> Result<u64, PayloadError> {
         let mut value = 0;
         for (index, byte) in self.0.iter().enumerate().take(10) {
             // The tenth byte can hold only one more bit.
@@ -78,25 +78,25 @@ impl<'a> Fields<'a> {
 
     #[inline]
     fn read_delimited(&mut self) -> Result<&'a [u8], PayloadError> {
-        let length = usize::try_from(self.varint()?).map_err(|_| PayloadError::Truncated)?;
-        self.take(length)
+        let length = usize::try_from(self.read_varint()?).map_err(|_| PayloadError::Truncated)?;
+        self.read_bytes(length)
     }
 
     #[inline]
-    fn take(&mut self, length: usize) -> Result<&'a [u8], PayloadError> {
+    fn read_bytes(&mut self, length: usize) -> Result<&'a [u8], PayloadError> {
         let (head, rest) = self.0.split_at_checked(length).ok_or(PayloadError::Truncated)?;
         self.0 = rest;
         Ok(head)
     }
 
     /// Skips the value of a field whose tag was read. Recurses at most `depth` times.
-    fn skip(&mut self, number: u32, wire_type: u8, depth: u32) -> Result<(), PayloadError> {
+    fn skip_value(&mut self, number: u32, wire_type: u8, depth: u32) -> Result<(), PayloadError> {
         match wire_type {
-            0 => self.varint().map(drop),
-            1 => self.take(8).map(drop),
+            0 => self.read_varint().map(drop),
+            1 => self.read_bytes(8).map(drop),
             2 => self.read_delimited().map(drop),
             3 => self.skip_group(number, depth),
-            5 => self.take(4).map(drop),
+            5 => self.read_bytes(4).map(drop),
             _ => Err(PayloadError::Malformed),
         }
     }
@@ -107,10 +107,10 @@ impl<'a> Fields<'a> {
             if self.0.is_empty() {
                 return Err(PayloadError::Truncated);
             }
-            match self.tag()? {
+            match self.read_tag()? {
                 (end, 4) if end == number => return Ok(()),
                 (_, 4) => return Err(PayloadError::Malformed),
-                (inner, wire_type) => self.skip(inner, wire_type, depth)?,
+                (inner, wire_type) => self.skip_value(inner, wire_type, depth)?,
             }
         }
     }

@@ -17,7 +17,7 @@ pub(crate) fn read<'a, F: FromJsonObject<'a>>(
         return Ok(None);
     }
     let mut form = F::default();
-    scan.object(|scan, name| form.member(&name, scan))?;
+    scan.read_object(|scan, name| form.member(&name, scan))?;
     Ok(Some(form))
 }
 

@@ -17,7 +17,7 @@ pub fn write_escaped(out: &mut Vec<u8>, text: &str) {
         let end = find_escape(bytes, start);
         out.extend_from_slice(&bytes[start..end]);
         let Some(byte) = bytes.get(end) else { return };
-        write_escape(out, *byte);
+        write_escape_sequence(out, *byte);
         start = end + 1;
     }
 }
@@ -67,7 +67,7 @@ pub fn unescape(escaped: &str) -> Cow<'_, str> {
 }
 
 #[cold]
-fn write_escape(out: &mut Vec<u8>, byte: u8) {
+fn write_escape_sequence(out: &mut Vec<u8>, byte: u8) {
     const HEX: &[u8; 16] = b"0123456789ABCDEF";
     let letter = match byte {
         b'"' | b'\\' => byte,
@@ -199,7 +199,7 @@ pub(crate) fn find_escape(bytes: &[u8], mut at: usize) -> usize {
 mod tests {
     use super::*;
 
-    fn written_text(write: impl FnOnce(&mut Vec<u8>)) -> String {
+    fn write_to_string(write: impl FnOnce(&mut Vec<u8>)) -> String {
         let mut out = vec![];
         write(&mut out);
         String::from_utf8(out).unwrap()
@@ -209,7 +209,7 @@ mod tests {
     fn escaped_length_is_exact_for_every_character() {
         for char in '\0'..='\u{ff}' {
             let text = char.to_string().repeat(70);
-            let escaped = written_text(|out| write_escaped(out, &text));
+            let escaped = write_to_string(|out| write_escaped(out, &text));
             assert_eq!((escaped_len(&text), &*unescape(&escaped)), (escaped.len(), &*text));
         }
     }
@@ -225,7 +225,7 @@ mod tests {
             ("1234567\"", r#""1234567\"""#),
             ("12345678\"9", r#""12345678\"9""#),
         ] {
-            assert_eq!(written_text(|out| write_string(out, text)), json);
+            assert_eq!(write_to_string(|out| write_string(out, text)), json);
         }
     }
 
@@ -233,7 +233,7 @@ mod tests {
     fn escaping_round_trips() {
         let all: String = (0..0x180).filter_map(char::from_u32).collect();
         for text in ["", "plain é", "a: b\nc: \"d\"\n", "\\", "\\\\n", "\u{0}\u{1f}x", &all] {
-            let escaped = written_text(|out| write_escaped(out, text));
+            let escaped = write_to_string(|out| write_escaped(out, text));
             assert_eq!(unescape(&escaped), text);
         }
         for odd in ["\\", "\\u", "\\u00", "\\uzzzz", "\\é", "\\u00é0", "a\\q"] {
@@ -265,19 +265,19 @@ mod tests {
             (f64::INFINITY, "\"Infinity\""),
             (f64::NEG_INFINITY, "\"-Infinity\""),
         ] {
-            assert_eq!(written_text(|out| write_f64(out, number)), json);
+            assert_eq!(write_to_string(|out| write_f64(out, number)), json);
         }
     }
 
     #[test]
     fn writes_integers_of_every_length() {
         for number in [0, 9, 10, 99, 100, 999, 1_000, 12_345, u64::MAX] {
-            assert_eq!(written_text(|out| write_u64(out, number)), number.to_string());
+            assert_eq!(write_to_string(|out| write_u64(out, number)), number.to_string());
         }
         for number in [i64::MIN, -100, -1, 0, 7, i64::MAX] {
-            assert_eq!(written_text(|out| write_i64(out, number)), number.to_string());
+            assert_eq!(write_to_string(|out| write_i64(out, number)), number.to_string());
         }
-        assert_eq!(written_text(|out| write_bool(out, true)), "true");
-        assert_eq!(written_text(|out| write_bool(out, false)), "false");
+        assert_eq!(write_to_string(|out| write_bool(out, true)), "true");
+        assert_eq!(write_to_string(|out| write_bool(out, false)), "false");
     }
 }

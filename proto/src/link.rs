@@ -24,7 +24,7 @@ form!(ConnectionSetupRequest {
 /// A client's response on the stream. Only `requestId` and `resultCode` are reliable: real clients
 /// send wrong type names, and `success:false` for a success.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Ack<'a> {
+pub struct PushAck<'a> {
     pub request_id: Option<Text<'a>>,
     /// 200 when absent (Jackson's initial value).
     pub result_code: i64,
@@ -32,14 +32,14 @@ pub struct Ack<'a> {
     pub message: Option<Text<'a>>,
 }
 
-form!(Ack {
+form!(PushAck {
     "requestId" => request_id,
     "resultCode" => result_code,
     "errorCode" => error_code,
     "message" => message,
 });
 
-impl Default for Ack<'_> {
+impl Default for PushAck<'_> {
     fn default() -> Self {
         Self { request_id: None, result_code: 200, error_code: 0, message: None }
     }
@@ -52,7 +52,7 @@ impl<'a> ConnectionSetupRequest<'a> {
     }
 }
 
-impl<'a> Ack<'a> {
+impl<'a> PushAck<'a> {
     /// Parses the body of any response type; `None` for JSON null.
     pub fn parse(body: &'a [u8]) -> Result<Option<Self>, ParseError> {
         form::parse(body)

@@ -56,7 +56,7 @@ pub struct NullableLong(pub Option<i64>);
 
 impl<'a> Value<'a> for NullableLong {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
-        let number = match scan.scalar()? {
+        let number = match scan.read_scalar()? {
             Scalar::Null => return Ok(Self(None)),
             Scalar::Number(number) => number.parse().ok(),
             Scalar::Text(text) => text.trim().parse().ok(),

@@ -22,7 +22,7 @@ pub struct ListenRecord<'a> {
 /// Parses the decoded `Listening-Configs`. Ignores anything after the last record separator, as
 /// Nacos does. `None` if there is no record, too many of them, or one with fewer than three or more
 /// than four fields.
-pub fn read(text: &str) -> Option<Vec<ListenRecord<'_>>> {
+pub fn parse(text: &str) -> Option<Vec<ListenRecord<'_>>> {
     let (lines, _rest) = text.rsplit_once(RECORD_SEPARATOR)?;
     let mut records = Vec::new();
     for line in lines.split(RECORD_SEPARATOR) {
@@ -38,19 +38,19 @@ pub fn read(text: &str) -> Option<Vec<ListenRecord<'_>>> {
 }
 
 /// Appends a URL-encoded changed config to a poll response. An empty `tenant` is omitted.
-pub fn write_changed(out: &mut String, data_id: &str, group: &str, tenant: &str) {
-    write_encoded(out, data_id);
+pub fn write_changed_config(out: &mut String, data_id: &str, group: &str, tenant: &str) {
+    write_url_encoded(out, data_id);
     out.push_str("%02");
-    write_encoded(out, group);
+    write_url_encoded(out, group);
     if !tenant.is_empty() {
         out.push_str("%02");
-        write_encoded(out, tenant);
+        write_url_encoded(out, tenant);
     }
     out.push_str("%01");
 }
 
 /// Appends text encoded as by Java's `URLEncoder`.
-pub fn write_encoded(out: &mut String, text: &str) {
+pub fn write_url_encoded(out: &mut String, text: &str) {
     const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
     for byte in text.bytes() {
         match byte {
@@ -84,12 +84,12 @@ mod tests {
     fn parses_records_of_real_clients() {
         let one = record("j14.yaml", "DEFAULT_GROUP", "c32ab5951a0460cb3dd1724bdc4f00f2", "");
         let text = "j14.yaml\u{2}DEFAULT_GROUP\u{2}c32ab5951a0460cb3dd1724bdc4f00f2\u{1}";
-        assert_eq!(read(text), Some(vec![one]));
+        assert_eq!(parse(text), Some(vec![one]));
         // Python sends an empty tenant.
         let python = "j14.yaml\u{2}DEFAULT_GROUP\u{2}c32ab5951a0460cb3dd1724bdc4f00f2\u{2}\u{1}";
-        assert_eq!(read(python), Some(vec![one]));
+        assert_eq!(parse(python), Some(vec![one]));
         let two = "a\u{2}g\u{2}\u{1}b\u{2}g\u{2}m\u{2}dev\u{1}cut\u{2}off";
-        assert_eq!(read(two), Some(vec![record("a", "g", "", ""), record("b", "g", "m", "dev")]));
+        assert_eq!(parse(two), Some(vec![record("a", "g", "", ""), record("b", "g", "m", "dev")]));
     }
 
     #[test]
@@ -97,18 +97,18 @@ mod tests {
         for odd in
             ["", "a", "a\u{2}g\u{2}m", "\u{1}", "a\u{2}g\u{1}", "a\u{2}g\u{2}m\u{2}t\u{2}\u{1}"]
         {
-            assert_eq!(read(odd), None, "{odd:?}");
+            assert_eq!(parse(odd), None, "{odd:?}");
         }
         let full = "a\u{2}g\u{2}\u{1}".repeat(RECORDS_MAX);
-        assert_eq!(read(&full).map(|probes| probes.len()), Some(RECORDS_MAX));
-        assert_eq!(read(&format!("{full}a\u{2}g\u{2}\u{1}")), None);
+        assert_eq!(parse(&full).map(|probes| probes.len()), Some(RECORDS_MAX));
+        assert_eq!(parse(&format!("{full}a\u{2}g\u{2}\u{1}")), None);
     }
 
     #[test]
     fn changes_are_encoded_as_java_does() {
         let mut out = String::new();
-        write_changed(&mut out, "j14.yaml", "DEFAULT_GROUP", "");
-        write_changed(&mut out, "org.a:b", "g", "dev-1");
+        write_changed_config(&mut out, "j14.yaml", "DEFAULT_GROUP", "");
+        write_changed_config(&mut out, "org.a:b", "g", "dev-1");
         assert_eq!(out, "j14.yaml%02DEFAULT_GROUP%01org.a%3Ab%02g%02dev-1%01");
     }
 }

@@ -295,7 +295,7 @@ mod tests {
         [&[number << 3 | 2, u8::try_from(bytes.len()).unwrap()], bytes].concat()
     }
 
-    fn header_entry(key: &str, value: &str) -> Vec<u8> {
+    fn encode_header(key: &str, value: &str) -> Vec<u8> {
         field(7, &[field(1, key.as_bytes()), field(2, value.as_bytes())].concat())
     }
 
@@ -309,12 +309,12 @@ mod tests {
     #[test]
     fn header_lookup_ignores_case_and_returns_the_last_match() {
         let entries = [
-            header_entry("app", "a"),
-            header_entry("Tag", "t"),
-            header_entry("APP", "b"),
+            encode_header("app", "a"),
+            encode_header("Tag", "t"),
+            encode_header("APP", "b"),
             field(7, b""),
         ];
-        let bytes = [field(2, &entries.concat()), field(2, &header_entry("tag", "u"))].concat();
+        let bytes = [field(2, &entries.concat()), field(2, &encode_header("tag", "u"))].concat();
         let view = PayloadView::decode(&bytes).unwrap();
         assert_eq!(view.header("App"), Some("b"));
         assert_eq!(view.header("tag"), Some("u"));

@@ -237,7 +237,7 @@ pub const ELEMENTS_MAX: usize = 16_384;
 
 /// An upper bound of the memory that parsing a JSON text or a list of key-value pairs allocates for
 /// its elements. Strings are not included: they take at most the size of the text.
-pub fn element_bytes_max(text: &[u8]) -> usize {
+pub fn max_element_allocation(text: &[u8]) -> usize {
     // A list may have twice the capacity that it needs, and a map is copied once.
     const OBJECT_BYTES: usize = 2 * size_of::<Instance<'_>>();
     const ELEMENT_BYTES: usize = 2 * size_of::<(Text<'_>, Text<'_>)>();
@@ -252,10 +252,10 @@ pub fn element_bytes_max(text: &[u8]) -> usize {
 
 impl Kind {
     /// An upper bound of the memory that [`Request::parse`] allocates for a body.
-    pub fn parsed_bytes_max(self, body: &[u8]) -> usize {
+    pub fn max_parse_allocation(self, body: &[u8]) -> usize {
         /// Memory of one map with the maximum number of entries.
         const FULL_MAP_BYTES: usize = 3 * LIST_ITEMS_MAX * size_of::<(Text<'_>, Text<'_>)>();
-        let elements = element_bytes_max(body);
+        let elements = max_element_allocation(body);
         // Cap the estimate for a publish, whose commas are mostly inside the content string and so
         // separate no elements.
         body.len()
@@ -316,14 +316,14 @@ fn lookup_rare_kind(type_name: &str) -> Kind {
         | "QueryMcpServerResponse"
         | "ReleaseMcpServerResponse"
         | "McpServerEndpointResponse" => Kind::Response,
-        _ if ai_response_kind(type_name).is_some() => Kind::Ai,
+        _ if ai_response_type(type_name).is_some() => Kind::Ai,
         _ => Kind::Unknown,
     }
 }
 
 /// Returns the response type name for an AI registry request. Failures must use that type too,
 /// because an `ErrorResponse` makes the Java SDK reconnect.
-pub fn ai_response_kind(type_name: &str) -> Option<&'static str> {
+pub fn ai_response_type(type_name: &str) -> Option<&'static str> {
     Some(match type_name {
         "QueryMcpServerRequest" => "QueryMcpServerResponse",
         "ReleaseMcpServerRequest" => "ReleaseMcpServerResponse",
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_members_are_skipped_but_must_be_valid() {
+    fn unknown_fields_are_skipped_but_must_be_valid_json() {
         let parse = |body: &'static str| Request::parse(Kind::HealthCheck, body.as_bytes());
         let body =
             r#"{"headers":{"a":"b"},"requestId":"1","module":"internal","x":[{"y":[null]}]}"#;
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn last_duplicate_member_wins() {
+    fn last_duplicate_json_field_wins() {
         let body = br#"{"serviceName":"a","instance":{"ip":"x","port":1},"serviceName":"b",
             "instance":{"port":2,"port":3}}"#;
         let Ok(Some(Request::Instance(request))) = Request::parse(Kind::Instance, body) else {

@@ -85,7 +85,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Reads `{…}`. Calls `member` with each key (duplicates too); it must consume the value.
-    pub(crate) fn object<F>(&mut self, mut member: F) -> Result<(), ParseError>
+    pub(crate) fn read_object<F>(&mut self, mut member: F) -> Result<(), ParseError>
     where
         F: FnMut(&mut Self, Cow<'a, str>) -> Result<(), ParseError>,
     {
@@ -112,7 +112,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Reads `[…]` and calls `item` positioned at each item, which it must consume.
-    pub(crate) fn array<F>(&mut self, mut item: F) -> Result<(), ParseError>
+    pub(crate) fn read_array<F>(&mut self, mut item: F) -> Result<(), ParseError>
     where
         F: FnMut(&mut Self) -> Result<(), ParseError>,
     {
@@ -138,10 +138,10 @@ impl<'a> Scanner<'a> {
     }
 
     /// Reads a value that must not be an object or an array.
-    pub(crate) fn scalar(&mut self) -> Result<Scalar<'a>, ParseError> {
+    pub(crate) fn read_scalar(&mut self) -> Result<Scalar<'a>, ParseError> {
         match self.peek()? {
-            b'"' => Ok(Scalar::Text(self.string()?)),
-            b'-' | b'0'..=b'9' => Ok(Scalar::Number(self.number()?)),
+            b'"' => Ok(Scalar::Text(self.read_string()?)),
+            b'-' | b'0'..=b'9' => Ok(Scalar::Number(self.read_number()?)),
             b't' => self.expect_literal("true").map(|()| Scalar::Bool(true)),
             b'f' => self.expect_literal("false").map(|()| Scalar::Bool(false)),
             b'n' => self.expect_literal("null").map(|()| Scalar::Null),
@@ -153,7 +153,7 @@ impl<'a> Scanner<'a> {
 
     /// Skips one value of any kind and checks its syntax.
     pub(crate) fn skip(&mut self) -> Result<(), ParseError> {
-        let mut nesting = Nesting::default();
+        let mut nesting = NestingStack::default();
         loop {
             let first = self.peek()?;
             if first == b'{' || first == b'[' {
@@ -170,9 +170,9 @@ impl<'a> Scanner<'a> {
                     continue;
                 }
             } else {
-                self.scalar()?;
+                self.read_scalar()?;
             }
-            if self.close_levels(&mut nesting)? {
+            if self.close_finished_levels(&mut nesting)? {
                 return Ok(());
             }
         }
@@ -180,7 +180,7 @@ impl<'a> Scanner<'a> {
 
     /// Called after a value: closes every level that ends here. True when the outermost value is
     /// complete, false when the next value follows.
-    fn close_levels(&mut self, nesting: &mut Nesting) -> Result<bool, ParseError> {
+    fn close_finished_levels(&mut self, nesting: &mut NestingStack) -> Result<bool, ParseError> {
         while let Some(in_object) = nesting.innermost_is_object() {
             match (self.peek()?, in_object) {
                 (b',', _) => {
@@ -205,7 +205,7 @@ impl<'a> Scanner<'a> {
         if self.peek()? != b'"' {
             return Err(self.error("a member name in quotes was expected"));
         }
-        let key = self.string()?;
+        let key = self.read_string()?;
         if self.peek()? != b':' {
             return Err(self.error("':' was expected"));
         }
@@ -226,7 +226,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Reads a number by JSON's grammar: `-? (0 | [1-9][0-9]*) (. [0-9]+)? ([eE] [+-]? [0-9]+)?`.
-    fn number(&mut self) -> Result<&'a str, ParseError> {
+    fn read_number(&mut self) -> Result<&'a str, ParseError> {
         let bytes = self.text.as_bytes();
         let start = self.offset;
         let mut at = start + usize::from(bytes[start] == b'-');
@@ -265,12 +265,12 @@ fn skip_digits(bytes: &[u8], mut at: usize) -> usize {
 
 /// A bit stack with one bit per open nesting level: set for an object, clear for an array.
 #[derive(Default)]
-struct Nesting {
+struct NestingStack {
     depth: u32,
     objects: [u64; NESTING_MAX.div_ceil(64) as usize],
 }
 
-impl Nesting {
+impl NestingStack {
     /// Opens a nesting level. Returns false if the maximum depth is reached.
     fn open(&mut self, in_object: bool) -> bool {
         if self.depth == NESTING_MAX {
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn nesting_is_bounded_and_costs_no_stack() {
+    fn deep_nesting_is_rejected_without_stack_overflow() {
         let arrays = |depth: u32| "[".repeat(depth as usize) + &"]".repeat(depth as usize);
         let objects =
             |depth: u32| "{\"a\":".repeat(depth as usize) + "1" + &"}".repeat(depth as usize);

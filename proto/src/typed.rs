@@ -42,13 +42,13 @@ pub struct PlanSize {
 /// Whether a message and its direct children have more than `max` fields in total. Stops reading at
 /// the limit, and does not allocate.
 pub fn has_more_fields_than(message: &[u8], max: usize) -> bool {
-    let with_children = |child| std::iter::once(child).chain(fields(child));
-    fields(message).flat_map(with_children).nth(max).is_some()
+    let with_children = |child| std::iter::once(child).chain(field_values(child));
+    field_values(message).flat_map(with_children).nth(max).is_some()
 }
 
 /// The fields of a message, up to the first malformed one. Each item is the value of a
 /// length-delimited field, or empty.
-fn fields(mut message: &[u8]) -> impl Iterator<Item = &[u8]> {
+fn field_values(mut message: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (tag, wire_type) = decode_key(&mut message).ok()?;
         if wire_type != WireType::LengthDelimited {
@@ -61,7 +61,7 @@ fn fields(mut message: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Appends the tag and length of a length-delimited field; the caller appends the value.
-pub fn put_field_prefix(field: u32, bytes: usize, out: &mut Vec<u8>) {
+pub fn write_field_prefix(field: u32, bytes: usize, out: &mut Vec<u8>) {
     encode_key(field, WireType::LengthDelimited, out);
     encode_varint(bytes as u64, out);
 }

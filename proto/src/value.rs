@@ -28,7 +28,7 @@ pub(crate) trait Value<'a>: Sized {
 
 impl<'a> Value<'a> for Option<Text<'a>> {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
-        Ok(match scan.scalar()? {
+        Ok(match scan.read_scalar()? {
             Scalar::Null => None,
             Scalar::Text(text) => Some(Text(text)),
             Scalar::Number(number) => Some(number.into()),
@@ -48,7 +48,7 @@ impl<'a> Value<'a> for bool {
 impl<'a> Value<'a> for Option<bool> {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         const EXPECTED: &str = "true or false was expected";
-        match scan.scalar()? {
+        match scan.read_scalar()? {
             Scalar::Null => Ok(None),
             Scalar::Bool(value) => Ok(Some(value)),
             Scalar::Number(number) if is_integer(number) => Ok(Some(number != "0")),
@@ -67,14 +67,14 @@ impl<'a> Value<'a> for Option<bool> {
 impl<'a> Value<'a> for i64 {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         const EXPECTED: &str = "an integer was expected";
-        let value = match scan.scalar()? {
+        let value = match scan.read_scalar()? {
             Scalar::Null => Some(0),
             Scalar::Number(number) if is_integer(number) => number.parse().ok(),
-            Scalar::Number(number) => number.parse().ok().and_then(truncate),
+            Scalar::Number(number) => number.parse().ok().and_then(truncate_to_int),
             Scalar::Bool(_) => return Err(scan.error(EXPECTED)),
             Scalar::Text(text) => match text.trim() {
                 "" | "null" => Some(0),
-                digits if is_signed_digits(digits) => digits.parse().ok(),
+                digits if is_integer_string(digits) => digits.parse().ok(),
                 _ => return Err(scan.error(EXPECTED)),
             },
         };
@@ -88,7 +88,7 @@ impl<'a> Value<'a> for i64 {
 impl<'a> Value<'a> for f64 {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
         const EXPECTED: &str = "a number was expected";
-        match scan.scalar()? {
+        match scan.read_scalar()? {
             Scalar::Null => Ok(0.0),
             Scalar::Number(number) => number.parse().map_err(|_| scan.error(EXPECTED)),
             Scalar::Bool(_) => Err(scan.error(EXPECTED)),
@@ -124,7 +124,7 @@ where
         return Ok(None);
     }
     let mut pairs = Vec::new();
-    scan.object(|scan, key| {
+    scan.read_object(|scan, key| {
         if pairs.len() == LIST_ITEMS_MAX {
             return Err(scan.error("an object has more than 65536 members"));
         }
@@ -144,7 +144,7 @@ pub(crate) fn read_list<'a, T>(
         return Ok(None);
     }
     let mut list = Vec::new();
-    scan.array(|scan| {
+    scan.read_array(|scan| {
         if list.len() == LIST_ITEMS_MAX {
             return Err(scan.error("a list has more than 65536 items"));
         }
@@ -180,13 +180,13 @@ fn is_integer(number: &str) -> bool {
     !number.bytes().any(|byte| matches!(byte, b'.' | b'e' | b'E'))
 }
 
-fn is_signed_digits(text: &str) -> bool {
+fn is_integer_string(text: &str) -> bool {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Converts a float to an integer by truncation. The range is checked first, as in Jackson.
-fn truncate(value: f64) -> Option<i64> {
+fn truncate_to_int(value: f64) -> Option<i64> {
     let bounds = f64::from(i32::MIN)..=f64::from(i32::MAX);
     bounds.contains(&value).then_some(value as i64)
 }
@@ -219,7 +219,7 @@ mod tests {
     }
 
     /// Asserts that each JSON text reads as its expected value; `None` expects an error.
-    fn assert_reads<'a, V: Value<'a> + PartialEq + Debug>(lines: &[(&'a str, Option<V>)]) {
+    fn assert_parses_as<'a, V: Value<'a> + PartialEq + Debug>(lines: &[(&'a str, Option<V>)]) {
         for (json, expected) in lines {
             assert_eq!(&read::<V>(json).ok(), expected, "{json}");
         }
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn text_accepts_any_scalar_verbatim() {
         let text = |text| Some(Some(Text::from(text)));
-        assert_reads::<Option<Text>>(&[
+        assert_parses_as::<Option<Text>>(&[
             (r#""a""#, text("a")),
             (r#""""#, text("")),
             (r#"" a ""#, text(" a ")),
@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn integers_parse_like_java_ints() {
-        assert_reads::<i64>(&[
+        assert_parses_as::<i64>(&[
             ("0", Some(0)),
             ("-0", Some(0)),
             ("8848", Some(8848)),
@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     fn doubles_parse_from_numbers_and_strings() {
-        assert_reads::<f64>(&[
+        assert_parses_as::<f64>(&[
             ("1", Some(1.0)),
             ("0.5", Some(0.5)),
             ("-1e-3", Some(-0.001)),
@@ -318,7 +318,7 @@ mod tests {
 
     #[test]
     fn booleans_parse_from_numbers_and_strings() {
-        assert_reads::<bool>(&[
+        assert_parses_as::<bool>(&[
             ("true", Some(true)),
             ("false", Some(false)),
             ("0", Some(false)),
@@ -344,7 +344,7 @@ mod tests {
     #[test]
     fn pairs_keep_order_and_last_duplicate_wins() {
         let pairs = |pairs: &[(&'static str, &'static str)]| Some(pairs.iter().copied().collect());
-        assert_reads::<Pairs>(&[
+        assert_parses_as::<Pairs>(&[
             ("{}", pairs(&[])),
             ("null", pairs(&[])),
             (r#"{"b":"1","a":"2"}"#, pairs(&[("b", "1"), ("a", "2")])),
@@ -375,7 +375,7 @@ mod tests {
     #[test]
     fn flag_values_parse_like_booleans() {
         let flags = |flags: &[(&'static str, bool)]| Some(Some(flags.iter().copied().collect()));
-        assert_reads::<Option<Flags>>(&[
+        assert_parses_as::<Option<Flags>>(&[
             ("null", Some(None)),
             ("{}", flags(&[])),
             (r#"{"a":true,"b":"false","c":1}"#, flags(&[("a", true), ("b", false), ("c", true)])),
@@ -390,7 +390,7 @@ mod tests {
         let list = |list: &[&'static str]| {
             Some(Some(list.iter().map(|text| Text::from(*text)).collect::<Vec<_>>()))
         };
-        assert_reads::<Option<Vec<Text>>>(&[
+        assert_parses_as::<Option<Vec<Text>>>(&[
             ("null", Some(None)),
             ("[]", list(&[])),
             (r#"["a",1,null,true]"#, list(&["a", "1", "true"])),

@@ -2,7 +2,7 @@
 
 use crate::{judge, samples};
 use nacre_mutator::fuzz;
-use nacre_proto::link::{Ack, ConnectionSetupRequest};
+use nacre_proto::link::{ConnectionSetupRequest, PushAck};
 use nacre_proto::open_api::{self, DatagramAck, HeartbeatParam, Selector};
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind, ParseError, Request};
@@ -48,8 +48,9 @@ fn fuzzed_json_bodies_parse_like_serde_json() {
         "\"ip\":7,",
         "é",
     ];
-    let corpus = samples::requests().into_iter().map(|sample| sample.body.get().into()).collect();
-    fuzz(corpus, &tokens, check_json_body);
+    let corpus =
+        samples::load_requests().into_iter().map(|sample| sample.body.get().into()).collect();
+    fuzz(corpus, &tokens, assert_json_invariants);
 }
 
 /// Checks that nothing panics, and that any input that prost accepts decodes to the same values.
@@ -62,7 +63,7 @@ fn check_payload(bytes: &[u8]) {
 
 /// Checks that an accepted body is valid JSON with the same values in serde_json, and that a body
 /// that is valid JSON is not rejected as malformed.
-fn check_json_body(body: &[u8]) {
+fn assert_json_invariants(body: &[u8]) {
     let tree = serde_json::from_slice::<Value>(body);
     for kind in Kind::ALL {
         match (Request::parse(kind, body), &tree) {
@@ -76,18 +77,18 @@ fn check_json_body(body: &[u8]) {
             (Err(error), Err(_)) => assert!(error.offset() <= body.len()),
         }
     }
-    check_http_parsers(body);
+    assert_http_parser_invariants(body);
     if let (Ok(Some(setup)), Ok(tree)) = (ConnectionSetupRequest::parse(body), &tree) {
         judge::assert_same_setup(&setup, tree);
     }
-    if let (Ok(Some(ack)), Ok(tree)) = (Ack::parse(body), &tree) {
+    if let (Ok(Some(ack)), Ok(tree)) = (PushAck::parse(body), &tree) {
         judge::assert_same_ack(&ack, tree);
     }
 }
 
 /// Checks the parsers of HTTP parameters and UDP pushes: nothing panics, and metadata that parses
 /// as JSON has the values that serde_json reads.
-fn check_http_parsers(body: &[u8]) {
+fn assert_http_parser_invariants(body: &[u8]) {
     if let Ok(Some(ack)) = DatagramAck::parse(body) {
         assert!(ack.push_number().is_none() || ack.kind.is_some());
     }

@@ -3,7 +3,7 @@
 use crate::samples::Sample;
 use crate::{judge, samples};
 use nacre_proto::client::{self, NamedMessage, push, response};
-use nacre_proto::link::{Ack, ConnectionSetupRequest};
+use nacre_proto::link::{ConnectionSetupRequest, PushAck};
 use nacre_proto::payload::{Payload, PayloadView, encode_head, head_len};
 use nacre_proto::request::{Kind, Request};
 use prost::Message;
@@ -14,9 +14,9 @@ fn json_tree(sample: &Sample) -> Value {
 }
 
 #[test]
-fn recorded_requests_match_their_json() {
+fn recorded_requests_parse_like_serde_json() {
     let mut seen = 0;
-    for sample in samples::requests() {
+    for sample in samples::load_requests() {
         let body = sample.body.get().as_bytes();
         // Parse persistent instance requests as ephemeral ones, which have the same fields.
         let twin = sample.kind.replace("PersistentInstance", "Instance");
@@ -26,7 +26,7 @@ fn recorded_requests_match_their_json() {
                 judge::assert_same_setup(&setup, &json_tree(&sample));
             }
             Kind::Response => {
-                let ack = Ack::parse(body).unwrap().unwrap();
+                let ack = PushAck::parse(body).unwrap().unwrap();
                 judge::assert_same_ack(&ack, &json_tree(&sample));
                 assert!(ack.request_id.is_some(), "{sample:?}");
             }
@@ -46,7 +46,8 @@ fn recorded_requests_match_their_json() {
 
 #[test]
 fn samples_cover_every_sdk() {
-    let mut sources: Vec<_> = samples::requests().into_iter().map(|sample| sample.source).collect();
+    let mut sources: Vec<_> =
+        samples::load_requests().into_iter().map(|sample| sample.source).collect();
     sources.dedup();
     assert_eq!(
         sources,
@@ -64,7 +65,7 @@ fn samples_cover_every_sdk() {
 
 /// The first sample of this source and type whose body contains the text.
 fn find_sample(source: &str, kind: &str, containing: &str) -> Sample {
-    samples::requests()
+    samples::load_requests()
         .into_iter()
         .find(|sample| {
             sample.source == source && sample.kind == kind && sample.body.get().contains(containing)
@@ -113,7 +114,7 @@ fn ability_tables_distinguish_java_from_go() {
 #[test]
 fn go_detection_ack_parses_as_200_despite_success_false() {
     let sample = find_sample("go-nacos-sdk-2.3.2", "ClientDetectionResponse", "\"success\":false");
-    let ack = Ack::parse(sample.body.get().as_bytes()).unwrap().unwrap();
+    let ack = PushAck::parse(sample.body.get().as_bytes()).unwrap().unwrap();
     assert_eq!(ack.result_code, 200);
 }
 
@@ -134,7 +135,7 @@ fn recorded_payloads_are_read_as_prost_reads_them() {
 }
 
 #[test]
-fn encoded_heads_match_recorded_bytes() {
+fn encoded_payloads_match_recorded_bytes() {
     let mut compared = 0;
     for (from_client, kind, bytes) in samples::payloads() {
         let view = PayloadView::decode(&bytes).unwrap();
@@ -181,7 +182,7 @@ fn assert_same_json(ours: &Value, recorded: &Value, sample: &Sample) {
 #[test]
 fn client_structs_round_trip_recorded_responses() {
     use {push::*, response::*};
-    for sample in samples::responses() {
+    for sample in samples::load_responses() {
         let ours = match sample.kind.as_str() {
             "ServerCheckResponse" => round_trip::<ServerCheckResponse>(&sample),
             "HealthCheckResponse" => round_trip::<HealthCheckResponse>(&sample),

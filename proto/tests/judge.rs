@@ -4,7 +4,7 @@ use nacre_proto::client;
 use nacre_proto::config::{
     ConfigBatchListenRequest, ConfigFuzzyWatchRequest, ConfigPublishRequest, ListenContext,
 };
-use nacre_proto::link::{Ack, ConnectionSetupRequest};
+use nacre_proto::link::{ConnectionSetupRequest, PushAck};
 use nacre_proto::naming::{
     BatchInstanceRequest, FuzzyWatchRequest, Instance, InstanceRequest, ServiceListRequest,
     ServiceQueryRequest, SubscribeServiceRequest,
@@ -44,83 +44,83 @@ pub fn assert_same_request(request: &Request<'_>, tree: &Value) {
     match request {
         Request::HealthCheck => {}
         Request::Instance(request) | Request::PersistentInstance(request) => {
-            check_instance_request(request, tree);
+            assert_same_instance_request(request, tree);
         }
-        Request::BatchInstance(request) => check_batch(request, tree),
-        Request::ServiceQuery(request) => check_query(request, tree),
-        Request::SubscribeService(request) => check_subscribe(request, tree),
-        Request::ServiceList(request) => check_service_list(request, tree),
-        Request::NamingFuzzyWatch(request) => check_fuzzy_watch(request, tree),
-        Request::ConfigPublish(request) => check_publish(request, tree),
+        Request::BatchInstance(request) => assert_same_batch(request, tree),
+        Request::ServiceQuery(request) => assert_same_query(request, tree),
+        Request::SubscribeService(request) => assert_same_subscribe(request, tree),
+        Request::ServiceList(request) => assert_same_service_list(request, tree),
+        Request::NamingFuzzyWatch(request) => assert_same_fuzzy_watch(request, tree),
+        Request::ConfigPublish(request) => assert_same_publish(request, tree),
         Request::ConfigQuery(request) => {
-            check_config_name([&request.data_id, &request.group, &request.tenant], tree);
-            check_text(&request.tag, &tree["tag"]);
+            assert_same_config_name([&request.data_id, &request.group, &request.tenant], tree);
+            assert_text_eq(&request.tag, &tree["tag"]);
         }
         Request::ConfigRemove(request) => {
-            check_config_name([&request.data_id, &request.group, &request.tenant], tree);
-            check_text(&request.tag, &tree["tag"]);
+            assert_same_config_name([&request.data_id, &request.group, &request.tenant], tree);
+            assert_text_eq(&request.tag, &tree["tag"]);
         }
         Request::Lock(request) => {
-            check_text(&request.operation, &tree["lockOperationEnum"]);
+            assert_text_eq(&request.operation, &tree["lockOperationEnum"]);
             let (instance, tree) = (request.instance.clone(), &tree["lockInstance"]);
             assert_eq!(instance.is_some(), tree.is_object(), "{tree}");
             let instance = instance.unwrap_or_default();
-            check_text(&instance.key, &tree["key"]);
-            check_text(&instance.lock_type, &tree["lockType"]);
-            check_text(&instance.owner, &tree["owner"]);
+            assert_text_eq(&instance.key, &tree["key"]);
+            assert_text_eq(&instance.lock_type, &tree["lockType"]);
+            assert_text_eq(&instance.owner, &tree["owner"]);
         }
-        Request::ConfigBatchListen(request) => check_listen(request, tree),
-        Request::ConfigFuzzyWatch(request) => check_config_fuzzy_watch(request, tree),
+        Request::ConfigBatchListen(request) => assert_same_listen(request, tree),
+        Request::ConfigFuzzyWatch(request) => assert_same_config_fuzzy_watch(request, tree),
     }
 }
 
 pub fn assert_same_setup(setup: &ConnectionSetupRequest<'_>, tree: &Value) {
-    check_text(&setup.client_version, &tree["clientVersion"]);
-    check_text(&setup.tenant, &tree["tenant"]);
-    check_pairs(&setup.labels, &tree["labels"]);
-    check_flags(&setup.ability_table, &tree["abilityTable"]);
+    assert_text_eq(&setup.client_version, &tree["clientVersion"]);
+    assert_text_eq(&setup.tenant, &tree["tenant"]);
+    assert_pairs_eq(&setup.labels, &tree["labels"]);
+    assert_flags_eq(&setup.ability_table, &tree["abilityTable"]);
 }
 
-pub fn assert_same_ack(ack: &Ack<'_>, tree: &Value) {
-    check_text(&ack.request_id, &tree["requestId"]);
-    check_int(ack.result_code, &tree["resultCode"], tree.get("resultCode").map_or(200, |_| 0));
-    check_int(ack.error_code, &tree["errorCode"], 0);
-    check_text(&ack.message, &tree["message"]);
+pub fn assert_same_ack(ack: &PushAck<'_>, tree: &Value) {
+    assert_text_eq(&ack.request_id, &tree["requestId"]);
+    assert_int_eq(ack.result_code, &tree["resultCode"], tree.get("resultCode").map_or(200, |_| 0));
+    assert_int_eq(ack.error_code, &tree["errorCode"], 0);
+    assert_text_eq(&ack.message, &tree["message"]);
 }
 
-fn check_instance_request(request: &InstanceRequest<'_>, tree: &Value) {
-    check_text(&request.namespace, &tree["namespace"]);
-    check_text(&request.service_name, &tree["serviceName"]);
-    check_text(&request.group_name, &tree["groupName"]);
-    check_text(&request.operation, &tree["type"]);
+fn assert_same_instance_request(request: &InstanceRequest<'_>, tree: &Value) {
+    assert_text_eq(&request.namespace, &tree["namespace"]);
+    assert_text_eq(&request.service_name, &tree["serviceName"]);
+    assert_text_eq(&request.group_name, &tree["groupName"]);
+    assert_text_eq(&request.operation, &tree["type"]);
     match (&request.instance, &tree["instance"]) {
         (None, Value::Null) => {}
-        (Some(found), tree) => check_instance(found, tree),
+        (Some(parsed), tree) => assert_same_instance(parsed, tree),
         (None, tree) => panic!("no instance, but {tree}"),
     }
 }
 
-fn check_batch(request: &BatchInstanceRequest<'_>, tree: &Value) {
-    check_text(&request.namespace, &tree["namespace"]);
-    check_text(&request.service_name, &tree["serviceName"]);
-    check_text(&request.group_name, &tree["groupName"]);
-    check_text(&request.operation, &tree["type"]);
+fn assert_same_batch(request: &BatchInstanceRequest<'_>, tree: &Value) {
+    assert_text_eq(&request.namespace, &tree["namespace"]);
+    assert_text_eq(&request.service_name, &tree["serviceName"]);
+    assert_text_eq(&request.group_name, &tree["groupName"]);
+    assert_text_eq(&request.operation, &tree["type"]);
     match (&request.instances, &tree["instances"]) {
         (None, Value::Null) => {}
-        (Some(found), Value::Array(trees)) => {
-            assert_eq!(found.len(), trees.len());
-            found.iter().zip(trees).for_each(|(found, tree)| check_instance(found, tree));
+        (Some(parsed), Value::Array(trees)) => {
+            assert_eq!(parsed.len(), trees.len());
+            parsed.iter().zip(trees).for_each(|(parsed, tree)| assert_same_instance(parsed, tree));
         }
-        (found, tree) => panic!("{found:?}, but {tree}"),
+        (parsed, tree) => panic!("{parsed:?}, but {tree}"),
     }
 }
 
-fn check_instance(parsed: &Instance<'_>, tree: &Value) {
+fn assert_same_instance(parsed: &Instance<'_>, tree: &Value) {
     assert!(tree.is_object(), "{tree}");
-    check_text(&parsed.instance_id, &tree["instanceId"]);
-    check_text(&parsed.ip, &tree["ip"]);
-    check_int(parsed.port, &tree["port"], 0);
-    check_double(
+    assert_text_eq(&parsed.instance_id, &tree["instanceId"]);
+    assert_text_eq(&parsed.ip, &tree["ip"]);
+    assert_int_eq(parsed.port, &tree["port"], 0);
+    assert_double_eq(
         parsed.weight,
         &tree["weight"],
         if tree.get("weight").is_some() { 0.0 } else { 1.0 },
@@ -128,100 +128,100 @@ fn check_instance(parsed: &Instance<'_>, tree: &Value) {
     for (parsed, name) in
         [(parsed.healthy, "healthy"), (parsed.enabled, "enabled"), (parsed.ephemeral, "ephemeral")]
     {
-        check_bool(parsed, &tree[name], tree.get(name).is_none());
+        assert_bool_eq(parsed, &tree[name], tree.get(name).is_none());
     }
-    check_text(&parsed.cluster_name, &tree["clusterName"]);
-    check_text(&parsed.service_name, &tree["serviceName"]);
-    check_pairs(&parsed.metadata, &tree["metadata"]);
+    assert_text_eq(&parsed.cluster_name, &tree["clusterName"]);
+    assert_text_eq(&parsed.service_name, &tree["serviceName"]);
+    assert_pairs_eq(&parsed.metadata, &tree["metadata"]);
 }
 
-fn check_query(request: &ServiceQueryRequest<'_>, tree: &Value) {
-    check_text(&request.namespace, &tree["namespace"]);
-    check_text(&request.service_name, &tree["serviceName"]);
-    check_text(&request.group_name, &tree["groupName"]);
-    check_text(&request.cluster, &tree["cluster"]);
-    check_bool(request.healthy_only, &tree["healthyOnly"], false);
-    check_int(request.udp_port, &tree["udpPort"], 0);
+fn assert_same_query(request: &ServiceQueryRequest<'_>, tree: &Value) {
+    assert_text_eq(&request.namespace, &tree["namespace"]);
+    assert_text_eq(&request.service_name, &tree["serviceName"]);
+    assert_text_eq(&request.group_name, &tree["groupName"]);
+    assert_text_eq(&request.cluster, &tree["cluster"]);
+    assert_bool_eq(request.healthy_only, &tree["healthyOnly"], false);
+    assert_int_eq(request.udp_port, &tree["udpPort"], 0);
 }
 
-fn check_subscribe(request: &SubscribeServiceRequest<'_>, tree: &Value) {
-    check_text(&request.namespace, &tree["namespace"]);
-    check_text(&request.service_name, &tree["serviceName"]);
-    check_text(&request.group_name, &tree["groupName"]);
-    check_text(&request.clusters, &tree["clusters"]);
-    check_bool(request.subscribe, &tree["subscribe"], false);
+fn assert_same_subscribe(request: &SubscribeServiceRequest<'_>, tree: &Value) {
+    assert_text_eq(&request.namespace, &tree["namespace"]);
+    assert_text_eq(&request.service_name, &tree["serviceName"]);
+    assert_text_eq(&request.group_name, &tree["groupName"]);
+    assert_text_eq(&request.clusters, &tree["clusters"]);
+    assert_bool_eq(request.subscribe, &tree["subscribe"], false);
 }
 
-fn check_service_list(request: &ServiceListRequest<'_>, tree: &Value) {
-    check_text(&request.namespace, &tree["namespace"]);
-    check_text(&request.service_name, &tree["serviceName"]);
-    check_text(&request.group_name, &tree["groupName"]);
-    check_text(&request.selector, &tree["selector"]);
-    check_int(request.page_no, &tree["pageNo"], 0);
-    check_int(request.page_size, &tree["pageSize"], 0);
+fn assert_same_service_list(request: &ServiceListRequest<'_>, tree: &Value) {
+    assert_text_eq(&request.namespace, &tree["namespace"]);
+    assert_text_eq(&request.service_name, &tree["serviceName"]);
+    assert_text_eq(&request.group_name, &tree["groupName"]);
+    assert_text_eq(&request.selector, &tree["selector"]);
+    assert_int_eq(request.page_no, &tree["pageNo"], 0);
+    assert_int_eq(request.page_size, &tree["pageSize"], 0);
 }
 
-fn check_config_name(names: [&Option<Text<'_>>; 3], tree: &Value) {
-    for (found, member) in names.into_iter().zip(["dataId", "group", "tenant"]) {
-        check_text(found, &tree[member]);
+fn assert_same_config_name(names: [&Option<Text<'_>>; 3], tree: &Value) {
+    for (parsed, member) in names.into_iter().zip(["dataId", "group", "tenant"]) {
+        assert_text_eq(parsed, &tree[member]);
     }
 }
 
-fn check_publish(request: &ConfigPublishRequest<'_>, tree: &Value) {
-    check_config_name([&request.data_id, &request.group, &request.tenant], tree);
-    check_text(&request.content, &tree["content"]);
-    check_text(&request.cas_md5, &tree["casMd5"]);
-    check_pairs(&request.addition, &tree["additionMap"]);
+fn assert_same_publish(request: &ConfigPublishRequest<'_>, tree: &Value) {
+    assert_same_config_name([&request.data_id, &request.group, &request.tenant], tree);
+    assert_text_eq(&request.content, &tree["content"]);
+    assert_text_eq(&request.cas_md5, &tree["casMd5"]);
+    assert_pairs_eq(&request.addition, &tree["additionMap"]);
 }
 
-fn check_listen(request: &ConfigBatchListenRequest<'_>, tree: &Value) {
-    check_bool(request.listen, &tree["listen"], tree.get("listen").is_none());
+fn assert_same_listen(request: &ConfigBatchListenRequest<'_>, tree: &Value) {
+    assert_bool_eq(request.listen, &tree["listen"], tree.get("listen").is_none());
     match (&request.contexts, &tree["configListenContexts"]) {
         (None, Value::Null) => {}
-        (Some(found), Value::Array(trees)) => {
-            assert_eq!(found.len(), trees.len());
-            found.iter().zip(trees).for_each(|(found, tree)| check_listen_context(found, tree));
+        (Some(parsed), Value::Array(trees)) => {
+            assert_eq!(parsed.len(), trees.len());
+            parsed.iter().zip(trees).for_each(|(parsed, tree)| assert_same_context(parsed, tree));
         }
-        (found, tree) => panic!("{found:?}, but {tree}"),
+        (parsed, tree) => panic!("{parsed:?}, but {tree}"),
     }
 }
 
-fn check_listen_context(found: &ListenContext<'_>, tree: &Value) {
+fn assert_same_context(parsed: &ListenContext<'_>, tree: &Value) {
     assert!(tree.is_object(), "{tree}");
-    check_config_name([&found.data_id, &found.group, &found.tenant], tree);
-    check_text(&found.md5, &tree["md5"]);
+    assert_same_config_name([&parsed.data_id, &parsed.group, &parsed.tenant], tree);
+    assert_text_eq(&parsed.md5, &tree["md5"]);
 }
 
-fn check_config_fuzzy_watch(request: &ConfigFuzzyWatchRequest<'_>, tree: &Value) {
-    check_text(&request.group_key_pattern, &tree["groupKeyPattern"]);
-    check_text(&request.watch_type, &tree["watchType"]);
-    check_bool(request.initializing, &tree["initializing"], false);
-    check_received_keys(&request.received_group_keys, &tree["receivedGroupKeys"]);
+fn assert_same_config_fuzzy_watch(request: &ConfigFuzzyWatchRequest<'_>, tree: &Value) {
+    assert_text_eq(&request.group_key_pattern, &tree["groupKeyPattern"]);
+    assert_text_eq(&request.watch_type, &tree["watchType"]);
+    assert_bool_eq(request.initializing, &tree["initializing"], false);
+    assert_same_keys(&request.received_group_keys, &tree["receivedGroupKeys"]);
 }
 
-fn check_fuzzy_watch(request: &FuzzyWatchRequest<'_>, tree: &Value) {
-    check_text(&request.namespace, &tree["namespace"]);
-    check_text(&request.group_key_pattern, &tree["groupKeyPattern"]);
-    check_text(&request.watch_type, &tree["watchType"]);
-    check_bool(request.initializing, &tree["initializing"], false);
-    check_received_keys(&request.received_group_keys, &tree["receivedGroupKeys"]);
+fn assert_same_fuzzy_watch(request: &FuzzyWatchRequest<'_>, tree: &Value) {
+    assert_text_eq(&request.namespace, &tree["namespace"]);
+    assert_text_eq(&request.group_key_pattern, &tree["groupKeyPattern"]);
+    assert_text_eq(&request.watch_type, &tree["watchType"]);
+    assert_bool_eq(request.initializing, &tree["initializing"], false);
+    assert_same_keys(&request.received_group_keys, &tree["receivedGroupKeys"]);
 }
 
-fn check_received_keys(found: &Option<Vec<Text<'_>>>, tree: &Value) {
-    match (found, tree) {
+fn assert_same_keys(parsed: &Option<Vec<Text<'_>>>, tree: &Value) {
+    match (parsed, tree) {
         (None, Value::Null) => {}
-        (Some(found), Value::Array(trees)) => {
+        (Some(parsed), Value::Array(trees)) => {
             let trees: Vec<_> = trees.iter().filter(|tree| !tree.is_null()).collect();
-            assert_eq!(found.len(), trees.len());
-            for (found, tree) in found.iter().zip(trees) {
-                check_text(&Some(found.clone()), tree);
+            assert_eq!(parsed.len(), trees.len());
+            for (parsed, tree) in parsed.iter().zip(trees) {
+                assert_text_eq(&Some(parsed.clone()), tree);
             }
         }
-        (found, tree) => panic!("{found:?}, but {tree}"),
+        (parsed, tree) => panic!("{parsed:?}, but {tree}"),
     }
 }
 
-fn check_text(parsed: &Option<Text<'_>>, tree: &Value) {
+fn assert_text_eq(parsed: &Option<Text<'_>>, tree: &Value) {
     match (parsed, tree) {
         (None, Value::Null) => {}
         (Some(parsed), Value::String(text)) => assert_eq!(parsed.as_str(), text),
@@ -234,7 +234,7 @@ fn check_text(parsed: &Option<Text<'_>>, tree: &Value) {
     }
 }
 
-fn check_bool(parsed: bool, tree: &Value, initial: bool) {
+fn assert_bool_eq(parsed: bool, tree: &Value, initial: bool) {
     match tree {
         Value::Null => assert_eq!(parsed, initial),
         Value::Bool(value) => assert_eq!(parsed, *value),
@@ -244,7 +244,7 @@ fn check_bool(parsed: bool, tree: &Value, initial: bool) {
     }
 }
 
-fn check_int(parsed: i64, tree: &Value, initial: i64) {
+fn assert_int_eq(parsed: i64, tree: &Value, initial: i64) {
     match tree {
         Value::Null => assert_eq!(parsed, initial),
         Value::Number(number) => {
@@ -256,7 +256,7 @@ fn check_int(parsed: i64, tree: &Value, initial: i64) {
     }
 }
 
-fn check_double(parsed: f64, tree: &Value, initial: f64) {
+fn assert_double_eq(parsed: f64, tree: &Value, initial: f64) {
     match tree {
         Value::Null => assert_eq!(parsed, initial),
         Value::Number(number) => assert_close(parsed, number.as_f64().expect("a double")),
@@ -276,20 +276,20 @@ fn assert_close(parsed: f64, expected: f64) {
     );
 }
 
-fn check_pairs(parsed: &Pairs<'_>, tree: &Value) {
+fn assert_pairs_eq(parsed: &Pairs<'_>, tree: &Value) {
     let empty = serde_json::Map::new();
     let tree = if tree.is_null() { &empty } else { tree.as_object().expect("an object") };
     assert_eq!(parsed.len(), tree.values().filter(|value| !value.is_null()).count(), "{tree:?}");
     for (key, value) in &parsed.0 {
-        check_text(&Some(value.clone()), &tree[key.as_str()]);
+        assert_text_eq(&Some(value.clone()), &tree[key.as_str()]);
     }
 }
 
-fn check_flags(parsed: &Option<Flags<'_>>, tree: &Value) {
+fn assert_flags_eq(parsed: &Option<Flags<'_>>, tree: &Value) {
     let Some(parsed) = parsed else { return assert!(tree.is_null()) };
     let tree = tree.as_object().expect("an object");
     for (key, value) in parsed.iter() {
-        check_bool(value, &tree[key], false);
+        assert_bool_eq(value, &tree[key], false);
     }
     for key in tree.iter().filter(|(_, value)| value.as_bool() == Some(true)).map(|(key, _)| key) {
         assert!(parsed.get(key), "{key}");

@@ -24,7 +24,7 @@ fn arb_payload() -> impl Strategy<Value = Payload> {
 
 proptest! {
     #[test]
-    fn view_decodes_prost_encoding(owned in arb_payload()) {
+    fn payload_view_decodes_prost_encoding(owned in arb_payload()) {
         judge::assert_same_payload(&owned.encode_to_vec(), &owned);
     }
 
@@ -162,7 +162,7 @@ proptest! {
     }
 
     #[test]
-    fn server_parses_client_struct_requests(
+    fn server_parses_requests_built_from_client_structs(
         name in any::<String>(),
         cluster in prop::option::of(any::<String>()),
         port: u16,
@@ -196,7 +196,7 @@ proptest! {
 
 #[test]
 fn recorded_messages_round_trip_through_envelope() {
-    for sample in samples::requests() {
+    for sample in samples::load_requests() {
         let owned = Payload {
             metadata: Some(Metadata {
                 kind: sample.kind,

@@ -21,12 +21,12 @@ pub struct Sample {
     pub source: String,
 }
 
-pub fn requests() -> Vec<Sample> {
+pub fn load_requests() -> Vec<Sample> {
     load_samples("requests")
 }
 
 /// Messages sent by Nacos servers.
-pub fn responses() -> Vec<Sample> {
+pub fn load_responses() -> Vec<Sample> {
     load_samples("answers")
 }
 

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 impl<'a> Scanner<'a> {
     /// Reads a string, starting at its opening quote.
     #[inline(always)]
-    pub(super) fn string(&mut self) -> Result<Cow<'a, str>, ParseError> {
+    pub(super) fn read_string(&mut self) -> Result<Cow<'a, str>, ParseError> {
         let start = self.offset + 1;
         self.offset = find_escape(self.text.as_bytes(), start);
         match self.text.as_bytes().get(self.offset) {
@@ -17,7 +17,7 @@ impl<'a> Scanner<'a> {
                 self.offset += 1;
                 Ok(Cow::Borrowed(plain))
             }
-            Some(b'\\') => self.read_escaped(start).map(Cow::Owned),
+            Some(b'\\') => self.read_escaped_string(start).map(Cow::Owned),
             Some(_) => Err(self.error("an unescaped control character in a string")),
             None => Err(self.error(TRUNCATED)),
         }
@@ -25,7 +25,7 @@ impl<'a> Scanner<'a> {
 
     /// Slow path: copies the string and decodes its escape sequences.
     #[cold]
-    fn read_escaped(&mut self, start: usize) -> Result<String, ParseError> {
+    fn read_escaped_string(&mut self, start: usize) -> Result<String, ParseError> {
         let bytes = self.text.as_bytes();
         let mut text = String::from(&self.text[start..self.offset]);
         loop {
@@ -34,7 +34,7 @@ impl<'a> Scanner<'a> {
                     self.offset += 1;
                     return Ok(text);
                 }
-                Some(b'\\') => text.push(self.escape()?),
+                Some(b'\\') => text.push(self.read_escape_sequence()?),
                 Some(0..0x20) => {
                     return Err(self.error("an unescaped control character in a string"));
                 }
@@ -49,7 +49,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Reads one escape, starting at the backslash.
-    fn escape(&mut self) -> Result<char, ParseError> {
+    fn read_escape_sequence(&mut self) -> Result<char, ParseError> {
         let Some(letter) = self.text.as_bytes().get(self.offset + 1) else {
             return Err(self.error(TRUNCATED));
         };
@@ -60,7 +60,7 @@ impl<'a> Scanner<'a> {
             b'n' => '\n',
             b'r' => '\r',
             b't' => '\t',
-            b'u' => return self.unicode_escape(),
+            b'u' => return self.read_unicode_escape(),
             _ => return Err(self.error("an unknown escape in a string")),
         };
         self.offset += 2;
@@ -68,7 +68,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Reads `\uXXXX`, or two of them that form one character outside the basic plane.
-    fn unicode_escape(&mut self) -> Result<char, ParseError> {
+    fn read_unicode_escape(&mut self) -> Result<char, ParseError> {
         let first = self.code_unit_at(self.offset)?;
         let Some(character) = char::from_u32(first) else {
             // Reject an unpaired surrogate now. Java accepts it but fails later when writing it.
@@ -102,7 +102,7 @@ mod tests {
 
     fn parse_string(json: &str) -> Result<String, &'static str> {
         let mut scan = Scanner::new(json.as_bytes()).unwrap();
-        match scan.scalar().map_err(|error| error.reason())? {
+        match scan.read_scalar().map_err(|error| error.reason())? {
             Scalar::Text(text) => Ok(text.into_owned()),
             other => panic!("{other:?}"),
         }

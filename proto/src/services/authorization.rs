@@ -6,7 +6,7 @@ pub use crate::generated::external::authorization::*;
 pub const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
 
 impl CheckResponse {
-    pub fn allows(&self) -> bool {
+    pub fn is_allowed(&self) -> bool {
         self.status.as_ref().is_none_or(|status| status.code == 0) && self.denied_response.is_none()
     }
 }
@@ -28,7 +28,7 @@ mod tests {
             (b"\x12\x00", false),
         ] {
             let response = CheckResponse::decode(bytes).expect("a valid CheckResponse");
-            assert_eq!(response.allows(), allows, "{bytes:x?}");
+            assert_eq!(response.is_allowed(), allows, "{bytes:x?}");
         }
     }
 }

@@ -191,7 +191,7 @@ pub(crate) fn sort_grays(grays: &mut [Gray]) {
 
 pub fn url_encode(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    long_poll::write_encoded(&mut out, text);
+    long_poll::write_url_encoded(&mut out, text);
     out
 }
 

@@ -11,7 +11,7 @@ use nacre_proto::long_poll;
 
 /// Parses the decoded parameter `Listening-Configs`.
 pub fn parse_items(text: &str, rules: &ConfigSettings) -> Result<Vec<PollItem>, CallError> {
-    let probes = long_poll::read(text).ok_or_else(|| CallError::invalid("invalid probeModify"))?;
+    let probes = long_poll::parse(text).ok_or_else(|| CallError::invalid("invalid probeModify"))?;
     let to_item = |probe: long_poll::ListenRecord<'_>| {
         let parts = [Some(probe.data_id), Some(probe.group), Some(probe.tenant)];
         let name = validate::config::poll_name(parts, rules)?;

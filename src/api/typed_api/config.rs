@@ -17,7 +17,7 @@ use nacre_proto::typed::config::{
     GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse, RemoveConfigRequest,
     WatchConfigRequest, WatchConfigResponse,
 };
-use nacre_proto::typed::{WriteCount, put_field_prefix};
+use nacre_proto::typed::{WriteCount, write_field_prefix};
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_config;
 use nacre_shards::config::md5::Md5;
@@ -211,7 +211,7 @@ fn encode_with_content(
 ) -> Outcome<EncodedMessage> {
     let (mut head, shared) = (response.encode_to_vec(), plain_content(lookup)?);
     if !shared.is_empty() {
-        put_field_prefix(field, shared.len(), &mut head);
+        write_field_prefix(field, shared.len(), &mut head);
     }
     Ok(EncodedMessage { head, shared })
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use nacre_proto::client::Instance as Listed;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::naming::{Address, Delta, Instance, SubscribeResponse};
-use nacre_proto::typed::put_field_prefix;
+use nacre_proto::typed::write_field_prefix;
 use nacre_runtime::heap;
 use nacre_shards::naming::view::{Filter, View};
 use std::cell::RefCell;
@@ -169,7 +169,7 @@ impl DeltaLog {
         let bytes = start.len() + changes.iter().map(|change| change.delta.len()).sum::<usize>();
         let _room = heap::reserve(bytes)?;
         let mut message = SubscribeResponse { revision, ..Default::default() }.encode_to_vec();
-        put_field_prefix(DELTA_FIELD, bytes, &mut message);
+        write_field_prefix(DELTA_FIELD, bytes, &mut message);
         message.reserve_exact(bytes);
         message.extend_from_slice(&start);
         changes.iter().for_each(|change| message.extend_from_slice(&change.delta));

@@ -219,7 +219,7 @@ impl ClientState {
             tracing::warn!(target: "nacre::auth", %address, "policy service has recovered");
         }
         // Fails only if the caller has timed out.
-        let _ = reply.send(response.allows());
+        let _ = reply.send(response.is_allowed());
         Ok(())
     }
 

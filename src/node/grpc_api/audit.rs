@@ -58,7 +58,7 @@ fn describe_request(
             // A large body is parsed only for an authenticated user, and only if memory can be
             // reserved.
             let is_small = view.body.len() <= heap::UNCHECKED_BYTES;
-            let bytes = if is_small { 0 } else { kind.parsed_bytes_max(view.body) };
+            let bytes = if is_small { 0 } else { kind.max_parse_allocation(view.body) };
             let may_parse = is_small || *denial == Denial::Forbidden;
             parsed = match may_parse.then(|| heap::reserve(bytes)).flatten() {
                 Some(_reservation) => Some(Request::parse(*kind, view.body).ok()??),

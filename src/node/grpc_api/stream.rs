@@ -1,7 +1,7 @@
 //! Translates payloads of the bidirectional stream into messages for the shard. Invalid ones are
 //! dropped (`grpc-protocol.md` 5: the stream stays open and no response is sent).
 
-use nacre_proto::link::{Ack, ConnectionSetupRequest};
+use nacre_proto::link::{ConnectionSetupRequest, PushAck};
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::Kind;
 use nacre_shards::key::ConnKey;
@@ -30,7 +30,7 @@ fn translate_setup<'a>(conn: ConnKey, view: &PayloadView<'a>) -> Result<Message<
 }
 
 fn translate_ack<'a>(conn: ConnKey, view: &PayloadView<'a>) -> Result<Message<'a>, &'static str> {
-    let ack = match Ack::parse(view.body) {
+    let ack = match PushAck::parse(view.body) {
         Ok(Some(ack)) => ack,
         Ok(None) | Err(_) => return Err("malformed response"),
     };

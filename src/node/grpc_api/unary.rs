@@ -141,7 +141,7 @@ fn translate_large_request<'a>(
     if let Err(error) = gate.authenticate(view) {
         return handle_auth_error(conn, stream, kind, view, error);
     }
-    let (code, error) = match heap::reserve_parsed(kind.parsed_bytes_max(view.body)) {
+    let (code, error) = match heap::reserve_parsed(kind.max_parse_allocation(view.body)) {
         Ok(_reservation) => return translate_request(conn, stream, kind, gate, view),
         Err(error @ RequestError::Busy) => (Code::OverThreshold, error),
         Err(error @ RequestError::TooLarge) => (Code::InvalidParam, error),

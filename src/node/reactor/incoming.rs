@@ -14,7 +14,7 @@ use crate::telemetry::metrics;
 use nacre_auth::Authenticator;
 use nacre_proto::code::Code;
 use nacre_proto::payload::PayloadView;
-use nacre_proto::request::{Kind, ai_response_kind};
+use nacre_proto::request::{Kind, ai_response_type};
 use nacre_shards::auth::Denial;
 use nacre_shards::key::ConnKey;
 use nacre_shards::limits::REJECTION_DELAY_MS;
@@ -221,7 +221,7 @@ impl IncomingHandler<'_> {
     #[cold]
     fn on_ai_request(&mut self, stream: u32, bytes: &[u8]) {
         let Ok(payload) = PayloadView::decode(bytes) else { return };
-        let Some(response_kind) = ai_response_kind(payload.kind) else { return };
+        let Some(response_kind) = ai_response_type(payload.kind) else { return };
         let conn = self.conn;
         if !self.shard.is_registered(conn) {
             // Before setup, dispatch an empty call so that the shard returns its usual error.

@@ -186,7 +186,7 @@ fn encode_changed(changed: &[ChangedConfig]) -> String {
     let mut text = String::new();
     for changed in changed {
         let name = changed.name();
-        long_poll::write_changed(&mut text, name.data_id, name.group, name.namespace);
+        long_poll::write_changed_config(&mut text, name.data_id, name.group, name.namespace);
     }
     text
 }
