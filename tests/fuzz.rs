@@ -15,7 +15,7 @@ use nacre_shards::health::probe::Probe;
 use nacre_shards::home::config::watch::parse_group_key;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::checked_call::{CheckedCall, InstanceAddr};
-use nacre_shards::naming::fuzzy::{Pattern, parse_key};
+use nacre_shards::naming::fuzzy::{Pattern, parse_service_key};
 use nacre_shards::naming::host::{HeartbeatTimes, Host, Publication};
 use nacre_shards::naming::replicated::Checker;
 use nacre_shards::owner::forwarding;
@@ -171,13 +171,13 @@ fn fuzz_text_formats() {
             nacre_proto::long_poll::parse(text),
             Network::parse(text),
         );
-        let (key, _) = (parse_key(text), parse_group_key(text));
+        let (key, _) = (parse_service_key(text), parse_group_key(text));
         let key = key.unwrap_or_else(|| ServiceKey::new("public", text, text).unwrap());
         let _ = Pattern::parse(text).map(|pattern| pattern.matches(&key));
         match Checker::parse(text) {
-            Some(Checker::Http { path, headers, .. }) => drop(Probe::get(&path, &headers)),
+            Some(Checker::Http { path, headers, .. }) => drop(Probe::http(&path, &headers)),
             Some(Checker::Mysql { user, password, command }) => {
-                drop(Probe::query(&user, &password, &command));
+                drop(Probe::mysql(&user, &password, &command));
             }
             _ => {}
         }

@@ -172,7 +172,7 @@ impl Budget {
     }
 
     /// Whether the member with the least memory can allocate `bytes` to apply a command.
-    pub fn can_apply(&self, bytes: u64) -> bool {
+    pub fn can_apply_command(&self, bytes: u64) -> bool {
         self.heap_used() + bytes <= percent_of(self.cluster_capacity(), BUFFER_PERCENT)
     }
 
@@ -217,14 +217,15 @@ impl Budget {
     }
 
     /// Whether a client with `current` subscriptions, listeners or long polls may add `more`.
-    pub fn can_add_watches(&self, held: usize, more: usize) -> bool {
-        let percent = if held < LIGHT_CLIENT_WATCHES_MAX { WATCH_PERCENT } else { STATE_PERCENT };
+    pub fn can_add_watches(&self, current: usize, more: usize) -> bool {
+        let percent =
+            if current < LIGHT_CLIENT_WATCHES_MAX { WATCH_PERCENT } else { STATE_PERCENT };
         self.heap_used() + more as u64 * WATCH_BYTES <= percent_of(self.capacity(), percent)
     }
 
     /// Like [`Budget::can_add_watches`], but counts and returns a rejection.
-    pub fn admit_watches(&self, held: usize, more: usize) -> Result<(), BudgetRejection> {
-        if self.can_add_watches(held, more) {
+    pub fn admit_watches(&self, current: usize, more: usize) -> Result<(), BudgetRejection> {
+        if self.can_add_watches(current, more) {
             Ok(())
         } else {
             Err(self.count_rejection(BudgetRejection::Memory))
@@ -233,7 +234,7 @@ impl Budget {
 
     /// Checks that watches may be added in these namespaces. When memory is low, counts and returns
     /// a rejection if one of them has used its share; otherwise `namespaces` is not read.
-    pub fn admit_watches_in<'a>(
+    pub fn admit_namespace_watches<'a>(
         &self,
         namespaces: impl IntoIterator<Item = &'a str>,
     ) -> Result<(), BudgetRejection> {

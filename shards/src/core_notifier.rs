@@ -55,7 +55,7 @@ impl CoreNotifier {
         for queue in &mut self.changes {
             queue.push_back(changes.clone());
             if queue.len() > BATCHES_MAX {
-                let merged = merge(queue.drain(..));
+                let merged = merge_batches(queue.drain(..));
                 queue.push_back(merged);
             }
         }
@@ -76,7 +76,7 @@ impl CoreNotifier {
     }
 
     /// Queues a message that is not a reply, and so has no reserved capacity.
-    pub fn notify(&mut self, to: Core, notice: CoreReply) {
+    pub fn queue_notice(&mut self, to: Core, notice: CoreReply) {
         self.notices.push_back((to, notice));
         self.has_changes = true;
     }
@@ -104,7 +104,7 @@ impl CoreNotifier {
                 credit[core] -= 1;
                 sent.push(Effect::CoreReply {
                     to,
-                    core_reply: CoreReply::ConfigsChanged { changes },
+                    core_reply: CoreReply::ConfigChangeNotice { changes },
                 });
             }
         }
@@ -128,7 +128,7 @@ impl CoreNotifier {
 }
 
 /// Merges batches into one change per config: `notifies` is ORed, and the last `presence` wins.
-fn merge(batches: impl Iterator<Item = Arc<[ConfigChange]>>) -> Arc<[ConfigChange]> {
+fn merge_batches(batches: impl Iterator<Item = Arc<[ConfigChange]>>) -> Arc<[ConfigChange]> {
     let mut all: Vec<ConfigChange> = batches.flat_map(|batch| batch.to_vec()).collect();
     all.sort_by(|a, b| a.key.cmp(&b.key));
     let merged: Vec<ConfigChange> = all
@@ -157,7 +157,7 @@ mod tests {
         let mut sent = Vec::new();
         let left = notifier.drain(credit, &mut sent);
         let size = |effect: &Effect| match effect {
-            Effect::CoreReply { to, core_reply: CoreReply::ConfigsChanged { changes } } => {
+            Effect::CoreReply { to, core_reply: CoreReply::ConfigChangeNotice { changes } } => {
                 (to.0.0, changes.len())
             }
             Effect::CoreReply { to, .. } => (to.0.0, 0),
@@ -190,7 +190,9 @@ mod tests {
     #[test]
     fn full_queue_does_not_block_notices_to_other_cores() {
         let mut notifier = CoreNotifier::new(2);
-        [0, 0, 1].into_iter().for_each(|core| notifier.notify(Core(core), CoreReply::Confirmed));
+        [0, 0, 1]
+            .into_iter()
+            .for_each(|core| notifier.queue_notice(Core(core), CoreReply::Confirmed));
         assert_eq!(drain_sizes(&mut notifier, &mut [1, 1]), (vec![(0, 0), (1, 0)], true));
         assert_eq!(drain_sizes(&mut notifier, &mut [1, 1]), (vec![(0, 0)], false));
     }

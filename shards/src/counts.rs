@@ -4,7 +4,7 @@ use crate::health::check::CheckCounters;
 
 /// Rejected calls by reason. Never reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Rejections {
+pub struct RejectionCounters {
     /// Error 300: the node is starting.
     pub starting: u64,
     /// Error 301: the connection has not been set up.
@@ -29,7 +29,7 @@ pub struct Rejections {
 
 /// Connections closed by this server, by reason. Never reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Closes {
+pub struct CloseCounters {
     pub ejected: u64,
     pub never_set_up: u64,
     pub starting: u64,
@@ -41,7 +41,7 @@ pub struct Closes {
 
 /// Counters of pushes to subscribers or of notifications to listeners. Never reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Deliveries {
+pub struct DeliveryCounters {
     pub sent: u64,
     pub acknowledged: u64,
     /// Deliveries that timed out or got a negative acknowledgement.
@@ -60,7 +60,7 @@ pub struct ConfigCounters {
     pub publishes: u64,
     pub removes: u64,
     pub listens: u64,
-    pub notifications: Deliveries,
+    pub notifications: DeliveryCounters,
     /// Connections closed because a notification failed too often.
     pub retries_exhausted: u64,
     /// Notifications resent because the client acknowledged them without querying or listening.
@@ -95,7 +95,7 @@ pub struct Counters {
     /// Gauge of set-up connections per module, in the order of
     /// [`crate::message::profile::Module::ALL`].
     pub modules: [u64; 5],
-    pub pushes: Deliveries,
+    pub pushes: DeliveryCounters,
     pub pushes_empty: u64,
     /// Milliseconds from sending a push to its acknowledgement: the sum and the maximum.
     pub push_ack_ms_sum: u64,
@@ -108,8 +108,8 @@ pub struct Counters {
     /// Detection requests sent to idle clients.
     pub detections: u64,
     pub configs: ConfigCounters,
-    pub rejections: Rejections,
-    pub closes: Closes,
+    pub rejections: RejectionCounters,
+    pub closes: CloseCounters,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

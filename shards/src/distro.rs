@@ -25,7 +25,7 @@ mod returns;
 use crate::distro::item::Items;
 use crate::distro::link::{LinkReply, LinkReport, LinkRequest, SlotRange};
 use crate::distro::retention::{Conditions, Visibility};
-pub use crate::key::Peer;
+pub use crate::key::PeerId;
 use crate::key::splitmix64;
 use bytes::Bytes;
 
@@ -45,9 +45,9 @@ pub enum Request {
     /// `from` on. The first page restarts the recording for [`Request::Edits`].
     Published { from: u32 },
     /// Fetch the publications of another node's clients, from service position `from` on.
-    Retained { peer: Peer, from: u32 },
+    Retained { peer: PeerId, from: u32 },
     /// Apply another node's items, and compare digests if present.
-    Apply { peer: Peer, items: Items, digests: Option<Digests> },
+    Apply { peer: PeerId, items: Items, digests: Option<Digests> },
     /// Update the set of reachable nodes.
     Members(Members),
     /// Update the results of this node's cluster assessment.
@@ -62,9 +62,9 @@ pub enum Request {
     CallResponse { call: u32, response: Option<Bytes> },
     /// Another node has departed or returned. While it is departed, a client's registration
     /// replaces that node's instance with the same address.
-    Departed { peer: Peer, is_departed: bool },
+    Departed { peer: PeerId, is_departed: bool },
     /// Remove another node's publications that are within `scope`, from service position `from` on.
-    Purge { peer: Peer, from: u32, scope: PurgeScope },
+    Purge { peer: PeerId, from: u32, scope: PurgeScope },
     /// A request about one of this core's replication links.
     Link(LinkRequest),
 }

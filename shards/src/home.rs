@@ -134,14 +134,16 @@ impl HomeState {
             Message::Denied { conn, stream, kind, denial } => {
                 self.cx.conns.deny(&mut self.cx.env, Waiter { conn, stream }, kind, denial, turn);
             }
-            Message::Authenticated { conn, user } => self.cx.conns.set_user(conn, user),
-            Message::Publisher { conn, user } => self.cx.conns.set_user_if_absent(conn, user),
+            Message::SubscriberIdentity { conn, user } => self.cx.conns.set_user(conn, user),
+            Message::PublisherIdentity { conn, user } => {
+                self.cx.conns.set_user_if_absent(conn, user)
+            }
             Message::Activity { conn } => {
                 if let Some(connection) = self.cx.conns.get_mut(conn) {
                     connection.record_activity(turn.run_time_ms);
                 }
             }
-            Message::WithoutSetup { conn } => self.cx.conns.allow_without_setup(conn),
+            Message::SetupNotRequired { conn } => self.cx.conns.allow_without_setup(conn),
             Message::ServerCheck { conn, stream } => {
                 self.cx.conns.server_check(&mut self.cx.env, Waiter { conn, stream }, turn);
             }
@@ -161,7 +163,7 @@ impl HomeState {
             Message::ApiCall { ticket, call } => self.on_api_call(ticket, call, turn),
             Message::CoreRequest { .. }
             | Message::DatagramAck { .. }
-            | Message::Checked { .. }
+            | Message::HealthChecked { .. }
             | Message::Applied { .. }
             | Message::Proposed { .. }
             | Message::LockNotice { .. }
@@ -211,7 +213,7 @@ impl HomeState {
                 self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);
                 self.subscriptions.on_changed(&mut self.cx, &service, view, turn);
             }
-            CoreReply::Watched { waiter, watch, body, mut differences } => {
+            CoreReply::FuzzyWatched { waiter, watch, body, mut differences } => {
                 self.cx.conns.respond(waiter, body, turn);
                 let (cx, conn) = (&mut self.cx, waiter.conn);
                 fuzzy::visibility::filter_services(cx, conn, &watch, &mut differences);
@@ -225,7 +227,7 @@ impl HomeState {
             CoreReply::Proposed { waiter, purpose, outcome } => {
                 self.cx.conns.on_proposed(&mut self.cx.env, waiter, purpose, &outcome, turn);
             }
-            CoreReply::ConfigsChanged { changes } => {
+            CoreReply::ConfigChangeNotice { changes } => {
                 self.permissions_changed();
                 self.listeners.start_poll_receipts(&changes, turn);
                 self.configs_changed(&changes);
@@ -272,7 +274,7 @@ impl HomeState {
     pub fn tick(&mut self, turn: &mut Turn<'_>) {
         let begin = turn.effects.list.len();
         for _ in 0..TIMERS_PER_TURN_MAX {
-            let Some((timer, tick)) = self.cx.env.wheel.next_due(turn.run_time_ms) else { return };
+            let Some((timer, tick)) = self.cx.env.wheel.pop_due(turn.run_time_ms) else { return };
             self.on_timer(timer, tick, turn);
             if turn.effects.list.len() - begin >= TIMER_EFFECTS_MAX {
                 return;

@@ -18,10 +18,10 @@ use crate::key::{ConfigKey, ServiceKey};
 use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, PUSHES_SHOWN_MAX};
 use crate::message::call::Case;
 use crate::message::inspection::{
-    ClientRow, InspectionReply, PushOutcome, PushStage, PushTrace, RowFilter, ServiceRow,
-    SubscriberTrace, TargetFilter, Topic, TopicTrace,
+    ClientRow, InspectionReply, InstanceFilter, PushOutcome, PushStage, PushTrace, RowFilter,
+    ServiceRow, SubscriberTrace, Topic, TopicTrace,
 };
-use crate::message::profile::Profile;
+use crate::message::profile::ClientProfile;
 use crate::naming::host::Host;
 use crate::naming::services::{InstanceCounts, Service};
 use crate::owner::OwnerState;
@@ -38,7 +38,7 @@ impl Connections {
         let end = self.table().slots();
         let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
         let mut slot = from;
-        while slot < last && rows.len() < filter.rows() {
+        while slot < last && rows.len() < filter.limit() {
             let connection = self.at(slot);
             if let Some(connection) = connection.filter(|it| it.congested || !filter.congested) {
                 let row = self.client_row(connection, run_time_ms);
@@ -51,7 +51,7 @@ impl Connections {
 
     fn client_row(&self, connection: &Connection, run_time_ms: u64) -> ClientRow {
         let profile = self.profile_of(connection);
-        let text = |part: fn(&Profile) -> &Box<str>| {
+        let text = |part: fn(&ClientProfile) -> &Box<str>| {
             profile.map(|profile| part(profile).clone()).unwrap_or_default()
         };
         let links = connection.links.as_deref();
@@ -74,7 +74,7 @@ impl Connections {
         &self,
         connection: &Connection,
         slot: u32,
-        pushes: &PushTraces,
+        pushes: &TopicPushes,
     ) -> SubscriberTrace {
         let profile = self.profile_of(connection);
         SubscriberTrace {
@@ -126,7 +126,7 @@ impl HomeState {
             Topic::Service(key) => self.hasher.hash_one(key),
             Topic::Config(key) => self.hasher.hash_one(key),
         };
-        let pushes = PushTraces::new(self.cx.trace.events(hash));
+        let pushes = TopicPushes::new(self.cx.trace.events(hash));
         let mut trace =
             TopicTrace { overwritten: self.cx.trace.overwritten(hash), ..TopicTrace::default() };
         let indices: &[u32] = match topic {
@@ -158,7 +158,7 @@ impl HomeState {
             if let Topic::Config(key) = topic {
                 trace.polls = self.listeners.polls().count(key);
             }
-            trace.disconnected = pushes.disconnected_traces(|slot, id_ms| {
+            trace.disconnected = pushes.for_disconnected_clients(|slot, id_ms| {
                 self.cx.conns.at(slot).is_some_and(|connection| connection.id_ms == id_ms)
             });
         }
@@ -182,7 +182,7 @@ impl HomeState {
         key: &ConfigKey,
         index: u32,
         clock: UnixTimeConverter,
-        pushes: &PushTraces,
+        pushes: &TopicPushes,
     ) -> Option<SubscriberTrace> {
         let record = &self.listeners.notifications().records()[index];
         let client = self.cx.conns.listener_labels(self.cx.conns.at(record.conn)?);
@@ -198,7 +198,7 @@ impl HomeState {
         subscriptions: &Subscriptions<M>,
         index: u32,
         clock: UnixTimeConverter,
-        pushes: &PushTraces,
+        pushes: &TopicPushes,
     ) -> Option<SubscriberTrace> {
         let record = &subscriptions.records()[index];
         let connection = self.cx.conns.at(record.conn)?;
@@ -244,9 +244,9 @@ impl UnixTimeConverter {
 }
 
 /// The trace of one topic: each push combined with its outcome.
-struct PushTraces(Vec<(u32, u64, u32, PushTrace)>);
+struct TopicPushes(Vec<(u32, u64, u32, PushTrace)>);
 
-impl PushTraces {
+impl TopicPushes {
     fn new<'a>(events: impl Iterator<Item = &'a Event>) -> Self {
         let mut all: Vec<(u32, u64, u32, PushTrace)> = Vec::new();
         for event in events {
@@ -283,7 +283,7 @@ impl PushTraces {
         pushes[pushes.len().saturating_sub(PUSHES_SHOWN_MAX)..].to_vec()
     }
 
-    fn disconnected_traces(
+    fn for_disconnected_clients(
         &self,
         is_connected: impl Fn(u32, u64) -> bool,
     ) -> Vec<(u64, PushTrace)> {
@@ -297,8 +297,8 @@ impl OwnerState {
         let mut rows = Vec::new();
         let mut visits = INSPECTION_VISITS_MAX;
         let mut slot = from;
-        let end = self.services().slots();
-        while slot < end && visits > 0 && rows.len() < filter.rows() {
+        let end = self.services().slot_count();
+        while slot < end && visits > 0 && rows.len() < filter.limit() {
             visits -= 1;
             if let Some(service) =
                 self.services().at(slot).filter(|service| filter.matches_name(service))
@@ -317,10 +317,10 @@ impl OwnerState {
     }
 
     /// Lists all instances, including unhealthy and disabled ones.
-    pub(crate) fn inspect_targets(
+    pub(crate) fn inspect_instances(
         &self,
         from: (u32, u32),
-        filter: &TargetFilter,
+        filter: &InstanceFilter,
     ) -> InspectionReply {
         let is_match = |service: &&Service| {
             filter.namespace.as_deref().is_none_or(|namespace| service.key.namespace() == namespace)
@@ -328,7 +328,7 @@ impl OwnerState {
         };
         let (mut slot, mut skipped) = from;
         let (mut visits, mut remaining) = (INSPECTION_VISITS_MAX, INSPECTION_ROWS_MAX);
-        let end = self.services().slots();
+        let end = self.services().slot_count();
         let mut rows = Vec::new();
         while slot < end && visits > 0 {
             visits -= 1;
@@ -344,12 +344,12 @@ impl OwnerState {
                 }
                 if remaining == 0 {
                     // The service may have more instances.
-                    return InspectionReply::Targets { rows, next: Some((slot, skipped)) };
+                    return InspectionReply::Instances { rows, next: Some((slot, skipped)) };
                 }
             }
             (slot, skipped) = (slot + 1, 0);
         }
-        InspectionReply::Targets { rows, next: (slot < end).then_some((slot, 0)) }
+        InspectionReply::Instances { rows, next: (slot < end).then_some((slot, 0)) }
     }
 
     pub(crate) fn inspect_service(&self, key: &ServiceKey) -> InspectionReply {
@@ -382,7 +382,7 @@ fn any_available(service: &Service) -> bool {
 
 fn service_row(service: &Service) -> ServiceRow {
     let InstanceCounts { instances, healthy, any_enabled } = service.counts();
-    let explicit = service.entry().and_then(|entry| entry.explicit.as_ref());
+    let explicit = service.stored_entry().and_then(|entry| entry.explicit.as_ref());
     ServiceRow {
         service: service.key.clone(),
         instances,

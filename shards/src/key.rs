@@ -45,14 +45,14 @@ pub enum ClientKey {
     /// [`Registration`](crate::distro::registration::Registration).
     Heartbeats { slot: u32, generation: u32 },
     /// A client of another node, whose publications were replicated here ([`crate::distro`]).
-    Remote { peer: Peer, core: u8, slot: u32, generation: u32 },
+    Remote { peer: PeerId, core: u8, slot: u32, generation: u32 },
 }
 
 impl ClientKey {
     /// Marks a remote heartbeat client in the `core` field. Core numbers are below 128.
-    pub const HEARTBEATS: u8 = 0x80;
+    pub const HEARTBEAT_FLAG: u8 = 0x80;
 
-    pub fn is_from(self, node: Peer) -> bool {
+    pub fn is_from(self, node: PeerId) -> bool {
         matches!(self, Self::Remote { peer, .. } if peer == node)
     }
 
@@ -61,16 +61,16 @@ impl ClientKey {
         match self {
             Self::Connection { .. } => false,
             Self::Heartbeats { .. } => true,
-            Self::Remote { core, .. } => core & Self::HEARTBEATS != 0,
+            Self::Remote { core, .. } => core & Self::HEARTBEAT_FLAG != 0,
         }
     }
 }
 
 /// A node-local id for another node. Each restart of that node gets a new id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Peer(pub u8);
+pub struct PeerId(pub u8);
 
-impl Peer {
+impl PeerId {
     pub const PREVIOUS_RUN: Self = Self(0);
 
     /// Placeholder for the node to which a client has moved, until its registration arrives.

@@ -95,7 +95,7 @@ pub const FIRST_PUSH_DELAY_MS: u32 = 500;
 pub const OUTDATED_LIST_DELAY_MS: u32 = 120_000;
 
 /// Assumed duration of a client's reconnect, during which it may have missed changes.
-pub const RECONNECT_MS: u64 = 30_000;
+pub const RECONNECT_GAP_MS: u64 = 30_000;
 
 /// Subscriptions of one connection. A gateway that subscribes to every service of a large company
 /// has some ten thousand. Beyond it: rejected with a typed response, errorCode 503.
@@ -352,7 +352,7 @@ pub const INSPECTION_VISITS_MAX: usize = 2_048;
 
 /// Records visited in one search for a client by its id or address: two integer comparisons each,
 /// some 0.1 ms.
-pub const CLIENT_SEARCH_MAX: usize = 32_768;
+pub const CLIENT_SEARCH_VISITS_MAX: usize = 32_768;
 
 /// Maximum recent pushes shown per subscriber.
 pub const PUSHES_SHOWN_MAX: usize = 8;
@@ -456,7 +456,7 @@ pub const PEERS_MAX: u8 = 255;
 
 /// How long a starting node waits for the instances of a member that is connected or down, before
 /// it serves without them.
-pub const TAKE_OVER_MS: u64 = 5_000;
+pub const INITIAL_SYNC_WAIT_MS: u64 = 5_000;
 
 /// Milliseconds after which a starting node asks its peers to relay the instances of members that
 /// have sent nothing.

@@ -5,7 +5,7 @@
 //! - Every [`CoreRequest`] gets exactly one response ([`CoreReply::is_response`]). So a home core
 //!   that limits its requests in flight can never overflow the queue that brings the responses.
 //! - Responses and notices from an owner to a home core share one order.
-//! - The owner keeps a `ServiceChangeNotice` as a dirty bit until the queue has capacity.
+//! - The owner keeps a `Changed` as a dirty bit until the queue has capacity.
 
 pub mod body;
 pub mod call;
@@ -34,7 +34,7 @@ use crate::message::checked_call::CheckedCall;
 use crate::message::config::{ClientQuery, ListenerFilter};
 use crate::message::inspection::Inspection;
 use crate::message::lock::{LockCall, LockReply};
-use crate::message::reset::Reset;
+use crate::message::reset::Redirect;
 use crate::message::waiter::{Purpose, QueryPurpose, Waiter};
 use crate::naming::fuzzy::{NameChange, Watch};
 use crate::naming::host::Publication;
@@ -76,13 +76,13 @@ pub enum Message<'a> {
     /// the node has started and the connection is registered.
     Denied { conn: ConnKey, stream: u32, kind: Kind, denial: Denial },
     /// Identifies the authenticated user of the next call, which creates a long-lived subscription.
-    Authenticated { conn: ConnKey, user: &'a Subject },
+    SubscriberIdentity { conn: ConnKey, user: &'a Subject },
     /// Identifies the authenticated user of the next call, which registers ephemeral instances.
-    Publisher { conn: ConnKey, user: &'a Subject },
+    PublisherIdentity { conn: ConnKey, user: &'a Subject },
     /// The client sent a request that the I/O layer handled itself; this resets its idle time.
     Activity { conn: ConnKey },
     /// The client uses a generic gRPC service, such as health checking, which needs no setup.
-    WithoutSetup { conn: ConnKey },
+    SetupNotRequired { conn: ConnKey },
     /// `ServerCheckRequest`, which needs no setup.
     ServerCheck { conn: ConnKey, stream: u32 },
     /// A client's response to a push. Only the id and `result_code == 200` matter.
@@ -98,7 +98,7 @@ pub enum Message<'a> {
     /// A poller acknowledged the datagram with this number.
     DatagramAck { from: SocketAddr, number: u64 },
     /// The result of an [`crate::message::effect::Effect::HealthCheck`].
-    Checked { ticket: ProbeId, outcome: ProbeOutcome },
+    HealthChecked { ticket: ProbeId, outcome: ProbeOutcome },
     /// A request from another core. The response is a [`CoreReply`] effect.
     CoreRequest { from: Core, core_request: CoreRequest },
     /// A response or a change notification from another core.
@@ -161,7 +161,7 @@ pub enum CoreRequest {
     /// To any core: an inspection query. The reply is `ApiReply`.
     Inspection { waiter: Waiter, query: Box<Inspection> },
     /// To the home side of any core: redirects clients to another server. The reply is `ApiReply`.
-    Reset { waiter: Waiter, reset: Box<Reset> },
+    Reset { waiter: Waiter, reset: Box<Redirect> },
     /// A Distro replication request to an owner core. The reply is `ApiReply`; a poll for changes
     /// is held until there are some.
     Distro { waiter: Waiter, request: Box<distro::Request> },
@@ -219,8 +219,8 @@ pub enum CoreReply {
     },
     /// The latest state of a changed service that this home core subscribes to.
     Changed { service: ServiceKey, view: Arc<View> },
-    /// The response to a `FuzzyWatch`: the client's response `body` and the name changes to push.
-    Watched {
+    /// The response to a `Watch`: the client's response `body` and the name changes to push.
+    FuzzyWatched {
         waiter: Waiter,
         watch: Box<Watch>,
         body: Body,
@@ -231,7 +231,7 @@ pub enum CoreReply {
     /// The response to a `Propose`.
     Proposed { waiter: Waiter, purpose: Purpose, outcome: Result<Decision, CommitError> },
     /// The Raft core applied commands, and the shared tables already reflect them.
-    ConfigsChanged { changes: Arc<[ConfigChange]> },
+    ConfigChangeNotice { changes: Arc<[ConfigChange]> },
     /// This core's [stored services](crate::naming::shared), or exported ones, changed. Coalesced.
     ServicesChanged,
     /// The result of a waiting lock call, or a "lock available" push for a waiting Nacos client.
@@ -246,7 +246,7 @@ impl CoreReply {
             self,
             CoreReply::Changed { .. }
                 | CoreReply::NameChanged { .. }
-                | CoreReply::ConfigsChanged { .. }
+                | CoreReply::ConfigChangeNotice { .. }
                 | CoreReply::ServicesChanged
                 | CoreReply::LockNotice { .. }
         )

@@ -388,7 +388,7 @@ impl OwnerState {
         let run_time_ms = self.env.run_time_ms(now);
         let (mut changed, is_enabled) = (false, self.env.is_health_check_enabled());
         for _ in 0..TIMERS_PER_TURN_MAX {
-            let Some((timer, tick)) = self.wheel.next_due(run_time_ms) else { break };
+            let Some((timer, tick)) = self.wheel.pop_due(run_time_ms) else { break };
             match timer {
                 Timer::Check(at) => {
                     self.health.handle_timer(now, &self.env, &mut self.wheel, at, tick)

@@ -54,7 +54,7 @@ pub struct Shard {
     owner: OwnerState,
     /// Sends the messages of the Raft core: config changes and responses to proposals.
     notifier: CoreNotifier,
-    links: LinkNotifier,
+    link_notifier: LinkNotifier,
     local_requests: VecDeque<CoreRequest>,
     /// The time of the last drain, if its changes found a queue full.
     blocked_at: Option<u64>,
@@ -63,7 +63,7 @@ pub struct Shard {
     /// Set by a stall long enough for clients to fail over; cleared by [`Shard::with_context`].
     clients_may_have_left: bool,
     credit: owner::SendCredit,
-    sent: Vec<Effect>,
+    owner_effects: Vec<Effect>,
 }
 
 impl Shard {
@@ -79,14 +79,14 @@ impl Shard {
             home: HomeState::new(core, map, settings, hasher),
             owner,
             notifier: CoreNotifier::new(usize::from(map.cores)),
-            links: LinkNotifier::default(),
+            link_notifier: LinkNotifier::default(),
             local_requests: VecDeque::new(),
             blocked_at: None,
             next_owner_tick_ms: 0,
             stalled_ms: 0,
             clients_may_have_left: false,
             credit: owner::SendCredit::default(),
-            sent: Vec::new(),
+            owner_effects: Vec::new(),
         }
     }
 
@@ -109,7 +109,7 @@ impl Shard {
 
     /// Sets the start time of this event-loop iteration, for the latency in
     /// [`Self::take_delivery`].
-    pub fn set_turn_us(&mut self, turn_us: u64) {
+    pub fn set_loop_start_us(&mut self, turn_us: u64) {
         self.home.cx.latency.turn_us = turn_us as u32;
     }
 
@@ -146,7 +146,7 @@ impl Shard {
                 self.notifier.queue_reply(to, core_reply);
                 self.blocked_at = None;
             }
-            Message::Checked { ticket, outcome } => {
+            Message::HealthChecked { ticket, outcome } => {
                 self.owner.on_probe_done(now, ticket, outcome);
                 self.blocked_at = None;
             }
@@ -154,18 +154,21 @@ impl Shard {
                 self.owner.catch_up(now);
                 self.blocked_at = None;
             }
-            Message::CoreReply { from, core_reply: CoreReply::ConfigsChanged { changes } } => {
+            Message::CoreReply { from, core_reply: CoreReply::ConfigChangeNotice { changes } } => {
                 self.owner.catch_up(now);
-                let changes = self.links.queue_changes(&mut self.home, changes);
-                let reply = CoreReply::ConfigsChanged { changes };
-                self.turn(now, effects, |home, _, turn| home.on_core_reply(from, reply, turn));
+                let changes = self.link_notifier.queue_changes(&mut self.home, changes);
+                let reply = CoreReply::ConfigChangeNotice { changes };
+                self.with_context(now, effects, |home, _, turn| {
+                    home.on_core_reply(from, reply, turn)
+                });
             }
             Message::StateRead { to, waiter, result } => {
                 self.notifier.queue_reply(to, CoreReply::ApiReply { waiter, result });
                 self.blocked_at = None;
             }
             Message::LockNotice { waiter, reply } => {
-                self.notifier.notify(waiter.conn.home.0, CoreReply::LockNotice { waiter, reply });
+                self.notifier
+                    .queue_notice(waiter.conn.home.0, CoreReply::LockNotice { waiter, reply });
                 self.blocked_at = None;
             }
             Message::DatagramAck { from, number } => {
@@ -176,7 +179,7 @@ impl Shard {
                 if matches!(message, Message::Stopping) {
                     self.owner.stop();
                 }
-                self.turn(now, effects, |home, _, turn| home.handle(message, turn));
+                self.with_context(now, effects, |home, _, turn| home.handle(message, turn));
             }
         }
     }
@@ -190,8 +193,8 @@ impl Shard {
     ) {
         debug_assert_ne!(from, self.core, "requests to the own core do not leave the shard");
         self.blocked_at = None;
-        self.turn(now, effects, |home, owner, turn| {
-            if let Some(core_reply) = respond(home, owner, from, request, turn) {
+        self.with_context(now, effects, |home, owner, turn| {
+            if let Some(core_reply) = execute_request(home, owner, from, request, turn) {
                 turn.effects.push(Effect::CoreReply { to: Home(from), core_reply });
             }
         });
@@ -203,13 +206,13 @@ impl Shard {
         if self.has_owner_output() {
             self.drain_owner(now, limits.changes, effects);
         }
-        if self.links.has_work() {
+        if self.link_notifier.has_work() {
             let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
             let turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
-            self.links.run_next_jobs(&mut self.home, &turn);
+            self.link_notifier.run_next_jobs(&mut self.home, &turn);
         }
         let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
-        self.turn(now, effects, |home, _, turn| home.drain(pushes, turn));
+        self.with_context(now, effects, |home, _, turn| home.drain(pushes, turn));
     }
 
     /// Handles a bounded number of due timers (see [`Shard::has_overdue_timers`]). Call this at
@@ -226,7 +229,7 @@ impl Shard {
         if self.owner.check(now, effects) {
             self.blocked_at = None;
         }
-        self.turn(now, effects, |home, _, turn| home.tick(turn));
+        self.with_context(now, effects, |home, _, turn| home.tick(turn));
     }
 
     /// Whether this node has no quorum, while other nodes may have one.
@@ -249,7 +252,7 @@ impl Shard {
     }
 
     /// The next tick time at which [`Shard::tick`] or [`Shard::drain`] has work.
-    pub fn next_wake(&self) -> Option<u64> {
+    pub fn next_wake_ms(&self) -> Option<u64> {
         let home =
             self.home.cx.env.wheel.next_ms().map(|run_time_ms| run_time_ms + self.stalled_ms);
         let blocked = self.blocked_at.map(|tick_ms| tick_ms + BLOCKED_RETRY_MS);
@@ -260,7 +263,7 @@ impl Shard {
     /// Returns true if [`Shard::drain`] has work now, without further input.
     pub fn has_work(&self) -> bool {
         self.home.has_work()
-            || self.links.has_work()
+            || self.link_notifier.has_work()
             || (self.has_owner_output() && self.blocked_at.is_none())
     }
 
@@ -300,7 +303,7 @@ impl Shard {
         self.home.cx.conns.get(conn).map(|connection| connection.id())
     }
 
-    pub fn counts(&self) -> ShardMetrics {
+    pub fn metrics(&self) -> ShardMetrics {
         collect_metrics(&self.home, &self.owner)
     }
 
@@ -320,34 +323,34 @@ impl Shard {
         self.credit.requests.clear();
         self.credit.requests.extend(self.home.cx.env.queues.credit());
         self.credit.requests[local] = usize::MAX;
-        let mut is_blocked = self.notifier.drain(&mut self.credit.replies, &mut self.sent);
-        for effect in &mut self.sent {
-            if let Effect::CoreReply { to, core_reply: CoreReply::ConfigsChanged { changes } } =
+        let mut is_blocked = self.notifier.drain(&mut self.credit.replies, &mut self.owner_effects);
+        for effect in &mut self.owner_effects {
+            if let Effect::CoreReply { to, core_reply: CoreReply::ConfigChangeNotice { changes } } =
                 effect
                 && to.0 == self.core
             {
-                *changes = self.links.queue_changes(&mut self.home, changes.clone());
+                *changes = self.link_notifier.queue_changes(&mut self.home, changes.clone());
             }
         }
-        is_blocked |=
-            self.owner.pending() && self.owner.drain(now, &mut self.credit, &mut self.sent);
+        is_blocked |= self.owner.pending()
+            && self.owner.drain(now, &mut self.credit, &mut self.owner_effects);
         self.owner.update_linked_names();
         self.blocked_at = is_blocked.then_some(now.tick_ms);
-        self.flush_sent(now, effects);
+        self.flush_owner_effects(now, effects);
         self.local_requests.shrink_to(RETAINED_CAPACITY);
     }
 
-    fn flush_sent(&mut self, now: Now, effects: &mut Effects) {
-        let mut sent = std::mem::take(&mut self.sent);
-        self.turn(now, effects, |home, _, turn| {
-            sent.drain(..).for_each(|effect| send(home, effect, turn));
+    fn flush_owner_effects(&mut self, now: Now, effects: &mut Effects) {
+        let mut sent = std::mem::take(&mut self.owner_effects);
+        self.with_context(now, effects, |home, _, turn| {
+            sent.drain(..).for_each(|effect| route_effect(home, effect, turn));
         });
         sent.shrink_to(RETAINED_CAPACITY);
-        self.sent = sent;
+        self.owner_effects = sent;
     }
 
     /// Runs `action`, then handles the requests that it queued for this same core.
-    fn turn(
+    fn with_context(
         &mut self,
         now: Now,
         effects: &mut Effects,
@@ -363,7 +366,8 @@ impl Shard {
         while let Some(request) = turn.local.pop_front() {
             self.blocked_at = None;
             let core = self.core;
-            if let Some(reply) = respond(&mut self.home, &mut self.owner, core, request, &mut turn)
+            if let Some(reply) =
+                execute_request(&mut self.home, &mut self.owner, core, request, &mut turn)
             {
                 self.home.on_core_reply(core, reply, &mut turn);
             }
@@ -372,7 +376,7 @@ impl Shard {
 }
 
 /// Executes a request on this core's home or owner side. Returns `None` if the reply is deferred.
-fn respond(
+fn execute_request(
     home: &mut HomeState,
     owner: &mut OwnerState,
     from: Core,
@@ -406,7 +410,7 @@ fn respond(
         CoreRequest::Distro { waiter, request } => {
             let mut sent = Vec::new();
             let reply = owner.handle_distro(turn.now, from, waiter, *request, &mut sent);
-            sent.into_iter().for_each(|effect| send(home, effect, turn));
+            sent.into_iter().for_each(|effect| route_effect(home, effect, turn));
             reply
         }
         CoreRequest::Reset { waiter, reset } => {
@@ -425,7 +429,7 @@ fn respond(
 }
 
 /// Sends an effect of the owner side. Messages for this core do not leave the shard.
-fn send(home: &mut HomeState, effect: Effect, turn: &mut Turn<'_>) {
+fn route_effect(home: &mut HomeState, effect: Effect, turn: &mut Turn<'_>) {
     let Home(core) = home.cx.env.home;
     match effect {
         Effect::CoreReply { to: Home(to), core_reply } if to == core => {
@@ -497,12 +501,14 @@ fn inspect(
         Inspection::Counts => InspectionReply::Counts(Box::new(collect_metrics(home, owner))),
         Inspection::Service { service } => owner.inspect_service(service),
         Inspection::Services { from, filter } => owner.inspect_services(*from, filter),
-        Inspection::Targets { from, filter: selection } => owner.inspect_targets(*from, selection),
+        Inspection::Instances { from, filter: selection } => {
+            owner.inspect_instances(*from, selection)
+        }
         Inspection::Clients { from, filter } => {
             home.cx.conns.inspect_clients(run_time_ms, *from, filter)
         }
-        Inspection::Subscribers { services } => home.subscriptions.count_subscribers(services),
-        Inspection::Listeners { configs } => home.listeners.count_listeners(configs),
+        Inspection::SubscriberCounts { services } => home.subscriptions.count_subscribers(services),
+        Inspection::ListenerCounts { configs } => home.listeners.count_listeners(configs),
         Inspection::SubscriberTrace { topic, from } => {
             home.inspect_subscribers(clock, topic, *from)
         }
@@ -513,23 +519,25 @@ fn inspect(
         Inspection::Health { service, addresses, from } => {
             owner.inspect_health(clock, service, addresses, *from)
         }
-        Inspection::Ids { conns } => home.cx.conns.inspect_ids(clock, conns),
-        Inspection::Published { conn, from } => home.cx.conns.inspect_published(*conn, *from),
+        Inspection::Ids { conns } => home.cx.conns.inspect_connection_ids(clock, conns),
+        Inspection::Published { conn, from } => {
+            home.cx.conns.inspect_published_services(*conn, *from)
+        }
         Inspection::Subscribed { conn, from } => {
-            home.subscriptions.inspect_subscribed(&home.cx.conns, *conn, *from)
+            home.subscriptions.inspect_subscriptions(&home.cx.conns, *conn, *from)
         }
         Inspection::Listened { conn, from } => {
-            home.listeners.notifications().inspect_listened(&home.cx.conns, *conn, *from)
+            home.listeners.notifications().inspect_listened_configs(&home.cx.conns, *conn, *from)
         }
         Inspection::Publications { conn, services, at } => {
             owner.inspect_publications(*conn, services, *at)
         }
         Inspection::Publishers { service, at } => owner.inspect_publishers(service, *at),
         Inspection::Addresses { address: selection, at } => {
-            owner.inspect_addresses(clock, selection.as_ref(), *at)
+            owner.inspect_http_clients(clock, selection.as_ref(), *at)
         }
         Inspection::SubscriberRows { filter: service_filter, at, rows } => {
-            clients::subscribers(home, owner, service_filter, *at, *rows)
+            clients::list_subscribers(home, owner, service_filter, *at, *rows)
         }
         Inspection::CountSubscribers { filter: service_filter, at } => {
             clients::count(home, owner, service_filter, *at)

@@ -103,7 +103,7 @@ impl Wheel {
 
     /// Removes the next expired entry and its tick, oldest tick first. Entries inserted meanwhile
     /// come after the rest of the current tick, even if they are overdue.
-    pub fn next_due(&mut self, now_ms: u64) -> Option<(Timer, Tick)> {
+    pub fn pop_due(&mut self, now_ms: u64) -> Option<(Timer, Tick)> {
         loop {
             if let Some(timer) = self.current.next() {
                 return Some((timer, self.current_tick as Tick));
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     fn drain_due(wheel: &mut Wheel, now_ms: u64) -> Vec<Timer> {
-        let due = std::iter::from_fn(|| wheel.next_due(now_ms));
+        let due = std::iter::from_fn(|| wheel.pop_due(now_ms));
         due.map(|(timer, _)| timer).collect()
     }
 
@@ -220,7 +220,7 @@ mod tests {
         while let Some(next) = wheel.next_ms() {
             assert!(next >= now);
             now = next;
-            let due = std::iter::from_fn(|| wheel.next_due(now));
+            let due = std::iter::from_fn(|| wheel.pop_due(now));
             let before = seen.len();
             seen.extend(due.map(|(_, tick)| u64::from(tick)));
             assert!(seen.len() > before);
@@ -229,17 +229,17 @@ mod tests {
     }
 
     #[test]
-    fn late_insert_fires_after_current_tick() {
+    fn overdue_insert_fires_after_the_current_tick() {
         let mut wheel = Wheel::default();
         for number in 0..100 {
             wheel.insert(if number < 70 { 1_000 } else { 1_010 }, Timer::Connection(number));
         }
-        let (first, _) = wheel.next_due(1_024).unwrap();
+        let (first, _) = wheel.pop_due(1_024).unwrap();
         assert_eq!((first, wheel.next_ms()), (Timer::Connection(0), Some(1_008)));
         for round in 1..5 {
             // Each processed entry inserts an overdue one, which must not starve the next tick.
             wheel.insert(500, Timer::Connection(100));
-            let (timer, tick) = wheel.next_due(1_024).unwrap();
+            let (timer, tick) = wheel.pop_due(1_024).unwrap();
             assert_eq!((timer, tick), (Timer::Connection(round), 63));
             assert!(!wheel.expires_by(tick, 9_000), "the entry has already fired");
         }

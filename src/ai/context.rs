@@ -222,7 +222,7 @@ impl Context {
     /// Checks the caller's permissions, without the policy service.
     fn check_permissions(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
         match &self.shared.caller {
-            Caller::User(user) => self.store().identities().decide(user, action, resource),
+            Caller::User(user) => self.store().identities().authorize(user, action, resource),
             Caller::Anonymous if action == Action::Write => Err(Denial::Forbidden),
             Caller::Anonymous | Caller::Unauthenticated => Ok(()),
         }
@@ -255,7 +255,7 @@ impl Context {
             self.store()
                 .identities()
                 .permissions_of(user)
-                .may_act_in(Action::Write, &self.namespace)
+                .may_access_namespace(Action::Write, &self.namespace)
         };
         if self.subject().is_none_or(may_write) { Ok(()) } else { Err(Denial::Forbidden.into()) }
     }

@@ -81,7 +81,7 @@ impl Error {
     }
 
     pub fn status(&self) -> u16 {
-        if self.is_not_modified { 304 } else { self.reason.number() }
+        if self.is_not_modified { 304 } else { self.reason.http_status() }
     }
 }
 

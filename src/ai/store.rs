@@ -16,7 +16,7 @@ use nacre_runtime::executor;
 use nacre_shards::auth::Identities;
 use nacre_shards::config::class::is_internal_group;
 use nacre_shards::config::entry::{Entry, Variant};
-use nacre_shards::config::names::Names;
+use nacre_shards::config::names::NameIndex;
 use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::CommandReply as Decision;
@@ -218,7 +218,7 @@ impl Store {
         self.read(namespace, key, |formal| formal.details().tags.to_owned())
     }
 
-    fn names(&self, group: &str) -> Arc<Names> {
+    fn names(&self, group: &str) -> Arc<NameIndex> {
         let tables = &self.tables;
         if is_internal_group(group) { tables.internal_names() } else { tables.names() }
     }
@@ -232,7 +232,7 @@ impl Store {
         let names = self.names(group);
         let range = names.data_id_range(namespace, group, prefix);
         let mut scan = names.scan(range.start);
-        let next = |_| Some(Key::new(group, String::from_utf8_lossy(scan.step()?.data_id())));
+        let next = |_| Some(Key::new(group, String::from_utf8_lossy(scan.next_name()?.data_id())));
         range.map_while(next).collect()
     }
 
@@ -275,7 +275,7 @@ impl Store {
         let now = self.now();
         let caller = validate::config::Caller { client_ip: "", user: "", now };
         let (tables, rules) = (&self.tables, &self.rules);
-        match validate::config::registry_publish(&request, tables, rules, caller) {
+        match validate::config::ai_publish_command(&request, tables, rules, caller) {
             Ok(_) => Ok(()),
             Err(error) => Err(Error::invalid(format!("cannot store {name}: {}", error.text))),
         }
@@ -372,7 +372,7 @@ fn parse(formal: &Variant) -> Result<Value> {
 }
 
 fn variant_md5(formal: &Variant) -> String {
-    String::from_utf8_lossy(&formal.md5.hex()).into_owned()
+    String::from_utf8_lossy(&formal.md5.hex_bytes()).into_owned()
 }
 
 fn remove_request(

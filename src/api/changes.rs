@@ -77,7 +77,7 @@ pub fn parse_action(text: &str) -> Result<ChangeAction, CallError> {
 
 /// Whether a config has changed since an open change's item was drafted against it.
 pub fn is_stale(tables: &Tables, change: &Change, item: &ChangeItem) -> bool {
-    let current = || Some(tables.get(change.name(item))?.formal.as_ref()?.md5);
+    let current = || Some(tables.get(change.config_name(item))?.formal.as_ref()?.md5);
     change.state.is_open() && current() != item.base
 }
 
@@ -133,7 +133,8 @@ impl ChangeSession<'_> {
         let all = resource(ConfigName { data_id: "", group: "", namespace: self.namespace });
         let identities = self.tables.identities().load_full();
         let granted = self.claims.as_ref().map(|claims| identities.permissions_of(&claims.user));
-        let is_granted = granted.is_none_or(|granted| granted.may_act_in(action, self.namespace));
+        let is_granted =
+            granted.is_none_or(|granted| granted.may_access_namespace(action, self.namespace));
         self.record(&all, if is_granted { Ok(()) } else { Err(Denial::Forbidden) })?;
         let claims = self.claims.as_deref();
         self.record(
@@ -209,14 +210,14 @@ impl ChangeSession<'_> {
             (changes.review(change), self.is_permitted(Action::Write, change));
         let is_stale = change.items.iter().any(|item| is_stale(self.tables, change, item));
         let is_offered = |action: &&ChangeAction| {
-            review.check(**action, &actor).is_ok()
+            review.check_action(**action, &actor).is_ok()
                 && match action {
                     ChangeAction::Approve => {
                         !is_stale && (may_write || review.has_approver_roles())
                     }
                     ChangeAction::Publish => !is_stale && may_write,
                     ChangeAction::Bypass => !is_stale && may_write && !review.policies.is_empty(),
-                    ChangeAction::Revert => may_write && changes.revert_of(change).is_none(),
+                    ChangeAction::Revert => may_write && changes.revert_id(change).is_none(),
                     ChangeAction::Delete => self.is_administrator(),
                     _ => may_write,
                 }
@@ -347,7 +348,7 @@ impl ChangeSession<'_> {
 
     fn find_by_creation_revision(&self, revision: u64) -> Result<Arc<StoredChange>, CallError> {
         let changes = self.tables.changes();
-        let mut transitions = changes.transitions(revision);
+        let mut transitions = changes.events_at_revision(revision);
         let created = transitions.find(|(_, event)| event.kind == EventKind::Created);
         let lagging = || CallError::busy("the change was created, but this node does not have it");
         created.map(|(stored, _)| stored.clone()).ok_or_else(lagging)

@@ -6,5 +6,5 @@ use nacre_shards::message::result::{CallError, ErrorKind};
 
 pub fn denial_rejection(denial: Denial) -> CallError {
     let code = if denial.status() == 503 { Code::OverThreshold } else { Code::AccessDenied };
-    CallError::new(ErrorKind::from_number(denial.status()), code, denial.text())
+    CallError::new(ErrorKind::from_http_status(denial.status()), code, denial.text())
 }

@@ -472,7 +472,7 @@ impl Api {
     ) -> Result<Bytes, CallError> {
         let (view, filter) = self.fetch_view(call).await?;
         // Reserve memory for the list and for one copy that is renamed or wrapped in an envelope.
-        let _room = memory::reserve(2 * view.bytes())?;
+        let _room = memory::reserve(2 * view.json_len())?;
         Ok(write(&view, &filter))
     }
 

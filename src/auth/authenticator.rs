@@ -279,7 +279,8 @@ impl Authenticator {
         }
         let caller = policy_principal(claims, all);
         let check = |action, resource: &Resource<'_>| {
-            let is_granted = |claims: &Claims| all.decide(&claims.user, action, resource).is_ok();
+            let is_granted =
+                |claims: &Claims| all.authorize(&claims.user, action, resource).is_ok();
             service.check_for(&caller, action, resource).filter(|_| claims.is_none_or(is_granted))
         };
         let checks: Vec<_> = config_batch_listen::permissions(request)
@@ -639,7 +640,7 @@ impl Authenticator {
         action: Action,
         resource: &Resource<'_>,
     ) -> Result<(), Denial> {
-        self.identities().load().decide(user, action, resource)
+        self.identities().load().authorize(user, action, resource)
     }
 
     pub fn is_enabled_for(&self, scope: Scope) -> bool {

@@ -41,9 +41,9 @@ impl VerifiedToken {
     ) -> Result<(), Denial> {
         let mut granted = self.granted.borrow_mut();
         if let Some(granted) = granted.as_ref().filter(|granted| granted.epoch() == all.epoch()) {
-            return granted.decide(action, resource);
+            return granted.authorize(action, resource);
         }
-        granted.insert(all.permissions_of(&self.claims.user)).decide(action, resource)
+        granted.insert(all.permissions_of(&self.claims.user)).authorize(action, resource)
     }
 }
 

@@ -21,7 +21,7 @@ use nacre_shards::auth::resource::for_service;
 use nacre_shards::config::table::Tables;
 use nacre_shards::containers::slab::Slab;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::call::{Call, RawName};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::view::{Filter, View};
 use std::cell::{Cell, RefCell};
@@ -223,7 +223,7 @@ impl NameCache {
         [namespace, group, service]: [&str; 3],
     ) -> Result<Vec<ServiceKey>, ()> {
         let [namespace, group, service] = [namespace, group, service].map(str::to_owned);
-        let name = Name { namespace, group, service };
+        let name = RawName { namespace, group, service };
         match self.shard_client.call(Call::FindByLabels { name }).await {
             CallResult::Services { mut services, .. } => {
                 services.retain(|it| !self.is_private(it));
@@ -247,7 +247,7 @@ impl NameCache {
         loop {
             let [namespace, group, service] =
                 [key.namespace(), key.group(), key.service()].map(str::to_owned);
-            let call = Call::Watch { name: Name { namespace, group, service }, after };
+            let call = Call::Watch { name: RawName { namespace, group, service }, after };
             let next = self.shard_client.call_cancellable(call, Call::CancelWatch);
             match future::or(async { Some(next.await) }, timeout.as_mut()).await {
                 None => return Some(after),
@@ -311,7 +311,7 @@ impl NameTable {
 
     /// Evicts a name that no query waits for, preferably an absent or idle one.
     fn evict_one(&mut self) -> bool {
-        let (mut fallback, end) = (None, self.entries.end());
+        let (mut fallback, end) = (None, self.entries.index_bound());
         for _ in 0..EVICTION_PROBES_MAX {
             self.eviction_cursor = (self.eviction_cursor + 1) % end;
             let at = self.eviction_cursor;

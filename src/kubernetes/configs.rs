@@ -128,7 +128,7 @@ pub fn publish(namespace: &str, id: &ConfigId, content: String, current: Option<
 }
 
 fn stored_md5(config: &Config) -> String {
-    String::from_utf8_lossy(&config.variant.md5.hex()).into_owned()
+    String::from_utf8_lossy(&config.variant.md5.hex_bytes()).into_owned()
 }
 
 /// Builds a publish request that keeps the config's type, description and other attributes.
@@ -202,9 +202,9 @@ mod tests {
         let name = ConfigName { data_id: "a", group: "configmap.app", namespace: "prod" };
         let mut create_and_delete = || {
             let key = ConfigKey::new(name).unwrap();
-            writer.put(Arc::new(Entry { key, formal: None, grays: [].into() }));
+            writer.insert(Arc::new(Entry { key, formal: None, grays: [].into() }));
             writer.remove(name);
-            writer.publish(&tables);
+            writer.flush_to(&tables);
         };
         assert!(configs.scan().is_empty());
         configs.get("prod", &(name.group.to_owned(), name.data_id.to_owned()));

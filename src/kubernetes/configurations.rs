@@ -20,7 +20,7 @@ pub struct SyncStatus {
 }
 
 pub fn md5(content: &str) -> String {
-    String::from_utf8_lossy(&Md5::digest(content).hex()).into_owned()
+    String::from_utf8_lossy(&Md5::digest(content).hex_bytes()).into_owned()
 }
 
 /// Returns the config group that mirrors a ConfigMap or Secret.

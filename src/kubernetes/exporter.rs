@@ -27,7 +27,7 @@ use nacre_shards::auth::resource::for_service;
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::call::{Call, ExistenceCheck, Name};
+use nacre_shards::message::call::{Call, ExistenceCheck, RawName};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter, ServiceRow};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::view::Filter;
@@ -240,7 +240,7 @@ impl Exporter {
             while let Some(from) = next {
                 let namespace = Some(namespace.clone());
                 let filter =
-                    RowFilter { namespace, rows: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+                    RowFilter { namespace, limit: INSPECTION_ROWS_MAX, ..RowFilter::default() };
                 let query = Box::new(Inspection::Services { from, filter });
                 let CallResult::InspectionReply(reply) =
                     self.shards.call(Call::Inspection { core, query })?
@@ -266,7 +266,7 @@ impl Exporter {
     fn instances(&self, key: &ServiceKey) -> Result<Vec<Instance>, ExportError> {
         let [namespace, group, service] =
             [key.namespace(), key.group(), key.service()].map(str::to_owned);
-        let name = Name { namespace, group, service };
+        let name = RawName { namespace, group, service };
         let (clusters, needs) = (String::new(), ExistenceCheck::OwnOrEmpty);
         let call = Call::List { name, clusters, healthy_only: true, needs, poller: None };
         let view = match self.shards.call(call)? {

@@ -120,7 +120,7 @@ impl Importer {
         }
         let at_ms = self.epoch.elapsed_ms() + DRIFT_CHECK_MS;
         for (object, keys) in &self.imported {
-            if keys.iter().any(|key| services.is_newer(key.slot(), checked)) {
+            if keys.iter().any(|key| services.has_slot_changed_since(key.slot(), checked)) {
                 self.cache.due.entry(object.clone()).or_insert(at_ms);
             }
         }

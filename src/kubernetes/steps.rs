@@ -8,7 +8,7 @@ use super::publication::{DISCOVERY_MARK, ImportMarker, Instance, Publication, SE
 use nacre_proto::naming::Instance as Described;
 use nacre_proto::text::Pairs;
 use nacre_shards::key::{NameError, ServiceKey};
-use nacre_shards::message::call::{Address, Call, Name, Settings};
+use nacre_shards::message::call::{Call, RawAddress, RawName, RawSettings};
 use nacre_shards::naming::host::Host;
 use nacre_shards::naming::replicated::Entry;
 use std::collections::BTreeMap;
@@ -39,10 +39,10 @@ pub fn service_key(publication: &Publication) -> Option<ServiceKey> {
     ServiceKey::new(&publication.namespace, &publication.group, &publication.service).ok()
 }
 
-fn service_name(key: &ServiceKey) -> Name {
+fn service_name(key: &ServiceKey) -> RawName {
     let [namespace, group, service] =
         [key.namespace(), key.group(), key.service()].map(str::to_owned);
-    Name { namespace, group, service }
+    RawName { namespace, group, service }
 }
 
 fn has_import_marker(host: &Host, mark: ImportMarker<'_>) -> bool {
@@ -105,7 +105,7 @@ pub fn removal_step(key: &ServiceKey, mark: ImportMarker<'_>, entry: Option<&Ent
 /// The step needed before registering instances, if any. An existing service keeps its settings.
 fn prerequisite_step(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<Step> {
     let Some(entry) = entry else {
-        let settings = Settings::default();
+        let settings = RawSettings::default();
         let create = Call::Create { name: service_name(key), settings, ephemeral: false };
         return (!is_empty).then(|| Step::Calls(vec![create]));
     };
@@ -155,7 +155,7 @@ fn deregistrations<'a>(
     };
     instances.map(|stored| &stored.host).filter(is_removed).map(move |host| {
         let (ip, port) = (host.ip().to_owned(), i64::from(host.port()));
-        let address = Address { ip, port, cluster: host.cluster().to_owned() };
+        let address = RawAddress { ip, port, cluster: host.cluster().to_owned() };
         Call::Deregister { name: service_name(key), address, ephemeral: false }
     })
 }

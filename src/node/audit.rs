@@ -272,7 +272,7 @@ impl CommandSubmission {
         self.record(&match decision {
             Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => Outcome::from_status(200, ""),
             Ok(CommandReply::Rejected(rejection)) => {
-                let status = read::to_call_error(rejection.clone()).reason.number();
+                let status = read::to_call_error(rejection.clone()).reason.http_status();
                 Outcome::from_status(status, &rejection.text)
             }
             Err(error @ CommitError::Unknown) => Outcome::unknown(error.message()),

@@ -14,7 +14,7 @@ mod query;
 
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor;
-use nacre_shards::health::check::{Check, ProbeId, ProbeOutcome};
+use nacre_shards::health::check::{ProbeId, ProbeOutcome, ProbeRequest};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -41,7 +41,7 @@ impl Prober {
     }
 
     /// Starts a check on the core's executor. [`Prober::take_result`] later returns its result.
-    pub fn start(&self, check: Check) {
+    pub fn start(&self, check: ProbeRequest) {
         let shared = self.0.clone();
         executor::spawn(async move {
             let outcome = peer::check(check.to, &check.probe).await;

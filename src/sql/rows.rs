@@ -2,7 +2,7 @@
 
 use super::session::{Row, Value};
 use nacre_shards::config::details::{self, Details};
-use nacre_shards::config::entry::{Gray, Variant, VariantDraft};
+use nacre_shards::config::entry::{Gray, Variant, VariantParams};
 use nacre_shards::config::gray::{Rule, RuleKind};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
@@ -157,8 +157,8 @@ impl CommonColumns {
         (Self { mark, origin, created_ms, content, app_name, user, ip, data_key }, own)
     }
 
-    fn draft<'a>(&'a self, details: Details<'a>) -> VariantDraft<'a> {
-        VariantDraft {
+    fn draft<'a>(&'a self, details: Details<'a>) -> VariantParams<'a> {
+        VariantParams {
             content: &self.content,
             md5: self.origin.md5,
             id: self.mark.id,

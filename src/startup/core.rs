@@ -23,7 +23,7 @@ use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::engine::{Config, Engine, EngineError};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config;
-use nacre_shards::config::rules::Quotas;
+use nacre_shards::config::rules::DefaultQuotas;
 use nacre_shards::config::table::Tables;
 use nacre_shards::health::policy as health;
 use nacre_shards::key::{Core, CoreMap, Home};
@@ -209,7 +209,7 @@ pub fn config_rules(settings: &Settings) -> config::rules::ConfigSettings {
         retention_days: rules.retention_days,
         history_entries_max: rules.history_entries_max,
         history_bytes_max: rules.history_bytes_max,
-        quotas: rules.quotas.map(|[cluster, namespace, content_bytes]| Quotas {
+        quotas: rules.quotas.map(|[cluster, namespace, content_bytes]| DefaultQuotas {
             cluster,
             namespace,
             content_bytes,

@@ -15,7 +15,7 @@ use nacre_node::telemetry::health::Impairment;
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::{Phase, Stop};
 use nacre_shards::distro::peers::InstanceSync;
-use nacre_shards::limits::TAKE_OVER_MS;
+use nacre_shards::limits::INITIAL_SYNC_WAIT_MS;
 use nacre_storage::raft::group::{InitMode, JoinError, JoinStatus, generate_identity};
 use nacre_storage::raft::marker::Marker;
 use nacre_storage::raft::runtime::spawn;
@@ -319,7 +319,7 @@ async fn await_instances(node: &Node) -> InstanceSync {
         progress.wait("waiting for the ephemeral instances of the other members").await;
     };
     if instances == InstanceSync::Partial
-        && now() >= started_at + Duration::from_millis(TAKE_OVER_MS)
+        && now() >= started_at + Duration::from_millis(INITIAL_SYNC_WAIT_MS)
     {
         tracing::warn!(target: "nacre::boot::keeper", "timed out waiting for the ephemeral instances of other members");
     }

@@ -101,7 +101,7 @@ impl Monitor {
         self.update_budget(&cluster);
         // Skip peers that are still starting: they have not reported their function mode yet.
         let serving = cluster.peers().filter(|hello| hello.is_serving);
-        node.shared.tables.modules().set_peers(serving.map(|hello| hello.view.function_mode));
+        node.shared.tables.modules().set_peer_modes(serving.map(|hello| hello.view.function_mode));
         self.raise_alerts(&cluster, &assessment);
         self.publish_view(&cluster, &assessment);
         self.publish_members(&cluster);

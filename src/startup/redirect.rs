@@ -9,7 +9,7 @@ use nacre_node::telemetry::health::State;
 use nacre_runtime::executor::sleep;
 use nacre_shards::key::Core;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::reset::{Reset, ResetScope, ServerAddr};
+use nacre_shards::message::reset::{Redirect, RedirectScope, ServerAddr};
 use nacre_storage::raft::Group;
 use std::rc::Rc;
 use std::time::Duration;
@@ -33,13 +33,13 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
         match readiness.get() {
             State::Starting | State::Stopping => {}
             _ if readiness.has_stale_store() && has_alternative => {
-                redirect(&node, |_| ResetScope::Any(own as usize), None).await;
+                redirect(&node, |_| RedirectScope::Any(own as usize), None).await;
             }
             State::Impaired if replacement.is_some() => {
                 // Always redirect subscribers: only they are affected by incomplete instance lists.
-                redirect(&node, |_| ResetScope::Subscribers, replacement.clone()).await;
+                redirect(&node, |_| RedirectScope::Subscribers, replacement.clone()).await;
                 if backoff.is_due(own) {
-                    redirect(&node, |_| ResetScope::Optional, replacement).await;
+                    redirect(&node, |_| RedirectScope::Optional, replacement).await;
                 }
             }
             _ if assessment.is_in_minority => {
@@ -47,7 +47,7 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
                     if readiness.is_isolated() {
                         readiness.redirect_streams();
                     }
-                    redirect(&node, |_| ResetScope::Optional, None).await;
+                    redirect(&node, |_| RedirectScope::Optional, None).await;
                 }
             }
             state => {
@@ -69,14 +69,14 @@ async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
     };
     let cores = u64::from(node.shared.cores);
     let share =
-        |core: u16| ResetScope::Any(((count + cores - 1 - u64::from(core)) / cores) as usize);
+        |core: u16| RedirectScope::Any(((count + cores - 1 - u64::from(core)) / cores) as usize);
     redirect(node, share, ServerAddr::from_member(to)).await;
 }
 
 /// Asks clients of each core to reconnect, to the member at `to` or to a server of their choice.
-async fn redirect(node: &Node, scope: impl Fn(u16) -> ResetScope, to: Option<ServerAddr>) {
+async fn redirect(node: &Node, scope: impl Fn(u16) -> RedirectScope, to: Option<ServerAddr>) {
     for core in 0..node.shared.cores {
-        let reset = Box::new(Reset { clients: scope(core), to: to.clone() });
+        let reset = Box::new(Redirect { clients: scope(core), to: to.clone() });
         // A busy core keeps its clients until the next round.
         let _ = node.shared.shard_client.call(Call::Reset { core: Core(core), reset }).await;
     }

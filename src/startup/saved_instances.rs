@@ -14,7 +14,7 @@ use nacre_runtime::executor::{now, run_blocking, sleep, spawn, with_timeout};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::item::Items;
 use nacre_shards::distro::retention::{Conditions, Departure};
-use nacre_shards::distro::{Peer, PurgeScope, Reply, Request};
+use nacre_shards::distro::{PeerId, PurgeScope, Reply, Request};
 use nacre_shards::key::{Core, CoreMap};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
@@ -92,7 +92,7 @@ impl SavedInstances {
             return false;
         }
         for core in (0..self.map.cores).map(Core) {
-            self.call(core, Request::Departed { peer: Peer::PREVIOUS_RUN, is_departed: true })
+            self.call(core, Request::Departed { peer: PeerId::PREVIOUS_RUN, is_departed: true })
                 .await;
         }
         for items in saved.chunks(LOAD_BATCH) {
@@ -104,7 +104,7 @@ impl SavedInstances {
                 if !items.is_empty() {
                     self.call(
                         core,
-                        Request::Apply { peer: Peer::PREVIOUS_RUN, items, digests: None },
+                        Request::Apply { peer: PeerId::PREVIOUS_RUN, items, digests: None },
                     )
                     .await;
                 }
@@ -157,8 +157,9 @@ impl SavedInstances {
         for core in (0..self.map.cores).map(Core) {
             let mut page = Some(0);
             while let Some(from) = page
-                && let Reply::Purged { next, kept, .. } =
-                    self.call(core, Request::Purge { peer: Peer::PREVIOUS_RUN, from, scope }).await
+                && let Reply::Purged { next, kept, .. } = self
+                    .call(core, Request::Purge { peer: PeerId::PREVIOUS_RUN, from, scope })
+                    .await
             {
                 (page, left) = (next, left + kept);
             }

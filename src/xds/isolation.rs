@@ -9,7 +9,7 @@ use super::session::Session;
 use super::watch::{Entry, Kind, Watch};
 use nacre_api::typed_api::RpcError;
 use nacre_runtime::executor::sleep;
-use nacre_shards::limits::RECONNECT_MS;
+use nacre_shards::limits::RECONNECT_GAP_MS;
 use nacre_transport::grpc::Status;
 use std::rc::Rc;
 
@@ -75,7 +75,7 @@ impl Session {
             // Watching an unknown service creates it with the current time as revision: not a
             // change.
             let is_unknown = state.is_empty && state.revision() == service.first_seen_ms();
-            !is_unknown && state.revision() + RECONNECT_MS > self.started_unix_ms
+            !is_unknown && state.revision() + RECONNECT_GAP_MS > self.started_unix_ms
         })
     }
 }

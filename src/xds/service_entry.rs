@@ -73,7 +73,8 @@ pub fn unique_host(host: &str, key: &ServiceKey) -> String {
     const HASH_DIGITS: usize = 8;
     let (first, rest) = host.split_once('.').unwrap_or((host, ""));
     let first = &first[..first.len().min(LABEL_BYTES_MAX - HASH_DIGITS - 1)];
-    let hash = Md5::digest(&format!("{}/{}/{}", key.namespace(), key.group(), key.service())).hex();
+    let hash =
+        Md5::digest(&format!("{}/{}/{}", key.namespace(), key.group(), key.service())).hex_bytes();
     format!("{first}-{}.{rest}", String::from_utf8_lossy(&hash[..HASH_DIGITS]))
 }
 

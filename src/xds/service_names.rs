@@ -118,7 +118,7 @@ impl ServiceCatalog {
         for core in (0..self.cores).map(Core) {
             let mut next = Some(0);
             while let Some(from) = next {
-                let filter = RowFilter { rows: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+                let filter = RowFilter { limit: INSPECTION_ROWS_MAX, ..RowFilter::default() };
                 let query = Box::new(Inspection::Services { from, filter });
                 let response = self.shard_client.call(Call::Inspection { core, query }).await;
                 let CallResult::InspectionReply(reply) = response else { return None };

@@ -8,7 +8,7 @@ use ahash::RandomState;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::{Task, sleep, spawn};
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::call::{Call, RawName};
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -157,7 +157,7 @@ async fn watch_loop(
     service: Weak<WatchedService>,
 ) {
     let Some(key) = service.upgrade().map(|service| service.key.clone()) else { return };
-    let name = Name {
+    let name = RawName {
         namespace: key.namespace().to_owned(),
         group: key.group().to_owned(),
         service: key.service().to_owned(),

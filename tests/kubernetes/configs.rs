@@ -71,7 +71,7 @@ impl SyncFixture {
     /// Waits until a key of `app` has this content on both sides, and the baseline has recorded it.
     #[track_caller]
     fn wait_for(&self, key: &str, content: Option<&str>) {
-        let hex = |content| nacre_shards::config::md5::Md5::digest(content).hex().to_vec();
+        let hex = |content| nacre_shards::config::md5::Md5::digest(content).hex_bytes().to_vec();
         let md5 = content.map(|content| String::from_utf8(hex(content)).expect("hex"));
         until(&format!("{key} is {content:?}"), || {
             let status = self.key_status(APP, key);

@@ -21,7 +21,7 @@ const LIST_BYTES: usize = 4_096;
 pub fn run_benchmarks(gauge: &mut BenchRunner) {
     let list = Bytes::from(vec![b'x'; LIST_BYTES]);
     gauge.measure("push: encode for one subscriber", PUSH_NS, 10_000, |at| {
-        black_box(response::naming::notify(at as u64, black_box(&list).clone()));
+        black_box(response::naming::subscriber_push(at as u64, black_box(&list).clone()));
     });
     let mut trace = Trace::default();
     gauge.measure("push: note one event for the trace", TRACE_NS, TOPICS, |at| {

@@ -19,7 +19,7 @@ pub fn run_benchmarks(gauge: &mut BenchRunner) {
         wheel.insert(now_ms + DELAY_MS, Timer::Connection(at as u32));
         if (at as u64).is_multiple_of(per_bucket) {
             now_ms += BUCKET_MS;
-            while let Some(due) = wheel.next_due(now_ms) {
+            while let Some(due) = wheel.pop_due(now_ms) {
                 black_box(due);
             }
         }

@@ -7,7 +7,7 @@ use nacre_bench::alloc::{CountingAllocator, live_bytes};
 use nacre_proto::naming::Instance;
 use nacre_shards::key::{Core, CoreMap, Home, ServiceKey};
 use nacre_shards::message::CoreRequest;
-use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::call::{Call, RawName};
 use nacre_shards::message::checked_call::{CheckedCall, InstanceAddr};
 use nacre_shards::message::waiter::Waiter;
 use nacre_shards::naming::host::IdGenerator;
@@ -55,7 +55,7 @@ fn register_instance(
     at: usize,
     at_ms: u64,
 ) {
-    let name = Name { service: service_name(at), ..Name::default() };
+    let name = RawName { service: service_name(at), ..RawName::default() };
     let instance = Instance { ip: Some(instance_ip(at).into()), port: 80, ..Instance::default() };
     let mut context = CallContext { rules, now: now(at_ms), ids };
     let call = validate_call(Call::Register { name, instance }, &mut context).expect("legal");

@@ -5,7 +5,7 @@
 
 use ahash::RandomState;
 use nacre_bench::alloc::{CountingAllocator, live_bytes};
-use nacre_shards::health::check::{Check, ProbeOutcome};
+use nacre_shards::health::check::{ProbeOutcome, ProbeRequest};
 use nacre_shards::health::policy::Policy;
 use nacre_shards::health::probe::Probe;
 use nacre_shards::key::ServiceKey;
@@ -35,7 +35,7 @@ struct CheckFixture {
     wheel: Wheel,
     switches: Switches,
     policy: Policy,
-    started: Vec<Check>,
+    started: Vec<ProbeRequest>,
     completed: usize,
     updates: usize,
 }
@@ -60,7 +60,7 @@ impl CheckFixture {
 
     /// Starts the due checks and completes them immediately; 1 % of the instances are down.
     fn run_due_checks(&mut self, now_ms: u64) {
-        while let Some((timer, tick)) = self.wheel.next_due(now_ms) {
+        while let Some((timer, tick)) = self.wheel.pop_due(now_ms) {
             let Timer::Check(at) = timer else { unreachable!("nothing else is in the wheel") };
             self.with_context(now_ms, |checks, context| checks.on_timer(at, tick, context));
         }

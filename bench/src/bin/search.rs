@@ -9,9 +9,9 @@
 use ahash::RandomState;
 use nacre_bench::alloc::{CountingAllocator, live_bytes};
 use nacre_shards::config::details::Details;
-use nacre_shards::config::entry::{Entry, Variant, VariantDraft};
+use nacre_shards::config::entry::{Entry, Variant, VariantParams};
 use nacre_shards::config::md5::Md5;
-use nacre_shards::config::names::Names;
+use nacre_shards::config::names::NameIndex;
 use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Pattern};
 use nacre_shards::config::table::{Tables, TablesWriter};
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
@@ -43,7 +43,7 @@ fn key(at: usize) -> ConfigKey {
 fn entry(at: usize, md5: Md5) -> Arc<Entry> {
     let details = Details { config_type: "properties", ..Details::default() };
     let (id, content) = (at as u64 + 1, "some.key=and.its.value");
-    let draft = VariantDraft { content, md5, id, created_ms: 1, modified_ms: 1, details };
+    let draft = VariantParams { content, md5, id, created_ms: 1, modified_ms: 1, details };
     Arc::new(Entry { key: key(at), formal: Some(Variant::new(&draft, None)), grays: [].into() })
 }
 
@@ -73,7 +73,7 @@ fn measure_cpu_time(name: &str, rounds: usize, mut work: impl FnMut(usize)) {
 /// Looks up one page as the server does. Returns the total matches and the number of rows loaded.
 fn find_page(tables: &Tables, filter: &Filter, from: usize) -> (usize, usize) {
     let mut ranges = NameRanges::new(filter, tables).expect("names alone decide");
-    while !ranges.step(STEP_GROUPS) {}
+    while !ranges.search_groups(STEP_GROUPS) {}
     let total = ranges.total();
     let keys = match total > ROWS_ORDERED_MAX {
         true => ranges.page(from, PAGE_SIZE),
@@ -97,7 +97,7 @@ fn filter(data_id: &str, group: &str) -> Filter {
 fn measure_name_index(what: &str, key: impl Fn(usize) -> ConfigKey) {
     let bytes = live_bytes();
     let all = (0..CONFIGS).map(|at| (key(at), true)).collect();
-    let (mut names, before) = (Names::default(), cpu_us());
+    let (mut names, before) = (NameIndex::default(), cpu_us());
     // Includes the time to free the keys.
     names.apply_changes(all);
     let took_ms = (cpu_us() - before) / 1_000.0;
@@ -111,7 +111,7 @@ fn measure_service_search() {
     measure_services("services", joined, &texts);
     // Neighbouring names have the text at different positions, so a common prefix does not help.
     let apart = |at: usize| {
-        let hex = Md5::digest(&at.to_string()).hex();
+        let hex = Md5::digest(&at.to_string()).hex_bytes();
         let (before, behind) = hex.split_at(8 + at % 9);
         let text = |hex| String::from_utf8_lossy(hex).into_owned();
         format!("{}.Service.{}", text(before), text(&behind[..12]))
@@ -147,9 +147,9 @@ fn main() {
     let tables = Tables::default();
     let mut writer = TablesWriter::default();
     let md5 = Md5::digest("some.key=and.its.value");
-    (0..CONFIGS).for_each(|at| writer.put(entry(at, md5)));
+    (0..CONFIGS).for_each(|at| writer.insert(entry(at, md5)));
     let before = cpu_us();
-    writer.publish(&tables);
+    writer.flush_to(&tables);
     println!("{CONFIGS} configs shown for the first time: {:.0} ms", (cpu_us() - before) / 1_000.0);
     measure_name_index("names that begin alike", key);
     measure_name_index("names without any order", |at| {
@@ -192,7 +192,7 @@ fn main() {
             let mut scan = scan.expect("names alone decide");
             loop {
                 let before = cpu_us();
-                let done = scan.step(STEP_NAMES);
+                let done = scan.scan_names(STEP_NAMES);
                 longest_us.set(f64::max(longest_us.get(), cpu_us() - before));
                 if done {
                     break;
@@ -208,7 +208,7 @@ fn main() {
         assert_eq!(walk.total(), 0);
     });
     measure_cpu_time("one more name, shown", 500, |turn| {
-        writer.put(entry(CONFIGS + turn, md5));
-        writer.publish(&tables);
+        writer.insert(entry(CONFIGS + turn, md5));
+        writer.flush_to(&tables);
     });
 }

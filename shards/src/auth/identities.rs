@@ -5,7 +5,7 @@ use super::credential::{Fingerprint, PasswordHash};
 use super::denial::Denial;
 use super::index::RoleIndex;
 use super::private::{HiddenItems, PrivateConfigs};
-use super::resource::{Action, Pattern, Resource};
+use super::resource::{Action, Resource, ResourcePattern};
 use super::subject::Subject;
 use arc_swap::{ArcSwap, Guard};
 use std::collections::BTreeMap;
@@ -53,7 +53,7 @@ impl fmt::Debug for User {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Permission {
-    pub pattern: Pattern,
+    pub pattern: ResourcePattern,
     pub action: PermissionAction,
 }
 
@@ -182,7 +182,7 @@ impl Identities {
     }
 
     /// Iterates over (role, user) pairs, ordered by user.
-    pub fn roles(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub fn bindings(&self) -> impl Iterator<Item = (&str, &str)> {
         let role_pairs = |(name, user): (_, _)| {
             let (name, user): (&Arc<str>, &Arc<User>) = (name, user);
             user.roles.iter().map(move |role| (&**role, &**name))
@@ -193,13 +193,13 @@ impl Identities {
     /// Iterates over (role, resource, action) triples, ordered by role.
     pub fn permissions(&self) -> impl Iterator<Item = (&str, &str, PermissionAction)> {
         self.permissions.iter().flat_map(|(role, rows)| {
-            rows.iter().map(move |row| (&**role, row.pattern.stored(), row.action))
+            rows.iter().map(move |row| (&**role, row.pattern.stored_text(), row.action))
         })
     }
 
     /// Whether a role has this action, or `rw`, on exactly this resource text.
     pub fn has_permission(&self, role: &str, resource: &str, action: PermissionAction) -> bool {
-        let pattern = Pattern::new(resource);
+        let pattern = ResourcePattern::new(resource);
         self.permissions.get(role).is_some_and(|rows| {
             let same = |row: &Permission| {
                 row.action == action || row.action == PermissionAction::ReadWrite
@@ -210,7 +210,7 @@ impl Identities {
 
     /// Decides whether a user may perform `action` on `resource` (`auth.md` 3.3). Unknown and
     /// revoked users are denied. Costs one index lookup per role.
-    pub fn decide(
+    pub fn authorize(
         &self,
         subject: &Subject,
         action: Action,
@@ -236,7 +236,7 @@ impl Identities {
 
     /// Whether a config or service belongs to a private AI resource.
     pub fn is_private(&self, resource: &Resource<'_>) -> bool {
-        self.private.hides(resource, None)
+        self.private.is_hidden_from(resource, None)
     }
 
     /// A namespace's configs and services that belong to other users' private AI resources.
@@ -292,7 +292,7 @@ impl UserPermissions {
     }
 
     /// Like [`Identities::authorize`], but without looking up the user and roles again.
-    pub fn decide(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
+    pub fn authorize(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
         decide(
             self.is_administrator,
             self.rows.iter(),
@@ -303,23 +303,26 @@ impl UserPermissions {
     }
 
     /// Iterates over the stored permissions that may match a resource in this namespace.
-    pub fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = (&str, PermissionAction)> {
+    pub fn permissions_in(
+        &self,
+        namespace: &str,
+    ) -> impl Iterator<Item = (&str, PermissionAction)> {
         let rows = self.rows.iter().flat_map(|role| role.rows().iter());
         let may_cover = move |row: &&Permission| row.pattern.may_cover_namespace(namespace);
-        rows.filter(may_cover).map(|row| (row.pattern.stored(), row.action))
+        rows.filter(may_cover).map(|row| (row.pattern.stored_text(), row.action))
     }
 
     pub fn is_administrator(&self) -> bool {
         self.is_administrator
     }
 
-    pub fn may_read_in(&self, namespace: &str) -> bool {
-        self.may_act_in(Action::Read, namespace)
+    pub fn may_read_namespace(&self, namespace: &str) -> bool {
+        self.may_access_namespace(Action::Read, namespace)
     }
 
-    pub fn may_act_in(&self, action: Action, namespace: &str) -> bool {
+    pub fn may_access_namespace(&self, action: Action, namespace: &str) -> bool {
         self.is_administrator
-            || self.in_namespace(namespace).any(|(_, granted)| granted.includes(action))
+            || self.permissions_in(namespace).any(|(_, granted)| granted.includes(action))
     }
 }
 
@@ -333,7 +336,7 @@ fn decide<'a>(
     if is_administrator {
         return Ok(());
     }
-    if resource.is_for_administrators() || private.hides(resource, Some(user)) {
+    if resource.is_admin_only() || private.is_hidden_from(resource, Some(user)) {
         return Err(Denial::Forbidden);
     }
     if roles.any(|role| role.allows(action, resource)) { Ok(()) } else { Err(Denial::Forbidden) }
@@ -354,7 +357,7 @@ impl SharedIdentities {
     }
 
     /// Replaces the table that the cores read, and increments its epoch.
-    pub(crate) fn publish(&self, identities: &Identities) {
+    pub(crate) fn store(&self, identities: &Identities) {
         let current = self.load_full();
         let (epoch, private) = (current.epoch + 1, current.private.clone());
         let api_tokens = current.api_tokens.clone();
@@ -368,7 +371,7 @@ impl SharedIdentities {
         self.0.store(Arc::new(Identities { epoch, api_tokens, ..current }));
     }
 
-    pub(crate) fn set_private(&self, private: PrivateConfigs) {
+    pub(crate) fn set_private_configs(&self, private: PrivateConfigs) {
         let current = Identities::clone(&self.load_full());
         let (epoch, private) = (current.epoch + 1, Arc::new(private));
         self.0.store(Arc::new(Identities { epoch, private, ..current }));

@@ -109,12 +109,12 @@ impl<T> PrefixMap<T> {
 mod tests {
     use super::*;
     use crate::auth::identities::PermissionAction;
-    use crate::auth::resource::{Pattern, ResourceKind};
+    use crate::auth::resource::{ResourceKind, ResourcePattern};
     use proptest::prelude::*;
 
     fn role_index(patterns: impl IntoIterator<Item = String>) -> RoleIndex {
         let action = PermissionAction::Read;
-        let row = |text: String| Permission { pattern: Pattern::new(&text), action };
+        let row = |text: String| Permission { pattern: ResourcePattern::new(&text), action };
         RoleIndex::new(Arc::new(patterns.into_iter().map(row).collect()))
     }
 
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn decision_compares_one_of_many_permissions() {
+    fn index_narrows_many_permissions_to_one_candidate() {
         let kind = ResourceKind::Config;
         let resource = Resource::Item { namespace: "n150", group: "g150", kind, name: "a150.yaml" };
         for shape in ["n#:*:*", "*:g#:*", "n150:*:config/a#*", "n150:g150:config/a#.yaml"] {
@@ -141,7 +141,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_covering_permission_is_a_candidate(
+        fn index_finds_every_matching_permission(
             patterns in prop::collection::vec(
                 r"(pub|[aé]{0,2})\*?:?[aé]?\*?:(config/|ai/|con|\*/)?[aé/:]{0,2}\*?a?", 0..60),
             namespace in "[aé :]{0,2}",

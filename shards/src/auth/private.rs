@@ -10,13 +10,13 @@ use std::sync::Arc;
 pub const MCP_SERVICE_GROUP: &str = "mcp-endpoints";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum DataIds {
+pub enum DataIdMatcher {
     All,
     One(String),
     Pattern { prefix: String, suffix: String },
 }
 
-impl DataIds {
+impl DataIdMatcher {
     fn contains(&self, data_id: &str) -> bool {
         match self {
             Self::All => true,
@@ -33,7 +33,7 @@ impl DataIds {
 pub struct PrivateClaim {
     pub kind: ResourceKind,
     pub group: Arc<str>,
-    pub data_ids: DataIds,
+    pub data_ids: DataIdMatcher,
     /// Empty if the resource has no owner.
     pub owner: Arc<str>,
 }
@@ -63,7 +63,7 @@ impl PrivateConfigs {
 
     /// Whether the resource is a config or service of a private resource that `user` does not own.
     /// An anonymous reader owns none.
-    pub(super) fn hides(&self, resource: &Resource<'_>, user: Option<&str>) -> bool {
+    pub(super) fn is_hidden_from(&self, resource: &Resource<'_>, user: Option<&str>) -> bool {
         let Resource::Item { namespace, group, kind, name } = *resource else {
             return false;
         };

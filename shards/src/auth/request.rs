@@ -6,7 +6,7 @@ use nacre_proto::text::Text;
 const PATTERN_SEPARATOR: &str = ">>";
 
 /// Returns the permission required for a service; an absent name means the whole group.
-pub(crate) fn naming<'a>(
+pub(crate) fn service_permission<'a>(
     action: Action,
     namespace: &'a Option<Text<'_>>,
     group: &'a Option<Text<'_>>,
@@ -16,7 +16,7 @@ pub(crate) fn naming<'a>(
     Some((action, Resource::Item { namespace, group, kind: ResourceKind::Naming, name }))
 }
 
-pub(crate) fn config<'a>(
+pub(crate) fn config_permission<'a>(
     action: Action,
     tenant: &'a Option<Text<'_>>,
     group: &'a Option<Text<'_>>,

@@ -48,14 +48,14 @@ impl Resource<'_> {
         Some(with_defaults(namespace, group, name))
     }
 
-    pub fn is_for_administrators(&self) -> bool {
+    pub fn is_admin_only(&self) -> bool {
         matches!(self, Resource::Named(name) if name.starts_with(CONSOLE_PREFIX))
     }
 }
 
 /// The resource text of a permission. `*` matches any text.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pattern {
+pub struct ResourcePattern {
     text: Box<str>,
     /// Positions of the first two colons in `text`.
     colons: Option<(usize, usize)>,
@@ -63,7 +63,7 @@ pub struct Pattern {
     has_empty_namespace: bool,
 }
 
-impl Pattern {
+impl ResourcePattern {
     pub fn new(stored: &str) -> Self {
         let legacy = stored.starts_with(':');
         let text = if legacy { format!("{PUBLIC}{stored}") } else { stored.to_owned() };
@@ -72,7 +72,7 @@ impl Pattern {
         Self { text: text.into(), colons, has_empty_namespace: legacy }
     }
 
-    pub fn stored(&self) -> &str {
+    pub fn stored_text(&self) -> &str {
         if self.has_empty_namespace { &self.text[PUBLIC.len()..] } else { &self.text }
     }
 
@@ -104,7 +104,7 @@ impl Pattern {
     }
 
     pub fn may_cover_namespace(&self, namespace: &str) -> bool {
-        let (pattern, parts) = (self.text.as_bytes(), [or_if_blank(namespace, PUBLIC), ":"]);
+        let (pattern, parts) = (self.text.as_bytes(), [non_blank_or(namespace, PUBLIC), ":"]);
         match self.colons {
             Some((first, _)) => glob_matches(&pattern[..first], &Segments::new(&parts[..1])),
             // The pattern may cover a resource in the namespace if a prefix of it matches
@@ -134,10 +134,10 @@ impl Pattern {
 }
 
 fn with_defaults<'a>(namespace: &'a str, group: &'a str, name: &'a str) -> [&'a str; 3] {
-    [or_if_blank(namespace, PUBLIC), or_if_blank(group, ALL), or_if_blank(name, ALL)]
+    [non_blank_or(namespace, PUBLIC), non_blank_or(group, ALL), non_blank_or(name, ALL)]
 }
 
-fn or_if_blank<'a>(text: &'a str, default: &'a str) -> &'a str {
+fn non_blank_or<'a>(text: &'a str, default: &'a str) -> &'a str {
     // Fast path: a text that begins with a visible character is not blank.
     if text.as_bytes().first().is_some_and(u8::is_ascii_graphic) {
         return text;

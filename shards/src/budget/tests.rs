@@ -48,7 +48,7 @@ fn peer_limit_and_socket_overhead_reduce_capacity() {
     assert_eq!(budget.state_limit(), 50 * MIB as u64);
     budget.set_peer_limit(Some(25 * MIB as u64));
     assert_eq!(check_growth(&budget, "n", Amount::stored(13 * MIB)), Err(BudgetRejection::Memory));
-    assert!(budget.can_buffer(70 * MIB as u64) && !budget.can_apply(20 * MIB as u64));
+    assert!(budget.can_buffer(70 * MIB as u64) && !budget.can_apply_command(20 * MIB as u64));
     budget.set_peer_limit(None);
     assert_eq!(check_growth(&budget, "n", Amount::stored(13 * MIB)), Ok(()));
     budget.set_overhead(0, 20_000);
@@ -73,10 +73,10 @@ fn low_memory_rejects_watches_in_large_namespace() {
     let mut ledger = Ledger::new(budget.usage().clone());
     ledger.add("large", Amount::watches(30_000));
     ledger.add("small", Amount::watches(10_000));
-    assert_eq!(budget.admit_watches_in(["large"]), Ok(()));
+    assert_eq!(budget.admit_namespace_watches(["large"]), Ok(()));
     HEAP.set(51 * MIB as u64);
-    assert_eq!(budget.admit_watches_in(["small", "small", "new"]), Ok(()));
-    assert_eq!(budget.admit_watches_in(["small", "large"]), Err(BudgetRejection::Memory));
+    assert_eq!(budget.admit_namespace_watches(["small", "small", "new"]), Ok(()));
+    assert_eq!(budget.admit_namespace_watches(["small", "large"]), Err(BudgetRejection::Memory));
 }
 
 #[test]

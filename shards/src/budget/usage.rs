@@ -49,7 +49,7 @@ impl Amount {
         self.stored_bytes + self.instance_bytes
     }
 
-    pub fn positive_part(self) -> Self {
+    pub fn without_decreases(self) -> Self {
         Self::from_fields(self.fields().map(|field| field.max(0)))
     }
 
@@ -69,8 +69,8 @@ impl Add for Amount {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        let (own, other) = (self.fields(), other.fields());
-        Self::from_fields(std::array::from_fn(|at| own[at] + other[at]))
+        let (left, other) = (self.fields(), other.fields());
+        Self::from_fields(std::array::from_fn(|at| left[at] + other[at]))
     }
 }
 

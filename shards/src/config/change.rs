@@ -145,7 +145,7 @@ impl ChangeItem {
 
 encoded! {
     #[derive(Default)]
-    pub struct Progress {
+    pub struct RolloutProgress {
         /// The current stage, from 1; 0 before the first.
         pub stage: u32,
         /// Addresses whose [position](plan::position) is below this receive the new content.
@@ -157,9 +157,9 @@ encoded! {
     }
 }
 
-impl Progress {
+impl RolloutProgress {
     /// Whether the rollout stays paused even if the gates pass.
-    pub fn waits_for_user(&self) -> bool {
+    pub fn needs_manual_resume(&self) -> bool {
         matches!(self.pause_reason, Some(Reason::User | Reason::WriteRejected))
     }
 }
@@ -182,7 +182,7 @@ encoded! {
         pub items: Vec<ChangeItem>,
         pub plan: Option<Plan>,
         pub approvals: Vec<Approval>,
-        pub progress: Progress,
+        pub progress: RolloutProgress,
         pub reverts: Option<u64>,
         /// The creation event, followed by the most recent transitions.
         pub events: Vec<ChangeEvent>,
@@ -190,12 +190,12 @@ encoded! {
 }
 
 impl Change {
-    pub fn name<'a>(&'a self, item: &'a ChangeItem) -> ConfigName<'a> {
+    pub fn config_name<'a>(&'a self, item: &'a ChangeItem) -> ConfigName<'a> {
         ConfigName { data_id: &item.data_id, group: &item.group, namespace: &self.namespace }
     }
 
     pub fn names(&self) -> impl Iterator<Item = ConfigName<'_>> {
-        self.items.iter().map(|item| self.name(item))
+        self.items.iter().map(|item| self.config_name(item))
     }
 
     pub fn revision(&self) -> u64 {

@@ -68,7 +68,7 @@ impl<'a> Details<'a> {
         }
     }
 
-    pub fn bytes(&self) -> usize {
+    pub fn byte_len(&self) -> usize {
         self.fields().iter().map(|text| text.len()).sum()
     }
 
@@ -111,7 +111,7 @@ impl PackedDetails {
         (text(), text())
     }
 
-    pub fn get(&self) -> Details<'_> {
+    pub fn unpack(&self) -> Details<'_> {
         Details::read(&mut Reader::new(&self.0)).expect("only what was written is kept")
     }
 }
@@ -145,7 +145,7 @@ mod tests {
             source_ip: "::1",
             ..Details::default()
         };
-        assert_eq!(PackedDetails::new(&details).get(), details);
+        assert_eq!(PackedDetails::new(&details).unpack(), details);
         assert_eq!(PackedDetails::new(&details).response_fields(), ("yaml", "key"));
     }
 }

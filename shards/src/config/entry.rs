@@ -62,7 +62,7 @@ pub struct Gray {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct VariantDraft<'a> {
+pub struct VariantParams<'a> {
     pub content: &'a str,
     pub md5: Md5,
     pub id: u64,
@@ -78,7 +78,7 @@ const RESPONSE_SUFFIX_BYTES: usize = 160;
 
 impl Variant {
     /// Escapes the content. `rule` is given for gray variants only.
-    pub fn new(draft: &VariantDraft<'_>, rule: Option<Rule<'_>>) -> Self {
+    pub fn new(draft: &VariantParams<'_>, rule: Option<Rule<'_>>) -> Self {
         let mut escaped = Vec::with_capacity(json::escaped_len(draft.content));
         json::write_escaped(&mut escaped, draft.content);
         let gray_fields = |rule: Rule<'_>| {
@@ -114,7 +114,7 @@ impl Variant {
         out.extend_from_slice(b",\"contentType\":");
         json::write_string(&mut out, config_type);
         out.extend_from_slice(b",\"md5\":\"");
-        out.extend_from_slice(&self.md5.hex());
+        out.extend_from_slice(&self.md5.hex_bytes());
         out.extend_from_slice(b"\",\"lastModified\":");
         json::write_u64(&mut out, self.modified_ms);
         out.extend_from_slice(b",\"beta\":");
@@ -132,12 +132,12 @@ impl Variant {
     }
 
     pub fn details(&self) -> Details<'_> {
-        self.details.get()
+        self.details.unpack()
     }
 }
 
 impl Gray {
-    pub fn new(name: &str, rule: Rule<'_>, draft: &VariantDraft<'_>) -> Self {
+    pub fn new(name: &str, rule: Rule<'_>, draft: &VariantParams<'_>) -> Self {
         Self {
             name: name.into(),
             kind: rule.kind,
@@ -155,7 +155,7 @@ impl Gray {
 
 impl Entry {
     /// The gray variants that users have published, which excludes the variant of a rollout.
-    pub fn releases(&self) -> &[Gray] {
+    pub fn gray_releases(&self) -> &[Gray] {
         match &*self.grays {
             [releases @ .., last] if last.kind == RuleKind::Rollout => releases,
             releases => releases,
@@ -165,7 +165,7 @@ impl Entry {
     /// The gray variants that can serve a query. A query for a tag never receives the formal config
     /// or a rollout's variant.
     pub fn grays_for_query(&self, tag: Option<&str>) -> &[Gray] {
-        if tag.is_some() { self.releases() } else { &self.grays }
+        if tag.is_some() { self.gray_releases() } else { &self.grays }
     }
 
     /// The gray variant that a client receives, if any.

@@ -75,13 +75,13 @@ impl FunctionMode {
 }
 
 #[derive(Debug, Default)]
-pub struct Modules {
+pub struct ClusterModes {
     local: FunctionMode,
     /// The union of the other members' [`FunctionMode::bits`].
     peers: AtomicU8,
 }
 
-impl Modules {
+impl ClusterModes {
     pub fn new(local: FunctionMode) -> Self {
         Self { local, peers: AtomicU8::new(0) }
     }
@@ -90,7 +90,7 @@ impl Modules {
         self.local
     }
 
-    pub fn set_peers(&self, modes: impl IntoIterator<Item = FunctionMode>) {
+    pub fn set_peer_modes(&self, modes: impl IntoIterator<Item = FunctionMode>) {
         let bits = modes.into_iter().fold(0, |bits, mode| bits | mode.bits());
         self.peers.store(bits, Ordering::Relaxed);
     }
@@ -108,11 +108,11 @@ mod tests {
 
     #[test]
     fn a_module_is_active_while_any_member_serves_it() {
-        let modules = Modules::new(FunctionMode::Config);
+        let modules = ClusterModes::new(FunctionMode::Config);
         assert!(modules.is_active(Module::Config) && !modules.is_active(Module::Naming));
-        modules.set_peers([FunctionMode::Config, FunctionMode::All]);
+        modules.set_peer_modes([FunctionMode::Config, FunctionMode::All]);
         assert!(modules.is_active(Module::Naming));
-        modules.set_peers([FunctionMode::Config]);
+        modules.set_peer_modes([FunctionMode::Config]);
         assert!(!modules.is_active(Module::Naming));
     }
 }

@@ -64,7 +64,7 @@ impl RuleKind {
     }
 
     /// The first [cluster version](crate::durable::version) whose members can store the rule.
-    pub const fn cluster_version(self) -> u16 {
+    pub const fn min_cluster_version(self) -> u16 {
         match self {
             RuleKind::Beta | RuleKind::Tag => 1,
             RuleKind::SingleLabel | RuleKind::MultiLabel => 2,
@@ -145,7 +145,7 @@ impl Rule<'_> {
             RuleKind::Tag => labels.get(TAG_LABEL) == Some(self.expression),
             RuleKind::Rollout => plan::rule_matches(self.expression, labels.client_ip),
             RuleKind::SingleLabel | RuleKind::MultiLabel => {
-                expression::matches(self.expression, |key| labels.get(key))
+                expression::evaluate(self.expression, |key| labels.get(key))
             }
         }
     }
@@ -194,7 +194,7 @@ mod tests {
 
     /// Fixtures of the stored format: kind, priority, expression.
     #[test]
-    fn label_rules_keep_their_encoding() {
+    fn label_rule_encoding_is_stable() {
         for (kind, bytes) in [
             (RuleKind::SingleLabel, b"\x03\x07\x03a=b"),
             (RuleKind::MultiLabel, b"\x04\x07\x03a=b"),

@@ -39,7 +39,7 @@ impl Md5 {
     }
 
     /// Returns the digest as lower-case hex digits, as sent on the wire.
-    pub fn hex(self) -> Md5Hex {
+    pub fn hex_bytes(self) -> Md5Hex {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut hex = [0; 32];
         for (pair, byte) in hex.chunks_exact_mut(2).zip(self.0) {
@@ -55,7 +55,7 @@ impl Md5 {
 
     /// Whether `text` is this MD5 in lower-case hex. Upper case does not match.
     pub fn eq_hex(self, text: &str) -> bool {
-        self.hex() == text.as_bytes()
+        self.hex_bytes() == text.as_bytes()
     }
 
     /// Parses 32 lower-case hex digits.
@@ -77,7 +77,7 @@ fn parse_hex_digit(byte: u8) -> Option<u8> {
     }
 }
 
-pub(crate) fn md5_string(md5: Option<Md5>) -> String {
+pub(crate) fn to_hex_or_empty(md5: Option<Md5>) -> String {
     md5.map(Md5::to_hex).unwrap_or_default()
 }
 
@@ -95,7 +95,7 @@ mod tests {
         ];
         for (content, hex) in table {
             let md5 = Md5::digest(content);
-            assert_eq!(md5.hex(), hex.as_bytes());
+            assert_eq!(md5.hex_bytes(), hex.as_bytes());
             assert!(md5.eq_hex(hex) && !md5.eq_hex("") && !md5.eq_hex(&hex.to_uppercase()));
             assert_eq!(Md5::parse(hex), Some(md5));
         }

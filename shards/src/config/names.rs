@@ -29,7 +29,7 @@ const PREFIX_END: u8 = 0xff;
 
 /// The config name index. Readers get an immutable clone, which takes 50 µs for a million names.
 #[derive(Debug, Default, Clone)]
-pub struct Names {
+pub struct NameIndex {
     blocks: Vec<Block>,
 }
 
@@ -61,7 +61,7 @@ fn join_name(out: &mut Vec<u8>, name: ConfigName<'_>) {
     join_parts(out, &[name.namespace, name.group, name.data_id]);
 }
 
-impl Names {
+impl NameIndex {
     pub fn len(&self) -> usize {
         self.blocks.last().map_or(0, |block| block.start_index + block.items)
     }
@@ -71,20 +71,20 @@ impl Names {
     }
 
     pub fn get(&self, at: usize) -> Option<ConfigKey> {
-        self.scan(at).step().map(Name::key)
+        self.scan(at).next_name().map(NameRef::key)
     }
 
     /// Iterates over the names from index `at`. Seeking scans at most one block, about 2 µs.
-    pub fn scan(&self, at: usize) -> Scan<'_> {
+    pub fn scan(&self, at: usize) -> NameIter<'_> {
         let after = self.blocks.partition_point(|block| block.start_index <= at);
         let (first, blocks) = match self.blocks[after.saturating_sub(1)..].split_first() {
             Some((first, blocks)) => (Some(first), blocks),
             None => (None, &[][..]),
         };
         let cursor = first.map(|block| block.names.cursor());
-        let mut scan = Scan { cursor, blocks, group_at: 0, data_id_at: 0, is_split: false };
+        let mut scan = NameIter { cursor, blocks, group_at: 0, data_id_at: 0, has_offsets: false };
         for _ in 0..first.map_or(0, |block| at - block.start_index) {
-            if !scan.skip() {
+            if !scan.skip_name() {
                 break;
             }
         }
@@ -92,7 +92,7 @@ impl Names {
     }
 
     /// Returns the number of names that sort before `text`, a name in its joined form.
-    fn position(&self, text: &[u8]) -> usize {
+    fn rank(&self, text: &[u8]) -> usize {
         let after = self.blocks.partition_point(|block| block.names.first() < text);
         let Some(at) = after.checked_sub(1) else { return 0 };
         self.blocks[at].start_index + self.blocks[at].names.rank(text)
@@ -102,9 +102,9 @@ impl Names {
     fn prefix_range(&self, parts: &[&str]) -> Range<usize> {
         let mut text = Vec::new();
         join_parts(&mut text, parts);
-        let start = self.position(&text);
+        let start = self.rank(&text);
         text.push(PREFIX_END);
-        start..self.position(&text)
+        start..self.rank(&text)
     }
 
     pub fn namespace_range(&self, namespace: &str) -> Range<usize> {
@@ -139,15 +139,15 @@ impl Names {
                 writer.blocks.extend(old.by_ref().take(untouched));
             }
             let block = old.next();
-            let here = match old.as_slice().first() {
+            let block_changes = match old.as_slice().first() {
                 None => changes.len(),
                 Some(next) => changes.partition_point(|(key, _)| {
                     join_name(&mut text, key.name());
                     text[..] < *next.names.first()
                 }),
             };
-            let (here, later) = changes.split_at(here);
-            writer.merge(block.as_ref(), here);
+            let (block_changes, later) = changes.split_at(block_changes);
+            writer.merge(block.as_ref(), block_changes);
             changes = later;
         }
         self.blocks = writer.finish(old);
@@ -211,7 +211,7 @@ impl BlockWriter {
 
     fn close_block(&mut self) {
         let items = self.open.items();
-        self.blocks.push(Block { names: self.open.close(), items, start_index: 0 });
+        self.blocks.push(Block { names: self.open.build(), items, start_index: 0 });
     }
 
     /// Appends the unchanged blocks of `rest`, and returns all blocks with updated start indexes.
@@ -231,23 +231,23 @@ impl BlockWriter {
 
 /// Moves the cursor to the next name; `None` at the end.
 fn advance(cursor: Option<Cursor<'_>>) -> Option<Cursor<'_>> {
-    cursor.and_then(|mut cursor| cursor.step().then_some(cursor))
+    cursor.and_then(|mut cursor| cursor.advance().then_some(cursor))
 }
 
 #[derive(Debug)]
-pub struct Scan<'a> {
+pub struct NameIter<'a> {
     cursor: Option<Cursor<'a>>,
     blocks: &'a [Block],
     group_at: usize,
     data_id_at: usize,
     /// Whether `group_at` and `data_id_at` are set: false before the first name.
-    is_split: bool,
+    has_offsets: bool,
 }
 
-impl Scan<'_> {
-    fn skip(&mut self) -> bool {
+impl NameIter<'_> {
+    fn skip_name(&mut self) -> bool {
         loop {
-            if self.cursor.as_mut().is_some_and(Cursor::step) {
+            if self.cursor.as_mut().is_some_and(Cursor::advance) {
                 return true;
             }
             let Some((next, blocks)) = self.blocks.split_first() else { return false };
@@ -257,13 +257,13 @@ impl Scan<'_> {
     }
 
     /// Returns the next name. Takes about 10 ns.
-    pub fn step(&mut self) -> Option<Name<'_>> {
-        if !self.skip() {
+    pub fn next_name(&mut self) -> Option<NameRef<'_>> {
+        if !self.skip_name() {
             return None;
         }
         let cursor = self.cursor.as_ref()?;
         let text = cursor.text();
-        let is_same_group = self.is_split && cursor.shared_prefix_len() >= self.data_id_at;
+        let is_same_group = self.has_offsets && cursor.shared_prefix_len() >= self.data_id_at;
         if !is_same_group {
             let part_after = |from: usize| {
                 let separator = text[from..].iter().position(|byte| *byte == SEPARATOR);
@@ -271,22 +271,22 @@ impl Scan<'_> {
             };
             self.group_at = part_after(0);
             self.data_id_at = part_after(self.group_at);
-            self.is_split = true;
+            self.has_offsets = true;
         }
-        Some(Name { text, group_at: self.group_at, data_id_at: self.data_id_at, is_same_group })
+        Some(NameRef { text, group_at: self.group_at, data_id_at: self.data_id_at, is_same_group })
     }
 }
 
 /// A borrowed config name as blocks store it: namespace, group and dataId, joined by [`SEPARATOR`].
 #[derive(Debug, Clone, Copy)]
-pub struct Name<'a> {
+pub struct NameRef<'a> {
     text: &'a [u8],
     group_at: usize,
     data_id_at: usize,
     is_same_group: bool,
 }
 
-impl Name<'_> {
+impl NameRef<'_> {
     /// Whether namespace and group equal those of the previous name.
     pub fn is_same_group(&self) -> bool {
         self.is_same_group

@@ -19,7 +19,7 @@ pub struct ConfigSettings {
     pub history_bytes_max: u64,
     /// The default quotas (`defaultClusterQuota`, `defaultTenantQuota`, `defaultMaxSize`) if
     /// `isCapacityLimitCheck` is on. With `None`, usage is counted but not limited.
-    pub quotas: Option<Quotas>,
+    pub quotas: Option<DefaultQuotas>,
     /// `nacos.config.push.timeout`: time to acknowledge a notification, ms.
     pub push_timeout_ms: u32,
     /// `nacos.config.push.maxRetryTime`: retries of a notification before the connection is closed.
@@ -71,12 +71,12 @@ pub struct Limits {
     pub history_entries_max: u32,
     pub history_bytes_max: u64,
     /// `None`: capacity is not enforced.
-    pub quotas: Option<Quotas>,
+    pub quotas: Option<DefaultQuotas>,
 }
 
 /// The default capacity limits, for namespaces and groups without their own quota (`config.md` 12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Quotas {
+pub struct DefaultQuotas {
     pub cluster: u32,
     pub namespace: u32,
     pub content_bytes: u32,
@@ -109,7 +109,7 @@ impl Limits {
             history_bytes_max: reader.u64()?,
             quotas: match reader.u8()? {
                 0 => None,
-                1 => Some(Quotas {
+                1 => Some(DefaultQuotas {
                     cluster: reader.u32()?,
                     namespace: reader.u32()?,
                     content_bytes: reader.u32()?,

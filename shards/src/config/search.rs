@@ -38,7 +38,7 @@ pub struct Filter {
     /// Row ids; empty for any.
     pub ids: Vec<u64>,
     /// Whether to exclude the groups whose names encode an AI resource.
-    pub hides_encoded: bool,
+    pub hides_ai_groups: bool,
     /// The private configs that the caller may not see.
     pub hidden: Option<HiddenItems>,
 }
@@ -57,18 +57,18 @@ impl Filter {
     }
 
     fn matches_group(&self, group: &[u8]) -> bool {
-        self.group.matches_bytes(group) && !(self.hides_encoded && is_encoded_group(group))
+        self.group.matches_bytes(group) && !(self.hides_ai_groups && is_encoded_group(group))
     }
 
-    fn hides(&self, group: &[u8], data_id: &[u8]) -> bool {
+    fn is_hidden(&self, group: &[u8], data_id: &[u8]) -> bool {
         let text = |bytes| str::from_utf8(bytes).unwrap_or_default();
         self.hidden.as_ref().is_some_and(|hidden| hidden.has_config(text(group), text(data_id)))
     }
 
     fn is_name_only(&self) -> bool {
         let Self { app_name, tags, types, content, ids, .. } = self;
-        let by_details = !app_name.is_any() || !tags.is_empty() || !types.is_empty();
-        !by_details && content.is_any() && ids.is_empty()
+        let by_details = !app_name.matches_all() || !tags.is_empty() || !types.is_empty();
+        !by_details && content.matches_all() && ids.is_empty()
     }
 
     /// Whether the entry's formal variant matches. The costly content comparison comes last.
@@ -78,7 +78,7 @@ impl Filter {
         let name_matches = name.namespace == self.namespace
             && self.data_id.matches(name.data_id)
             && self.matches_group(name.group.as_bytes())
-            && !self.hides(name.group.as_bytes(), name.data_id.as_bytes());
+            && !self.is_hidden(name.group.as_bytes(), name.data_id.as_bytes());
         if !name_matches || !(self.ids.is_empty() || self.ids.contains(&formal.id)) {
             return false;
         }
@@ -87,7 +87,7 @@ impl Filter {
         self.app_name.matches(details.app_name)
             && (self.types.is_empty() || self.types.iter().any(|kind| kind == details.config_type))
             && (self.tags.is_empty() || self.tags.iter().any(tagged))
-            && (self.content.is_any() || self.content.matches(&formal.content()))
+            && (self.content.matches_all() || self.content.matches(&formal.content()))
     }
 }
 
@@ -96,27 +96,27 @@ pub struct FullScan {
     limit: usize,
     total: usize,
     /// Max-heap of the `limit` matches with the lowest row ids.
-    matches: BinaryHeap<Row>,
+    matches: BinaryHeap<MatchByRowId>,
 }
 
 #[derive(Debug)]
-struct Row(u64, Arc<Entry>);
+struct MatchByRowId(u64, Arc<Entry>);
 
-impl PartialEq for Row {
+impl PartialEq for MatchByRowId {
     fn eq(&self, other: &Self) -> bool {
         self.0 == other.0
     }
 }
 
-impl Eq for Row {}
+impl Eq for MatchByRowId {}
 
-impl Ord for Row {
+impl Ord for MatchByRowId {
     fn cmp(&self, other: &Self) -> Ordering {
         self.0.cmp(&other.0)
     }
 }
 
-impl PartialOrd for Row {
+impl PartialOrd for MatchByRowId {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
@@ -139,11 +139,11 @@ impl FullScan {
         self.total += 1;
         let row = entry.formal.as_ref().map_or(0, |formal| formal.id);
         if self.matches.len() < self.limit {
-            self.matches.push(Row(row, entry.clone()));
+            self.matches.push(MatchByRowId(row, entry.clone()));
         } else if let Some(mut last) = self.matches.peek_mut()
             && row < last.0
         {
-            *last = Row(row, entry.clone());
+            *last = MatchByRowId(row, entry.clone());
         }
     }
 
@@ -154,7 +154,7 @@ impl FullScan {
 
     /// The matches within the limit, ordered by row id, which is their creation order.
     pub fn into_matches(self) -> Vec<Arc<Entry>> {
-        self.matches.into_sorted_vec().into_iter().map(|Row(_, entry)| entry).collect()
+        self.matches.into_sorted_vec().into_iter().map(|MatchByRowId(_, entry)| entry).collect()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Services and configs that are shared between namespaces (`docs/sharing.md`).
 //!
-//! Only [`SharingRules::sources`] decides what is visible in another namespace. Shared data is
+//! Only [`Rules::sources`] decides what is visible in another namespace. Shared data is
 //! never stored under the linked name, so the stored state has only each namespace's own data.
 //! Client reads go through `Tables::resolve` and `ServiceTable::find_for_client`.
 
@@ -9,7 +9,7 @@ pub mod record;
 pub mod rules;
 
 use crate::key::ServiceKey;
-use crate::naming::fuzzy::Name;
+use crate::naming::fuzzy::MatchableName;
 use crate::naming::linked::{Fallback, LinkedSource, SourceSelection};
 use crate::naming::sources::SourceCopies;
 use arc_swap::{ArcSwap, Guard};
@@ -33,7 +33,7 @@ pub(crate) fn service_key([namespace, group, name]: Parts<'_>) -> ServiceKey {
 impl Sharing {
     /// Creates the state for choosing among a linked service's sources. `None` if it has no source.
     pub fn source_selection(&self, key: &ServiceKey) -> Option<SourceSelection> {
-        let link = self.rules.link(Kind::Service, key.parts())?;
+        let link = self.rules.find_link(Kind::Service, key.parts())?;
         let keys = self.rules.sources(Kind::Service, key.parts()).map(service_key);
         let sources: Vec<_> =
             keys.map(|key| LinkedSource { copy: self.copies.get(&key).cloned(), key }).collect();
@@ -57,7 +57,8 @@ impl Sharing {
         selects: &dyn Fn(&str) -> bool,
     ) -> BTreeSet<ServiceKey> {
         let namespaces = self.rules.source_namespaces(Kind::Service, namespace);
-        let sources = namespaces.into_iter().flat_map(|source| self.copies.keys_in(source));
+        let sources =
+            namespaces.into_iter().flat_map(|source| self.copies.keys_in_namespace(source));
         sources
             .filter(|source| selects(source.service()))
             .flat_map(|source| self.rules.dependents_in(Kind::Service, source.parts(), namespace))
@@ -86,8 +87,8 @@ impl SharingTable {
         if self.version() == 0 { 0 } else { self.load().rules.epoch() as u32 }
     }
 
-    pub(crate) fn needs_authorization(&self, namespace: &str, epoch: u32) -> bool {
-        self.version() > 0 && self.load().rules.needs_authorization(namespace, epoch.into())
+    pub(crate) fn needs_reauthorization(&self, namespace: &str, epoch: u32) -> bool {
+        self.version() > 0 && self.load().rules.needs_reauthorization(namespace, epoch.into())
     }
 
     /// Increases after each change; 0 if nothing was ever shared.

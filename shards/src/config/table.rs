@@ -14,8 +14,8 @@ use crate::config::capacity::Capacities;
 use crate::config::change::table::ChangeTable;
 use crate::config::class::is_internal_group;
 use crate::config::entry::Entry;
-use crate::config::function_mode::{FunctionMode, Modules};
-use crate::config::names::Names;
+use crate::config::function_mode::{ClusterModes, FunctionMode};
+use crate::config::names::NameIndex;
 use crate::config::sharing::SharingTable;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
 use crate::naming::namespace_revisions::NamespaceRevisions;
@@ -70,8 +70,8 @@ impl<E: AsRef<[Arc<Entry>]>, H: AsRef<[u64]>> Slot<E, H> {
 #[derive(Debug)]
 pub struct Tables {
     slots: Box<[ArcSwap<Slot>]>,
-    names: ArcSwap<Names>,
-    internal_names: ArcSwap<Names>,
+    names: ArcSwap<NameIndex>,
+    internal_names: ArcSwap<NameIndex>,
     ready: AtomicBool,
     configs: AtomicUsize,
     entries: AtomicUsize,
@@ -84,7 +84,7 @@ pub struct Tables {
     services: ServiceTables,
     sharing: SharingTable,
     namespace_revisions: Arc<NamespaceRevisions>,
-    modules: Modules,
+    modules: ClusterModes,
 }
 
 impl Default for Tables {
@@ -112,12 +112,12 @@ impl Tables {
             services: ServiceTables::default(),
             sharing: SharingTable::default(),
             namespace_revisions: Arc::default(),
-            modules: Modules::default(),
+            modules: ClusterModes::default(),
         }
     }
 
     pub fn with_function_mode(self, mode: FunctionMode) -> Self {
-        Self { modules: Modules::new(mode), ..self }
+        Self { modules: ClusterModes::new(mode), ..self }
     }
 
     /// Sets the namespaces that external authorization controls.
@@ -126,7 +126,7 @@ impl Tables {
         Self { sharing: SharingTable::new(namespaces), ..self }
     }
 
-    pub fn modules(&self) -> &Modules {
+    pub fn modules(&self) -> &ClusterModes {
         &self.modules
     }
 
@@ -204,13 +204,13 @@ impl Tables {
     }
 
     /// The sorted names of internal configs, which [`Tables::names`] omits.
-    pub fn internal_names(&self) -> Arc<Names> {
+    pub fn internal_names(&self) -> Arc<NameIndex> {
         self.internal_names.load_full()
     }
 
     /// The current sorted names of formal configs. The index is swapped separately from the slots,
     /// so it may briefly disagree with them.
-    pub fn names(&self) -> Arc<Names> {
+    pub fn names(&self) -> Arc<NameIndex> {
         self.names.load_full()
     }
 
@@ -260,13 +260,13 @@ pub struct TablesWriter {
 
 #[derive(Debug, Default)]
 struct NamesWriter {
-    names: Names,
+    names: NameIndex,
     /// Names of formal configs added (`true`) or removed since the last [`NamesWriter::flush_to`].
     changes: Vec<(ConfigKey, bool)>,
 }
 
 impl NamesWriter {
-    fn publish(&mut self, published: &ArcSwap<Names>) {
+    fn flush_to(&mut self, published: &ArcSwap<NameIndex>) {
         // The lengths differ after `clear`, which records nothing in `changes`.
         if self.changes.is_empty() && published.load().len() == self.names.len() {
             return;
@@ -296,7 +296,7 @@ impl TablesWriter {
         slot.find(hash, name).ok().map(|at| &slot.entries[at])
     }
 
-    pub fn put(&mut self, entry: Arc<Entry>) {
+    pub fn insert(&mut self, entry: Arc<Entry>) {
         let name = entry.key.name();
         let hash = name.hash();
         let number = slot_number(name, hash);
@@ -312,7 +312,7 @@ impl TablesWriter {
             }
         };
         if is_formal != was_formal {
-            self.record_name(key, is_formal);
+            self.record_name_change(key, is_formal);
         }
         self.mark_dirty(number);
     }
@@ -325,7 +325,7 @@ impl TablesWriter {
             let entry = slot.entries.remove(at);
             slot.hashes.remove(at);
             if entry.formal.is_some() {
-                self.record_name(entry.key.clone(), false);
+                self.record_name_change(entry.key.clone(), false);
             }
             self.len -= 1;
             self.mark_dirty(number);
@@ -358,9 +358,9 @@ impl TablesWriter {
     }
 
     /// Makes the changed slots visible to readers.
-    pub fn publish(&mut self, tables: &Tables) {
-        self.names.publish(&tables.names);
-        self.internal_names.publish(&tables.internal_names);
+    pub fn flush_to(&mut self, tables: &Tables) {
+        self.names.flush_to(&tables.names);
+        self.internal_names.flush_to(&tables.internal_names);
         tables.entries.store(self.len, Ordering::Relaxed);
         for slot in self.dirty_slots.drain(..) {
             self.is_dirty[slot as usize] = false;
@@ -370,7 +370,7 @@ impl TablesWriter {
         }
     }
 
-    fn record_name(&mut self, key: ConfigKey, is_formal: bool) {
+    fn record_name_change(&mut self, key: ConfigKey, is_formal: bool) {
         let is_internal = is_internal_group(key.name().group);
         let names = if is_internal { &mut self.internal_names } else { &mut self.names };
         names.changes.push((key, is_formal));
@@ -387,18 +387,18 @@ impl TablesWriter {
 mod tests {
     use super::*;
     use crate::config::details::Details;
-    use crate::config::entry::{Variant, VariantDraft};
+    use crate::config::entry::{Variant, VariantParams};
     use crate::config::md5::Md5;
     use crate::key::ConfigKey;
 
     fn entry(data_id: &str, id: u64) -> Arc<Entry> {
         let key = ConfigKey::from_valid(config_name(data_id));
         let (md5, details) = (Md5::digest(""), Details::default());
-        let draft = VariantDraft { content: "", md5, id, created_ms: 0, modified_ms: 0, details };
+        let draft = VariantParams { content: "", md5, id, created_ms: 0, modified_ms: 0, details };
         Arc::new(Entry { key, formal: Some(Variant::new(&draft, None)), grays: [].into() })
     }
 
-    fn id(entry: Option<Arc<Entry>>) -> Option<u64> {
+    fn formal_id(entry: Option<Arc<Entry>>) -> Option<u64> {
         entry?.formal.as_ref().map(|formal| formal.id)
     }
 
@@ -407,24 +407,24 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_invisible_until_published() {
+    fn readers_see_changes_only_after_a_flush() {
         let tables = Tables::default();
         let mut working = TablesWriter::default();
         let names: Vec<_> = (0..5_000).map(|number| format!("d{number}")).collect();
         for name in &names {
-            working.put(entry(name, 1));
+            working.insert(entry(name, 1));
         }
         assert_eq!(tables.get(config_name("d7")), None);
-        working.publish(&tables);
+        working.flush_to(&tables);
         assert!(names.iter().all(|data_id| tables.get(config_name(data_id)).is_some()));
         let old = tables.get(config_name("d7"));
-        working.put(entry("d7", 2));
+        working.insert(entry("d7", 2));
         working.remove(config_name("d8"));
         working.remove(config_name("absent"));
-        assert_eq!(id(tables.get(config_name("d7"))), Some(1));
-        working.publish(&tables);
-        assert_eq!(id(tables.get(config_name("d7"))), Some(2));
-        assert_eq!((id(old), tables.get(config_name("d8"))), (Some(1), None));
+        assert_eq!(formal_id(tables.get(config_name("d7"))), Some(1));
+        working.flush_to(&tables);
+        assert_eq!(formal_id(tables.get(config_name("d7"))), Some(2));
+        assert_eq!((formal_id(old), tables.get(config_name("d8"))), (Some(1), None));
         assert_eq!(working.len(), 4_999);
         assert_eq!(tables.names().len(), 4_999);
         working.clear();
@@ -432,12 +432,12 @@ mod tests {
             tables.get(config_name("d7")).is_some(),
             "readers keep the old state during a reload"
         );
-        working.publish(&tables);
+        working.flush_to(&tables);
         assert_eq!((tables.get(config_name("d7")), working.iter().count()), (None, 0));
         assert!(tables.names().is_empty());
-        working.put(entry("d7", 3));
-        working.put(entry("d7", 4));
-        working.publish(&tables);
+        working.insert(entry("d7", 3));
+        working.insert(entry("d7", 4));
+        working.flush_to(&tables);
         assert_eq!(tables.names().len(), 1);
         assert_eq!(tables.names().get(0), Some(ConfigKey::from_valid(config_name("d7"))));
     }

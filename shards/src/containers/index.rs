@@ -16,7 +16,7 @@ const REBUILD_REMOVALS_MIN: usize = 1_024;
 
 /// Maps keys to record numbers. It is never iterated, so behaviour does not depend on the hasher.
 #[derive(Debug, Default)]
-pub struct Index {
+pub struct RecordIndex {
     table: HashTable<IndexEntry>,
     /// Removals since the last rebuild.
     removed: usize,
@@ -43,7 +43,7 @@ impl IndexEntry {
     }
 }
 
-impl Index {
+impl RecordIndex {
     pub fn new(hasher: RandomState) -> Self {
         Self { table: HashTable::new(), removed: 0, hasher }
     }
@@ -119,12 +119,12 @@ mod tests {
         7 * u64::from(number)
     }
 
-    fn find(index: &Index, number: u32) -> Option<u32> {
+    fn find(index: &RecordIndex, number: u32) -> Option<u32> {
         index.find(&record_key(number), |found| record_key(found) == record_key(number))
     }
 
-    fn new_index() -> Index {
-        Index::new(RandomState::with_seed(7))
+    fn new_index() -> RecordIndex {
+        RecordIndex::new(RandomState::with_seed(7))
     }
 
     #[test]
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn colliding_keys_are_distinguished() {
+    fn keys_with_equal_hashes_are_distinguished() {
         struct SameHash(u32);
         impl Hash for SameHash {
             fn hash<H: Hasher>(&self, hasher: &mut H) {

@@ -1,7 +1,7 @@
 //! An interner: values shared by many records are stored once per core and reference-counted, so
 //! client-supplied strings are freed when the client disconnects.
 
-use crate::containers::index::Index;
+use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
 use ahash::RandomState;
 use std::hash::Hash;
@@ -9,12 +9,12 @@ use std::hash::Hash;
 #[derive(Debug)]
 pub struct Interner<T> {
     records: Slab<(T, u32)>,
-    numbers: Index,
+    numbers: RecordIndex,
 }
 
 impl<T: Hash + Eq> Interner<T> {
     pub fn new(hasher: RandomState) -> Self {
-        Self { records: Slab::default(), numbers: Index::new(hasher) }
+        Self { records: Slab::default(), numbers: RecordIndex::new(hasher) }
     }
 
     /// Returns the id of `value`, storing it if it is new, and increments its reference count.

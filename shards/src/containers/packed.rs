@@ -24,8 +24,8 @@ impl PackedListBuilder {
     pub fn push(&mut self, text: &[u8]) {
         let shared = common_prefix_len(&self.last, text);
         let rest = &text[shared..];
-        put_varint(&mut self.packed, shared);
-        put_varint(&mut self.packed, rest.len());
+        write_varint(&mut self.packed, shared);
+        write_varint(&mut self.packed, rest.len());
         self.packed.extend_from_slice(rest);
         self.last.truncate(shared);
         self.last.extend_from_slice(rest);
@@ -33,7 +33,7 @@ impl PackedListBuilder {
     }
 
     /// Returns the list in a buffer of exact size, and resets the builder.
-    pub fn close(&mut self) -> PackedList {
+    pub fn build(&mut self) -> PackedList {
         let packed = Arc::from(&self.packed[..]);
         self.packed.clear();
         self.last.clear();
@@ -48,8 +48,8 @@ pub struct PackedList(Arc<[u8]>);
 impl PackedList {
     pub fn first(&self) -> &[u8] {
         let mut rest = &self.0[..];
-        let _shared = take_varint(&mut rest);
-        let len = take_varint(&mut rest);
+        let _shared = read_varint(&mut rest);
+        let len = read_varint(&mut rest);
         &rest[..len]
     }
 
@@ -61,21 +61,21 @@ impl PackedList {
     /// The number of strings that sort before `text`. Nothing is decompressed: the length of the
     /// common prefix with the previous entry is enough to compare.
     pub fn rank(&self, text: &[u8]) -> usize {
-        let (mut rest, mut count, mut same) = (&self.0[..], 0, 0);
+        let (mut rest, mut count, mut matched) = (&self.0[..], 0, 0);
         while !rest.is_empty() {
-            let shared = take_varint(&mut rest);
-            let len = take_varint(&mut rest);
+            let shared = read_varint(&mut rest);
+            let len = read_varint(&mut rest);
             let (suffix, after) = rest.split_at(len);
             rest = after;
-            if shared < same {
+            if shared < matched {
                 // The previous entry sorts before `text` and shares a longer prefix with it than
                 // with this entry, so this entry sorts after `text`.
                 return count;
             }
-            if shared == same {
-                let more = common_prefix_len(suffix, &text[same..]);
-                same += more;
-                let is_below = match (suffix.get(more), text.get(same)) {
+            if shared == matched {
+                let more = common_prefix_len(suffix, &text[matched..]);
+                matched += more;
+                let is_below = match (suffix.get(more), text.get(matched)) {
                     (_, None) => false,
                     (None, Some(_)) => true,
                     (Some(stored), Some(searched)) => stored < searched,
@@ -99,12 +99,12 @@ pub struct Cursor<'a> {
 
 impl Cursor<'_> {
     /// Moves to the next string. At the end, returns false and stays on the last string.
-    pub fn step(&mut self) -> bool {
+    pub fn advance(&mut self) -> bool {
         if self.rest.is_empty() {
             return false;
         }
-        self.shared = take_varint(&mut self.rest);
-        let len = take_varint(&mut self.rest);
+        self.shared = read_varint(&mut self.rest);
+        let len = read_varint(&mut self.rest);
         let (suffix, after) = self.rest.split_at(len);
         self.rest = after;
         self.text.truncate(self.shared);
@@ -135,7 +135,7 @@ fn common_prefix_len(one: &[u8], other: &[u8]) -> usize {
     at + one[at..].iter().zip(&other[at..]).take_while(|(left, right)| left == right).count()
 }
 
-fn put_varint(out: &mut Vec<u8>, mut number: usize) {
+fn write_varint(out: &mut Vec<u8>, mut number: usize) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -143,7 +143,7 @@ fn put_varint(out: &mut Vec<u8>, mut number: usize) {
     out.push(number as u8);
 }
 
-fn take_varint(rest: &mut &[u8]) -> usize {
+fn read_varint(rest: &mut &[u8]) -> usize {
     let (mut number, mut shift) = (0, 0);
     while let Some((byte, after)) = rest.split_first() {
         *rest = after;
@@ -166,9 +166,9 @@ mod tests {
     fn varints_round_trip() {
         for number in [0, 1, 127, 128, 300, 16_383, 16_384, 3 * 65_537] {
             let mut out = Vec::new();
-            put_varint(&mut out, number);
+            write_varint(&mut out, number);
             let mut rest = &out[..];
-            assert_eq!((take_varint(&mut rest), rest), (number, &[][..]));
+            assert_eq!((read_varint(&mut rest), rest), (number, &[][..]));
         }
     }
 
@@ -176,17 +176,17 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn packed_list_matches_btree_set(
+        fn packed_list_iterates_and_ranks_like_a_btree_set(
             texts in proptest::collection::btree_set("[ab]{0,20}", 1..60),
             probes in proptest::collection::vec("[abc]{0,21}", 20),
         ) {
             let mut packer = PackedListBuilder::default();
             texts.iter().for_each(|text| packer.push(text.as_bytes()));
             prop_assert_eq!(packer.items(), texts.len());
-            let packed = packer.close();
+            let packed = packer.build();
             prop_assert_eq!(packer.items(), 0);
             let (mut cursor, mut all) = (packed.cursor(), BTreeSet::new());
-            while cursor.step() {
+            while cursor.advance() {
                 all.insert(String::from_utf8(cursor.text().to_vec()).unwrap());
             }
             prop_assert_eq!(Some(packed.first()), texts.first().map(String::as_bytes));

@@ -76,7 +76,7 @@ impl<T> Slab<T> {
     }
 
     /// An exclusive upper bound of the record numbers in use.
-    pub fn end(&self) -> u32 {
+    pub fn index_bound(&self) -> u32 {
         self.entries.len() as u32
     }
 

@@ -7,7 +7,7 @@ use super::link::{LinkReply, LinkReport, SlotRange};
 use super::message::{Differences, EncodedDigests};
 use super::queue::{DigestSlots, Queue, QueueEntry, RepairRate};
 use super::{Digests, Item};
-use crate::key::{Core, Peer, SLOTS};
+use crate::key::{Core, PeerId, SLOTS};
 use crate::limits::FEED_BYTES_MAX;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,12 +34,12 @@ pub struct CoreLinks<W> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ReportKey {
     Outgoing(u32),
-    Incoming(Peer, SlotRange),
+    Incoming(PeerId, SlotRange),
 }
 
 #[derive(Debug)]
 struct Incoming {
-    peer: Peer,
+    peer: PeerId,
     slots: SlotRange,
     /// Slots received in full on this link. If such a slot still differs, it holds a publication
     /// that this node rejects, for example because two other nodes have the same HTTP client.
@@ -206,17 +206,17 @@ impl<W> CoreLinks<W> {
     }
 
     /// Admits a connection, replacing the peer's earlier connections for these slots.
-    pub fn admit(&mut self, peer: Peer, connection: u64, slots: SlotRange) {
+    pub fn admit(&mut self, peer: PeerId, connection: u64, slots: SlotRange) {
         self.incoming.retain(|_, link| link.peer != peer || !link.slots.overlaps(slots));
         self.incoming.insert(connection, Incoming { peer, slots, repaired: BTreeSet::new() });
     }
 
-    pub fn revoke(&mut self, peer: Peer) {
+    pub fn revoke(&mut self, peer: PeerId) {
         self.incoming.retain(|_, link| link.peer != peer);
     }
 
     /// Returns the peer and the slots of an incoming connection, if its messages may be applied.
-    pub fn admitted(&self, connection: u64) -> Option<(Peer, SlotRange)> {
+    pub fn admitted(&self, connection: u64) -> Option<(PeerId, SlotRange)> {
         self.incoming.get(&connection).map(|link| (link.peer, link.slots))
     }
 

@@ -26,7 +26,7 @@ impl Origin {
                 Some(Self { core: home.0.0 as u8, slot, generation })
             }
             ClientKey::Heartbeats { slot, generation } => {
-                Some(Self { core: owner.0 as u8 | ClientKey::HEARTBEATS, slot, generation })
+                Some(Self { core: owner.0 as u8 | ClientKey::HEARTBEAT_FLAG, slot, generation })
             }
             ClientKey::Remote { .. } => None,
         }
@@ -36,7 +36,7 @@ impl Origin {
     pub fn connection(self) -> Option<ConnKey> {
         let Self { core, slot, generation } = self;
         let home = Home(Core(u16::from(core)));
-        (core & ClientKey::HEARTBEATS == 0).then_some(ConnKey { home, slot, generation })
+        (core & ClientKey::HEARTBEAT_FLAG == 0).then_some(ConnKey { home, slot, generation })
     }
 }
 

@@ -6,7 +6,7 @@
 //!
 //! [`CoreLinks`]: super::core_links::CoreLinks
 
-use crate::key::{Core, CoreMap, Peer, SLOTS};
+use crate::key::{Core, CoreMap, PeerId, SLOTS};
 use bytes::Bytes;
 
 /// The first cluster version with core links.
@@ -89,7 +89,7 @@ pub enum LinkRequest {
     Stop,
     /// Accepts a peer's messages for `slots` on this connection, and no longer on earlier ones.
     Admit {
-        peer: Peer,
+        peer: PeerId,
         connection: u64,
         slots: SlotRange,
     },
@@ -104,7 +104,7 @@ pub enum LinkRequest {
     },
     /// Accepts no more messages on the peer's links.
     Revoke {
-        peer: Peer,
+        peer: PeerId,
     },
 }
 

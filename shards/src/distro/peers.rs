@@ -28,7 +28,7 @@ use super::message::{self, Differences, EncodedDigests, PolledPage};
 use super::queue::QueueEntry;
 use super::retention::Departure;
 use super::{ForwardedCall, Members, PurgeScope, Reachability, Reply, Request};
-use crate::key::{Core, CoreMap, Peer, SLOTS};
+use crate::key::{Core, CoreMap, PeerId, SLOTS};
 use crate::limits::PEERS_MAX;
 use crate::settings::PlantedBug;
 use bytes::{Buf, Bytes};
@@ -47,9 +47,9 @@ const STALL_MS: u64 = 1_000;
 pub enum PeerAction {
     /// Send a request to an owner core, retrying while it is busy; then call [`Peers::on_reply`].
     Request { job: u32, core: Core, request: Request },
-    /// Request the identity of the node at this address; then call [`Peers::on_hello_response`].
+    /// Request the identity of the node at this address; then call [`Peers::on_hello`].
     Hello { feed: u32, to: String },
-    /// Send a message to the node at this address; then call [`Peers::on_send_response`].
+    /// Send a message to the node at this address; then call [`Peers::on_sent`].
     Send { feed: u32, to: String, message: Bytes },
     /// Forward a core's call to the node at this address; then call [`Peers::on_call_response`].
     Call { to: String, core: Core, call: ForwardedCall },
@@ -92,7 +92,7 @@ pub struct Peers {
     map: CoreMap,
     /// Outgoing queues by node address.
     feeds: BTreeMap<String, Feed>,
-    senders: BTreeMap<Peer, Sender>,
+    senders: BTreeMap<PeerId, Sender>,
     /// True if changes are sent on core links instead of the control connection.
     uses_links: bool,
     links: BTreeMap<u32, Link>,
@@ -483,9 +483,9 @@ impl Peers {
         }
     }
 
-    /// Returns the sender's [`Peer`] id, which is assigned at the first message of each run. `None`
+    /// Returns the sender's [`PeerId`] id, which is assigned at the first message of each run. `None`
     /// if the message is stale or there are too many nodes.
-    fn resolve_peer(&mut self, now_ms: u64, from: &Caller) -> Option<Peer> {
+    fn resolve_peer(&mut self, now_ms: u64, from: &Caller) -> Option<PeerId> {
         let accepts_stale = self.has_bug(PlantedBug::OldLinkCounts);
         // A message from an earlier run of the node may arrive long after that run has ended.
         let is_outdated = |sender: &Sender| {
@@ -527,8 +527,8 @@ impl Peers {
         })
     }
 
-    fn unused_peer_id(&self) -> Option<Peer> {
-        (1..PEERS_MAX).map(Peer).find(|peer| !self.senders.contains_key(peer))
+    fn unused_peer_id(&self) -> Option<PeerId> {
+        (1..PEERS_MAX).map(PeerId).find(|peer| !self.senders.contains_key(peer))
     }
 
     /// Starts a job, which sends its requests to the cores one at a time.

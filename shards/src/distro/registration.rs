@@ -77,7 +77,7 @@ impl Registration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::key::{Core, Peer};
+    use crate::key::{Core, PeerId};
 
     #[test]
     fn registration_ids_sort_by_time_and_match_on_every_node() {
@@ -89,9 +89,9 @@ mod tests {
         let client = at(ms, 1).client();
         let Origin { core, slot, generation } =
             Origin::from_client(client, Core(3)).expect("a local client");
-        let remote = ClientKey::Remote { peer: Peer(1), core, slot, generation };
+        let remote = ClientKey::Remote { peer: PeerId(1), core, slot, generation };
         assert_eq!([client, remote].map(Registration::from_client), [Some(at(ms, 1)); 2]);
-        let older = ClientKey::Remote { peer: Peer(1), core, slot: 70_000, generation };
+        let older = ClientKey::Remote { peer: PeerId(1), core, slot: 70_000, generation };
         assert_eq!(Registration::from_client(older), None);
         assert!(at(ms, 1).may_match(address_hash("10.0.0.1", 80)));
         assert!(!at(ms, 1).may_match(address_hash("10.0.0.1", 81)));

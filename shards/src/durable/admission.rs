@@ -101,8 +101,9 @@ impl Admission {
             }
         };
         let all_temporary = self.temporary_bytes + temporary_bytes;
-        if !budget.can_apply(pending_bytes + growth.positive_part().bytes() as u64 + all_temporary)
-        {
+        if !budget.can_apply_command(
+            pending_bytes + growth.without_decreases().bytes() as u64 + all_temporary,
+        ) {
             let is_release = growth.bytes() < 0 || matches!(command, Command::Remove(_));
             if !is_release {
                 return Err(reject(BudgetRejection::Memory));
@@ -115,7 +116,7 @@ impl Admission {
         }
         let reservation = Reservation {
             namespace: namespace.into(),
-            growth: growth.positive_part(),
+            growth: growth.without_decreases(),
             temporary_bytes,
         };
         self.temporary_bytes = all_temporary;

@@ -2,7 +2,7 @@
 
 use crate::codec::{DecodeError, Reader, Writer};
 pub use crate::config::capacity::{Capacities, Capacity};
-use crate::config::rules::Quotas;
+use crate::config::rules::DefaultQuotas;
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{CapacityDraft, CapacityLimits, Publish, Scope};
 use crate::durable::kind::ApplyContext;
@@ -24,7 +24,7 @@ pub(super) fn check(
     counts: Option<ConfigCounts>,
 ) -> Result<(), CommandReply> {
     let Some(quotas) = &publish.limits.quotas else { return Ok(()) };
-    let Quotas { cluster, namespace: namespace_max, content_bytes } = *quotas;
+    let DefaultQuotas { cluster, namespace: namespace_max, content_bytes } = *quotas;
     let name = publish.name;
     let location = || format!("[group={}, namespaceId={}].", name.group, name.namespace);
     let limit_exceeded = |code| {

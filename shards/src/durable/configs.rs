@@ -145,7 +145,9 @@ impl ResourceKind for Configs {
                 version::CHANGES
             }
             Command::Publish(publish) if !publish.comment.is_empty() => version::COMMENTS,
-            Command::Publish(Publish { gray: Some(gray), .. }) => gray.rule.kind.cluster_version(),
+            Command::Publish(Publish { gray: Some(gray), .. }) => {
+                gray.rule.kind.min_cluster_version()
+            }
             Command::Batch(_) => version::BATCHES,
             _ => Self::MIN_VERSION,
         }
@@ -263,7 +265,7 @@ impl ResourceKind for Configs {
 
     fn publish(&mut self, cx: &mut ApplyContext) {
         self.private.publish(&cx.tables);
-        self.entries.publish(&cx.tables);
+        self.entries.flush_to(&cx.tables);
         self.changes.publish(&cx.tables);
         if !std::mem::replace(&mut self.capacities_published, true) {
             cx.tables.set_capacities(self.capacities.clone());
@@ -362,7 +364,7 @@ impl Configs {
             cx.ledger.add(name.namespace, new - old.unwrap_or_default());
         }
         self.private.update(&entry);
-        if is_empty { self.entries.remove(name) } else { self.entries.put(Arc::new(entry)) }
+        if is_empty { self.entries.remove(name) } else { self.entries.insert(Arc::new(entry)) }
     }
 
     fn mark_differences(&mut self, tables: &Tables) {

@@ -19,7 +19,7 @@ pub fn config_name(name: ConfigName<'_>) -> Amount {
 /// that an update from another user or address does not count as growth.
 pub fn content(escaped_bytes: usize, details: &Details<'_>) -> Amount {
     let details = Details { source_user: "", source_ip: "", ..*details };
-    Amount::stored(OBJECT_BYTES + escaped_bytes + details.bytes())
+    Amount::stored(OBJECT_BYTES + escaped_bytes + details.byte_len())
 }
 
 pub fn variant(variant: &Variant) -> Amount {

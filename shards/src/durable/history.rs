@@ -13,9 +13,9 @@
 use crate::budget::usage::{Amount, Ledger, Usage};
 use crate::codec::DecodeError;
 use crate::config::class::ConfigClass;
-use crate::config::entry::VariantDraft;
+use crate::config::entry::VariantParams;
 use crate::config::gray::Rule;
-use crate::containers::index::Index;
+use crate::containers::index::RecordIndex;
 use crate::durable::{Record, Table, record};
 use crate::key::{ConfigKey, ConfigName};
 use ahash::RandomState;
@@ -74,7 +74,7 @@ pub struct Row<'a> {
     pub comment: &'a str,
     pub gray: Option<(&'a str, Rule<'a>)>,
     /// The recorded variant. Its `id` is 0 for an insert.
-    pub draft: VariantDraft<'a>,
+    pub draft: VariantParams<'a>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -140,7 +140,7 @@ pub struct History {
     base: u64,
     holes: usize,
     chains: crate::containers::slab::Slab<RowChain>,
-    by_key: Index,
+    by_key: RecordIndex,
     bytes: u64,
     index_bytes: i64,
     ledger: Ledger,

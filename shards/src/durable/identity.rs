@@ -9,7 +9,7 @@ pub mod change;
 use crate::auth::identities::{
     FIRST_ADMINISTRATOR, Identities, Permission, PermissionAction, ROLE_ADMIN, SigningKey, User,
 };
-use crate::auth::resource::Pattern;
+use crate::auth::resource::ResourcePattern;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
@@ -130,7 +130,7 @@ impl ResourceKind for IdentityState {
 
     fn publish(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.is_dirty) {
-            cx.tables.identities().publish(&self.working);
+            cx.tables.identities().store(&self.working);
         }
     }
 
@@ -191,7 +191,7 @@ impl IdentityState {
         let mut value = record::value(64 * rows.len());
         value.u64(rows.len() as u64);
         for row in &rows {
-            value.text(row.pattern.stored());
+            value.text(row.pattern.stored_text());
             value.u8(row.action as u8);
         }
         records.push(record::put(Table::Identity, record_key(ROLE, role), value));
@@ -211,7 +211,7 @@ fn record_key(kind: u8, name: &str) -> Bytes {
 }
 
 fn read_permission(value: &mut Reader<'_>) -> Result<Permission, DecodeError> {
-    let pattern = Pattern::new(value.text()?);
+    let pattern = ResourcePattern::new(value.text()?);
     let action = PermissionAction::from_u8(value.u8()?)?;
     Ok(Permission { pattern, action })
 }
@@ -352,7 +352,7 @@ impl IdentityState {
         }
         let mut rows =
             working.permissions.get(role).map(|rows| (**rows).clone()).unwrap_or_default();
-        if rows.iter().any(|row| row.action == action && row.pattern.stored() == resource) {
+        if rows.iter().any(|row| row.action == action && row.pattern.stored_text() == resource) {
             return Ok(());
         }
         if rows.len() >= PERMISSIONS_PER_ROLE_MAX {
@@ -364,7 +364,7 @@ impl IdentityState {
                 "the limit of {ROLES_MAX} roles with permissions is reached"
             )));
         }
-        rows.push(Permission { pattern: Pattern::new(resource), action });
+        rows.push(Permission { pattern: ResourcePattern::new(resource), action });
         self.put_permissions(role, rows, records);
         Ok(())
     }
@@ -379,7 +379,7 @@ impl IdentityState {
         let Some(rows) = self.working.permissions.get(role) else { return };
         let mut rows = (**rows).clone();
         let before = rows.len();
-        rows.retain(|row| row.action != action || row.pattern.stored() != resource);
+        rows.retain(|row| row.action != action || row.pattern.stored_text() != resource);
         if rows.len() != before {
             self.put_permissions(role, rows, records);
         }

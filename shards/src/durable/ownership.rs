@@ -1,6 +1,6 @@
 //! Tracks the owners of AI resources inside the store. `src/ai/README.md` has the record format.
 
-use crate::auth::private::{DataIds, PrivateClaim, PrivateConfigs};
+use crate::auth::private::{DataIdMatcher, PrivateClaim, PrivateConfigs};
 use crate::auth::resource::ResourceKind;
 use crate::config::class::{AI_RECORD_GROUP, MCP_SERVICE_GROUP};
 use crate::config::entry::{Entry, Variant};
@@ -62,7 +62,7 @@ impl PrivateIndex {
             let records = self.claims.get(&namespace).into_iter().flat_map(BTreeMap::values);
             self.published.set(&namespace, records.flatten());
         }
-        tables.identities().set_private(self.published.clone());
+        tables.identities().set_private_configs(self.published.clone());
     }
 }
 
@@ -79,27 +79,27 @@ fn private_claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<PrivateClai
         let retired = retired.iter().map(|retired| &retired["version"]);
         let versions = array_items(&record["versions"]).iter().chain(retired);
         for version in versions.filter_map(|version| version["version"].as_str()) {
-            keys.push((layout::version_group(prefix, name, version), DataIds::All));
+            keys.push((layout::version_group(prefix, name, version), DataIdMatcher::All));
         }
         // The index config is private only while the resource is published; otherwise an
         // application may use that key.
         if record["enabled"] == true && record["labels"]["latest"].is_string() {
             let (group, data_id) = layout::index_key(kind, name);
-            keys.push((group, DataIds::One(data_id)));
+            keys.push((group, DataIdMatcher::One(data_id)));
         }
     } else if kind == "mcp" {
         for id in retired.iter().chain([&record]).filter_map(|it| it["extra"]["id"].as_str()) {
-            let index = DataIds::One(format!("{id}-mcp-versions.json"));
+            let index = DataIdMatcher::One(format!("{id}-mcp-versions.json"));
             keys.push(("mcp-server-versions".to_owned(), index));
             for group in ["mcp-server", "mcp-tools", "mcp-resources"] {
                 let (prefix, suffix) = (format!("{id}-"), format!("-{group}.json"));
-                keys.push((group.to_owned(), DataIds::Pattern { prefix, suffix }));
+                keys.push((group.to_owned(), DataIdMatcher::Pattern { prefix, suffix }));
             }
         }
     }
     for key in array_items(&record["pending"]["stale"]) {
         let (group, data_id) = (key["group"].as_str()?, key["dataId"].as_str()?);
-        keys.push((group.to_owned(), DataIds::One(data_id.to_owned())));
+        keys.push((group.to_owned(), DataIdMatcher::One(data_id.to_owned())));
     }
     // A record often lists a key as both current and stale, which must not count as a change.
     keys.sort();
@@ -115,7 +115,8 @@ fn private_claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<PrivateClai
     // Endpoints may stay registered after their MCP server is deleted, so they remain private while
     // its tombstone exists.
     if kind == "mcp" {
-        let services = DataIds::Pattern { prefix: format!("{name}::"), suffix: String::new() };
+        let services =
+            DataIdMatcher::Pattern { prefix: format!("{name}::"), suffix: String::new() };
         claims.push(claim(ResourceKind::Naming, MCP_SERVICE_GROUP, services));
     }
     (!claims.is_empty()).then_some(claims)
@@ -152,7 +153,7 @@ pub fn records_owned_by(tables: &Tables, user: &str) -> Vec<ConfigKey> {
 pub fn clear_owner_command(tables: &Tables, key: &ConfigKey, user: &str) -> Option<Bytes> {
     let entry = tables.get_any(key.name())?;
     let record = entry.formal.as_ref()?;
-    let (content, md5) = (without_owner(&record.content(), user)?, record.md5.hex());
+    let (content, md5) = (without_owner(&record.content(), user)?, record.md5.hex_bytes());
     let publish = Publish {
         at_ms: record.modified_ms,
         limits: Limits {

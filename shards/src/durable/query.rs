@@ -142,7 +142,7 @@ impl HistoryRow {
     pub const CONTENT_COPIES: usize = 4;
 
     pub fn class(&self) -> ConfigClass {
-        ConfigClass::new(self.key.name().group, self.key.name().data_id, self.details.get().tags)
+        ConfigClass::new(self.key.name().group, self.key.name().data_id, self.details.unpack().tags)
     }
 
     pub fn key(number: u64) -> Bytes {
@@ -417,7 +417,7 @@ mod tests {
         let [plain, gray] = &rows[..] else { panic!("{rows:?}") };
         assert_eq!((plain.operation, plain.at_ms, &plain.key), (Operation::Insert, 7, &key()));
         assert_eq!((&*plain.source_user, &*plain.source_ip), ("me", "::2"));
-        assert_eq!((plain.details.get().config_type, &plain.content), ("yaml", &None));
+        assert_eq!((plain.details.unpack().config_type, &plain.content), ("yaml", &None));
         let rule = gray.gray.as_ref().unwrap();
         assert_eq!((&*rule.name, rule.kind, &*rule.expression), ("beta", RuleKind::Beta, "::1"));
         assert_eq!((gray.content.as_deref(), plain.gray.is_none()), (None, true));

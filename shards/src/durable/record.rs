@@ -3,7 +3,7 @@
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::details::Details;
-use crate::config::entry::{Gray, Variant, VariantDraft};
+use crate::config::entry::{Gray, Variant, VariantParams};
 use crate::config::gray::Rule;
 use crate::config::md5::Md5;
 use crate::durable::command::{read_name, write_name};
@@ -77,7 +77,7 @@ pub fn read_gray_key(key: &[u8]) -> Result<(ConfigName<'_>, &str), DecodeError> 
     Ok((name, gray))
 }
 
-fn write_header(draft: &VariantDraft<'_>, writer: &mut Writer) {
+fn write_header(draft: &VariantParams<'_>, writer: &mut Writer) {
     writer.u64(draft.id);
     writer.u64(draft.created_ms);
     writer.u64(draft.modified_ms);
@@ -85,13 +85,13 @@ fn write_header(draft: &VariantDraft<'_>, writer: &mut Writer) {
     draft.details.write(writer);
 }
 
-fn write_draft(draft: &VariantDraft<'_>, writer: &mut Writer) {
+fn write_draft(draft: &VariantParams<'_>, writer: &mut Writer) {
     write_header(draft, writer);
     writer.text(draft.content);
 }
 
-fn read_header<'a>(reader: &mut Reader<'a>) -> Result<VariantDraft<'a>, DecodeError> {
-    Ok(VariantDraft {
+fn read_header<'a>(reader: &mut Reader<'a>) -> Result<VariantParams<'a>, DecodeError> {
+    Ok(VariantParams {
         id: reader.u64()?,
         created_ms: reader.u64()?,
         modified_ms: reader.u64()?,
@@ -101,12 +101,12 @@ fn read_header<'a>(reader: &mut Reader<'a>) -> Result<VariantDraft<'a>, DecodeEr
     })
 }
 
-fn read_draft<'a>(reader: &mut Reader<'a>) -> Result<VariantDraft<'a>, DecodeError> {
+fn read_draft<'a>(reader: &mut Reader<'a>) -> Result<VariantParams<'a>, DecodeError> {
     let header = read_header(reader)?;
-    Ok(VariantDraft { content: reader.text()?, ..header })
+    Ok(VariantParams { content: reader.text()?, ..header })
 }
 
-pub fn config(name: ConfigName<'_>, draft: &VariantDraft<'_>) -> Record {
+pub fn config(name: ConfigName<'_>, draft: &VariantParams<'_>) -> Record {
     let mut writer = value(draft.content.len() + draft.details.schema.len() + 128);
     write_draft(draft, &mut writer);
     put(Table::Config, config_key(name), writer)
@@ -119,7 +119,7 @@ pub fn read_config(value: &[u8]) -> Result<Variant, DecodeError> {
     Ok(Variant::new(&draft, None))
 }
 
-pub fn gray(name: ConfigName<'_>, gray: &str, rule: Rule<'_>, draft: &VariantDraft<'_>) -> Record {
+pub fn gray(name: ConfigName<'_>, gray: &str, rule: Rule<'_>, draft: &VariantParams<'_>) -> Record {
     let mut writer = value(draft.content.len() + draft.details.schema.len() + 192);
     rule.write(&mut writer);
     write_draft(draft, &mut writer);

@@ -24,7 +24,7 @@ use crate::key::{SLOTS, ServiceKey};
 use crate::naming::host::Host;
 use crate::naming::replicated::{Cluster, Entry, ExplicitSettings, Override, PersistentInstance};
 use crate::naming::services::{NO_SELECTOR, ServiceSettings};
-use crate::naming::shared::Slot;
+use crate::naming::shared::ServiceSlot;
 use crate::naming::{replicated, shared};
 use nacre_proto::code::Code;
 use nacre_proto::open_api::parse_json_object;
@@ -134,7 +134,7 @@ impl Services {
     fn draft(&mut self, key: &ServiceKey) -> &mut Draft {
         if !self.drafts.contains_key(key) {
             let slot = &self.slots[key.slot() as usize];
-            let existing = shared::find(slot, key).map(|at| Draft::from_entry(&slot[at]));
+            let existing = shared::find_entry(slot, key).map(|at| Draft::from_entry(&slot[at]));
             self.drafts.insert(key.clone(), existing.unwrap_or_default());
         }
         self.drafts.get_mut(key).expect("inserted above")
@@ -250,7 +250,7 @@ impl ResourceKind for Services {
             let slot = key.slot();
             let entries = &mut self.slots[slot as usize];
             let entry = draft.finish(key);
-            let found = shared::find(entries, &entry.key);
+            let found = shared::find_entry(entries, &entry.key);
             let old = found.map(|at| footprint::service(&entries[at])).unwrap_or_default();
             cx.ledger.add(entry.key.namespace(), footprint::service(&entry) - old);
             match (found, entry.is_empty()) {
@@ -267,9 +267,9 @@ impl ResourceKind for Services {
         }
         let table = |slot: &u32| {
             let entries = self.slots[*slot as usize].clone().into_boxed_slice();
-            (*slot, Slot { entries })
+            (*slot, ServiceSlot { entries })
         };
-        cx.tables.services().publish(self.unpublished_slots.iter().map(table));
+        cx.tables.services().store_slots(self.unpublished_slots.iter().map(table));
         self.touched_slots.append(&mut self.unpublished_slots);
     }
 
@@ -582,9 +582,10 @@ pub(super) fn apply_edit(
         let input = input.clone().into_owned();
         match edit.mode {
             EditMode::Replace | EditMode::Patch => pairs = input,
-            EditMode::Merge => {
-                input.0.iter().for_each(|(key, value)| replicated::set_key(&mut pairs, key, value))
-            }
+            EditMode::Merge => input
+                .0
+                .iter()
+                .for_each(|(key, value)| replicated::upsert_pair(&mut pairs, key, value)),
             EditMode::RemoveKeys => pairs.0.retain(|(key, _)| input.get(key).is_none()),
         }
     }

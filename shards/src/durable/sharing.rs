@@ -46,7 +46,7 @@ fn replace_record<T: Clone>(
 
 impl SharingState {
     fn store(&mut self, edit: &Edit) {
-        let Rules { exports, links, .. } = &mut self.rules;
+        let Rules { exports, sharing_links: links, .. } = &mut self.rules;
         match edit {
             Edit::PutExport { export } => {
                 replace_record(exports, edit, Some(export), |it| &it.header)
@@ -109,7 +109,7 @@ impl ResourceKind for SharingState {
 
     fn clear(&mut self) {
         let old = std::mem::take(&mut self.rules);
-        self.is_dirty |= !old.exports.is_empty() || !old.links.is_empty();
+        self.is_dirty |= !old.exports.is_empty() || !old.sharing_links.is_empty();
     }
 
     /// Publishes the rules, unless an external database holds the namespaces that they refer to.

@@ -5,7 +5,7 @@
 //! same rules and replies whichever store is used.
 
 use crate::auth::identities::{Identities, Permission, PermissionAction, User};
-use crate::auth::resource::Pattern;
+use crate::auth::resource::ResourcePattern;
 use crate::codec::DecodeError;
 use crate::config::entry::{self, Entry, Gray, Variant};
 use crate::config::table::Tables;
@@ -76,7 +76,7 @@ pub fn sorted_grays(mut grays: Vec<Gray>) -> Box<[Gray]> {
 /// Parses a permission from its database columns; `None` if Nacos does not define the action.
 pub fn parse_permission(resource: &str, action: &str) -> Option<Permission> {
     let action = PermissionAction::parse(action)?;
-    Some(Permission { pattern: Pattern::new(resource), action })
+    Some(Permission { pattern: ResourcePattern::new(resource), action })
 }
 
 impl ReplicatedState {

@@ -24,7 +24,7 @@ impl SwitchState {
         let mut reader = read_value(bytes)?;
         let mut values = SwitchValues::default();
         for _ in 0..reader.u64()? {
-            values.load(reader.text()?, reader.text()?);
+            values.push_unchecked(reader.text()?, reader.text()?);
         }
         reader.finish()?;
         self.values = values;
@@ -79,7 +79,7 @@ impl ResourceKind for SwitchState {
 
     fn publish(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.dirty) {
-            cx.tables.switches().publish(&self.values);
+            cx.tables.switches().store_replicated(&self.values);
         }
     }
 

@@ -11,7 +11,7 @@ pub struct ProbeId {
 
 /// A probe to send now. The caller must always report its [`ProbeOutcome`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Check {
+pub struct ProbeRequest {
     pub id: ProbeId,
     pub to: SocketAddr,
     pub probe: Probe,
@@ -59,10 +59,10 @@ pub struct CheckCounters {
     /// Due instances that are waiting for a free probe slot.
     pub waiting: usize,
     /// TCP probes started. The next three fields count HTTP, gRPC and MySQL probes.
-    pub connects: u64,
-    pub requests: u64,
-    pub calls: u64,
-    pub queries: u64,
+    pub tcp_probes: u64,
+    pub http_probes: u64,
+    pub grpc_probes: u64,
+    pub mysql_probes: u64,
     pub passed: u64,
     pub failed: u64,
     pub unsent: u64,

@@ -70,7 +70,7 @@ pub enum ProbeError {
 
 impl Probe {
     /// Creates a MySQL probe. Fails on an empty command, oversized input or NUL in the credentials.
-    pub fn query(user: &str, password: &str, command: &str) -> Result<Self, ProbeError> {
+    pub fn mysql(user: &str, password: &str, command: &str) -> Result<Self, ProbeError> {
         if command.trim().is_empty() {
             return Err(ProbeError::MissingCommand);
         }
@@ -86,7 +86,7 @@ impl Probe {
 
     /// Creates an HTTP GET probe. A blank `path` means `/`; `headers` has the form
     /// `name:value|name:value`. Fails if either would produce an invalid request.
-    pub fn get(path: &str, headers: &str) -> Result<Self, ProbeError> {
+    pub fn http(path: &str, headers: &str) -> Result<Self, ProbeError> {
         HttpProbe::new(path, headers).map(|get| Probe::Get(Arc::new(get)))
     }
 }
@@ -150,10 +150,10 @@ mod tests {
             ("u", "p\0", "select 1", "NUL"),
             ("u", "p", &*long, "exceed 4096 bytes"),
         ] {
-            let error = Probe::query(user, password, command).unwrap_err();
+            let error = Probe::mysql(user, password, command).unwrap_err();
             assert!(error.to_string().contains(expected), "{error}");
         }
-        let debug = format!("{:?}", Probe::query("u", "top-secret", "select 1").unwrap());
+        let debug = format!("{:?}", Probe::mysql("u", "top-secret", "select 1").unwrap());
         assert!(debug.contains("select 1") && !debug.contains("top-secret"), "{debug}");
     }
 
@@ -173,7 +173,7 @@ mod tests {
             ("", "host:a\nb"),
             (&"x".repeat(4_097), ""),
         ] {
-            assert!(Probe::get(path, headers).is_err(), "{path} {headers}");
+            assert!(Probe::http(path, headers).is_err(), "{path} {headers}");
         }
     }
 }

@@ -124,8 +124,8 @@ impl HomeState {
             }
             CallResult::Rejected(rejection) => {
                 self.cx.env.counters.rejections.invalid += 1;
-                let body = response::naming::exception(
-                    i32::from(rejection.reason.number()),
+                let body = response::naming::exception_response(
+                    i32::from(rejection.reason.http_status()),
                     &rejection.text,
                 );
                 self.cx.conns.respond(waiter, body, turn);
@@ -155,7 +155,7 @@ mod tests {
     use crate::home::fixture::{Fixture, OWNER};
     use crate::key::{Core, CoreMap, Home, ServiceKey};
     use crate::limits::QueueLimits;
-    use crate::message::call::{Call, Name};
+    use crate::message::call::{Call, RawName};
     use crate::message::effect::Effect;
     use crate::message::result::CallResult;
     use crate::message::result::ErrorKind;
@@ -172,7 +172,7 @@ mod tests {
             CoreMap { cores: 2 }.owner(&key).0 == OWNER
         };
         let service = names.into_iter().find(others).expect("the sequence is infinite");
-        Call::Delete { name: Name { service, ..Name::default() } }
+        Call::Delete { name: RawName { service, ..RawName::default() } }
     }
 
     fn call(bench: &mut Fixture, ticket: u32, call: Call) -> Vec<Effect> {
@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn rejected_call_gets_immediate_reply() {
         let mut bench = Fixture::new(Settings::default());
-        let nameless = Call::Delete { name: Name::default() };
+        let nameless = Call::Delete { name: RawName::default() };
         assert_eq!(rejection_of(&call(&mut bench, 1, nameless)), (1, ErrorKind::Invalid));
         let mut starting = Fixture::starting(Settings::default());
         assert_eq!(rejection_of(&call(&mut starting, 2, delete_call())), (2, ErrorKind::Busy));

@@ -17,7 +17,7 @@ use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use crate::message::{CoreRequest, ResponseEncoder};
 use crate::response;
-use crate::response::naming::{GrpcRejection, over_limit};
+use crate::response::naming::{GrpcRejection, over_limit_rejection};
 use nacre_proto::request::{Kind, Module, Request};
 use std::borrow::Cow;
 
@@ -30,7 +30,7 @@ impl Connections {
                 env.counters.rejections.starting += 1;
                 starting_error()
             }
-            Some(connection) => response::naming::server_check(&connection.id()),
+            Some(connection) => response::naming::server_check_response(&connection.id()),
         };
         self.respond(waiter, body, turn);
     }
@@ -209,7 +209,7 @@ impl HomeState {
             return Ok(to);
         }
         self.cx.env.counters.rejections.queue_full += 1;
-        Err(over_limit("Server is busy, please try again later."))
+        Err(over_limit_rejection("Server is busy, please try again later."))
     }
 }
 

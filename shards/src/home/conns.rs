@@ -4,7 +4,7 @@
 //! [`Connections`] also detects dead clients and stores each connection's user. Invariants:
 //!
 //! - A record holds one reference to its interned setup and user until it becomes `Closing`.
-//! - No component closes a connection itself. It returns a `CloseRequest`, and `HomeState` removes
+//! - No component closes a connection itself. It returns a `Close`, and `HomeState` removes
 //!   the connection from every component before it handles anything else.
 
 pub mod ability;
@@ -28,7 +28,7 @@ use crate::home::turn::Turn;
 use crate::key::{ConnKey, Home};
 use crate::message::body::Body;
 use crate::message::effect::{CloseReason, Effect};
-use crate::message::profile::Profile;
+use crate::message::profile::ClientProfile;
 use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use ahash::RandomState;
@@ -36,7 +36,7 @@ use std::collections::VecDeque;
 
 pub struct Connections {
     table: ConnectionTable,
-    profiles: Interner<Profile>,
+    profiles: Interner<ClientProfile>,
     connection_users: ConnectionUsers,
     setup_rate: SetupRate,
     /// During shutdown, the first slot whose connection has not been sent a reset request.
@@ -88,11 +88,11 @@ impl Connections {
         self.table.remove(conn);
     }
 
-    pub(crate) fn profiles(&self) -> &Interner<Profile> {
+    pub(crate) fn profiles(&self) -> &Interner<ClientProfile> {
         &self.profiles
     }
 
-    pub(crate) fn profile(&self, connection: &Connection) -> &Profile {
+    pub(crate) fn profile(&self, connection: &Connection) -> &ClientProfile {
         self.profiles.get(connection.profile)
     }
 
@@ -150,7 +150,7 @@ impl Connections {
         }
     }
 
-    pub(crate) fn profile_of(&self, connection: &Connection) -> Option<&Profile> {
+    pub(crate) fn profile_of(&self, connection: &Connection) -> Option<&ClientProfile> {
         (connection.profile != END).then(|| self.profiles.get(connection.profile))
     }
 

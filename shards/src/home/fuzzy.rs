@@ -33,9 +33,9 @@ use crate::message::CoreRequest;
 use crate::message::body::Body;
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::waiter::Waiter;
-use crate::naming::fuzzy::{Name, NameChange, Pattern, Watch};
+use crate::naming::fuzzy::{MatchableName, NameChange, Pattern, Watch};
 use crate::response;
-use crate::response::naming::{FuzzySync, GrpcRejection, over_limit};
+use crate::response::naming::{FuzzySync, GrpcRejection, over_limit_rejection};
 use crate::settings::Settings;
 use crate::wheel::{NO_TICK, Tick, Timer};
 use ahash::RandomState;
@@ -43,7 +43,7 @@ use std::num::NonZeroU64;
 
 /// A module that has fuzzy watches: naming or config.
 pub trait FuzzyModule {
-    type Name: Name + Ord;
+    type Name: MatchableName + Ord;
     const KIND: ResourceKind;
 
     fn timing(settings: &Settings) -> FuzzyTiming;
@@ -110,11 +110,11 @@ impl FuzzyModule for Services {
     }
 
     fn sync_message(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
-        response::naming::fuzzy_sync(request_id, sync)
+        response::naming::fuzzy_sync_push(request_id, sync)
     }
 
     fn change_message(request_id: u64, service: &ServiceKey, change: NameChange) -> Body {
-        response::naming::fuzzy_change(request_id, service, change)
+        response::naming::fuzzy_change_push(request_id, service, change)
     }
 }
 
@@ -161,7 +161,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
         if fuzzy.watches.len() >= FUZZY_WATCHES_PER_CONNECTION_MAX {
             cx.env.counters.rejections.fuzzy_watches += 1;
-            return Err(over_limit("Too many fuzzy watches on this connection."));
+            return Err(over_limit_rejection("Too many fuzzy watches on this connection."));
         }
         cx.env.config_tables.budget().admit_watches(0, 1)?;
         fuzzy.watches.push(PatternWatch { pattern: pattern.into(), active: false });

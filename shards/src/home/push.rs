@@ -21,7 +21,7 @@ pub mod watcher;
 pub mod window;
 
 use crate::budget::usage::Ledger;
-use crate::containers::index::Index;
+use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::{SubscribedTopic, Subscription};
@@ -32,8 +32,8 @@ use std::collections::VecDeque;
 pub struct Subscriptions<M: PushModule> {
     records: Slab<Subscription<M>>,
     topics: Slab<SubscribedTopic<M>>,
-    by_pair: Index,
-    by_key: Index,
+    by_pair: RecordIndex,
+    by_key: RecordIndex,
     /// Subscriptions to check for a due push. May contain stale indexes, which are harmless.
     ready: VecDeque<u32>,
     /// Round-robin queue of topics whose subscribers are being notified. May contain stale indexes.

@@ -13,10 +13,10 @@ use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::Subscriptions;
 use crate::inspect::UnixTimeConverter;
 use crate::key::{ClientKey, ConnKey, ServiceKey};
-use crate::limits::{CLIENT_SEARCH_MAX, INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
+use crate::limits::{CLIENT_SEARCH_VISITS_MAX, INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use crate::message::inspection::InspectionReply;
 use crate::message::inspection::clients::{
-    Address, AddressRow, Client, ConnectionRow, Cursor, PublisherRow, Role, ServiceFilter,
+    Address, AddressRole, AddressRow, Client, ConnectionRow, Cursor, PublisherRow, ServiceFilter,
     SubscriberRow,
 };
 use crate::naming::host::{Host, Publication};
@@ -37,7 +37,7 @@ impl Connections {
         let id_ms = |id: &str| id.split('_').next().and_then(|ms| ms.parse::<u64>().ok());
         let (id_ms, visit_count) = match id {
             Some(id) => match id_ms(id) {
-                Some(id_ms) => (Some(id_ms), CLIENT_SEARCH_MAX),
+                Some(id_ms) => (Some(id_ms), CLIENT_SEARCH_VISITS_MAX),
                 None => return InspectionReply::Connections { rows: Vec::new(), next: None },
             },
             None => (None, INSPECTION_VISITS_MAX),
@@ -88,7 +88,7 @@ impl Connections {
         })
     }
 
-    pub(crate) fn inspect_ids(
+    pub(crate) fn inspect_connection_ids(
         &self,
         clock: UnixTimeConverter,
         conns: &[ConnKey],
@@ -101,7 +101,7 @@ impl Connections {
         InspectionReply::Ids(conns.iter().take(INSPECTION_ROWS_MAX).map(lookup).collect())
     }
 
-    pub(crate) fn inspect_published(&self, conn: ConnKey, from: u32) -> InspectionReply {
+    pub(crate) fn inspect_published_services(&self, conn: ConnKey, from: u32) -> InspectionReply {
         let links = self.get(conn).and_then(|connection| connection.links.as_deref());
         let Some(links) = links else {
             return InspectionReply::Published { services: Vec::new(), next: None };
@@ -114,7 +114,7 @@ impl Connections {
 }
 
 impl Subscriptions<Services> {
-    pub(crate) fn inspect_subscribed(
+    pub(crate) fn inspect_subscriptions(
         &self,
         conns: &Connections,
         conn: ConnKey,
@@ -162,13 +162,13 @@ impl Subscriptions<Services> {
     fn subscription_slot_range(&self, filter: &ServiceFilter) -> (u32, u32) {
         match filter {
             ServiceFilter::One(key) => self.topic(key).map_or((0, 0), |at| (at, at + 1)),
-            ServiceFilter::Like { .. } => (0, self.topics().end()),
+            ServiceFilter::Like { .. } => (0, self.topics().index_bound()),
         }
     }
 }
 
 impl Subscriptions<Configs> {
-    pub(crate) fn inspect_listened(
+    pub(crate) fn inspect_listened_configs(
         &self,
         conns: &Connections,
         conn: ConnKey,
@@ -231,9 +231,9 @@ impl OwnerState {
                     return InspectionReply::Publishers { rows, next: Some(at) };
                 }
             }
-            at.next_part();
+            at.start_next_part();
         }
-        let stored = service.entry().map_or(&[][..], |entry| &entry.instances[..]);
+        let stored = service.stored_entry().map_or(&[][..], |entry| &entry.instances[..]);
         for stored in stored.get(at.slot as usize..).unwrap_or_default() {
             if rows.len() >= INSPECTION_ROWS_MAX {
                 return InspectionReply::Publishers { rows, next: Some(at) };
@@ -245,7 +245,7 @@ impl OwnerState {
     }
 
     /// Lists heartbeat clients, then polling clients, optionally filtered by address.
-    pub(crate) fn inspect_addresses(
+    pub(crate) fn inspect_http_clients(
         &self,
         clock: UnixTimeConverter,
         address: Option<&Address>,
@@ -253,14 +253,14 @@ impl OwnerState {
     ) -> InspectionReply {
         let mut rows = Vec::new();
         let mut visit_count =
-            if address.is_some() { CLIENT_SEARCH_MAX } else { INSPECTION_VISITS_MAX };
+            if address.is_some() { CLIENT_SEARCH_VISITS_MAX } else { INSPECTION_VISITS_MAX };
         let heartbeats = self.heartbeats();
         while at.part == 0 {
             if rows.len() >= INSPECTION_ROWS_MAX || visit_count == 0 {
                 return InspectionReply::Addresses { rows, next: Some(at) };
             }
             if at.slot >= heartbeats.end() {
-                at.next_part();
+                at.start_next_part();
                 break;
             }
             rows.extend(self.heartbeat_address_row(clock, heartbeats, address, at.slot));
@@ -296,7 +296,7 @@ impl OwnerState {
         Some(AddressRow {
             service: service.key.clone(),
             address: Address { ip: instance.ip.into(), port: instance.port },
-            role: Role::Publishes { cluster },
+            role: AddressRole::Publishes { cluster },
             active_ms: clock.to_unix_ms(instance.last_ms),
         })
     }
@@ -319,7 +319,7 @@ impl OwnerState {
         Some(AddressRow {
             service: self.services().peek(poller.service)?.key.clone(),
             address: Address { ip: ip.into(), port },
-            role: Role::Polls { agent: poller.agent.into() },
+            role: AddressRole::Polls { agent: poller.agent.into() },
             active_ms: clock.to_unix_ms(poller.seen_ms),
         })
     }
@@ -347,7 +347,7 @@ impl OwnerState {
             ServiceFilter::One(key) => {
                 self.services().find(key).map(|id| id.slot()).map_or((0, 0), |at| (at, at + 1))
             }
-            ServiceFilter::Like { .. } => (0, self.services().slots()),
+            ServiceFilter::Like { .. } => (0, self.services().slot_count()),
         }
     }
 }
@@ -382,7 +382,7 @@ fn publisher_row(service: &ServiceKey, client: Client, host: &Host) -> Publisher
 }
 
 /// Lists subscribers from a cursor on: connections first, then pollers.
-pub(crate) fn subscribers(
+pub(crate) fn list_subscribers(
     home: &HomeState,
     owner: &OwnerState,
     filter: &ServiceFilter,
@@ -399,7 +399,7 @@ pub(crate) fn subscribers(
         }) {
             return InspectionReply::SubscriberRows { rows: page.rows, next: Some(at) };
         }
-        at.next_part();
+        at.start_next_part();
     }
     let range = owner.poller_slot_range(filter);
     let lists = |slot| owner.pollers_at(filter, slot);
@@ -455,18 +455,18 @@ pub(crate) fn count(
     if at.part == 0 {
         let range = home.subscriptions.subscription_slot_range(filter);
         let lists = |slot| home.subscriptions.subscribers_at(filter, slot);
-        if !sum_lengths(&mut count, &mut visit_count, &mut at, range, lists) {
+        if !sum_list_lengths(&mut count, &mut visit_count, &mut at, range, lists) {
             return InspectionReply::Count { count, next: Some(at) };
         }
-        at.next_part();
+        at.start_next_part();
     }
     let range = owner.poller_slot_range(filter);
     let lists = |slot| owner.pollers_at(filter, slot);
-    let done = sum_lengths(&mut count, &mut visit_count, &mut at, range, lists);
+    let done = sum_list_lengths(&mut count, &mut visit_count, &mut at, range, lists);
     InspectionReply::Count { count, next: (!done).then_some(at) }
 }
 
-fn sum_lengths<'a>(
+fn sum_list_lengths<'a>(
     count: &mut u64,
     visit_count: &mut usize,
     at: &mut Cursor,

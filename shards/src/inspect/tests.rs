@@ -145,7 +145,7 @@ fn listener_trace_shows_reported_md5() {
 }
 
 #[test]
-fn clients_are_listed_in_bounded_steps() {
+fn client_list_is_paginated_and_filtered() {
     let mut bench = Fixture::new(Settings::default());
     let key = other_core_service("s");
     for slot in 0..INSPECTION_ROWS_MAX as u32 + 10 {
@@ -154,7 +154,7 @@ fn clients_are_listed_in_bounded_steps() {
             bench.subscribe(conn, &key, true);
         }
     }
-    let filter = RowFilter { rows: usize::MAX, ..RowFilter::default() };
+    let filter = RowFilter { limit: usize::MAX, ..RowFilter::default() };
     let mut all = Vec::new();
     let mut from = Some(0);
     let mut steps = 0;
@@ -191,7 +191,7 @@ fn clients_are_listed_in_bounded_steps() {
 
 #[test]
 fn services_are_listed_with_instance_counts() {
-    use crate::message::call::{Address, Call, Name};
+    use crate::message::call::{Call, RawAddress, RawName};
     use crate::message::effect::Effects;
     use crate::message::result::CallResult;
     use crate::shard::Shard;
@@ -202,7 +202,7 @@ fn services_are_listed_with_instance_counts() {
     for (number, service_name, healthy) in
         [(1, "s", true), (2, "s", false), (3, "s", true), (4, "well", true)]
     {
-        let name = Name { service: service_name.to_owned(), ..Name::default() };
+        let name = RawName { service: service_name.to_owned(), ..RawName::default() };
         let instance = nacre_proto::naming::Instance {
             ip: Some(format!("10.0.0.{number}").into()),
             port: 80,
@@ -215,8 +215,8 @@ fn services_are_listed_with_instance_counts() {
             &mut effects,
         );
     }
-    let name = Name { service: "s".to_owned(), ..Name::default() };
-    let address = Address { ip: "10.0.0.9".to_owned(), port: 1, cluster: String::new() };
+    let name = RawName { service: "s".to_owned(), ..RawName::default() };
+    let address = RawAddress { ip: "10.0.0.9".to_owned(), port: 1, cluster: String::new() };
     let call = Call::Deregister { name, address, ephemeral: true };
     shard.handle(now, Message::ApiCall { ticket: 5, call }, &mut effects);
     effects.list.clear();
@@ -230,7 +230,7 @@ fn services_are_listed_with_instance_counts() {
             other => panic!("{other:?}"),
         }
     };
-    let filter = RowFilter { rows: 10, ..RowFilter::default() };
+    let filter = RowFilter { limit: 10, ..RowFilter::default() };
     let degraded = RowFilter { degraded: true, ..filter.clone() };
     let mut list = |filter| match query(Inspection::Services { from: 0, filter }) {
         InspectionReply::Services { rows, next: None } => rows,
@@ -243,7 +243,7 @@ fn services_are_listed_with_instance_counts() {
     assert_eq!((row.service.service(), row.instances, row.healthy), ("s", 3, 2));
     assert_eq!((row.publishers, row.persistent), (3, false));
     let elsewhere =
-        RowFilter { namespace: Some("dev".to_owned()), rows: 10, ..RowFilter::default() };
+        RowFilter { namespace: Some("dev".to_owned()), limit: 10, ..RowFilter::default() };
     let none = InspectionReply::Services { rows: Vec::new(), next: None };
     assert_eq!(query(Inspection::Services { from: 0, filter: elsewhere }), none);
     assert_eq!(query(Inspection::Service { service: other_core_service("absent") }), none);
@@ -253,7 +253,7 @@ fn services_are_listed_with_instance_counts() {
 
 #[test]
 fn instance_listing_is_paginated_without_duplicates() {
-    use crate::message::call::{Call, Name};
+    use crate::message::call::{Call, RawName};
     use crate::message::effect::Effects;
     use crate::message::result::CallResult;
     use crate::shard::Shard;
@@ -265,22 +265,22 @@ fn instance_listing_is_paginated_without_duplicates() {
     for (namespace, service, count) in [("a", "many", many), ("a", "one", 1), ("b", "many", 2)] {
         for number in 0..count {
             let (namespace, service) = (namespace.to_owned(), service.to_owned());
-            let name = Name { namespace, group: String::new(), service };
+            let name = RawName { namespace, group: String::new(), service };
             let ip = Some(format!("10.0.{}.{}", number / 250, number % 250).into());
             let instance = nacre_proto::naming::Instance { ip, port: 80, ..Default::default() };
             let call = Call::Register { name, instance };
             shard.handle(now, Message::ApiCall { ticket: 1, call }, &mut effects);
         }
     }
-    let mut walk = |namespace: Option<&str>, service: Option<&str>| {
-        let filter = TargetFilter {
+    let mut list_all = |namespace: Option<&str>, service: Option<&str>| {
+        let filter = InstanceFilter {
             namespace: namespace.map(str::to_owned),
             service: service.map(str::to_owned),
         };
         let (mut from, mut found, mut queries) = (Some((0, 0)), Vec::new(), 0);
         while let Some(cursor) = from {
             effects.list.clear();
-            let query = Box::new(Inspection::Targets { from: cursor, filter: filter.clone() });
+            let query = Box::new(Inspection::Instances { from: cursor, filter: filter.clone() });
             let call = Call::Inspection { core: Core(0), query };
             shard.handle(now, Message::ApiCall { ticket: 9, call }, &mut effects);
             let Some(Effect::ApiReply { result: CallResult::InspectionReply(reply), .. }) =
@@ -288,7 +288,7 @@ fn instance_listing_is_paginated_without_duplicates() {
             else {
                 panic!("expected an inspection reply")
             };
-            let InspectionReply::Targets { rows, next } = *reply else {
+            let InspectionReply::Instances { rows, next } = *reply else {
                 panic!("expected instances")
             };
             assert!(
@@ -305,13 +305,13 @@ fn instance_listing_is_paginated_without_duplicates() {
         found.dedup();
         (count, found.len(), queries)
     };
-    let (count, distinct, queries) = walk(None, None);
+    let (count, distinct, queries) = list_all(None, None);
     assert_eq!((count, distinct), (many + 3, many + 1), "two services share a name");
     assert!(queries >= 3);
-    assert_eq!(walk(Some("a"), None).0, many + 1);
-    assert_eq!(walk(Some("a"), Some("one")).0, 1);
-    assert_eq!(walk(None, Some("many")).0, many + 2);
-    assert_eq!(walk(Some("absent"), None), (0, 0, 1));
+    assert_eq!(list_all(Some("a"), None).0, many + 1);
+    assert_eq!(list_all(Some("a"), Some("one")).0, 1);
+    assert_eq!(list_all(None, Some("many")).0, many + 2);
+    assert_eq!(list_all(Some("absent"), None), (0, 0, 1));
 }
 
 fn inspect(shard: &mut crate::shard::Shard, now: Now, query: Inspection) -> InspectionReply {
@@ -328,12 +328,12 @@ fn inspect(shard: &mut crate::shard::Shard, now: Now, query: Inspection) -> Insp
 
 /// Creates a shard with one service that `count` HTTP clients publish to and poll.
 fn shard_with_clients(count: u32) -> (crate::shard::Shard, Now) {
-    use crate::message::call::{Call, ExistenceCheck, Name, Poller};
+    use crate::message::call::{Call, ExistenceCheck, Poller, RawName};
     let mut shard = crate::shard::Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     let mut effects = crate::message::effect::Effects::default();
     let now = Now { tick_ms: 1_000, unix_ms: 1_700_000_000_000 };
     shard.handle(now, Message::Started, &mut effects);
-    let name = || Name { service: "s".to_owned(), ..Name::default() };
+    let name = || RawName { service: "s".to_owned(), ..RawName::default() };
     for number in 0..count {
         let instance = nacre_proto::naming::Instance {
             ip: Some(format!("10.0.{}.{}", number / 250, number % 250).into()),
@@ -396,7 +396,7 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
         let query = Inspection::CountSubscribers { filter: filter.clone(), at: Cursor::default() };
         let reply = inspect(&mut shard, now, query);
         assert_eq!(reply, InspectionReply::Count { count: expected.into(), next: None });
-        let at = Cursor::after_rows(300);
+        let at = Cursor::skipping_rows(300);
         let InspectionReply::SubscriberRows { rows, .. } =
             inspect(&mut shard, now, Inspection::SubscriberRows { filter, at, rows: 5 })
         else {
@@ -435,19 +435,19 @@ fn connection_is_found_only_by_its_full_id() {
         );
     }
     let InspectionReply::SubscriberRows { rows, next: None } =
-        bench.home.subscriptions.inspect_subscribed(&bench.home.cx.conns, conn, None)
+        bench.home.subscriptions.inspect_subscriptions(&bench.home.cx.conns, conn, None)
     else {
         panic!()
     };
     assert_eq!((rows.len(), &rows[0].service), (1, &key));
     assert_eq!(
-        bench.home.cx.conns.inspect_ids(clock, &[conn]),
+        bench.home.cx.conns.inspect_connection_ids(clock, &[conn]),
         InspectionReply::Ids(vec![(id, active_ms)])
     );
     // The slot may be reused; the old key must not find the new connection.
     bench.handle(Message::Disconnected { conn });
     assert_eq!(
-        bench.home.cx.conns.inspect_ids(clock, &[conn]),
+        bench.home.cx.conns.inspect_connection_ids(clock, &[conn]),
         InspectionReply::Ids(vec![Default::default()])
     );
 }

@@ -7,7 +7,7 @@ use crate::durable::query::StateQuery;
 use crate::key::Core;
 use crate::message::checked_call::InstanceAddr;
 use crate::message::inspection::Inspection;
-use crate::message::reset::Reset;
+use crate::message::reset::Redirect;
 use crate::naming::host::Edit;
 use crate::{distro, message};
 use bytes::Bytes;
@@ -16,14 +16,14 @@ use std::net::SocketAddr;
 
 /// A service's name as given by the caller. A blank part means that it was omitted.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Name {
+pub struct RawName {
     pub namespace: String,
     pub group: String,
     pub service: String,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct Address {
+pub struct RawAddress {
     pub ip: String,
     /// Not checked yet; must be in 0..=65535.
     pub port: i64,
@@ -94,62 +94,62 @@ impl Page {
 pub enum Call {
     /// Register an instance. An ephemeral one is kept alive by heartbeats.
     Register {
-        name: Name,
+        name: RawName,
         instance: Instance<'static>,
     },
     Deregister {
-        name: Name,
-        address: Address,
+        name: RawName,
+        address: RawAddress,
         ephemeral: bool,
     },
     /// Deregister an ephemeral instance only if it is a mirror of `nacre bridge`.
     DeregisterMirror {
-        name: Name,
-        address: Address,
+        name: RawName,
+        address: RawAddress,
     },
     /// Change an instance as an administrator.
     Edit {
-        name: Name,
-        address: Address,
+        name: RawName,
+        address: RawAddress,
         edit: Edit,
         mode: EditMode,
     },
     /// Applies one edit to several instances, as returned by [`Call::InstanceRefs`].
     EditMany {
-        name: Name,
+        name: RawName,
         instances: Vec<InstanceAddr>,
         edit: Edit,
         mode: EditMode,
     },
     /// Finds a service's instances, optionally filtered by kind (ephemeral or not) and address.
     InstanceRefs {
-        name: Name,
+        name: RawName,
         addresses: Vec<InstanceAddr>,
         ephemeral: Option<bool>,
     },
     /// Set the health of a persistent instance that has no health check.
     SetHealth {
-        name: Name,
-        address: Address,
+        name: RawName,
+        address: RawAddress,
         healthy: bool,
     },
     SetCluster {
-        name: Name,
+        name: RawName,
         cluster: Cluster,
     },
     GetInstance {
-        name: Name,
-        address: Address,
+        name: RawName,
+        address: RawAddress,
     },
     /// A heartbeat. With `instance`, an unknown instance is registered.
     Heartbeat {
-        name: Name,
-        address: Address,
+        name: RawName,
+        address: RawAddress,
         instance: Option<Instance<'static>>,
     },
     /// List instances. With `poller`, the caller also gets changes by datagram.
     List {
-        name: Name,
+        name: RawName,
         clusters: String,
         healthy_only: bool,
         needs: ExistenceCheck,
@@ -157,25 +157,25 @@ pub enum Call {
     },
     /// Reads a service's own instances and the linked sources in other namespaces.
     Sources {
-        name: Name,
+        name: RawName,
     },
     /// Waits until the service's instance list has a revision higher than `after`.
     Watch {
-        name: Name,
+        name: RawName,
         after: u64,
     },
     /// Cancels this ticket's [`Call::Watch`], which ends without a reply.
     CancelWatch,
     /// Lists a page of service names, including linked ones and excluding those in `hidden`.
     Names {
-        name: Name,
+        name: RawName,
         page_no: i64,
         page_size: i64,
         hidden: Option<HiddenItems>,
     },
     /// Services of a namespace whose group and name contain these texts.
     Search {
-        name: Name,
+        name: RawName,
         case: Case,
         page_no: i64,
         page_size: i64,
@@ -183,23 +183,23 @@ pub enum Call {
     /// Finds at most two services by their DNS labels ([`crate::naming::labels`]). With an empty
     /// service name it finds groups; with an empty group as well, the namespace.
     FindByLabels {
-        name: Name,
+        name: RawName,
     },
     Create {
-        name: Name,
-        settings: Settings,
+        name: RawName,
+        settings: RawSettings,
         ephemeral: bool,
     },
     Update {
-        name: Name,
-        settings: Settings,
+        name: RawName,
+        settings: RawSettings,
     },
     Delete {
-        name: Name,
+        name: RawName,
     },
     /// A service's settings and clusters, and optionally its instances.
     Service {
-        name: Name,
+        name: RawName,
         with_instances: bool,
     },
     Config(message::config::Call),
@@ -215,7 +215,7 @@ pub enum Call {
     /// Make clients of one home core reconnect to another server.
     Reset {
         core: Core,
-        reset: Box<Reset>,
+        reset: Box<Redirect>,
     },
     /// A Distro replication request to one owner core.
     Distro {
@@ -226,7 +226,7 @@ pub enum Call {
 
 /// A service's settings as given by the caller. Strings are JSON; empty means not set.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Settings {
+pub struct RawSettings {
     pub protect_threshold: f32,
     pub metadata: String,
     pub selector: String,

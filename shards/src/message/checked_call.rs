@@ -1,7 +1,7 @@
 use crate::auth::private::HiddenItems;
 use crate::durable::naming::EditMode;
 use crate::key::ServiceKey;
-use crate::message::call::{Case, ExistenceCheck, Name, Poller};
+use crate::message::call::{Case, ExistenceCheck, Poller, RawName};
 use crate::message::waiter::Purpose;
 use crate::naming::host::{Edit, HeartbeatTimes, Host};
 use crate::naming::services::ServiceSettings;
@@ -17,7 +17,7 @@ pub enum CheckedCall {
         timeouts: HeartbeatTimes,
     },
     /// Proposes a command to the Raft log if its precondition holds on the owner core.
-    Approve {
+    ProposeIf {
         service: ServiceKey,
         check: Precondition,
         approved: ApprovedCommand,
@@ -79,14 +79,14 @@ pub enum CheckedCall {
     },
     Search {
         namespace: Box<str>,
-        name: Name,
+        name: RawName,
         case: Case,
         page_no: i64,
         page_size: i64,
     },
     FindByLabels {
         namespace: Box<str>,
-        name: Name,
+        name: RawName,
     },
     Create {
         service: ServiceKey,
@@ -117,7 +117,7 @@ impl CheckedCall {
             | CheckedCall::Search { .. }
             | CheckedCall::FindByLabels { .. } => None,
             CheckedCall::Register { service, .. }
-            | CheckedCall::Approve { service, .. }
+            | CheckedCall::ProposeIf { service, .. }
             | CheckedCall::EditMany { service, .. }
             | CheckedCall::InstanceRefs { service, .. }
             | CheckedCall::SetHealth { service, .. }

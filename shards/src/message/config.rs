@@ -134,7 +134,7 @@ pub struct WriteSource {
     pub client_ip: Box<str>,
     /// Empty while authentication is off.
     pub user: Box<str>,
-    /// The origin of the write. Must be a [`WritePurpose`] whose response the API handler encodes.
+    /// The origin of the write. Must be a [`Purpose`] whose response the API handler encodes.
     pub purpose: Purpose,
 }
 

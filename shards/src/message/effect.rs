@@ -1,7 +1,7 @@
 //! The output of a shard. Executed in order by `src/node/reactor`, or by the simulation.
 
 use crate::durable::query::StateQuery;
-use crate::health::check::Check;
+use crate::health::check::ProbeRequest;
 use crate::key::{ConnKey, Core, Home, Owner};
 use crate::message::body::Body;
 use crate::message::lock::LockCall;
@@ -57,7 +57,7 @@ pub enum Effect {
     /// `number`. Datagrams with the same number contain the same list.
     Datagram { to: SocketAddr, number: u64, list: Bytes },
     /// Runs a health check. Results in one [`crate::message::Message::HealthChecked`].
-    Check(Check),
+    HealthCheck(ProbeRequest),
     /// Closes the connection after everything written before was sent.
     Close { conn: ConnKey, reason: CloseReason },
 }

@@ -107,7 +107,7 @@ pub struct Position {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EventRead {
+pub struct EventsRequest {
     /// The position to read from. With `None`, the reply only has the position of the journal's
     /// end.
     pub after: Option<Position>,

@@ -8,7 +8,7 @@ use crate::counts::ShardMetrics;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::limits::INSPECTION_ROWS_MAX;
 use crate::message::checked_call::InstanceAddr;
-use crate::message::event::{EventPage, EventRead};
+use crate::message::event::{EventPage, EventsRequest};
 use crate::naming::host::Host;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -24,9 +24,9 @@ pub enum Inspection {
         filter: RowFilter,
     },
     /// Instances owned by this core, starting at `from`: (service slot, instance index).
-    Targets {
+    Instances {
         from: (u32, u32),
-        filter: TargetFilter,
+        filter: InstanceFilter,
     },
     /// Clients connected to this core, starting at this slot.
     Clients {
@@ -34,11 +34,11 @@ pub enum Inspection {
         filter: RowFilter,
     },
     /// For each service, the number of subscribers connected to this core.
-    Subscribers {
+    SubscriberCounts {
         services: Vec<ServiceKey>,
     },
     /// For each config, the number of listeners and long polls on this core.
-    Listeners {
+    ListenerCounts {
         configs: Vec<ConfigKey>,
     },
     /// The subscribers of a topic with their recent pushes, starting at this position.
@@ -110,7 +110,7 @@ pub enum Inspection {
     },
     /// Changes of services owned by this core. The reply is deferred until there are some, for at
     /// most [`crate::limits::JOURNAL_HOLD_MS`].
-    Events(EventRead),
+    Events(EventsRequest),
     /// Cancels the [`Inspection::Events`] with the same waiter.
     CancelEvents,
     /// Waits until this core's service names change after change number `after`, for at most
@@ -133,17 +133,17 @@ pub struct RowFilter {
     /// Only services with an unhealthy instance, no enabled one, or subscribers but no instances.
     pub degraded: bool,
     /// Maximum number of rows; capped at [`INSPECTION_ROWS_MAX`].
-    pub rows: usize,
+    pub limit: usize,
 }
 
 impl RowFilter {
-    pub(crate) fn rows(&self) -> usize {
-        self.rows.min(INSPECTION_ROWS_MAX)
+    pub(crate) fn limit(&self) -> usize {
+        self.limit.min(INSPECTION_ROWS_MAX)
     }
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct TargetFilter {
+pub struct InstanceFilter {
     pub namespace: Option<String>,
     /// The service name without group; matches in every group.
     pub service: Option<String>,
@@ -166,7 +166,7 @@ pub enum InspectionReply {
         next: Option<u32>,
     },
     /// Instances by service. A service with many is split over several responses.
-    Targets {
+    Instances {
         rows: Vec<(ServiceKey, Vec<Host>)>,
         next: Option<(u32, u32)>,
     },

@@ -6,12 +6,12 @@ use nacre_proto::link::ConnectionSetupRequest;
 
 /// The part of a `ConnectionSetupRequest` that is stored (`grpc-protocol.md` 6.2, 7.1).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
-pub struct Profile {
+pub struct ClientProfile {
     pub client_version: Box<str>,
     pub tenant: Box<str>,
     /// Label `AppName`, `-` if absent.
     pub app: Box<str>,
-    pub source: Source,
+    pub source: ClientSource,
     pub module: Module,
     /// The labels as sent, truncated to [`PROFILE_BYTES_MAX`].
     pub labels: Box<[(Box<str>, Box<str>)]>,
@@ -24,7 +24,7 @@ pub type Abilities = Box<[(Box<str>, bool)]>;
 
 /// The setup's `source` label: the kind of peer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
-pub enum Source {
+pub enum ClientSource {
     Sdk,
     Cluster,
     /// The label is missing or has another value. A starting server accepts such a client.
@@ -65,7 +65,7 @@ impl Module {
     }
 }
 
-impl Profile {
+impl ClientProfile {
     /// Whether the client's SDK may need more than 30 s to register again after a reconnect.
     pub fn reregisters_slowly(&self) -> bool {
         self.client_version.starts_with("Nacos-Python-Client")
@@ -79,9 +79,9 @@ impl Profile {
             found.map(|(_, value)| value.0.as_ref())
         };
         let source = match label("source") {
-            Some("sdk") => Source::Sdk,
-            Some("cluster") => Source::Cluster,
-            _ => Source::Other,
+            Some("sdk") => ClientSource::Sdk,
+            Some("cluster") => ClientSource::Cluster,
+            _ => ClientSource::Other,
         };
         let module = match label("module") {
             Some("naming") => Module::Naming,
@@ -149,12 +149,12 @@ mod tests {
             ]),
             ability_table: Some(Flags(vec![(text("lock"), true)])),
         };
-        let profile = Profile::from_setup(&setup);
-        assert_eq!((profile.source, profile.module), (Source::Sdk, Module::Naming));
+        let profile = ClientProfile::from_setup(&setup);
+        assert_eq!((profile.source, profile.module), (ClientSource::Sdk, Module::Naming));
         assert_eq!((&*profile.app, &*profile.tenant), ("shop", ""));
         assert_eq!(profile.labels.len(), 3);
         assert_eq!(profile.abilities.unwrap()[0], ("lock".into(), true));
-        assert_eq!(&*Profile::from_setup(&ConnectionSetupRequest::default()).app, "-");
+        assert_eq!(&*ClientProfile::from_setup(&ConnectionSetupRequest::default()).app, "-");
     }
 
     #[test]
@@ -162,6 +162,6 @@ mod tests {
         let value = "x".repeat(PROFILE_BYTES_MAX / 2);
         let labels = (0..5).map(|_| (text("app_x"), text(&value))).collect();
         let setup = ConnectionSetupRequest { labels: Pairs(labels), ..Default::default() };
-        assert_eq!(Profile::from_setup(&setup).labels.len(), 1);
+        assert_eq!(ClientProfile::from_setup(&setup).labels.len(), 1);
     }
 }

@@ -3,14 +3,14 @@
 use crate::key::ConnKey;
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct Reset {
-    pub clients: ResetScope,
+pub struct Redirect {
+    pub clients: RedirectScope,
     /// The server to reconnect to. With `None`, the client picks the next one in its own list.
     pub to: Option<ServerAddr>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum ResetScope {
+pub enum RedirectScope {
     Listed(Vec<ConnKey>),
     /// This many connections, chosen round-robin.
     Any(usize),

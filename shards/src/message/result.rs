@@ -100,13 +100,13 @@ impl ErrorKind {
         Self::Busy,
     ];
 
-    pub fn number(self) -> u16 {
+    pub fn http_status(self) -> u16 {
         self as u16
     }
 
     /// Converts an HTTP status. An unknown one becomes [`ErrorKind::Failed`].
-    pub fn from_number(number: u16) -> Self {
-        Self::ALL.into_iter().find(|reason| reason.number() == number).unwrap_or(Self::Failed)
+    pub fn from_http_status(number: u16) -> Self {
+        Self::ALL.into_iter().find(|reason| reason.http_status() == number).unwrap_or(Self::Failed)
     }
 }
 
@@ -118,12 +118,12 @@ pub struct CallError {
     pub text: Cow<'static, str>,
     /// True for parameter check errors, which are plain text in every API version.
     pub is_plain_text: bool,
-    pub cause: Option<Unavailable>,
+    pub cause: Option<UnavailableCause>,
 }
 
 /// The reason the replicated store did not execute a call, for callers that retry or explain it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unavailable {
+pub enum UnavailableCause {
     Write(CommitError),
     /// No quorum has confirmed that this node is up to date.
     UnconfirmedRead,
@@ -160,7 +160,7 @@ impl From<CommitError> for CallError {
         if error == CommitError::TooLarge {
             return Self::new(ErrorKind::TooLarge, Code::ParameterValidateError, error.message());
         }
-        Self { cause: Some(Unavailable::Write(error)), ..Self::busy(error.message()) }
+        Self { cause: Some(UnavailableCause::Write(error)), ..Self::busy(error.message()) }
     }
 }
 

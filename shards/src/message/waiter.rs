@@ -48,7 +48,7 @@ impl Waiter {
     }
 
     /// Creates a waiter for a core's internal request, whose response is dropped.
-    pub const fn no_reply(home: Home) -> Self {
+    pub const fn for_internal_request(home: Home) -> Self {
         Self::without_response(ConnKey::from_ticket(home, 0))
     }
 

@@ -62,7 +62,7 @@ pub fn validate_params(params: &Params<'_>, metadata_units_max: usize) -> Result
     if params.port.is_some_and(|port| !(0..=PORT_MAX).contains(&port)) {
         return Err(ParamError::Port);
     }
-    if params.metadata.is_some_and(|metadata| is_oversized(metadata, metadata_units_max)) {
+    if params.metadata.is_some_and(|metadata| is_metadata_oversized(metadata, metadata_units_max)) {
         return Err(ParamError::TooLong { name: "Metadata", max: metadata_units_max });
     }
     Ok(())
@@ -170,7 +170,7 @@ fn is_line_end(char: char) -> bool {
 }
 
 /// Returns true if the non-blank keys and values together exceed the limit.
-fn is_oversized(metadata: &Pairs<'_>, units_max: usize) -> bool {
+fn is_metadata_oversized(metadata: &Pairs<'_>, units_max: usize) -> bool {
     let bytes: usize = metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
     if bytes <= units_max {
         return false;

@@ -4,18 +4,18 @@ use crate::key::{ConfigKey, PUBLIC, ServiceKey};
 use std::hash::Hash;
 
 /// A name that patterns can match: of a service or of a config.
-pub trait Name: Clone + Eq + Hash {
+pub trait MatchableName: Clone + Eq + Hash {
     /// Namespace, group, and service name or dataId.
     fn parts(&self) -> [&str; 3];
 }
 
-impl Name for ServiceKey {
+impl MatchableName for ServiceKey {
     fn parts(&self) -> [&str; 3] {
         [self.namespace(), self.group(), self.service()]
     }
 }
 
-impl Name for ConfigKey {
+impl MatchableName for ConfigKey {
     fn parts(&self) -> [&str; 3] {
         let name = self.name();
         [name.namespace, name.group, name.data_id]
@@ -27,13 +27,13 @@ impl Name for ConfigKey {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pattern {
     namespace: Box<str>,
-    pub group: Part,
-    pub service: Part,
+    pub group: PatternPart,
+    pub service: PatternPart,
 }
 
 /// One part of a pattern. A star is a wildcard only at the ends; inner stars are then ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Part {
+pub enum PatternPart {
     All,
     Exact(Box<str>),
     /// A pattern of the form `text*`.
@@ -46,27 +46,27 @@ pub enum Part {
     Never,
 }
 
-impl Part {
+impl PatternPart {
     fn parse(text: &str) -> Self {
         let bare = || text.replace('*', "").into_boxed_str();
         match (text.starts_with('*'), text.ends_with('*')) {
-            _ if text == "*" => Part::All,
-            (true, true) => Part::Contains(bare()),
-            (true, false) => Part::Suffix(bare()),
-            (false, true) => Part::Prefix(bare()),
-            (false, false) if text.contains('*') => Part::Never,
-            (false, false) => Part::Exact(text.into()),
+            _ if text == "*" => PatternPart::All,
+            (true, true) => PatternPart::Contains(bare()),
+            (true, false) => PatternPart::Suffix(bare()),
+            (false, true) => PatternPart::Prefix(bare()),
+            (false, false) if text.contains('*') => PatternPart::Never,
+            (false, false) => PatternPart::Exact(text.into()),
         }
     }
 
     pub fn matches(&self, name: &str) -> bool {
         match self {
-            Part::All => true,
-            Part::Exact(text) => name == &**text,
-            Part::Prefix(text) => name.starts_with(&**text),
-            Part::Suffix(text) => name.ends_with(&**text),
-            Part::Contains(text) => name.contains(&**text),
-            Part::Never => false,
+            PatternPart::All => true,
+            PatternPart::Exact(text) => name == &**text,
+            PatternPart::Prefix(text) => name.starts_with(&**text),
+            PatternPart::Suffix(text) => name.ends_with(&**text),
+            PatternPart::Contains(text) => name.contains(&**text),
+            PatternPart::Never => false,
         }
     }
 }
@@ -83,8 +83,8 @@ impl Pattern {
         let namespace = if namespace.trim().is_empty() { PUBLIC } else { namespace };
         Some(Self {
             namespace: namespace.into(),
-            group: Part::parse(group),
-            service: Part::parse(service),
+            group: PatternPart::parse(group),
+            service: PatternPart::parse(service),
         })
     }
 
@@ -92,14 +92,14 @@ impl Pattern {
         &self.namespace
     }
 
-    pub fn matches(&self, name: &impl Name) -> bool {
+    pub fn matches(&self, name: &impl MatchableName) -> bool {
         let [namespace, group, service] = name.parts();
         *self.namespace == *namespace && self.group.matches(group) && self.service.matches(service)
     }
 }
 
 /// Parses `namespace@@group@@service`, the form in which clients send the names they know.
-pub fn parse_key(text: &str) -> Option<ServiceKey> {
+pub fn parse_service_key(text: &str) -> Option<ServiceKey> {
     let (namespace, rest) = text.split_once("@@")?;
     let (group, service) = rest.split_once("@@")?;
     ServiceKey::new(namespace, group, service).ok()
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     fn matches(pattern: &str, key: &str) -> bool {
-        Pattern::parse(pattern).unwrap().matches(&parse_key(key).unwrap())
+        Pattern::parse(pattern).unwrap().matches(&parse_service_key(key).unwrap())
     }
 
     #[test]
@@ -163,14 +163,14 @@ mod tests {
         for text in ["", "a", "a>>b", "a>>b>>", ">>>>", "a>b>c"] {
             assert_eq!(Pattern::parse(text), None, "{text}");
         }
-        assert_eq!(Pattern::parse("n>>>>s").unwrap().group, Part::Exact("".into()));
+        assert_eq!(Pattern::parse("n>>>>s").unwrap().group, PatternPart::Exact("".into()));
     }
 
     #[test]
     fn service_keys_round_trip() {
         let key = ServiceKey::from_valid("n", "g", "s@@x");
-        assert_eq!(parse_key(key.text()), Some(key));
-        assert_eq!(parse_key("n@@g"), None);
-        assert_eq!(parse_key(&format!("{}@@g@@s", "n".repeat(70_000))), None);
+        assert_eq!(parse_service_key(key.text()), Some(key));
+        assert_eq!(parse_service_key("n@@g"), None);
+        assert_eq!(parse_service_key(&format!("{}@@g@@s", "n".repeat(70_000))), None);
     }
 }

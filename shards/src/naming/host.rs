@@ -215,7 +215,7 @@ impl Host {
             Some(name) if !is_blank(name) && name != DEFAULT_CLUSTER => name,
             _ => "",
         };
-        let (id, id_text) = id_form(instance, service, ids, now);
+        let (id, id_text) = choose_id_form(instance, service, ids, now);
         let pairs = instance.metadata.iter().map(|(key, value)| key.len() + value.len() + 6);
         let text_bytes = ip.unwrap_or("").len() + cluster.len() + id_text.len();
         let braces = usize::from(!instance.metadata.is_empty());
@@ -330,7 +330,7 @@ impl Host {
 
     /// The size of [`Self::write_json`]'s output without escapes. An upper bound unless
     /// `is_common`.
-    pub fn json_bytes(&self, grouped: &GroupedName) -> usize {
+    pub fn json_len_hint(&self, grouped: &GroupedName) -> usize {
         let cluster = self.cluster().len();
         let id = match self.id {
             IdForm::Text => self.id_text().len(),
@@ -358,13 +358,13 @@ impl Host {
 
     /// Appends the `hosts[]` element, typically in 50 ns. Returns the offset of the `healthy` value
     /// within it, so that a copy can show an unhealthy host as healthy.
-    pub fn write(&self, grouped: &GroupedName, out: &mut Vec<u8>) -> usize {
+    pub fn write_json(&self, grouped: &GroupedName, out: &mut Vec<u8>) -> usize {
         let start = out.len();
         out.extend_from_slice(b"{\"instanceId\":\"");
         self.write_id(grouped, out);
         if self.has_ip {
             out.extend_from_slice(b"\",\"ip\":\"");
-            self.write_text(out, self.ip());
+            self.write_escaped(out, self.ip());
         }
         out.extend_from_slice(b"\",\"port\":");
         json::write_i64(out, i64::from(self.port));
@@ -393,12 +393,12 @@ impl Host {
         out.extend_from_slice(b",\"ephemeral\":");
         json::write_bool(out, self.ephemeral);
         out.extend_from_slice(b",\"clusterName\":\"");
-        self.write_text(out, self.cluster());
+        self.write_escaped(out, self.cluster());
         out.extend_from_slice(b"\",\"serviceName\":\"");
         healthy_at
     }
 
-    fn write_text(&self, out: &mut Vec<u8>, text: &str) {
+    fn write_escaped(&self, out: &mut Vec<u8>, text: &str) {
         match self.is_json_safe {
             true => out.extend_from_slice(text.as_bytes()),
             false => json::write_escaped(out, text),
@@ -407,16 +407,16 @@ impl Host {
 
     fn write_id(&self, grouped: &GroupedName, out: &mut Vec<u8>) {
         if self.id == IdForm::Text {
-            return self.write_text(out, self.id_text());
+            return self.write_escaped(out, self.id_text());
         }
         let ip = if self.has_ip { self.ip() } else { "null" };
-        self.write_text(out, ip);
+        self.write_escaped(out, ip);
         out.push(b'#');
         json::write_i64(out, i64::from(self.port));
         out.push(b'#');
         match self.id {
             IdForm::Null => out.extend_from_slice(b"null"),
-            IdForm::Cluster => self.write_text(out, self.cluster()),
+            IdForm::Cluster => self.write_escaped(out, self.cluster()),
             IdForm::Empty | IdForm::Text => {}
         }
         out.push(b'#');
@@ -440,7 +440,7 @@ impl Host {
 }
 
 /// Chooses how the instance ID is stored. Also returns its text, unless it can be derived later.
-fn id_form(
+fn choose_id_form(
     instance: &Instance<'_>,
     service: &ServiceKey,
     ids: &mut IdGenerator,

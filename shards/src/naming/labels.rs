@@ -5,7 +5,7 @@
 //! [`LABEL_BYTES_MAX`]. Several names may have the same label: a lookup returns all of them, up to
 //! [`MATCHES_MAX`].
 
-use crate::containers::index::Index;
+use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
 use crate::key::ServiceKey;
 use ahash::RandomState;
@@ -56,12 +56,12 @@ fn label_key(key: &ServiceKey) -> LabelKey<'_> {
 #[derive(Debug)]
 pub struct LabelIndex {
     keys: Slab<ServiceKey>,
-    by_label: Index,
+    by_label: RecordIndex,
 }
 
 impl LabelIndex {
     pub fn new(hasher: RandomState) -> Self {
-        Self { keys: Slab::default(), by_label: Index::new(hasher) }
+        Self { keys: Slab::default(), by_label: RecordIndex::new(hasher) }
     }
 
     /// Adds a name, which must be new.

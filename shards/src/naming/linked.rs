@@ -46,7 +46,7 @@ impl SourceSelection {
         Self { sources, fallback, ..Self::default() }
     }
 
-    pub fn has_same_link(&self, other: &Self) -> bool {
+    pub fn has_same_definition(&self, other: &Self) -> bool {
         let others = other.sources.iter().map(|source| &source.key);
         self.fallback == other.fallback && self.sources.iter().map(|it| &it.key).eq(others)
     }
@@ -110,7 +110,7 @@ impl SourceSelection {
     /// Merges `own` with the included sources' instances, each paired with its source's index
     /// (`None` for `own`). A duplicate address is taken from the first source in which it is
     /// available.
-    pub fn combine<'a>(&'a self, own: &'a [impl Borrow<Host>]) -> Vec<(Option<usize>, &'a Host)> {
+    pub fn merge<'a>(&'a self, own: &'a [impl Borrow<Host>]) -> Vec<(Option<usize>, &'a Host)> {
         let mut all: Vec<(_, &Host)> = own.iter().map(|host| (None, host.borrow())).collect();
         for (at, source) in self.included_sources().iter().enumerate() {
             all.extend(source.hosts().iter().map(|host| (Some(at), host)));

@@ -156,13 +156,13 @@ impl ServiceNames {
         if self.blocks[at].keys.is_empty() {
             self.blocks.remove(at);
         } else {
-            self.merge(at);
+            self.merge_small_block(at);
         }
         true
     }
 
     /// Merges a small block with a small neighbour, so that deletions leave no tiny blocks.
-    fn merge(&mut self, at: usize) {
+    fn merge_small_block(&mut self, at: usize) {
         let fits =
             |left: &Block, right: &Block| left.keys.len() + right.keys.len() <= MERGE_ITEMS_MAX;
         let left = match self.blocks.get(at + 1) {

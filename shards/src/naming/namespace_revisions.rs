@@ -27,7 +27,7 @@ impl NamespaceRevisions {
         self.counter(namespace).load(Ordering::Acquire)
     }
 
-    pub(crate) fn advance(&self, namespace: &str) {
+    pub(crate) fn increment(&self, namespace: &str) {
         self.counter(namespace).fetch_add(1, Ordering::Release);
     }
 }

@@ -15,8 +15,8 @@ const LINEAR_SEARCH_MAX: usize = 16;
 pub struct Publishers {
     entries: Vec<Entry>,
     live_count: u32,
-    /// The number of publications with [`VersionFlags::RETAINED`].
-    retained: u32,
+    /// The number of publications with [`Flags::RETAINED`].
+    retained_count: u32,
     /// The position of each client's entry; only built beyond [`LINEAR_SEARCH_MAX`] publishers.
     index: Option<Box<Index>>,
 }
@@ -54,8 +54,8 @@ impl Publishers {
         self.live_count as usize
     }
 
-    pub fn retained(&self) -> usize {
-        self.retained as usize
+    pub fn retained_count(&self) -> usize {
+        self.retained_count as usize
     }
 
     pub fn versions(&self) -> impl Iterator<Item = (ClientKey, u32, &Publication)> {
@@ -94,8 +94,8 @@ impl Publishers {
     pub fn set_version(&mut self, client: ClientKey, version: u32) -> u32 {
         let Some(at) = self.find(client) else { return 0 };
         let before = std::mem::replace(&mut self.entries[at].version, version);
-        self.retained += u32::from(Flags::RETAINED.are_set_in(version));
-        self.retained -= u32::from(Flags::RETAINED.are_set_in(before));
+        self.retained_count += u32::from(Flags::RETAINED.are_set_in(version));
+        self.retained_count -= u32::from(Flags::RETAINED.are_set_in(before));
         before
     }
 
@@ -155,7 +155,7 @@ impl Publishers {
         let at = self.find(client)?;
         let before = self.entries[at].publication.take();
         self.live_count -= 1;
-        self.retained -= u32::from(Flags::RETAINED.are_set_in(self.entries[at].version));
+        self.retained_count -= u32::from(Flags::RETAINED.are_set_in(self.entries[at].version));
         if let Some(index) = &mut self.index {
             index.0.remove(&client);
         }

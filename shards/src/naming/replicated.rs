@@ -153,7 +153,7 @@ impl Checker {
     }
 
     /// Serializes the checker as it is stored, and returned by the API.
-    pub fn json(&self) -> String {
+    pub fn to_json(&self) -> String {
         let (kind, members): (&str, &[(&str, &str)]) = match self {
             Checker::Tcp => ("TCP", &[]),
             Checker::None => ("NONE", &[]),
@@ -225,7 +225,7 @@ impl Entry {
     pub fn check_target(&self, instance: &PersistentInstance) -> CheckTarget {
         let host = &instance.host;
         let (checker, port) = self.host_checker(host);
-        let grpc = host.grpc_check().filter(|_| checker == Checker::Tcp);
+        let grpc = host.grpc_check_target().filter(|_| checker == Checker::Tcp);
         let (port, grpc_service) = match grpc {
             Some((port, service)) => (Some(port), Some(service)),
             None => (port, None),
@@ -286,7 +286,7 @@ impl Override {
         let metadata = (!self.metadata.is_empty()).then(|| {
             let mut pairs = host.metadata_pairs().into_owned();
             for (key, value) in &self.metadata.0 {
-                set_key(&mut pairs, key, value);
+                upsert_pair(&mut pairs, key, value);
             }
             pairs
         });
@@ -297,14 +297,14 @@ impl Override {
     }
 }
 
-pub fn set_key(pairs: &mut Pairs<'static>, key: &Text<'static>, value: &Text<'static>) {
+pub fn upsert_pair(pairs: &mut Pairs<'static>, key: &Text<'static>, value: &Text<'static>) {
     match pairs.0.iter_mut().find(|(existing, _)| existing == key) {
         Some((_, old)) => *old = value.clone(),
         None => pairs.0.push((key.clone(), value.clone())),
     }
 }
 
-pub fn pairs_json(pairs: &Pairs<'_>) -> String {
+pub fn pairs_to_json(pairs: &Pairs<'_>) -> String {
     let mut out = vec![b'{'];
     for (at, (key, value)) in pairs.iter().enumerate() {
         if at > 0 {
@@ -351,7 +351,7 @@ mod tests {
         ] {
             assert_eq!(Checker::parse(json), expected, "{json}");
             if let Some(checker) = expected {
-                assert_eq!(Checker::parse(&checker.json()), Some(checker), "{json}");
+                assert_eq!(Checker::parse(&checker.to_json()), Some(checker), "{json}");
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The services of an owner core, indexed by name and by a generational ID that queues can store.
 
-use crate::containers::index::Index;
+use crate::containers::index::RecordIndex;
 use crate::key::ServiceKey;
 use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS_MAX};
 use crate::naming::cores::CoreSet;
@@ -45,7 +45,7 @@ pub struct PollerIndexes(pub Vec<u32>);
 /// The replicated state of a service, and the owner core's bookkeeping for it. Boxed in
 /// [`Service`], because nearly every service has ephemeral instances only.
 #[derive(Debug, Default)]
-pub struct ReplicatedPart {
+pub struct ReplicatedServiceState {
     pub entry: Option<Arc<Entry>>,
     /// While a persistent registration awaits its commit, ephemeral registrations are rejected
     /// until this monotonic time. 0 if none is pending.
@@ -60,7 +60,7 @@ pub struct ReplicatedPart {
     pub check_queued: bool,
 }
 
-impl ReplicatedPart {
+impl ReplicatedServiceState {
     /// Returns true if this state is empty and can be dropped.
     pub fn is_idle(&self) -> bool {
         self.entry.is_none() && self.claimed_until_ms == 0 && !self.check_queued
@@ -69,7 +69,7 @@ impl ReplicatedPart {
 
 /// The sources of a linked service that clients use (`owner/table/links.rs`).
 #[derive(Debug, Default)]
-pub struct LinkedPart {
+pub struct LinkedState {
     pub selection: SourceSelection,
     /// The monotonic time until which this state is kept without subscribers.
     pub used_until_ms: u64,
@@ -107,11 +107,11 @@ pub struct Service {
     pub persistent: bool,
     pub pollers_queued: bool,
     /// The replicated state; `None` for nearly all services.
-    pub replicated: Option<Box<ReplicatedPart>>,
+    pub replicated: Option<Box<ReplicatedServiceState>>,
     /// The subscriptions of polling clients; `None` for nearly all services, and never empty.
     pub pollers: Option<Box<PollerIndexes>>,
     /// The sources in other namespaces; `None` for nearly all services.
-    pub linked: Option<Box<LinkedPart>>,
+    pub linked: Option<Box<LinkedState>>,
     /// The epoch of the exports and links that `linked` reflects.
     pub rules_epoch: u32,
     /// True while the sharing table has a copy of this exported service's instances.
@@ -157,12 +157,12 @@ impl Service {
         }
     }
 
-    pub fn entry(&self) -> Option<&Arc<Entry>> {
+    pub fn stored_entry(&self) -> Option<&Arc<Entry>> {
         self.replicated.as_ref()?.entry.as_ref()
     }
 
     pub fn has_persistent(&self) -> bool {
-        self.entry().is_some_and(|entry| !entry.instances.is_empty())
+        self.stored_entry().is_some_and(|entry| !entry.instances.is_empty())
     }
 
     /// Returns true if the service has ephemeral or persistent instances.
@@ -178,7 +178,7 @@ impl Service {
 
     /// All instances, with administrators' overrides.
     pub fn hosts(&self) -> impl Iterator<Item = Cow<'_, Host>> {
-        let entry = self.entry();
+        let entry = self.stored_entry();
         let stored = entry.into_iter().flat_map(|entry| entry.instances.iter());
         let hosts = self.publishers.hosts().chain(stored.map(|stored| &stored.host));
         hosts.map(|host| self.with_override(host))
@@ -204,7 +204,7 @@ impl Service {
 
     pub fn with_override<'a>(&'a self, host: &'a Host) -> Cow<'a, Host> {
         let over = self
-            .entry()
+            .stored_entry()
             .filter(|entry| !entry.overrides.is_empty())
             .and_then(|entry| entry.instance_override(host.ip(), host.port(), host.cluster()));
         over.map_or(Cow::Borrowed(host), |over| Cow::Owned(over.apply(host)))
@@ -250,12 +250,12 @@ impl Service {
     }
 
     pub fn view_metadata(&self) -> Option<ServiceMetadata> {
-        let explicit = self.entry()?.explicit.as_deref()?;
+        let explicit = self.stored_entry()?.explicit.as_deref()?;
         Some(ServiceMetadata { protect_threshold: explicit.settings.protect_threshold })
     }
 
     fn build_view(&self, context: ViewContext<'_>, sources: Option<&SourceSelection>) -> Arc<View> {
-        let entry = self.entry();
+        let entry = self.stored_entry();
         let inherited =
             || sources?.included_sources().iter().find_map(|it| it.copy.as_ref()?.metadata);
         let frame = ViewParams {
@@ -267,7 +267,7 @@ impl Service {
         };
         if let Some(selection) = sources {
             let own: Vec<_> = self.hosts().collect();
-            let hosts = selection.combine(&own).into_iter().map(|(_, host)| host);
+            let hosts = selection.merge(&own).into_iter().map(|(_, host)| host);
             return Arc::new(View::build(&frame, hosts));
         }
         let view = match entry {
@@ -329,8 +329,8 @@ impl Service {
 
 #[derive(Debug)]
 pub struct Services {
-    by_key: Index,
-    slots: Vec<Slot>,
+    by_key: RecordIndex,
+    slot_count: Vec<Slot>,
     free: Vec<u32>,
     /// The highest revision that was served for a missing or since removed service.
     revision_floor: u64,
@@ -346,8 +346,14 @@ struct Slot {
 
 impl Services {
     pub fn new(hasher: RandomState) -> Self {
-        let by_key = Index::new(hasher);
-        Self { by_key, slots: Vec::new(), free: Vec::new(), revision_floor: 0, created_revision: 0 }
+        let by_key = RecordIndex::new(hasher);
+        Self {
+            by_key,
+            slot_count: Vec::new(),
+            free: Vec::new(),
+            revision_floor: 0,
+            created_revision: 0,
+        }
     }
 
     /// Raises the revision floor. New services start above it, and missing ones are served with it.
@@ -370,7 +376,7 @@ impl Services {
     /// Iterates over all services in slot order, for the simulation's audits.
     #[cfg(any(test, feature = "sim"))]
     pub fn iter(&self) -> impl Iterator<Item = &Service> {
-        self.slots.iter().filter_map(|slot| slot.service.as_deref())
+        self.slot_count.iter().filter_map(|slot| slot.service.as_deref())
     }
 
     pub fn ids(&self) -> Vec<ServiceId> {
@@ -378,15 +384,15 @@ impl Services {
             entry.service.as_ref()?;
             Some(ServiceId { slot: slot as u32, generation: entry.generation })
         };
-        self.slots.iter().enumerate().filter_map(to_id).collect()
+        self.slot_count.iter().enumerate().filter_map(to_id).collect()
     }
 
-    pub fn slots(&self) -> u32 {
-        self.slots.len() as u32
+    pub fn slot_count(&self) -> u32 {
+        self.slot_count.len() as u32
     }
 
     pub fn at(&self, slot: u32) -> Option<&Service> {
-        self.slots.get(slot as usize)?.service.as_deref()
+        self.slot_count.get(slot as usize)?.service.as_deref()
     }
 
     pub fn find(&self, key: &ServiceKey) -> Option<ServiceId> {
@@ -396,45 +402,45 @@ impl Services {
     }
 
     pub fn id_at(&self, slot: u32) -> ServiceId {
-        ServiceId { slot, generation: self.slots[slot as usize].generation }
+        ServiceId { slot, generation: self.slot_count[slot as usize].generation }
     }
 
     /// Returns the service with this ID, or `None` if it has been removed.
-    pub fn get(&mut self, id: ServiceId) -> Option<&mut Service> {
-        let slot = self.slots.get_mut(id.slot as usize)?;
+    pub fn get_mut(&mut self, id: ServiceId) -> Option<&mut Service> {
+        let slot = self.slot_count.get_mut(id.slot as usize)?;
         slot.service.as_deref_mut().filter(|_| slot.generation == id.generation)
     }
 
     pub fn peek(&self, id: ServiceId) -> Option<&Service> {
-        let slot = self.slots.get(id.slot as usize)?;
+        let slot = self.slot_count.get(id.slot as usize)?;
         slot.service.as_deref().filter(|_| slot.generation == id.generation)
     }
 
     pub fn get_or_create(&mut self, key: &ServiceKey, unix_ms: u64) -> (ServiceId, &mut Service) {
         let id = self.find(key).unwrap_or_else(|| self.insert(key.clone(), unix_ms));
-        let service = self.slots[id.slot as usize].service.as_deref_mut();
+        let service = self.slot_count[id.slot as usize].service.as_deref_mut();
         (id, service.expect("indexed services exist"))
     }
 
     fn insert(&mut self, key: ServiceKey, unix_ms: u64) -> ServiceId {
         let slot = self.free.pop().unwrap_or_else(|| {
-            self.slots.push(Slot { generation: 0, service: None });
-            u32::try_from(self.slots.len() - 1).expect("fewer than 2^32 services")
+            self.slot_count.push(Slot { generation: 0, service: None });
+            u32::try_from(self.slot_count.len() - 1).expect("fewer than 2^32 services")
         });
         self.by_key.insert(&key, slot);
         let (entry, revision) =
-            (&mut self.slots[slot as usize], unix_ms.max(self.revision_floor + 1));
+            (&mut self.slot_count[slot as usize], unix_ms.max(self.revision_floor + 1));
         self.created_revision = self.created_revision.max(revision);
         entry.service = Some(Box::new(Service::new(key, revision)));
         ServiceId { slot, generation: entry.generation }
     }
 
     /// Removes a service if it is idle. Its ids in queues become invalid.
-    pub fn remove_idle(&mut self, id: ServiceId) {
+    pub fn remove_if_idle(&mut self, id: ServiceId) {
         if !self.peek(id).is_some_and(Service::is_idle) {
             return;
         }
-        let entry = &mut self.slots[id.slot as usize];
+        let entry = &mut self.slot_count[id.slot as usize];
         let Some(service) = entry.service.take() else { return };
         entry.generation = entry.generation.wrapping_add(1);
         self.revision_floor = self.revision_floor.max(service.revision);

@@ -13,18 +13,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The services of one slot, sorted by key.
 #[derive(Debug, Default)]
-pub struct Slot {
+pub struct ServiceSlot {
     pub entries: Box<[Arc<Entry>]>,
 }
 
-impl Slot {
+impl ServiceSlot {
     pub fn get(&self, key: &ServiceKey) -> Option<&Arc<Entry>> {
-        find(&self.entries, key).ok().map(|at| &self.entries[at])
+        find_entry(&self.entries, key).ok().map(|at| &self.entries[at])
     }
 }
 
 /// Binary-searches the sorted entries for a service.
-pub fn find(entries: &[Arc<Entry>], key: &ServiceKey) -> Result<usize, usize> {
+pub fn find_entry(entries: &[Arc<Entry>], key: &ServiceKey) -> Result<usize, usize> {
     entries.binary_search_by(|entry| entry.key.cmp(key))
 }
 
@@ -34,12 +34,12 @@ pub struct ServiceTables {
     version: AtomicU64,
     /// For each slot, the table version at which it last changed.
     versions: Box<[AtomicU64]>,
-    slots: Box<[ArcSwap<Slot>]>,
+    slots: Box<[ArcSwap<ServiceSlot>]>,
 }
 
 impl Default for ServiceTables {
     fn default() -> Self {
-        let empty = Arc::new(Slot::default());
+        let empty = Arc::new(ServiceSlot::default());
         Self {
             version: AtomicU64::new(0),
             versions: (0..SLOTS).map(|_| AtomicU64::new(0)).collect(),
@@ -54,11 +54,11 @@ impl ServiceTables {
         self.version.load(Ordering::Acquire)
     }
 
-    pub fn is_newer(&self, slot: u32, version: u64) -> bool {
+    pub fn has_slot_changed_since(&self, slot: u32, version: u64) -> bool {
         self.versions[slot as usize].load(Ordering::Acquire) > version
     }
 
-    pub fn slot(&self, slot: u32) -> Arc<Slot> {
+    pub fn slot(&self, slot: u32) -> Arc<ServiceSlot> {
         self.slots[slot as usize].load_full()
     }
 
@@ -67,7 +67,7 @@ impl ServiceTables {
     }
 
     /// Makes a batch visible to all cores. Only the Raft core calls it.
-    pub(crate) fn publish(&self, slots: impl Iterator<Item = (u32, Slot)>) {
+    pub(crate) fn store_slots(&self, slots: impl Iterator<Item = (u32, ServiceSlot)>) {
         let version = self.version.load(Ordering::Relaxed) + 1;
         for (slot, table) in slots {
             self.slots[slot as usize].store(Arc::new(table));

@@ -53,7 +53,7 @@ impl SourceCopies {
     }
 
     /// The exported services of a namespace, in no particular order.
-    pub fn keys_in(&self, namespace: &str) -> Vec<&ServiceKey> {
+    pub fn keys_in_namespace(&self, namespace: &str) -> Vec<&ServiceKey> {
         let (prefix, mut keys) = (format!("{namespace}@@"), Vec::new());
         for bucket in &self.0 {
             let start = bucket.partition_point(|copy| *copy.key.text() < *prefix);

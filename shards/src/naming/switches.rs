@@ -159,7 +159,7 @@ impl Switches {
                 Ok(())
             }
             "httpHealthParams" | "tcpHealthParams" | "mysqlHealthParams" => {
-                self.set_interval(entry, value)
+                self.set_check_interval(entry, value)
             }
             _ if NO_OP_ENTRIES.contains(&entry) => Ok(()),
             _ => match self.flag_mut(entry) {
@@ -167,7 +167,7 @@ impl Switches {
                     *flag = value.eq_ignore_ascii_case("true");
                     Ok(())
                 }
-                None => self.set_time(entry, value),
+                None => self.set_duration(entry, value),
             },
         }
     }
@@ -187,7 +187,7 @@ impl Switches {
         })
     }
 
-    fn set_time(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
+    fn set_duration(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         match entry {
             "clientBeatInterval" => {
                 self.client_beat_interval_ms =
@@ -232,7 +232,7 @@ impl Switches {
         Ok(())
     }
 
-    fn set_interval(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
+    fn set_check_interval(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         let params =
             HealthParams::parse(value).map_err(|error| invalid_value(error.to_string()))?;
         let HealthParams { max, min, factor } =
@@ -334,7 +334,7 @@ impl SwitchValues {
     }
 
     /// Adds an entry read from storage, without validating it.
-    pub(crate) fn load(&mut self, entry: &str, value: &str) {
+    pub(crate) fn push_unchecked(&mut self, entry: &str, value: &str) {
         self.0.push((entry.into(), value.into()));
     }
 
@@ -403,7 +403,7 @@ impl SharedSwitches {
     }
 
     /// Makes the replicated entries visible to all cores. Only the Raft core calls it.
-    pub(crate) fn publish(&self, replicated: &SwitchValues) {
+    pub(crate) fn store_replicated(&self, replicated: &SwitchValues) {
         self.0.rcu(|current| {
             let mut local = current.local.clone();
             for (entry, value) in replicated.iter() {

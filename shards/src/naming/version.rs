@@ -56,7 +56,7 @@ impl BitOr for Flags {
 }
 
 /// Returns the next version counter, which is never 0 and has no flags.
-pub fn next(counter: u32) -> u32 {
+pub fn next_counter(counter: u32) -> u32 {
     if counter < FLAGS_MARKER - 1 { counter + 1 } else { 1 }
 }
 
@@ -68,8 +68,8 @@ mod tests {
     fn counters_have_no_flags_and_flags_survive_any_counter() {
         for counter in [0, 1, COUNTER_MASK, 1 << 24, 1 << 31, FLAGS_MARKER - 1] {
             assert_eq!(Flags::from_version(counter), Flags::NONE);
-            assert_eq!(Flags::from_version(next(counter)), Flags::NONE);
-            assert_ne!(next(counter), 0);
+            assert_eq!(Flags::from_version(next_counter(counter)), Flags::NONE);
+            assert_ne!(next_counter(counter), 0);
             let version = Flags::RETAINED.to_version(counter);
             assert!(Flags::RETAINED.are_set_in(version) && !Flags::SLOW_REDO.are_set_in(version));
         }

@@ -17,7 +17,7 @@ use std::collections::{HashMap, HashSet};
 mod api;
 mod diff;
 
-pub use diff::Diff;
+pub use diff::ViewDiff;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Filter {
@@ -116,7 +116,7 @@ impl View {
     /// Builds the view, listing equal instances once (`naming.md` 5.1). About 0.1 µs per instance.
     pub fn build<'h>(frame: &ViewParams<'_>, hosts: impl Iterator<Item = &'h Host>) -> Self {
         let hosts = distinct_hosts(hosts.collect(), frame.hasher);
-        let mut writer = Writer::new(frame, &hosts);
+        let mut writer = ViewWriter::new(frame, &hosts);
         for host in hosts.iter().filter(|host| host.enabled()) {
             writer.push(host);
         }
@@ -165,17 +165,17 @@ impl View {
     }
 
     /// Approximate size of the largest body that a filter can select.
-    pub fn bytes(&self) -> usize {
+    pub fn json_len(&self) -> usize {
         self.text.len()
     }
 
     /// The `ServiceInfo` JSON for a filter. Reuses the body of [`Filter::all`] if it is identical.
     pub fn body(&self, filter: &Filter) -> Bytes {
-        self.shared_body(filter).unwrap_or_else(|| self.build_body(filter, true))
+        self.prebuilt_body(filter).unwrap_or_else(|| self.build_body(filter, true))
     }
 
     /// The prebuilt body of [`Filter::all`], if this filter would produce the same one.
-    fn shared_body(&self, filter: &Filter) -> Option<Bytes> {
+    fn prebuilt_body(&self, filter: &Filter) -> Option<Bytes> {
         let is_unfiltered = filter.clusters.as_deref() == Some("");
         let unhealthy = |span: &HostSpan| span.enabled() && !span.healthy();
         let same = is_unfiltered && !(filter.healthy_only && self.hosts.iter().any(unhealthy));
@@ -184,8 +184,8 @@ impl View {
 
     /// Builds the body for a filter (`naming.md` 5.2). Only admins pass `enabled_only = false`.
     pub fn build_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
-        let selected = self.select(filter, enabled_only);
-        let protected = self.is_protected(&selected, filter.healthy_only);
+        let selected = self.select_hosts(filter, enabled_only);
+        let protected = self.reaches_protect_threshold(&selected, filter.healthy_only);
         let bytes = selected.iter().map(|span| span.bytes as usize + 1).sum::<usize>();
         let clusters = filter.clusters.as_deref();
         let frame = head_and_tail_bytes(&self.service, clusters, self.cache_ms, self.revision);
@@ -202,7 +202,7 @@ impl View {
         Bytes::from(out.into_boxed_slice())
     }
 
-    fn select(&self, filter: &Filter, enabled_only: bool) -> Vec<HostSpan> {
+    fn select_hosts(&self, filter: &Filter, enabled_only: bool) -> Vec<HostSpan> {
         let clusters: Option<Vec<bool>> = filter.selected_clusters().map(|parts| {
             let parts: HashSet<&str> = parts.collect();
             self.clusters.iter().map(|name| parts.contains(&**name)).collect()
@@ -218,7 +218,7 @@ impl View {
     /// Returns true if the protect threshold is reached, so that all instances are reported as
     /// healthy. Applies only to services with metadata, and never to an empty list. With
     /// `healthy_only`, all selected instances are healthy anyway.
-    fn is_protected(&self, selected: &[HostSpan], healthy_only: bool) -> bool {
+    fn reaches_protect_threshold(&self, selected: &[HostSpan], healthy_only: bool) -> bool {
         let Some(metadata) = self.metadata else { return false };
         let healthy = selected.iter().filter(|span| span.healthy()).count();
         debug_assert!(!healthy_only || healthy == selected.len());
@@ -238,7 +238,7 @@ impl View {
     }
 }
 
-struct Writer<'a> {
+struct ViewWriter<'a> {
     grouped: GroupedName,
     text: Vec<u8>,
     spans: Vec<HostSpan>,
@@ -247,11 +247,11 @@ struct Writer<'a> {
     index: HashMap<&'a str, u32, RandomState>,
 }
 
-impl<'a> Writer<'a> {
+impl<'a> ViewWriter<'a> {
     fn new(frame: &ViewParams<'a>, hosts: &[&Host]) -> Self {
         let grouped = GroupedName::new(frame.service);
         // n instances need n - 1 commas.
-        let bytes = hosts.iter().map(|host| host.json_bytes(&grouped) + 1).sum::<usize>();
+        let bytes = hosts.iter().map(|host| host.json_len_hint(&grouped) + 1).sum::<usize>();
         let bytes = bytes.saturating_sub(1).min(VIEW_BYTES_MAX)
             + head_and_tail_bytes(frame.service, Some(""), frame.cache_ms, frame.revision);
         let mut text = Vec::with_capacity(bytes);
@@ -274,7 +274,7 @@ impl<'a> Writer<'a> {
             self.text.push(b',');
         }
         let start = self.text.len();
-        let healthy_at = host.write(&self.grouped, &mut self.text);
+        let healthy_at = host.write_json(&self.grouped, &mut self.text);
         let cluster = self.cluster_index(host.cluster());
         let healthy = if host.healthy() { HEALTHY_BIT } else { 0 };
         let enabled = if host.enabled() { ENABLED_BIT } else { 0 };
@@ -381,7 +381,7 @@ pub struct BodyCache {
 impl BodyCache {
     /// Returns `view.body(filter)`, cached per revision and filter.
     pub fn get(&mut self, view: &View, filter: &Filter) -> Bytes {
-        if let Some(body) = view.shared_body(filter) {
+        if let Some(body) = view.prebuilt_body(filter) {
             return body;
         }
         if self.revision != view.revision {

@@ -5,7 +5,7 @@ use crate::config::sharing::Sharing;
 use crate::distro::Route;
 use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
-use crate::message::call::{ExistenceCheck, Name, Page};
+use crate::message::call::{ExistenceCheck, Page, RawName};
 use crate::message::checked_call::{CheckedCall, InstanceAddr};
 use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::naming::labels::{MATCHES_MAX, has_same_label};
@@ -56,7 +56,7 @@ impl OwnerState {
             CheckedCall::SetHealth { service, address, healthy } => {
                 edit::api_set_health(cx.services, &service, &address, healthy)
             }
-            CheckedCall::Approve { service, check, approved } => {
+            CheckedCall::ProposeIf { service, check, approved } => {
                 settings::api_approve(cx, &mut self.log, &service, check, approved)
             }
             CheckedCall::GetInstance { service, address } => {
@@ -133,7 +133,7 @@ fn api_list(
             let service = cx.services.get(id).expect("indexed services exist");
             let name = filter.clusters.as_deref().unwrap_or_default();
             has_cluster_settings = must_exist == ExistenceCheck::Cluster
-                && service.entry().is_some_and(|entry| entry.cluster(name).is_some());
+                && service.stored_entry().is_some_and(|entry| entry.cluster(name).is_some());
             let context = cx.env.view_context();
             if is_client { service.view(context) } else { service.own_view(context) }
         }
@@ -145,10 +145,11 @@ fn api_list(
     let exists = match must_exist {
         ExistenceCheck::Nothing | ExistenceCheck::OwnOrEmpty => true,
         ExistenceCheck::Service => {
-            cx.services.exists(key) && (view.is_empty() || view.has_clusters(&filter))
+            cx.services.exists(key) && (view.is_empty() || view.has_any_selected_cluster(&filter))
         }
         ExistenceCheck::Cluster => {
-            cx.services.exists(key) && (has_cluster_settings || view.has_clusters(&filter))
+            cx.services.exists(key)
+                && (has_cluster_settings || view.has_any_selected_cluster(&filter))
         }
     };
     if !exists {
@@ -168,7 +169,7 @@ fn api_labels(
     directory: &Directory,
     sharing: &Sharing,
     namespace: &str,
-    name: &Name,
+    name: &RawName,
 ) -> CallResult {
     let mut services = directory.find_by_labels(namespace, &name.group, &name.service);
     if services.is_empty() {

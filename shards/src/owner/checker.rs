@@ -2,7 +2,7 @@
 //!
 //! A timer marks an instance as due, and it then waits in a queue for a free probe slot. The caller
 //! runs the probe ([`Check`]) and returns a [`ProbeOutcome`]. A resulting [`HealthUpdate`] is
-//! proposed to Raft, and takes effect here through [`ProbeScheduler::put`] once it is applied. If a
+//! proposed to Raft, and takes effect here through [`Scheduler::put`] once it is applied. If a
 //! proposal is lost, the next result leads to another one. Unhealthy instances are never removed.
 //!
 //! Ephemeral instances are checked too if they opt in (`health/opt_in_checks.rs`). Their results
@@ -10,11 +10,11 @@
 //!
 //! Times exclude process stalls, and a probe that timed out during a stall is ignored.
 
-use crate::containers::index::Index;
+use crate::containers::index::RecordIndex;
 use crate::containers::intern::Interner;
 use crate::containers::slab::Slab;
 use crate::distro::Members;
-use crate::health::check::{Check, CheckCounters, ProbeId, ProbeOutcome, SkipReason};
+use crate::health::check::{CheckCounters, ProbeId, ProbeOutcome, ProbeRequest, SkipReason};
 use crate::health::policy::Policy;
 use crate::health::probe::Probe;
 use crate::key::ServiceKey;
@@ -94,7 +94,7 @@ struct Record {
     generation: u32,
     tick: Tick,
     port: i32,
-    /// Index into [`ProbeScheduler::probes`].
+    /// Index into [`Scheduler::probes`].
     probe: u32,
     check_port: u16,
     /// Number of consecutive results that contradict `healthy`.
@@ -104,7 +104,7 @@ struct Record {
     state: State,
     last: Option<ProbeOutcome>,
     healthy: bool,
-    /// True while the record is queued in [`ProbeScheduler::updates`].
+    /// True while the record is queued in [`Scheduler::updates`].
     is_update_queued: bool,
 }
 
@@ -155,7 +155,7 @@ pub struct ClientCheckResult {
 pub struct Checks {
     records: Slab<Record>,
     /// Index of `records` by (service, ip, port).
-    index: Index,
+    index: RecordIndex,
     /// Interned probes; most instances share the same one.
     probes: Interner<Option<Probe>>,
     /// Due records with their generations, in order. May contain removed ones.
@@ -178,7 +178,7 @@ impl Checks {
     pub fn new(hasher: RandomState, seed: u64) -> Self {
         Self {
             records: Slab::default(),
-            index: Index::new(hasher.clone()),
+            index: RecordIndex::new(hasher.clone()),
             queue: VecDeque::new(),
             in_flight: Slab::default(),
             grpc_in_flight: 0,
@@ -391,7 +391,7 @@ impl Checks {
 
     /// Starts probes for queued instances: at most [`CHECKS_STARTED_MAX`] a call, with at most
     /// [`CHECKS_IN_FLIGHT_MAX`] in flight.
-    pub fn start(&mut self, context: &mut CheckContext<'_>, out: &mut Vec<Check>) {
+    pub fn start(&mut self, context: &mut CheckContext<'_>, out: &mut Vec<ProbeRequest>) {
         for _ in 0..CHECKS_STARTED_MAX {
             if self.in_flight.len() >= CHECKS_IN_FLIGHT_MAX {
                 return;
@@ -416,10 +416,10 @@ impl Checks {
             *probes += 1;
             self.grpc_in_flight += usize::from(is_grpc);
             match &probe {
-                Probe::Connect => self.counters.connects += 1,
-                Probe::Get(_) => self.counters.requests += 1,
-                Probe::Grpc(_) => self.counters.calls += 1,
-                Probe::Query(_) => self.counters.queries += 1,
+                Probe::Connect => self.counters.tcp_probes += 1,
+                Probe::Get(_) => self.counters.http_probes += 1,
+                Probe::Grpc(_) => self.counters.grpc_probes += 1,
+                Probe::Query(_) => self.counters.mysql_probes += 1,
             }
             self.records[at].state = State::RunningProbe;
             self.generation = self.generation.wrapping_add(1);
@@ -435,7 +435,7 @@ impl Checks {
                 }),
                 generation: self.generation,
             };
-            out.push(Check { id, to, probe });
+            out.push(ProbeRequest { id, to, probe });
         }
     }
 

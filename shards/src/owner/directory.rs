@@ -16,7 +16,7 @@ use crate::message::call::{Case, Page};
 use crate::message::effect::Effect;
 use crate::message::waiter::Waiter;
 use crate::naming::cores::CoreSet;
-use crate::naming::fuzzy::{NameChange, Part, Pattern, Watch, parse_key};
+use crate::naming::fuzzy::{NameChange, Pattern, PatternPart, Watch, parse_service_key};
 use crate::naming::labels::LabelIndex;
 use crate::naming::names::ServiceNames;
 use crate::naming::rules::NamingSettings;
@@ -268,11 +268,11 @@ impl Directory {
     ) {
         let Some(groups) = self.namespaces.get(pattern.namespace()) else { return };
         let one = match &pattern.group {
-            Part::Exact(group) => groups.get_key_value(group),
+            PatternPart::Exact(group) => groups.get_key_value(group),
             _ => None,
         };
         let all = match &pattern.group {
-            Part::Exact(_) => None,
+            PatternPart::Exact(_) => None,
             _ => Some(groups.iter().filter(|(group, _)| pattern.group.matches(group))),
         };
         for (_, names) in one.into_iter().chain(all.into_iter().flatten()) {
@@ -322,7 +322,7 @@ impl Directory {
             response::naming::fuzzy_watch_ok()
         };
         let differences = differences(&(&watched.matched | &watched.linked), &watch.known, full);
-        CoreReply::Watched { waiter, watch, body, differences }
+        CoreReply::FuzzyWatched { waiter, watch, body, differences }
     }
 
     /// Adds a pattern and returns its index. Returns `None` if there are too many, or if it is
@@ -402,16 +402,18 @@ impl Directory {
 /// The names that may match `part`. Exact and prefix patterns avoid a full scan.
 fn candidates<'a>(
     names: &'a ServiceNames,
-    part: &'a Part,
+    part: &'a PatternPart,
 ) -> Box<dyn Iterator<Item = &'a ServiceKey> + 'a> {
     match part {
-        Part::Exact(text) => Box::new(names.starting_at(text).take(1)),
-        Part::Prefix(text) => {
+        PatternPart::Exact(text) => Box::new(names.starting_at(text).take(1)),
+        PatternPart::Prefix(text) => {
             let begins = move |name: &&ServiceKey| name.service().starts_with(&**text);
             Box::new(names.starting_at(text).take_while(begins))
         }
-        Part::All | Part::Suffix(_) | Part::Contains(_) => Box::new(names.iter()),
-        Part::Never => Box::new(std::iter::empty()),
+        PatternPart::All | PatternPart::Suffix(_) | PatternPart::Contains(_) => {
+            Box::new(names.iter())
+        }
+        PatternPart::Never => Box::new(std::iter::empty()),
     }
 }
 
@@ -427,7 +429,7 @@ fn differences(
     let missing = matched.iter().filter(|key| !known.contains(key.text()) || may_be_private(key));
     let mut list: Vec<_> = missing.map(|key| (key.clone(), NameChange::Added)).collect();
     if !full {
-        let deleted = known.iter().filter_map(|text| parse_key(text));
+        let deleted = known.iter().filter_map(|text| parse_service_key(text));
         let deleted = deleted.filter(|key| !matched.contains(key));
         list.extend(deleted.map(|key| (key, NameChange::Deleted)));
     }

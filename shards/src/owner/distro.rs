@@ -7,7 +7,7 @@ mod links;
 
 use crate::distro::core_links::CoreLinks;
 use crate::distro::item::{Items, Origin, ReplicatedChange};
-use crate::distro::{ForwardedCall, Peer, QUERY_SLOT, REPLY_BYTES, Reply, item};
+use crate::distro::{ForwardedCall, PeerId, QUERY_SLOT, REPLY_BYTES, Reply, item};
 use crate::key::{ClientKey, Core, Home, ServiceKey};
 use crate::limits::{CLEANED_PER_TICK_MAX, FORWARDED_CALLS_MAX};
 use crate::message::CoreReply;
@@ -211,7 +211,7 @@ pub fn snapshot_page(services: &mut ServiceTable, from: u32) -> Reply {
     page_from(services, from, unsaved::snapshot)
 }
 
-pub fn remote_page(services: &ServiceTable, peer: Peer, from: u32) -> Reply {
+pub fn remote_page(services: &ServiceTable, peer: PeerId, from: u32) -> Reply {
     page_from(services, from, |service, items, bytes| put_remote(peer, service, items, bytes))
 }
 
@@ -222,7 +222,7 @@ fn page_from(
     put: impl Fn(&Service, &mut Items, &mut usize),
 ) -> Reply {
     let (mut items, mut bytes): (Items, usize) = (Vec::new(), 0);
-    let end = from.saturating_add(CLEANED_PER_TICK_MAX as u32).min(services.slots());
+    let end = from.saturating_add(CLEANED_PER_TICK_MAX as u32).min(services.slot_count());
     let mut at = from;
     while at < end && bytes < REPLY_BYTES {
         if let Some(service) = services.at(at) {
@@ -230,7 +230,7 @@ fn page_from(
         }
         at += 1;
     }
-    Reply::Slots { items, next: (at < services.slots()).then_some(at) }
+    Reply::Slots { items, next: (at < services.slot_count()).then_some(at) }
 }
 
 fn put_local(core: Core, service: &Service, items: &mut Items, bytes: &mut usize) {
@@ -250,7 +250,7 @@ pub(super) fn apply_items(
     cx: &mut Context<'_>,
     heartbeats: &mut Heartbeats,
     retention: &mut Retention,
-    peer: Peer,
+    peer: PeerId,
     items: &Items,
 ) {
     // The publications of each slot that the peer sent in full. Others in those slots are stale.
@@ -313,7 +313,7 @@ pub(super) fn apply_items(
 fn remove_absent_publications(
     cx: &mut Context<'_>,
     retention: &mut Retention,
-    peer: Peer,
+    peer: PeerId,
     full: &BTreeMap<u16, HashSet<(ServiceKey, ClientKey)>>,
 ) {
     let mut missing = Vec::new();
@@ -334,7 +334,7 @@ fn remove_absent_publications(
 }
 
 /// Appends a peer's publications of a service, with the ids that the peer assigned.
-fn put_remote(peer: Peer, service: &Service, items: &mut Items, bytes: &mut usize) {
+fn put_remote(peer: PeerId, service: &Service, items: &mut Items, bytes: &mut usize) {
     // The receiver may have lost its data, and must not serve a lower revision.
     if service.publishers.versions().any(|(client, ..)| client.is_from(peer)) {
         items.push((service.key.slot() as u16, item::served_revision(service.revision).into()));
@@ -350,7 +350,7 @@ fn put_remote(peer: Peer, service: &Service, items: &mut Items, bytes: &mut usiz
     }
 }
 
-fn remote_key(peer: Peer, Origin { core, slot, generation }: Origin) -> ClientKey {
+fn remote_key(peer: PeerId, Origin { core, slot, generation }: Origin) -> ClientKey {
     ClientKey::Remote { peer, core, slot, generation }
 }
 

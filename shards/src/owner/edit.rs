@@ -8,7 +8,7 @@ use crate::key::ServiceKey;
 use crate::message::checked_call::InstanceAddr;
 use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::naming::host::{Edit, Host};
-use crate::naming::replicated::{Checker, pairs_json};
+use crate::naming::replicated::{Checker, pairs_to_json};
 use crate::owner::settings::approved_result;
 use crate::owner::table::ServiceTable;
 use nacre_proto::code::Code;
@@ -93,7 +93,7 @@ pub(super) fn api_set_health(
     address: &InstanceAddr,
     healthy: bool,
 ) -> Outcome {
-    let entry = services.service(key).and_then(|service| service.entry());
+    let entry = services.service(key).and_then(|service| service.stored_entry());
     let set = entry.filter(|entry| entry.cluster(&address.cluster).is_some());
     let entry = set.filter(|entry| entry.checker(&address.cluster).0 == Checker::None);
     let Some(entry) = entry else {
@@ -124,7 +124,7 @@ fn edit_command(
     edit: &Edit,
     mode: EditMode,
 ) -> CallResult {
-    let metadata = edit.metadata.as_ref().map(pairs_json);
+    let metadata = edit.metadata.as_ref().map(pairs_to_json);
     let draft = EditDraft {
         mode,
         weight_bits: edit.weight.map(f64::to_bits),

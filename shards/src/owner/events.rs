@@ -120,7 +120,7 @@ impl EventRecorder {
 
     pub(super) fn record_replicated(&mut self, now: Now, service: &Service, earlier: &[Host]) {
         let is_checked = |host: &Host| {
-            let entry = service.entry();
+            let entry = service.stored_entry();
             entry.is_none_or(|entry| entry.host_checker(host).0 != Checker::None)
         };
         for (kind, host) in differences(earlier, &all_hosts(service), &self.hasher) {

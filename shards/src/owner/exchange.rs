@@ -4,7 +4,7 @@ use crate::distro::digests::SlotDigests;
 use crate::distro::item::{Items, Origin};
 use crate::distro::limits::LINK_COALESCED_MAX;
 use crate::distro::registration::Registration;
-use crate::distro::{Digests, Item, Peer, REPLY_BYTES, item};
+use crate::distro::{Digests, Item, PeerId, REPLY_BYTES, item};
 use crate::key::{ClientKey, Core, CoreMap, ServiceKey};
 use crate::limits::{DISTRO_CHANGES_MAX, DISTRO_COMPARE_MS};
 use crate::naming::services::Services;
@@ -23,7 +23,7 @@ pub struct Exchange {
     encoded: VecDeque<Item>,
     version: u32,
     local: SlotDigests,
-    peers: HashMap<Peer, SlotDigests>,
+    peers: HashMap<PeerId, SlotDigests>,
 
     compare_at_ms: u64,
     is_comparison_due: bool,
@@ -52,7 +52,7 @@ impl Exchange {
 
     /// Returns a new version for a publication that a local client has changed.
     pub fn next_version(&mut self) -> u32 {
-        self.version = version::next(self.version);
+        self.version = version::next_counter(self.version);
         self.version
     }
 
@@ -115,13 +115,13 @@ impl Exchange {
         }
     }
 
-    pub fn mismatched_slots(&mut self, peer: Peer, digests: &Digests) -> Vec<u16> {
+    pub fn mismatched_slots(&mut self, peer: PeerId, digests: &Digests) -> Vec<u16> {
         let fresh = || SlotDigests::new(self.map, self.core);
         self.peers.entry(peer).or_insert_with(fresh).diff(digests)
     }
 
     /// Drops the digests of a peer whose publications were all purged.
-    pub fn remove_peer(&mut self, peer: Peer) {
+    pub fn remove_peer(&mut self, peer: PeerId) {
         self.peers.remove(&peer);
     }
 

@@ -127,7 +127,7 @@ pub fn encode_result(result: &CallResult) -> Vec<u8> {
         CallResult::UnknownInstance => writer.u8(3),
         CallResult::Rejected(rejection) => {
             writer.u8(4);
-            writer.u64(u64::from(rejection.reason.number()));
+            writer.u64(u64::from(rejection.reason.http_status()));
             writer.u64(rejection.code.number() as u64);
             writer.u8(u8::from(rejection.is_plain_text));
             writer.text(&rejection.text);
@@ -151,7 +151,7 @@ pub fn decode_result(bytes: &[u8]) -> Result<CallResult, DecodeError> {
             let text = reader.text()?.to_owned();
             CallResult::Rejected(CallError {
                 is_plain_text: plain,
-                ..CallError::new(ErrorKind::from_number(reason), code, text)
+                ..CallError::new(ErrorKind::from_http_status(reason), code, text)
             })
         }
         _ => return Err("unknown response type"),

@@ -102,7 +102,7 @@ impl HealthChecks {
             self.with_checks(now, env, wheel, |checks, context| {
                 checks.start(context, &mut started)
             });
-            effects.list.extend(started.into_iter().map(Effect::Check));
+            effects.list.extend(started.into_iter().map(Effect::HealthCheck));
         }
         self.propose_updates(env.run_time_ms(now), proposals)
     }
@@ -167,8 +167,8 @@ fn checked_instance<'a>(service: &'a ServiceKey, checked: &'a CheckTarget) -> Ch
             Some(grpc.unwrap_or(Probe::Connect))
         }
         // Invalid probes were rejected when the checker was set.
-        Checker::Http { path, headers, .. } => Probe::get(path, headers).ok(),
-        Checker::Mysql { user, password, command } => Probe::query(user, password, command).ok(),
+        Checker::Http { path, headers, .. } => Probe::http(path, headers).ok(),
+        Checker::Mysql { user, password, command } => Probe::mysql(user, password, command).ok(),
         Checker::None => None,
     };
     CheckedInstance {

@@ -4,7 +4,7 @@
 //! A heartbeat only updates a timestamp, which a timer checks once per timeout, so a million
 //! instances need one table and one wheel. All times are process run time, which excludes stalls.
 
-use crate::containers::index::Index;
+use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
 use crate::distro::Route;
 use crate::distro::registration::Registration;
@@ -106,12 +106,12 @@ pub struct HeartbeatRow<'a> {
 pub struct HeartbeatTable {
     records: Slab<Record>,
     /// Index of `records` by (service, ip, port).
-    index: Index,
+    index: RecordIndex,
 }
 
 impl HeartbeatTable {
     pub fn new(hasher: RandomState) -> Self {
-        Self { records: Slab::default(), index: Index::new(hasher) }
+        Self { records: Slab::default(), index: RecordIndex::new(hasher) }
     }
 
     pub fn len(&self) -> usize {
@@ -159,7 +159,7 @@ impl HeartbeatTable {
 
     /// The highest index in use, plus one.
     pub fn end(&self) -> u32 {
-        self.records.end()
+        self.records.index_bound()
     }
 
     pub fn at(&self, at: u32) -> Option<HeartbeatRow<'_>> {

@@ -10,7 +10,7 @@ use crate::limits::{
     INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, JOURNAL_BYTES_MAX, JOURNAL_EVENTS_MAX,
     JOURNAL_HOLD_MS, JOURNAL_PAGE_BYTES_MAX, JOURNAL_READERS_MAX, JOURNAL_RETENTION_MS,
 };
-use crate::message::event::{Event, EventPage, EventRead, Position};
+use crate::message::event::{Event, EventPage, EventsRequest, Position};
 use crate::message::waiter::Waiter;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub struct Journal {
 struct PendingRead {
     from: Core,
     waiter: Waiter,
-    read: EventRead,
+    read: EventsRequest,
     /// Monotonic time at which the read times out.
     until_ms: u64,
 }
@@ -76,7 +76,7 @@ impl Journal {
         &mut self,
         now_ms: u64,
         (from, waiter): (Core, Waiter),
-        mut read: EventRead,
+        mut read: EventsRequest,
     ) -> Result<Option<EventPage>, ReaderLimitError> {
         self.last_read_ms = now_ms;
         let page = self.page(&read);
@@ -97,7 +97,7 @@ impl Journal {
         Ok(None)
     }
 
-    fn page(&self, read: &EventRead) -> EventPage {
+    fn page(&self, read: &EventsRequest) -> EventPage {
         let end = self.end();
         let empty = |is_lost| EventPage { events: Vec::new(), next: end, is_lost };
         let Some(after) = read.after else { return empty(false) };

@@ -72,7 +72,7 @@ impl Listing {
         for _ in 0..CHANGES_PER_TURN_MAX.min(*credit) {
             let Some(id) = self.names[core].pop_front() else { break };
             self.queued_names -= 1;
-            let Some(service) = services.get(id) else { continue };
+            let Some(service) = services.get_mut(id) else { continue };
             service.name_queued = false;
             is_changed = true;
             *credit -= 1;
@@ -82,7 +82,7 @@ impl Listing {
                 published: service.is_published(),
             };
             out.push(Effect::CoreRequest { to: Owner(Core(core as u16)), core_request });
-            services.remove_idle(id);
+            services.remove_if_idle(id);
         }
         is_changed
     }
@@ -103,7 +103,7 @@ impl Listing {
         for _ in 0..self.scan_left.min(CLEANED_PER_TICK_MAX) {
             self.scan_left -= 1;
             let Some(id) = self.empty_services.pop_front() else { break };
-            let Some(service) = services.get(id) else { continue };
+            let Some(service) = services.get_mut(id) else { continue };
             if service.is_published() || !service.listed {
                 service.clean_queued = false;
             } else if now.tick_ms < service.changed_ms + rules.empty_expired_ms {

@@ -10,7 +10,7 @@
 mod delivery;
 
 use crate::auth::Subject;
-use crate::containers::index::Index;
+use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
 use crate::limits::{DATAGRAMS_UNACKNOWLEDGED_MAX, FIRST_PUSH_DELAY_MS, POLLERS_PER_CORE_MAX};
 use crate::message::call::Poller;
@@ -69,7 +69,7 @@ struct ClientAddress {
 pub struct Pollers {
     records: Slab<Subscription>,
     addresses: Slab<ClientAddress>,
-    by_address: Index,
+    by_address: RecordIndex,
     /// Subscriptions to notify now. Removed ones are skipped.
     ready: VecDeque<u32>,
     last_number: u64,
@@ -113,7 +113,7 @@ impl Pollers {
         Self {
             records: Slab::default(),
             addresses: Slab::default(),
-            by_address: Index::new(hasher),
+            by_address: RecordIndex::new(hasher),
             ready: VecDeque::new(),
             last_number: 0,
             sent: 0,
@@ -136,7 +136,7 @@ impl Pollers {
 
     /// The highest index in use, plus one.
     pub fn end(&self) -> u32 {
-        self.records.end()
+        self.records.index_bound()
     }
 
     pub fn info(&self, at: u32) -> Option<PollerInfo<'_>> {

@@ -63,7 +63,7 @@ impl Proposals {
         for _ in 0..self.proposals.len().min(*credit).min(PROPOSALS_PER_DRAIN_MAX) {
             let Some(command) = self.proposals.pop_front() else { break };
             *credit -= 1;
-            let waiter = Waiter::no_reply(Home(env.core));
+            let waiter = Waiter::for_internal_request(Home(env.core));
             let core_request =
                 CoreRequest::Propose { waiter, purpose: Purpose::Maintenance, command };
             out.push(Effect::CoreRequest { to, core_request });

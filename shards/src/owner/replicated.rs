@@ -12,7 +12,7 @@ use crate::limits::{CLEANED_PER_TICK_MAX, HOLD_RETENTION_MS, OVERRIDE_REMOVALS_M
 use crate::naming::host::mirror::{HOLD_KEY, HOLD_ON_NACOS};
 use crate::naming::replicated::{Entry, Override};
 use crate::naming::services::{Service, ServiceId};
-use crate::naming::shared::Slot;
+use crate::naming::shared::ServiceSlot;
 use crate::owner::context::Context;
 use crate::owner::heartbeats::Heartbeats;
 use crate::owner::proposals::Proposals;
@@ -30,7 +30,7 @@ pub struct ReplicatedView {
     applied_version: u64,
     /// This core's first slot, and its slots as they were last applied.
     first_slot: u32,
-    slots: Vec<Arc<Slot>>,
+    slots: Vec<Arc<ServiceSlot>>,
 
     /// Services with a pending persistent registration. No duplicates.
     claims: VecDeque<ServiceId>,
@@ -84,7 +84,7 @@ impl ReplicatedView {
 
     /// Schedules the removal of an unlisted service's explicit settings, if it stays unused.
     pub fn schedule_expiry(&mut self, now: Now, id: ServiceId, service: &mut Service) {
-        let has_settings = service.entry().is_some_and(|entry| entry.explicit.is_some());
+        let has_settings = service.stored_entry().is_some_and(|entry| entry.explicit.is_some());
         let Some(part) = service.replicated.as_mut().filter(|_| has_settings) else { return };
         if !std::mem::replace(&mut part.expiry_queued, true) {
             self.expired.push_back((now.tick_ms, id));
@@ -111,7 +111,7 @@ impl ReplicatedView {
         let tables = &cx.env.tables;
         for at in 0..self.slots.len() {
             let slot = self.first_slot + at as u32;
-            if tables.services().is_newer(slot, seen) {
+            if tables.services().has_slot_changed_since(slot, seen) {
                 let new = tables.services().slot(slot);
                 let old = std::mem::replace(&mut self.slots[at], new.clone());
                 self.apply_diff(cx, heartbeats, &old.entries, &new.entries);
@@ -286,7 +286,7 @@ impl ReplicatedView {
 
 /// Tracks overrides without a registered instance. Returns a bounded batch of the expired ones.
 fn expired_overrides(service: &mut Service, now_ms: u64, expired_ms: u64) -> Vec<Arc<Override>> {
-    let Some(entry) = service.entry().cloned() else { return Vec::new() };
+    let Some(entry) = service.stored_entry().cloned() else { return Vec::new() };
     let registered: HashSet<(&str, i32, &str)> = {
         let persistent = entry.instances.iter().map(|persistent| &persistent.host);
         let publications = service.publishers.iter_from(0).map(|(.., publication)| publication);

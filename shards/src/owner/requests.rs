@@ -38,7 +38,7 @@ pub fn publish(
         Ok(_) => success_reply(waiter, response),
         Err(text) if waiter.response_stream().is_some() => CoreReply::Response {
             waiter,
-            body: response::naming::exception(Code::InvalidParam.number(), &text),
+            body: response::naming::exception_response(Code::InvalidParam.number(), &text),
         },
         Err(_) => CoreReply::Confirmed,
     }
@@ -98,7 +98,7 @@ pub fn query(
             if filter.clusters.as_deref() == Some("") && !filter.healthy_only {
                 view.body(filter)
             } else if purpose == QueryPurpose::Query
-                && let Err(rejection) = cx.env.tables.budget().admit_buffer(view.bytes())
+                && let Err(rejection) = cx.env.tables.budget().admit_buffer(view.json_len())
             {
                 let error = response::naming::GrpcRejection::from(rejection);
                 let body = error.body(nacre_proto::request::Kind::ServiceQuery);
@@ -113,8 +113,8 @@ pub fn query(
         }
     };
     let body = match purpose {
-        QueryPurpose::Query => response::naming::query(info),
-        QueryPurpose::Unsubscribe => response::naming::subscribe(info),
+        QueryPurpose::Query => response::naming::query_response(info),
+        QueryPurpose::Unsubscribe => response::naming::subscribe_response(info),
     };
     match watched {
         Some(revision) => CoreReply::Queried { waiter, service: key.clone(), revision, body },

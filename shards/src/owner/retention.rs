@@ -10,7 +10,7 @@ use crate::distro::limits::{HANDOVER_MS, RECONNECT_MS_PER_CLIENT, RECONNECT_WAIT
 use crate::distro::registration::Registration;
 use crate::distro::retention::{self, Decision, Retained, Visibility, decide, is_slow_sdk};
 use crate::distro::{PurgeScope, Reply};
-use crate::key::{ClientKey, Peer, ServiceKey};
+use crate::key::{ClientKey, PeerId, ServiceKey};
 use crate::limits::{
     CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, HEARTBEATS_PER_CORE_MAX, REPLACEMENT_SCAN_MAX,
     SLOW_RECONNECT_MS,
@@ -30,7 +30,7 @@ pub(super) const HANDOVERS_MAX: usize = if cfg!(test) { 256 } else { HEARTBEATS_
 
 #[derive(Debug, Default)]
 pub struct Retention {
-    departed: Vec<Peer>,
+    departed: Vec<PeerId>,
     /// Retained publications, keyed by their deadline in running time and a sequence number.
     deadlines: BTreeMap<(u64, u32), MovingPublication>,
     sequence: u32,
@@ -59,7 +59,7 @@ impl Retention {
         self.deadlines.insert((run_time_ms, sequence), moving);
     }
 
-    pub(super) fn set_departed(&mut self, peer: Peer, is_departed: bool) {
+    pub(super) fn set_departed(&mut self, peer: PeerId, is_departed: bool) {
         self.departed.retain(|other| *other != peer);
         self.departed.extend(is_departed.then_some(peer));
     }
@@ -70,7 +70,7 @@ impl Retention {
     }
 
     fn may_have_retained(&self, service: &Service) -> bool {
-        !self.departed.is_empty() || service.publishers.retained() > 0
+        !self.departed.is_empty() || service.publishers.retained_count() > 0
     }
 
     /// Returns the clients and flags of retained publications whose instances all match.
@@ -81,7 +81,7 @@ impl Retention {
     ) -> Vec<(ClientKey, Flags)> {
         let publishers = &service.publishers;
         let is_small = publishers.len() <= REPLACEMENT_SCAN_MAX;
-        if !is_small && !(1..=REPLACEMENT_SCAN_MAX).contains(&publishers.retained()) {
+        if !is_small && !(1..=REPLACEMENT_SCAN_MAX).contains(&publishers.retained_count()) {
             return Vec::new();
         }
         let retained = publishers.versions().filter(|(client, version, _)| {
@@ -112,7 +112,7 @@ impl Retention {
     }
 
     fn is_departed(&self, client: ClientKey) -> bool {
-        let has_departed = |peer| peer == Peer::MOVING || self.departed.contains(&peer);
+        let has_departed = |peer| peer == PeerId::MOVING || self.departed.contains(&peer);
         matches!(client, ClientKey::Remote { peer, .. } if has_departed(peer))
     }
 
@@ -181,7 +181,7 @@ impl Retention {
         cause: retention::Cause,
     ) -> ClientKey {
         let (since_ms, slot) = (cx.run_time_ms(), self.next_sequence());
-        let client = ClientKey::Remote { peer: Peer::MOVING, core: 0, slot, generation: 0 };
+        let client = ClientKey::Remote { peer: PeerId::MOVING, core: 0, slot, generation: 0 };
         let due_ms = since_ms + DISTRO_COMPARE_MS;
         self.expire_at(due_ms, MovingPublication { id, client, since_ms, cause });
         client
@@ -201,7 +201,7 @@ impl Retention {
         else {
             return cx.remove_publication(id, client, Cause::Node);
         };
-        let moving = ClientKey::Remote { peer: Peer::MOVING, core, slot, generation };
+        let moving = ClientKey::Remote { peer: PeerId::MOVING, core, slot, generation };
         let Some((version, publication)) = service.publishers.get_with_version(client) else {
             return;
         };
@@ -380,13 +380,13 @@ impl Retention {
     pub(super) fn purge_page(
         &mut self,
         cx: &mut Context<'_>,
-        peer: Peer,
+        peer: PeerId,
         from: u32,
         scope: PurgeScope,
     ) -> Reply {
         let (mut over_limit, mut kept) = (0, 0);
         let end = from.saturating_add(CLEANED_PER_TICK_MAX as u32);
-        for slot in from..end.min(cx.services.slots()) {
+        for slot in from..end.min(cx.services.slot_count()) {
             let Some(service) = cx.services.at(slot) else { continue };
             let mut purged = Vec::new();
             let all = service.publishers.versions();
@@ -425,7 +425,7 @@ impl Retention {
                 cx.remove_publication(id, client, Cause::Node);
             }
         }
-        let next = (end < cx.services.slots()).then_some(end);
+        let next = (end < cx.services.slot_count()).then_some(end);
         if next.is_none() && scope == PurgeScope::All {
             self.set_departed(peer, false);
             if let Some(distro) = cx.services.exchange_mut() {
@@ -465,7 +465,7 @@ fn has_address(publication: &Publication, host: &Host) -> bool {
 }
 
 /// Returns the fraction of a service's addresses that only clients of `peer` publish.
-fn loss_ratio(service: &Service, peer: Peer) -> f32 {
+fn loss_ratio(service: &Service, peer: PeerId) -> f32 {
     let (mut lost, mut left) = (HashSet::new(), HashSet::new());
     for (_, client, publication) in service.publishers.iter_from(0) {
         let side = if client.is_from(peer) { &mut lost } else { &mut left };

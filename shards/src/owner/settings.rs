@@ -64,7 +64,7 @@ pub(super) fn api_create(
 }
 
 fn explicit_revision(services: &ServiceTable, key: &ServiceKey) -> Option<u64> {
-    let entry = services.service(key)?.entry()?;
+    let entry = services.service(key)?.stored_entry()?;
     Some(entry.explicit.as_ref()?.revision)
 }
 

@@ -102,7 +102,7 @@ impl ChangeQueues {
     fn bump_revision(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         service.mark_changed(now.unix_ms.max(self.floor + 1));
         self.revision = self.revision.max(service.revision);
-        self.namespaces.advance(service.key.namespace());
+        self.namespaces.increment(service.key.namespace());
         for home in service.subscribed_cores.iter() {
             if service.dirty.insert(home) {
                 self.dirty[usize::from(home.0)].push_back(id);
@@ -171,7 +171,7 @@ impl ServiceTable {
     /// Returns a service for changing its caches, subscriptions and queue flags. Publications must
     /// not be changed through it.
     pub fn get(&mut self, id: ServiceId) -> Option<&mut Service> {
-        self.services.get(id)
+        self.services.get_mut(id)
     }
 
     pub fn get_or_create(&mut self, key: &ServiceKey, unix_ms: u64) -> (ServiceId, &mut Service) {
@@ -179,7 +179,7 @@ impl ServiceTable {
     }
 
     pub fn remove_idle(&mut self, id: ServiceId) {
-        self.services.remove_idle(id);
+        self.services.remove_if_idle(id);
     }
 
     pub fn absent_revision(&mut self, unix_ms: u64) -> u64 {
@@ -188,11 +188,11 @@ impl ServiceTable {
 
     /// Drops the service's replicated part if it is empty, then the service if it is idle.
     pub fn drop_idle(&mut self, id: ServiceId) {
-        let Some(service) = self.services.get(id) else { return };
+        let Some(service) = self.services.get_mut(id) else { return };
         if service.replicated.as_ref().is_some_and(|part| part.is_idle()) {
             service.replicated = None;
         }
-        self.services.remove_idle(id);
+        self.services.remove_if_idle(id);
     }
 
     pub fn service(&self, key: &ServiceKey) -> Option<&Service> {
@@ -209,12 +209,12 @@ impl ServiceTable {
     pub fn announce_scopes(&mut self, now: Now, env: &Environment) {
         let epoch = env.tables.identities().load().epoch();
         if self.scope_pass.0 != epoch && self.scope_pass.1.is_empty() {
-            self.scope_pass = (epoch, 0..self.services.slots());
+            self.scope_pass = (epoch, 0..self.services.slot_count());
         }
         for slot in self.scope_pass.1.by_ref().take(SCOPE_VISITS_PER_TICK) {
             let found = self.services.at(slot).filter(|it| may_be_private(&it.key));
             if let Some(id) = found.and_then(|it| self.services.find(&it.key))
-                && let Some(service) = self.services.get(id)
+                && let Some(service) = self.services.get_mut(id)
             {
                 self.changes.bump_revision(now, id, service);
             }
@@ -294,7 +294,7 @@ impl ServiceTable {
         publisher: ClientKey,
         cause: Cause,
     ) {
-        let Some(service) = self.services.get(id) else { return };
+        let Some(service) = self.services.get_mut(id) else { return };
         let Some((version, publication)) = service.publishers.get_with_version(publisher) else {
             return;
         };
@@ -335,7 +335,7 @@ impl ServiceTable {
         cause: Cause,
         change: impl FnOnce(&mut Publication) -> bool,
     ) {
-        let Some(service) = self.services.get(id) else { return };
+        let Some(service) = self.services.get_mut(id) else { return };
         let earlier = self.events.snapshot(service, publisher);
         let publication = service.publishers.get_mut(publisher);
         if publication.is_some_and(change) {
@@ -356,7 +356,7 @@ impl ServiceTable {
 
     /// Replaces the flags of a local publication, and replicates them if they have changed.
     pub fn set_flags(&mut self, id: ServiceId, client: ClientKey, flags: Flags) {
-        let Some(service) = self.services.get(id) else { return };
+        let Some(service) = self.services.get_mut(id) else { return };
         let Some((before, _)) = service.publishers.get_with_version(client) else { return };
         if Flags::from_version(before) == flags {
             return;
@@ -372,7 +372,7 @@ impl ServiceTable {
 
     /// Changes a local client's key, and replicates the change.
     pub fn rename(&mut self, id: ServiceId, before: ClientKey, client: ClientKey) {
-        let Some(service) = self.services.get(id).filter(|_| client != before) else { return };
+        let Some(service) = self.services.get_mut(id).filter(|_| client != before) else { return };
         service.publishers.rekey(before, client);
         self.unsaved.record(&service.key, client);
         self.unsaved.record(&service.key, before);
@@ -385,7 +385,7 @@ impl ServiceTable {
 
     /// Changes a remote client's key and version. Other nodes are not notified.
     pub fn rename_remote(&mut self, id: ServiceId, client: ClientKey, to: ClientKey, version: u32) {
-        let Some((distro, service)) = self.distro.as_mut().zip(self.services.get(id)) else {
+        let Some((distro, service)) = self.distro.as_mut().zip(self.services.get_mut(id)) else {
             return;
         };
         service.publishers.rekey(client, to);
@@ -450,7 +450,7 @@ impl ServiceTable {
     }
 
     pub fn remove_from_lists(&mut self, now: Now, id: ServiceId) {
-        let service = self.services.get(id).expect("indexed services exist");
+        let service = self.services.get_mut(id).expect("indexed services exist");
         service.listed = false;
         service.persistent = false;
         self.changes.record(now, id, service);
@@ -520,7 +520,7 @@ impl ServiceTable {
         for _ in 0..CHANGES_PER_TURN_MAX.min(*credit).min(self.changes.dirty[core].len()) {
             let Some(id) = self.changes.dirty[core].pop_front() else { break };
             self.changes.dirty_count -= 1;
-            let Some(service) = self.services.get(id) else { continue };
+            let Some(service) = self.services.get_mut(id) else { continue };
             if !service.subscribed_cores.contains(home) {
                 service.dirty.remove(home);
                 continue;

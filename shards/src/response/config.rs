@@ -105,7 +105,7 @@ pub fn fuzzy_watch_ok() -> Body {
 }
 
 /// `ConfigChangeNotifyRequest`. The tenant is omitted for clients that listened with a blank one.
-pub fn notify(request_id: u64, key: &ConfigKey, with_tenant: bool) -> Body {
+pub fn change_notify_push(request_id: u64, key: &ConfigKey, with_tenant: bool) -> Body {
     let name = key.name();
     let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"dataId\":");
@@ -121,7 +121,7 @@ pub fn notify(request_id: u64, key: &ConfigKey, with_tenant: bool) -> Body {
 }
 
 /// `ClientConfigMetricRequest`. With a group key, also requests the client's copies of that config.
-pub fn client_metrics(request_id: u64, config: Option<&str>) -> Body {
+pub fn client_metrics_push(request_id: u64, config: Option<&str>) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"metricsKeys\":[");
     if let Some(key) = config {
@@ -147,7 +147,7 @@ pub fn group_key(key: &ConfigKey) -> String {
 }
 
 /// `ConfigFuzzyWatchSyncRequest`. An initial sync ends with no contexts and batch numbers of 0.
-pub fn fuzzy_sync(request_id: u64, sync: &response::naming::FuzzySync<'_, ConfigKey>) -> Body {
+pub fn fuzzy_sync_push(request_id: u64, sync: &response::naming::FuzzySync<'_, ConfigKey>) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"groupKeyPattern\":");
     json::write_string(&mut out, sync.pattern);
@@ -176,7 +176,7 @@ pub fn fuzzy_sync(request_id: u64, sync: &response::naming::FuzzySync<'_, Config
     Body::new("ConfigFuzzyWatchSyncRequest", Json::Owned(out))
 }
 
-pub fn fuzzy_change(request_id: u64, key: &ConfigKey, change: NameChange) -> Body {
+pub fn fuzzy_change_push(request_id: u64, key: &ConfigKey, change: NameChange) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"groupKey\":");
     json::write_string(&mut out, &group_key(key));

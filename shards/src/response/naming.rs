@@ -37,7 +37,7 @@ pub fn health() -> Body {
     static_body("HealthCheckResponse", r#"{"resultCode":200,"errorCode":0,"success":true}"#)
 }
 
-pub fn server_check(connection_id: &str) -> Body {
+pub fn server_check_response(connection_id: &str) -> Body {
     let mut out = br#"{"resultCode":200,"errorCode":0,"connectionId":"#.to_vec();
     json::write_string(&mut out, connection_id);
     out.extend_from_slice(br#","supportAbilityNegotiation":true,"success":true}"#);
@@ -69,21 +69,21 @@ pub fn batch_register_response() -> Body {
 const SERVICE_INFO_PREFIX: &str = r#"{"resultCode":200,"errorCode":0,"serviceInfo":"#;
 
 /// Wraps a `ServiceInfo` (`View::body`) in a `QueryServiceResponse`.
-pub fn query(info: Bytes) -> Body {
+pub fn query_response(info: Bytes) -> Body {
     let before = InlineBytes::concat(&[SERVICE_INFO_PREFIX]);
     let json = Json::Shared { before, shared: info, after: br#","success":true}"#.into() };
     Body::new(QUERY_RESPONSE, json)
 }
 
 /// Wraps a `ServiceInfo` (`View::body`) in a `SubscribeServiceResponse`, also for unsubscribe.
-pub fn subscribe(info: Bytes) -> Body {
+pub fn subscribe_response(info: Bytes) -> Body {
     let before = InlineBytes::concat(&[SERVICE_INFO_PREFIX]);
     let after = br#","message":"success","success":true}"#.into();
     Body::new(SUBSCRIBE_RESPONSE, Json::Shared { before, shared: info, after })
 }
 
 /// `ServiceListResponse`: the total count, and the plain names of one page.
-pub fn service_list<'a>(count: usize, names: impl Iterator<Item = &'a str>) -> Body {
+pub fn service_list_response<'a>(count: usize, names: impl Iterator<Item = &'a str>) -> Body {
     let mut out = br#"{"resultCode":200,"errorCode":0,"count":"#.to_vec();
     json::write_i64(&mut out, count as i64);
     out.extend_from_slice(br#","serviceNames":["#);
@@ -124,7 +124,7 @@ fn fuzzy_limit_error(code: Code) -> Body {
 }
 
 /// Wraps a `ServiceInfo` in a `NotifySubscriberRequest`, without copying or allocating.
-pub fn notify(request_id: u64, info: Bytes) -> Body {
+pub fn subscriber_push(request_id: u64, info: Bytes) -> Body {
     // The inline prefix fits only the keys and a 20-digit id; other fields follow the list.
     let before = InlineBytes::concat(&[
         r#"{"requestId":""#,
@@ -152,7 +152,7 @@ pub fn apply_quirks(mut body: Body, quirks: Quirks) -> Body {
 }
 
 /// `SetupAckRequest` with the server's abilities. It has no id, and clients do not respond to it.
-pub fn setup_ack(abilities: &[(&str, bool)]) -> Body {
+pub fn setup_ack_push(abilities: &[(&str, bool)]) -> Body {
     let mut out = br#"{"headers":{},"abilityTable":{"#.to_vec();
     for (at, (ability, on)) in abilities.iter().enumerate() {
         if at > 0 {
@@ -166,7 +166,7 @@ pub fn setup_ack(abilities: &[(&str, bool)]) -> Body {
     Body::new("SetupAckRequest", Json::Owned(out))
 }
 
-pub fn client_detection(request_id: u64) -> Body {
+pub fn client_detection_push(request_id: u64) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(br#","module":"internal"}"#);
     Body::new("ClientDetectionRequest", Json::Owned(out))
@@ -186,7 +186,7 @@ pub struct Redirect<'a> {
 }
 
 /// `ConnectResetRequest`. Without a redirect the client takes the next server of its list.
-pub fn connect_reset(
+pub fn connect_reset_push(
     request_id: u64,
     redirect: Option<Redirect<'_>>,
     connection_id: Option<&str>,
@@ -245,7 +245,7 @@ fn changed_type(change: NameChange) -> &'static str {
     }
 }
 
-pub fn fuzzy_sync(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
+pub fn fuzzy_sync_push(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"syncType\":");
     json::write_string(&mut out, sync.kind.name());
@@ -270,7 +270,7 @@ pub fn fuzzy_sync(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
     Body::new("NamingFuzzyWatchSyncRequest", Json::Owned(out))
 }
 
-pub fn fuzzy_change(request_id: u64, service: &ServiceKey, change: NameChange) -> Body {
+pub fn fuzzy_change_push(request_id: u64, service: &ServiceKey, change: NameChange) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(br#","syncType":"FUZZY_WATCH_RESOURCE_CHANGED","serviceKey":"#);
     json::write_string(&mut out, service.text());
@@ -282,8 +282,8 @@ pub fn fuzzy_change(request_id: u64, service: &ServiceKey, change: NameChange) -
 
 /// Builds the `ErrorResponse` that Nacos sends for an exception in its handler. The code appears in
 /// `resultCode`, `errorCode` and the message (`naming.md` 2.1).
-pub fn exception(code: i32, text: &str) -> Body {
-    failure(ERROR_RESPONSE, "", code, code, &format!("errCode: {code}, errMsg: {text} "))
+pub fn exception_response(code: i32, text: &str) -> Body {
+    failure_body(ERROR_RESPONSE, "", code, code, &format!("errCode: {code}, errMsg: {text} "))
 }
 
 /// The response to a proposed registration or deregistration of a persistent instance.
@@ -295,7 +295,7 @@ pub fn proposal_response(purpose: Purpose, outcome: &Result<CommandReply, Commit
             typed_error(Kind::PersistentInstance, Code::OverThreshold.number(), &rejection.text)
         }
         Ok(CommandReply::Rejected(rejection)) => {
-            exception(rejection.code.number(), &rejection.text)
+            exception_response(rejection.code.number(), &rejection.text)
         }
         Err(error) => {
             let code = Code::OverThreshold.number();
@@ -306,11 +306,11 @@ pub fn proposal_response(purpose: Purpose, outcome: &Result<CommandReply, Commit
 
 /// `ErrorResponse` built from a code and a text: `resultCode` 500 (`grpc-protocol.md` 3.4).
 pub fn error(code: i32, message: &str) -> Body {
-    failure(ERROR_RESPONSE, "", RESULT_FAIL, code, message)
+    failure_body(ERROR_RESPONSE, "", RESULT_FAIL, code, message)
 }
 
 pub fn failure_with_type(response: &'static str, code: i32, message: &str) -> Body {
-    failure(response, "", RESULT_FAIL, code, message)
+    failure_body(response, "", RESULT_FAIL, code, message)
 }
 
 pub fn read_error_response(kind: Kind, result: &message::result::CallResult) -> Body {
@@ -336,15 +336,15 @@ pub fn rejection_body(error: &GrpcRejection, kind: Kind) -> Body {
     if error.typed {
         typed_failure(kind, result_code, error_code, &error.message)
     } else {
-        failure(ERROR_RESPONSE, "", result_code, error_code, &error.message)
+        failure_body(ERROR_RESPONSE, "", result_code, error_code, &error.message)
     }
 }
 
 fn typed_failure(kind: Kind, result_code: i32, error_code: i32, message: &str) -> Body {
-    failure(kind.response_kind(), kind.failure_json_fields(), result_code, error_code, message)
+    failure_body(kind.response_kind(), kind.failure_json_fields(), result_code, error_code, message)
 }
 
-fn failure(
+fn failure_body(
     response: &'static str,
     members: &str,
     result_code: i32,
@@ -380,7 +380,7 @@ impl GrpcRejection {
         Self { typed: true, result_code: RESULT_FAIL, error_code: INVALID, message: message.into() }
     }
 
-    pub(crate) fn param(reason: &str) -> Self {
+    pub(crate) fn invalid(reason: &str) -> Self {
         Self::typed(format!("Param check invalid:{reason}"))
     }
 
@@ -398,14 +398,14 @@ impl GrpcRejection {
 
 /// The rejection for exceeding one of [`crate::limits`]: error 503 in the request's own response
 /// type, sent with a delay.
-pub(crate) fn over_limit(message: &'static str) -> GrpcRejection {
+pub(crate) fn over_limit_rejection(message: &'static str) -> GrpcRejection {
     let message = Cow::Borrowed(message);
     GrpcRejection { typed: true, result_code: 500, error_code: 503, message }
 }
 
 impl From<BudgetRejection> for GrpcRejection {
     fn from(rejection: BudgetRejection) -> Self {
-        over_limit(rejection.message())
+        over_limit_rejection(rejection.message())
     }
 }
 

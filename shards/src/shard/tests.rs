@@ -23,7 +23,7 @@ fn drain(shard: &mut Shard, at: u64) -> Vec<Effect> {
     effects.list
 }
 
-fn client(shard: &mut Shard, slot: u32) -> ConnKey {
+fn connect_client(shard: &mut Shard, slot: u32) -> ConnKey {
     let conn = conn_key(slot);
     let peer = "10.0.0.7:5000".parse().unwrap();
     handle(shard, 0, Message::Connected { conn, peer, id_ms: u64::from(slot) });
@@ -32,7 +32,7 @@ fn client(shard: &mut Shard, slot: u32) -> ConnKey {
     conn
 }
 
-fn call(shard: &mut Shard, at: u64, conn: ConnKey, request: Request<'_>) -> Vec<Effect> {
+fn send_call(shard: &mut Shard, at: u64, conn: ConnKey, request: Request<'_>) -> Vec<Effect> {
     let request = Ok(Some(request));
     handle(
         shard,
@@ -46,14 +46,14 @@ fn single_core_handles_requests_synchronously() {
     let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     assert!(!shard.is_started());
     handle(&mut shard, 0, Message::Started);
-    let (provider, consumer) = (client(&mut shard, 1), client(&mut shard, 2));
+    let (provider, consumer) = (connect_client(&mut shard, 1), connect_client(&mut shard, 2));
     let service = ServiceKey::from_valid("public", "DEFAULT_GROUP", "orders");
 
-    let effects = call(&mut shard, 1, consumer, subscribe(&service, true, ""));
+    let effects = send_call(&mut shard, 1, consumer, subscribe(&service, true, ""));
     let [Effect::Reply { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert!(text(body).contains("\"hosts\":[]"));
 
-    let effects = call(&mut shard, 3, provider, register(&service, "registerInstance"));
+    let effects = send_call(&mut shard, 3, provider, register(&service, "registerInstance"));
     assert!(matches!(&effects[..], [Effect::Reply { .. }]));
     assert!(shard.has_work());
     let effects = drain(&mut shard, 3);
@@ -71,7 +71,7 @@ fn single_core_handles_requests_synchronously() {
     let effects = drain(&mut shard, 5);
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert!(text(body).contains("\"hosts\":[]"));
-    let counts = shard.counts();
+    let counts = shard.metrics();
     assert_eq!((counts.connections, counts.subscriptions, counts.home.pushes.sent), (1, 1, 2));
     assert_eq!(counts.home.modules[0], 1);
 }
@@ -81,7 +81,7 @@ fn changes_blocked_by_a_full_queue_are_retried_soon() {
     let map = CoreMap { cores: 2 };
     let mut shard = Shard::new(Core(0), map, Settings::default(), 7);
     handle(&mut shard, 0, Message::Started);
-    let provider = client(&mut shard, 1);
+    let provider = connect_client(&mut shard, 1);
     shard.tick(now(1), &mut Effects::default());
     let service = (0..)
         .map(|n| ServiceKey::from_valid("public", "G", &format!("s{n}")))
@@ -100,7 +100,7 @@ fn changes_blocked_by_a_full_queue_are_retried_soon() {
     };
     assert_eq!(*to, Home(Core(1)));
 
-    call(&mut shard, 2, provider, register(&service, "registerInstance"));
+    send_call(&mut shard, 2, provider, register(&service, "registerInstance"));
     let mut effects = Effects::default();
     let full = DrainLimits { changes: &[0, 0], pushes: PUSHES_PER_TURN_MAX };
     shard.drain(now(2), full, &mut effects);
@@ -109,10 +109,10 @@ fn changes_blocked_by_a_full_queue_are_retried_soon() {
     };
     assert!(!effects.list.iter().any(changed));
     assert!(!shard.has_work(), "no work while the queues are full");
-    assert_eq!(shard.next_wake(), Some(3));
+    assert_eq!(shard.next_wake_ms(), Some(3));
     let effects = drain(&mut shard, 3);
     assert_eq!(effects.iter().filter(|effect| changed(effect)).count(), 1);
-    assert!(shard.next_wake().unwrap() > 4);
+    assert!(shard.next_wake_ms().unwrap() > 4);
 }
 
 #[test]

@@ -218,7 +218,7 @@ pub fn request(op: &Op) -> Option<Request<'static>> {
     let context = |data_id: &String, content: &Option<String>| wire::ListenContext {
         group: text("g"),
         md5: content.as_ref().and_then(|content| {
-            text(std::str::from_utf8(&Md5::digest(content).hex()).expect("digits"))
+            text(std::str::from_utf8(&Md5::digest(content).hex_bytes()).expect("digits"))
         }),
         data_id: text(data_id),
         tenant: text("public"),

@@ -16,7 +16,7 @@ pub fn pending_work(world: &World) -> Option<String> {
         return Some(format!("{} messages between cores in flight", world.net.in_flight()));
     }
     for server in &world.servers {
-        let counts = server.shard.counts();
+        let counts = server.shard.metrics();
         if counts.notifications_waiting > 0 {
             return Some(format!("{} notifications are waiting", counts.notifications_waiting));
         }
@@ -117,7 +117,7 @@ fn verify_probe(world: &World, truth: &ExpectedServices) -> Result<(), String> {
 /// Checks that the cores hold no more and no less than the connected clients need.
 fn verify_counts(world: &World, truth: &ExpectedServices) -> Result<(), String> {
     let online = world.clients.iter().flatten().count();
-    let all: Vec<_> = world.servers.iter().map(|server| server.shard.counts()).collect();
+    let all: Vec<_> = world.servers.iter().map(|server| server.shard.metrics()).collect();
     let sum =
         |field: fn(&crate::counts::ShardMetrics) -> usize| all.iter().map(field).sum::<usize>();
     let interests = world.servers.iter().map(|server| server.shard.subscribed_core_count()).sum();
@@ -142,13 +142,13 @@ fn verify_counts(world: &World, truth: &ExpectedServices) -> Result<(), String> 
 }
 
 pub fn publications(world: &World) -> usize {
-    world.servers.iter().map(|server| server.shard.counts().owner.publications).sum()
+    world.servers.iter().map(|server| server.shard.metrics().owner.publications).sum()
 }
 
 /// Checks a stopped node: it must have closed all connections and left every list unchanged.
 pub fn verify_stopped(world: &World) -> Result<(), String> {
     let connections: usize =
-        world.servers.iter().map(|server| server.shard.counts().connections).sum();
+        world.servers.iter().map(|server| server.shard.metrics().connections).sum();
     if connections > 0 {
         return Err(format!("{connections} connections are open after the node stopped"));
     }

@@ -22,7 +22,7 @@ use crate::durable::command::{Command, NamespaceDraft};
 use crate::durable::sharing::{self, examples};
 use crate::key::{ConfigKey, ConnKey};
 use crate::message::body::{Body, Json};
-use crate::message::call::{Call, ExistenceCheck, Name};
+use crate::message::call::{Call, ExistenceCheck, RawName};
 use crate::message::config::{Poll, PollItem};
 use crate::message::result::CallResult;
 use crate::message::{self, Message};
@@ -350,7 +350,7 @@ impl World {
 
     fn list(&mut self, name: usize, needs: ExistenceCheck) -> BTreeSet<usize> {
         let [namespace, group, service] = parts(name).map(str::to_owned);
-        let (name, clusters) = (Name { namespace, group, service }, String::new());
+        let (name, clusters) = (RawName { namespace, group, service }, String::new());
         let ticket =
             self.node.call(Call::List { name, clusters, healthy_only: false, needs, poller: None });
         while !self.node.results.contains_key(&ticket) {
@@ -387,17 +387,17 @@ impl World {
         }
         let linked =
             (0..NAMES).filter(|name| self.model.name_and_sources(Kind::Service, *name).len() > 1);
-        let counts = self.node.shards.iter().map(|shard| shard.counts().owner.linked);
+        let counts = self.node.shards.iter().map(|shard| shard.metrics().owner.linked);
         assert_eq!(counts.sum::<usize>(), linked.count(), "S7");
     }
 
     fn check_cleanup(&mut self) {
         (0..self.conns.len()).for_each(|at| self.disconnect(at));
         self.advance(130_000);
-        for counts in self.node.shards.iter().map(|shard| shard.counts().owner) {
+        for counts in self.node.shards.iter().map(|shard| shard.metrics().owner) {
             assert_eq!((counts.services, counts.linked, counts.fallbacks), (0, 0, 0));
         }
         let sharing = self.node.state.tables().sharing().load();
-        assert!(NAMESPACES.iter().all(|it| sharing.copies.keys_in(it).is_empty()));
+        assert!(NAMESPACES.iter().all(|it| sharing.copies.keys_in_namespace(it).is_empty()));
     }
 }

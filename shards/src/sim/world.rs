@@ -159,7 +159,7 @@ impl World {
             ..Summary::default()
         };
         for server in &self.servers {
-            let home = server.shard.counts().home;
+            let home = server.shard.metrics().home;
             summary.pushes += home.pushes.sent;
             summary.fuzzy_pushes += home.fuzzy_pushes;
             summary.failed_pushes += home.pushes.failed;
@@ -265,7 +265,7 @@ impl World {
             }
             self.apply_effects(core, &mut effects)?;
         }
-        if self.servers[at].shard.next_wake().is_some_and(|wake_ms| wake_ms <= now.tick_ms) {
+        if self.servers[at].shard.next_wake_ms().is_some_and(|wake_ms| wake_ms <= now.tick_ms) {
             self.servers[at].shard.tick(now, &mut effects);
             self.apply_effects(core, &mut effects)?;
         }
@@ -295,7 +295,7 @@ impl World {
         let busy = !server.inbox.is_empty() || server.shard.has_work();
         let next = [
             busy.then_some(now_ms),
-            server.shard.next_wake(),
+            server.shard.next_wake_ms(),
             self.net.next_arrival_ms(server.addr),
         ];
         if let Some(next_ms) = next.into_iter().flatten().min() {
@@ -368,7 +368,7 @@ impl World {
                 | Effect::Datagram { .. }
                 | Effect::ReadState { .. }
                 | Effect::Lock { .. }
-                | Effect::Check(_) => {
+                | Effect::HealthCheck(_) => {
                     return Err("an effect of the HTTP API, which no client called".to_owned());
                 }
                 Effect::Close { conn, reason } => {

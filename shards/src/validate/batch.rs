@@ -17,7 +17,7 @@ use nacre_proto::config::ConfigRemoveRequest;
 use std::collections::BTreeSet;
 
 /// Call this before doing any work per item, so that oversized batches are cheap to reject.
-pub fn check_count(items: usize) -> Result<(), CallError> {
+pub fn check_item_count(items: usize) -> Result<(), CallError> {
     match items {
         0 => Err(CallError::invalid("the batch has no items")),
         1..=BATCH_ITEMS_MAX => Ok(()),
@@ -35,7 +35,7 @@ pub fn build_command(
     rules: &ConfigSettings,
     caller: Caller<'_>,
 ) -> Result<Bytes, CallError> {
-    check_count(batch.items.len())?;
+    check_item_count(batch.items.len())?;
     if batch.source.len() > SOURCE_BYTES_MAX || batch.source.contains(char::is_control) {
         return Err(CallError::invalid(format!(
             "invalid source: expected at most {SOURCE_BYTES_MAX} bytes without control characters"
@@ -110,7 +110,7 @@ fn add_item(
                 tenant: request.tenant.clone(),
                 tag: None,
             };
-            builder.write(base, &config::remove(&request, rules, caller)?);
+            builder.write(base, &config::removal_command(&request, rules, caller)?);
         }
         BatchAction::Keep => builder.keep(base, name, false),
         BatchAction::Claim => builder.keep(base, name, true),

@@ -6,7 +6,7 @@
 use crate::durable::naming::{EditMode, NamingChange, ServiceRef};
 use crate::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 use crate::limits::{CLUSTERS_BYTES_MAX, SERVICE_TEXT_BYTES_MAX};
-use crate::message::call::{Address, Call, Name, Settings};
+use crate::message::call::{Call, RawAddress, RawName, RawSettings};
 use crate::message::checked_call::{ApprovedCommand, CheckedCall, InstanceAddr, Precondition};
 use crate::message::result::{CallError, ErrorKind};
 use crate::message::waiter::Purpose;
@@ -20,7 +20,7 @@ use crate::naming::services::{NO_SELECTOR, ServiceSettings};
 use crate::naming::view::Filter;
 use crate::time::Now;
 use crate::validate::replicated::{
-    deregister_persistent, register_persistent, set_cluster, settings_draft,
+    deregister_persistent, register_persistent, settings_draft, validate_set_cluster,
 };
 use nacre_proto::code::Code;
 use nacre_proto::naming::Instance;
@@ -40,7 +40,7 @@ pub fn validate_call(call: Call, context: &mut CallContext<'_>) -> Result<Checke
         Call::Register { name, instance } => {
             check_instance(&name, &instance, rules)?;
             let service = name.required_key()?;
-            check_fields(&instance)?;
+            check_stored_field_limits(&instance)?;
             if !instance.ephemeral {
                 let (host, _) = checked_host(&service, instance, context)?;
                 return Ok(register_persistent(service, &host, Purpose::Http));
@@ -70,7 +70,7 @@ pub fn validate_call(call: Call, context: &mut CallContext<'_>) -> Result<Checke
             let (service, address) = checked_address(&name, address, rules)?;
             let register = instance.map(|instance| {
                 check_instance(&name, &instance, rules)?;
-                check_fields(&instance)?;
+                check_stored_field_limits(&instance)?;
                 checked_host(&service, instance, context)
             });
             Ok(CheckedCall::Heartbeat { service, address, register: register.transpose()? })
@@ -96,7 +96,7 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
             let (service, address) = checked_address(&name, address, rules)?;
             Ok(CheckedCall::SetHealth { service, address, healthy })
         }
-        Call::SetCluster { name, cluster } => set_cluster(&name, &cluster, rules),
+        Call::SetCluster { name, cluster } => validate_set_cluster(&name, &cluster, rules),
         Call::List { name, clusters, healthy_only, needs, poller } => {
             check(&Params { clusters: Some(&clusters), ..name.params() }, rules)?;
             if clusters.len() > CLUSTERS_BYTES_MAX {
@@ -110,7 +110,7 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
         }
         Call::Names { name, page_no, page_size, hidden } => {
             check(&name.params(), rules)?;
-            let key = name.key()?;
+            let key = name.to_key()?;
             let (namespace, group) = (key.namespace().into(), key.group().into());
             Ok(CheckedCall::Names { namespace, group, page_no, page_size, hidden })
         }
@@ -136,7 +136,7 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
             let change =
                 NamingChange::Update { service: ServiceRef::from_key(&service), settings: draft };
             let approved = ApprovedCommand::new(change, Purpose::Http);
-            Ok(CheckedCall::Approve { service, check: Precondition::Exists, approved })
+            Ok(CheckedCall::ProposeIf { service, check: Precondition::Exists, approved })
         }
         Call::Delete { name } => {
             check(&name.params(), rules)?;
@@ -150,7 +150,7 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
     }
 }
 
-impl Name {
+impl RawName {
     pub fn params(&self) -> Params<'_> {
         Params {
             namespace: Some(&self.namespace),
@@ -160,7 +160,7 @@ impl Name {
         }
     }
 
-    fn key(&self) -> Result<ServiceKey, CallError> {
+    fn to_key(&self) -> Result<ServiceKey, CallError> {
         let or = |text: &'_ str, default: &'static str| -> String {
             if is_blank(text) { default.to_owned() } else { text.to_owned() }
         };
@@ -187,12 +187,12 @@ impl Name {
                 "Param 'serviceName' is required.",
             ));
         }
-        self.key()
+        self.to_key()
     }
 }
 
 /// Validates a name and returns its key, for calls that do not become a [`CheckedCall`].
-pub fn validated_key(name: &Name, param_check: bool) -> Result<ServiceKey, CallError> {
+pub fn validated_key(name: &RawName, param_check: bool) -> Result<ServiceKey, CallError> {
     if param_check {
         check(&name.params(), &NamingSettings::default())?;
     }
@@ -208,7 +208,7 @@ pub(super) fn check(params: &Params<'_>, rules: &NamingSettings) -> Result<(), C
 }
 
 fn check_instance(
-    name: &Name,
+    name: &RawName,
     instance: &Instance<'_>,
     rules: &NamingSettings,
 ) -> Result<(), CallError> {
@@ -223,7 +223,7 @@ fn check_instance(
 }
 
 /// These limits apply even with the parameter check off, because the instance is stored.
-fn check_fields(instance: &Instance<'_>) -> Result<(), CallError> {
+fn check_stored_field_limits(instance: &Instance<'_>) -> Result<(), CallError> {
     let fields = [("ip", &instance.ip), ("cluster", &instance.cluster_name)];
     for (name, text) in fields {
         if text.as_ref().is_some_and(|text| text.len() > FIELD_BYTES_MAX) {
@@ -264,8 +264,8 @@ fn checked_host(
 }
 
 fn checked_address(
-    name: &Name,
-    address: Address,
+    name: &RawName,
+    address: RawAddress,
     rules: &NamingSettings,
 ) -> Result<(ServiceKey, InstanceAddr), CallError> {
     let params = Params {
@@ -283,8 +283,8 @@ fn checked_address(
 }
 
 fn checked_edit(
-    name: &Name,
-    mut address: Address,
+    name: &RawName,
+    mut address: RawAddress,
     mut edit: Edit,
     mode: EditMode,
     rules: &NamingSettings,
@@ -297,8 +297,8 @@ fn checked_edit(
 }
 
 fn checked_settings(
-    name: &Name,
-    settings: Settings,
+    name: &RawName,
+    settings: RawSettings,
     rules: &NamingSettings,
 ) -> Result<(ServiceKey, ServiceSettings), CallError> {
     check(&name.params(), rules)?;

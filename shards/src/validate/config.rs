@@ -61,12 +61,12 @@ pub struct Caller<'a> {
 
 /// The origin of a write, which determines the classes of configs that it may change.
 #[derive(Debug, Clone, Copy)]
-enum Writer {
+enum WriteOrigin {
     Client,
     AiRegistry,
 }
 
-impl Writer {
+impl WriteOrigin {
     /// Returns the limits for the writer's command. Fails if the writer may not change this config.
     fn limits(
         self,
@@ -149,20 +149,20 @@ pub fn publish(
     rules: &ConfigSettings,
     caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
-    publish_as(Writer::Client, request, named, tables, rules, caller)
+    publish_command_for(WriteOrigin::Client, request, named, tables, rules, caller)
 }
 
-pub fn registry_publish(
+pub fn ai_publish_command(
     request: &ConfigPublishRequest<'_>,
     tables: &Tables,
     rules: &ConfigSettings,
     caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
-    publish_as(Writer::AiRegistry, request, None, tables, rules, caller)
+    publish_command_for(WriteOrigin::AiRegistry, request, None, tables, rules, caller)
 }
 
-fn publish_as(
-    writer: Writer,
+fn publish_command_for(
+    writer: WriteOrigin,
     request: &ConfigPublishRequest<'_>,
     named: Option<GrayDraft<'_>>,
     tables: &Tables,
@@ -255,7 +255,7 @@ fn normalize_beta<'a>(
 }
 
 /// Validates a `ConfigRemoveRequest` and encodes its Raft command.
-pub fn remove(
+pub fn removal_command(
     request: &ConfigRemoveRequest<'_>,
     rules: &ConfigSettings,
     caller: Caller<'_>,
@@ -265,17 +265,17 @@ pub fn remove(
     check_handler_name(parts)?;
     let tag = request.tag.as_deref().filter(|tag| !is_blank(tag));
     check_tag(tag)?;
-    Ok(remove_command(name, tag.unwrap_or(""), Writer::Client.limits(name, rules)?, caller))
+    Ok(encode_remove(name, tag.unwrap_or(""), WriteOrigin::Client.limits(name, rules)?, caller))
 }
 
-pub fn registry_remove(
+pub fn ai_removal_command(
     request: &ConfigRemoveRequest<'_>,
     rules: &ConfigSettings,
     caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let name = http_name(parts, rules)?;
-    Ok(remove_command(name, "", Writer::AiRegistry.limits(name, rules)?, caller))
+    Ok(encode_remove(name, "", WriteOrigin::AiRegistry.limits(name, rules)?, caller))
 }
 
 /// Checks that a command of a bulk operation does not change a config of the AI registry.
@@ -306,18 +306,18 @@ pub fn check_user_config(
 }
 
 /// Builds the command that removes a named gray release; the request's `tag` is its name.
-pub fn remove_gray(
+pub fn gray_removal_command(
     request: &ConfigRemoveRequest<'_>,
     rules: &ConfigSettings,
     caller: Caller<'_>,
 ) -> Result<Bytes, CallError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
-    let gray = super::gray::name(request.tag.as_deref().unwrap_or(""))?;
+    let gray = super::gray::validate_gray_name(request.tag.as_deref().unwrap_or(""))?;
     let name = http_name(parts, rules)?;
-    Ok(remove_command(name, gray, Writer::Client.limits(name, rules)?, caller))
+    Ok(encode_remove(name, gray, WriteOrigin::Client.limits(name, rules)?, caller))
 }
 
-fn remove_command(name: ConfigName<'_>, gray: &str, limits: Limits, caller: Caller<'_>) -> Bytes {
+fn encode_remove(name: ConfigName<'_>, gray: &str, limits: Limits, caller: Caller<'_>) -> Bytes {
     let remove = Remove {
         at_ms: caller.now.unix_ms,
         limits,
@@ -329,7 +329,7 @@ fn remove_command(name: ConfigName<'_>, gray: &str, limits: Limits, caller: Call
     Command::Remove(remove).encode()
 }
 
-pub fn query<'a>(
+pub fn validate_query<'a>(
     request: &'a ConfigQueryRequest<'_>,
     rules: &ConfigSettings,
 ) -> Result<QueryOp<'a>, ValidationError> {
@@ -353,7 +353,7 @@ pub fn check_read_tag(tag: Option<&str>) -> Result<(), ValidationError> {
 }
 
 /// Validates the name of a config in a long poll: the parameter check only.
-pub fn poll_name<'a>(
+pub fn validate_poll_name<'a>(
     parts: [NamePart<'a>; 3],
     rules: &ConfigSettings,
 ) -> Result<ConfigName<'a>, ValidationError> {
@@ -369,7 +369,7 @@ pub fn listen_name<'a>(
 }
 
 /// Validates a listen request's `Vipserver-Tag` header. Fails with Nacos' `ErrorResponse`.
-pub fn listen_tag(tag: Option<&str>) -> Result<Option<&str>, GrpcRejection> {
+pub fn validate_listen_tag(tag: Option<&str>) -> Result<Option<&str>, GrpcRejection> {
     let tag = tag.filter(|tag| !is_blank(tag));
     check_tag(tag).map_err(|error| GrpcRejection { typed: false, ..error.into() })?;
     Ok(tag)

@@ -12,7 +12,7 @@ use nacre_proto::code::Code;
 /// The size of the column `gray_name` in Nacos, in UTF-16 units.
 const NAME_UNITS_MAX: usize = 128;
 
-pub fn name(name: &str) -> Result<&str, CallError> {
+pub fn validate_gray_name(name: &str) -> Result<&str, CallError> {
     if name.is_empty() || !has_only_legal_chars(name) || is_longer_than(name, NAME_UNITS_MAX) {
         return Err(CallError::invalid(format!(
             "invalid grayName '{}': expected up to {NAME_UNITS_MAX} letters, digits and _ - . :",
@@ -24,8 +24,8 @@ pub fn name(name: &str) -> Result<&str, CallError> {
 
 /// Validates a named gray release. Fails for an invalid name or expression, an unknown rule type or
 /// version, or a name or priority reserved for another type.
-pub fn draft(gray: &NamedGray) -> Result<GrayDraft<'_>, CallError> {
-    let name = name(&gray.name)?;
+pub fn validate_gray_release(gray: &NamedGray) -> Result<GrayDraft<'_>, CallError> {
+    let name = validate_gray_name(&gray.name)?;
     let Some(kind) = RuleKind::from_name(&gray.rule_type, &gray.version) else {
         let text = format!(
             "unknown grayType '{}' with grayVersion '{}': expected tagv2 1.0.0, tagv2 1.1.0, beta \

@@ -14,13 +14,13 @@ use nacre_proto::naming::Instance;
 use nacre_proto::text::Text;
 
 #[derive(Clone, Copy)]
-pub(crate) struct Name<'a> {
+pub(crate) struct RawServiceName<'a> {
     namespace: Option<&'a str>,
     group: Option<&'a str>,
     service: Option<&'a str>,
 }
 
-impl<'a> Name<'a> {
+impl<'a> RawServiceName<'a> {
     pub(crate) fn new(
         namespace: &'a Option<Text<'_>>,
         group: &'a Option<Text<'_>>,
@@ -74,7 +74,7 @@ impl<'a> Name<'a> {
         ];
         match parts.iter().find(|(_, text)| text.len() > FIELD_BYTES_MAX) {
             Some((name, _)) => {
-                Err(GrpcRejection::param(&check::too_long_message(name, FIELD_BYTES_MAX)))
+                Err(GrpcRejection::invalid(&check::too_long_message(name, FIELD_BYTES_MAX)))
             }
             None => Ok(()),
         }
@@ -108,27 +108,30 @@ pub(crate) fn check_params(
         return Ok(());
     }
     check::validate_params(params, rules.metadata_units_max)
-        .map_err(|error| GrpcRejection::param(&error.to_string()))
+        .map_err(|error| GrpcRejection::invalid(&error.to_string()))
 }
 
 /// These limits apply even with the parameter check off, because the instance is stored.
-pub(crate) fn check_fields(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
+pub(crate) fn check_stored_field_limits(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
     let long = |text: &Option<Text<'_>>| text.as_ref().is_some_and(|t| t.len() > FIELD_BYTES_MAX);
     if long(&instance.ip) {
-        return Err(GrpcRejection::param(&check::too_long_message("ip", FIELD_BYTES_MAX)));
+        return Err(GrpcRejection::invalid(&check::too_long_message("ip", FIELD_BYTES_MAX)));
     }
     if long(&instance.cluster_name) {
-        return Err(GrpcRejection::param(&check::too_long_message("cluster", FIELD_BYTES_MAX)));
+        return Err(GrpcRejection::invalid(&check::too_long_message("cluster", FIELD_BYTES_MAX)));
     }
     if i32::try_from(instance.port).is_err() {
-        return Err(GrpcRejection::param(check::BAD_PORT));
+        return Err(GrpcRejection::invalid(check::BAD_PORT));
     }
     Ok(())
 }
 
 pub(crate) fn check_clusters(clusters: &str) -> Result<(), GrpcRejection> {
     if clusters.len() > CLUSTERS_BYTES_MAX {
-        return Err(GrpcRejection::param(&check::too_long_message("cluster", CLUSTERS_BYTES_MAX)));
+        return Err(GrpcRejection::invalid(&check::too_long_message(
+            "cluster",
+            CLUSTERS_BYTES_MAX,
+        )));
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ pub fn parse_items(text: &str, rules: &ConfigSettings) -> Result<Vec<PollItem>, 
     let probes = long_poll::parse(text).ok_or_else(|| CallError::invalid("invalid probeModify"))?;
     let to_item = |probe: long_poll::ListenRecord<'_>| {
         let parts = [Some(probe.data_id), Some(probe.group), Some(probe.tenant)];
-        let name = validate::config::poll_name(parts, rules)?;
+        let name = validate::config::validate_poll_name(parts, rules)?;
         let with_tenant = !probe.tenant.trim().is_empty();
         Ok(PollItem { key: ConfigKey::from_valid(name), md5: probe.md5.into(), with_tenant })
     };

@@ -49,7 +49,7 @@ impl ReadResult {
 }
 
 /// Reads the variant of a config for this client. Fails for an invalid name or during log replay.
-pub fn find(
+pub fn find_variant(
     tables: &Tables,
     rules: &ConfigSettings,
     params: &ReadParams<'_>,

@@ -8,7 +8,7 @@ use crate::durable::naming::{
 use crate::health::probe::Probe;
 use crate::key::ServiceKey;
 use crate::limits::SERVICE_TEXT_BYTES_MAX;
-use crate::message::call::{Cluster, Name};
+use crate::message::call::{Cluster, RawName};
 use crate::message::checked_call::{ApprovedCommand, CheckedCall, Precondition};
 use crate::message::result::CallError;
 use crate::message::waiter::Purpose;
@@ -38,7 +38,7 @@ pub fn register_persistent(service: ServiceKey, host: &Host, purpose: Purpose) -
         instance: EncodedInstance(&encoded),
     };
     let approved = ApprovedCommand::new(change, purpose);
-    CheckedCall::Approve { service, check: Precondition::Persistent, approved }
+    CheckedCall::ProposeIf { service, check: Precondition::Persistent, approved }
 }
 
 /// Builds the call that deregisters a persistent instance; it has no precondition.
@@ -50,7 +50,7 @@ pub fn deregister_persistent(
 ) -> CheckedCall {
     let change = NamingChange::Deregister { service: ServiceRef::from_key(&service), ip, port };
     let approved = ApprovedCommand::new(change, purpose);
-    CheckedCall::Approve { service, check: Precondition::Nothing, approved }
+    CheckedCall::ProposeIf { service, check: Precondition::Nothing, approved }
 }
 
 pub fn settings_draft(settings: &ServiceSettings) -> SettingsDraft<'_> {
@@ -61,8 +61,8 @@ pub fn settings_draft(settings: &ServiceSettings) -> SettingsDraft<'_> {
     }
 }
 
-pub(super) fn set_cluster(
-    name: &Name,
+pub(super) fn validate_set_cluster(
+    name: &RawName,
     cluster: &Cluster,
     rules: &NamingSettings,
 ) -> Result<CheckedCall, CallError> {
@@ -83,8 +83,8 @@ pub(super) fn set_cluster(
         CallError::invalid("Param 'healthChecker' is illegal, it should be JSON of a known type")
     })?;
     let probe = match &checker {
-        Checker::Http { path, headers, .. } => Probe::get(path, headers),
-        Checker::Mysql { user, password, command } => Probe::query(user, password, command),
+        Checker::Http { path, headers, .. } => Probe::http(path, headers),
+        Checker::Mysql { user, password, command } => Probe::mysql(user, password, command),
         Checker::Tcp | Checker::None => Ok(Probe::Connect),
     };
     probe.map_err(|error| CallError::invalid(error.to_string()))?;
@@ -93,11 +93,11 @@ pub(super) fn set_cluster(
         name: &cluster.name,
         check_port,
         use_instance_port: cluster.use_instance_port,
-        checker: &checker.json(),
+        checker: &checker.to_json(),
         metadata: &or(&cluster.metadata),
     };
     let change =
         NamingChange::SetCluster { service: ServiceRef::from_key(&service), cluster: draft };
     let approved = ApprovedCommand::new(change, Purpose::Http);
-    Ok(CheckedCall::Approve { service, check: Precondition::Exists, approved })
+    Ok(CheckedCall::ProposeIf { service, check: Precondition::Exists, approved })
 }

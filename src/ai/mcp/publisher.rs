@@ -15,7 +15,7 @@ use crate::store::{Instance, Service};
 use crate::{Context, Error, Response, Result, Route, naming};
 use nacre_proto::code::Code;
 use nacre_shards::budget::quota::{AI_CLIENTS_NAMESPACE, LEASE_GROUP_PREFIX};
-use nacre_shards::message::call::{Address, Call, Name};
+use nacre_shards::message::call::{Call, RawAddress, RawName};
 use nacre_shards::message::result::CallResult;
 use serde_json::json;
 
@@ -205,12 +205,12 @@ async fn deregister_instance(cx: &Context, service: &Service, instance: &Instanc
     cx.store().call_shard(call).await.map(drop)
 }
 
-fn service_name(service: &Service) -> Name {
+fn service_name(service: &Service) -> RawName {
     let Service { namespace, group, name } = service.clone();
-    Name { namespace, group, service: name }
+    RawName { namespace, group, service: name }
 }
 
-fn address(instance: &Instance) -> Address {
+fn address(instance: &Instance) -> RawAddress {
     let Instance { ip, port, cluster, .. } = instance.clone();
-    Address { ip, port: port.into(), cluster }
+    RawAddress { ip, port: port.into(), cluster }
 }

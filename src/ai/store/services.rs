@@ -6,7 +6,9 @@ use nacre_proto::code::Code;
 use nacre_proto::naming::Instance as WireInstance;
 use nacre_proto::text::Pairs;
 use nacre_runtime::executor;
-use nacre_shards::message::call::{Address, Call, Cluster, ExistenceCheck, Name, Settings};
+use nacre_shards::message::call::{
+    Call, Cluster, ExistenceCheck, RawAddress, RawName, RawSettings,
+};
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::naming::host::DEFAULT_CLUSTER;
 use nacre_shards::naming::replicated::Entry;
@@ -39,9 +41,9 @@ impl Service {
         Self { namespace: namespace.into(), group: group.into(), name: name.into() }
     }
 
-    pub fn to_name(&self) -> Name {
+    pub fn to_name(&self) -> RawName {
         let Self { namespace, group, name } = self.clone();
-        Name { namespace, group, service: name }
+        RawName { namespace, group, service: name }
     }
 }
 
@@ -122,7 +124,7 @@ impl Store {
         let CallResult::Instances { view, filter } = self.call_shard(call).await? else {
             return Err(unexpected_response());
         };
-        let _reservation = work::reserve(view.bytes() * work::TREE_COPIES_MAX)?;
+        let _reservation = work::reserve(view.json_len() * work::TREE_COPIES_MAX)?;
         let list: InstanceList = work::parse(&view.body(&filter))?
             .map_err(|error| Error::internal(format!("invalid instance list: {error}")))?;
         Ok(list.hosts)
@@ -210,7 +212,7 @@ impl Store {
         }
         if is_persistent != Some(true) {
             let metadata = serde_json::json!(metadata.iter().copied().collect::<BTreeMap<_, _>>());
-            let settings = Settings { metadata: metadata.to_string(), ..Settings::default() };
+            let settings = RawSettings { metadata: metadata.to_string(), ..RawSettings::default() };
             self.commit(Call::Create { name: service.to_name(), settings, ephemeral: false })
                 .await?;
         }
@@ -231,7 +233,7 @@ impl Store {
 
     pub async fn remove_address(&self, service: &Service, host: &str, port: u16) -> Result<()> {
         let (ip, cluster) = (host.to_owned(), DEFAULT_CLUSTER.to_owned());
-        let address = Address { ip, port: port.into(), cluster };
+        let address = RawAddress { ip, port: port.into(), cluster };
         self.commit(Call::Deregister { name: service.to_name(), address, ephemeral: false }).await
     }
 

@@ -13,7 +13,9 @@ use nacre_proto::list;
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use nacre_shards::key::PUBLIC;
-use nacre_shards::message::call::{Address, Call, Cluster, ExistenceCheck, Name, Settings};
+use nacre_shards::message::call::{
+    Call, Cluster, ExistenceCheck, RawAddress, RawName, RawSettings,
+};
 use nacre_shards::message::result::ErrorKind;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
@@ -50,12 +52,12 @@ impl<'a> ListKey<'a> {
         }
     }
 
-    fn service(self) -> Name {
+    fn service(self) -> RawName {
         let service = match self.product {
             DEFAULT_PRODUCT => PRODUCT_SERVICE.to_owned(),
             product => format!("nacos.as.{product}"),
         };
-        Name { namespace: String::new(), group: String::new(), service }
+        RawName { namespace: String::new(), group: String::new(), service }
     }
 
     fn product_not_found_error(self) -> CallError {
@@ -211,7 +213,7 @@ pub(super) async fn add_nodes(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// Creates the service of a list and its cluster, without health checks.
 async fn create_list(api: &Api, key: ListKey<'_>) -> Result<(), CallError> {
-    let (name, settings) = (key.service(), Settings::default());
+    let (name, settings) = (key.service(), RawSettings::default());
     match api.call_write(Call::Create { name, settings, ephemeral: false }).await {
         Err(error) if error.code != Code::ServiceAlreadyExist => return Err(error),
         _ => {}
@@ -237,7 +239,7 @@ pub(super) async fn remove_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     };
     for (ip, port) in addresses {
         let (ip, port, cluster) = (ip.to_string(), i64::from(port), key.cluster.to_owned());
-        let address = Address { ip, port, cluster };
+        let address = RawAddress { ip, port, cluster };
         api.call_write(Call::Deregister { name: key.service(), address, ephemeral: false }).await?;
     }
     let ListKey { product, cluster } = key;

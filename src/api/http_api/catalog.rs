@@ -17,7 +17,7 @@ use nacre_runtime::executor::for_each;
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
-use nacre_shards::message::call::{Call, Case, ExistenceCheck, Name, Page};
+use nacre_shards::message::call::{Call, Case, ExistenceCheck, Page, RawName};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use std::cmp::Ordering;
@@ -40,7 +40,7 @@ async fn find_services(
     readable_only: bool,
 ) -> Result<(usize, Vec<ServiceKey>), CallError> {
     let version = input.version;
-    let mut name = Name {
+    let mut name = RawName {
         namespace: input.text("namespaceId"),
         group: input.text("groupNameParam"),
         service: input.text("serviceNameParam"),
@@ -128,7 +128,7 @@ async fn list_services(api: &Api, input: &Input<'_>, readable_only: bool) -> Out
 /// cores, because the directory has no instance data.
 async fn list_by_health(
     api: &Api,
-    name: &Name,
+    name: &RawName,
     case: Case,
     unhealthy: bool,
     (skipped, size): (usize, usize),
@@ -142,7 +142,7 @@ async fn list_by_health(
             let filter = RowFilter {
                 namespace,
                 text: if case == Case::Sensitive { name.service.clone() } else { String::new() },
-                rows: usize::MAX,
+                limit: usize::MAX,
                 degraded: unhealthy,
                 congested: false,
             };
@@ -200,7 +200,7 @@ async fn encode_services(
         drop(memory::reserve(bytes)?);
         let send = |service: &ServiceKey| {
             let (namespace, group) = (service.namespace().to_owned(), service.group().to_owned());
-            let name = Name { namespace, group, service: service.service().to_owned() };
+            let name = RawName { namespace, group, service: service.service().to_owned() };
             api.call_shard(Call::Service { name, with_instances: form.has_hosts() })
         };
         // Send all requests before awaiting any reply, so that they run concurrently.

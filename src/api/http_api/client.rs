@@ -18,7 +18,7 @@ use find::{AddressScan, ClientData};
 pub(super) use find::{count_persistent_clients, for_each_connection};
 use nacre_proto::code::Code;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::inspection::clients::{PublisherRow, Role, SubscriberRow};
+use nacre_shards::message::inspection::clients::{AddressRole, PublisherRow, SubscriberRow};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::ErrorKind;
 use serde_json::{Value, json};
@@ -93,7 +93,7 @@ async fn list_clients(api: &Api) -> Result<Document, CallError> {
     for core in api.core_query.cores() {
         let mut from = Some(0);
         while let Some(slot) = from {
-            let filter = RowFilter { rows: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+            let filter = RowFilter { limit: INSPECTION_ROWS_MAX, ..RowFilter::default() };
             let query = Inspection::Clients { from: slot, filter };
             let InspectionReply::Clients { rows, next } = api.inspect(core, query).await? else {
                 return Err(super::unexpected_reply());
@@ -169,14 +169,14 @@ async fn list_publications(api: &Api, input: &Input<'_>) -> Result<Document, Cal
         ClientData::Connection(row) => find::publications(api, row.conn).await?,
         ClientData::Addresses(rows) => {
             let published = rows.into_iter().filter_map(|row| match row.role {
-                Role::Publishes { cluster } => Some(PublisherRow {
+                AddressRole::Publishes { cluster } => Some(PublisherRow {
                     service: row.service,
                     client: nacre_shards::message::inspection::clients::Client::Heartbeats,
                     ip: row.address.ip,
                     port: row.address.port,
                     cluster,
                 }),
-                Role::Polls { .. } => None,
+                AddressRole::Polls { .. } => None,
             });
             published.collect()
         }
@@ -219,7 +219,7 @@ async fn list_subscriptions(api: &Api, input: &Input<'_>) -> Result<Document, Ca
         ClientData::Connection(row) => find::subscriptions(api, row.conn).await?,
         ClientData::Addresses(rows) => {
             let polled = rows.into_iter().filter_map(|row| match row.role {
-                Role::Polls { agent } => Some(SubscriberRow {
+                AddressRole::Polls { agent } => Some(SubscriberRow {
                     service: row.service,
                     id: String::new(),
                     ip: row.address.ip.into(),
@@ -228,7 +228,7 @@ async fn list_subscriptions(api: &Api, input: &Input<'_>) -> Result<Document, Ca
                     app: find::NO_APP.into(),
                     clusters: "".into(),
                 }),
-                Role::Publishes { .. } => None,
+                AddressRole::Publishes { .. } => None,
             });
             polled.collect()
         }

@@ -4,7 +4,7 @@
 use super::input::Input;
 use super::{Api, Outcome, client, memory};
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{Call, ExistenceCheck, Name};
+use nacre_shards::message::call::{Call, ExistenceCheck, RawName};
 use nacre_transport::http1::{StatusCode, reply};
 use serde_json::{Value, json};
 
@@ -20,7 +20,7 @@ pub(super) async fn list_service_names(api: &Api, input: &Input<'_>) -> Outcome 
 /// The instances of a service of the default group. `valid` is the old name of `healthy`.
 pub(super) async fn list_instances(api: &Api, input: &Input<'_>) -> Outcome {
     let service = input.required("dom")?.to_owned();
-    let name = Name { namespace: input.text("namespaceId"), group: String::new(), service };
+    let name = RawName { namespace: input.text("namespaceId"), group: String::new(), service };
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (clusters, needs) = (input.text("clusters"), ExistenceCheck::Nothing);
     let call = Call::List { name, clusters, healthy_only, needs, poller: None };

@@ -58,7 +58,7 @@ fn check_case_conflict(api: &Api, user: &str) -> Result<(), CallError> {
         "cannot create user {user}: {other} exists and differs only in case; log in with that \
          spelling, or ask an administrator to delete it"
     );
-    Err(CallError::new(ErrorKind::from_number(403), Code::AccessDenied, text))
+    Err(CallError::new(ErrorKind::from_http_status(403), Code::AccessDenied, text))
 }
 
 /// Builds the response to a login, in Nacos' format.
@@ -112,7 +112,7 @@ pub(super) async fn create_first_administrator(api: &Api, input: &Input<'_>) -> 
     if !has_token && !all.has_administrator() && all.user(FIRST_ADMINISTRATOR).is_some() {
         let text = "user nacos already exists; to replace its password and make it the \
                     administrator, send the one-time token or run `nacre user admin`";
-        return Err(CallError::new(ErrorKind::from_number(403), Code::AccessDenied, text));
+        return Err(CallError::new(ErrorKind::from_http_status(403), Code::AccessDenied, text));
     }
     match propose(api, IdentityChange::FirstAdministrator { hash: Secret(&hash) }).await {
         Ok(()) => {
@@ -235,7 +235,8 @@ pub(super) fn list_roles(api: &Api, input: &Input<'_>) -> Outcome {
     let filter = ListFilter::from_input(input, "username")?;
     let role_filter = ListFilter { text: input.text("role"), ..filter.clone() };
     let all = api.authenticator.identities().load_full();
-    let rows = all.roles().filter(|(role, user)| filter.matches(user) && role_filter.matches(role));
+    let rows =
+        all.bindings().filter(|(role, user)| filter.matches(user) && role_filter.matches(role));
     let rows = rows.map(|(role, user)| json!({ "role": role, "username": user }));
     Ok(page_reply(input, &filter, rows))
 }
@@ -243,7 +244,7 @@ pub(super) fn list_roles(api: &Api, input: &Input<'_>) -> Outcome {
 pub(super) fn search_roles(api: &Api, input: &Input<'_>) -> Outcome {
     let part = input.required("role")?;
     let all = api.authenticator.identities().load_full();
-    let mut roles: Vec<&str> = all.roles().map(|(role, _)| role).collect();
+    let mut roles: Vec<&str> = all.bindings().map(|(role, _)| role).collect();
     roles.retain(|role| role.contains(part));
     roles.sort_unstable();
     roles.dedup();

@@ -11,7 +11,7 @@ use nacre_proto::code::Code;
 use nacre_proto::open_api;
 use nacre_proto::quirks::is_sdk;
 use nacre_proto::text::Pairs;
-use nacre_shards::message::call::{Address, Name};
+use nacre_shards::message::call::{RawAddress, RawName};
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_transport::http1::form::{Form, MultipartPart};
 use nacre_transport::http1::header::HeaderMap;
@@ -161,23 +161,23 @@ impl Input<'_> {
     }
 
     /// The service name. In v1, `serviceName` may be `group@@service`, which overrides `groupName`.
-    pub fn name(&self) -> Result<Name, CallError> {
+    pub fn name(&self) -> Result<RawName, CallError> {
         self.parse_name(self.version == Version::V1)
     }
 
     /// The name of a service, for a route that accepts `group@@service` in every version.
-    pub fn grouped_name(&self) -> Result<Name, CallError> {
+    pub fn grouped_name(&self) -> Result<RawName, CallError> {
         self.parse_name(true)
     }
 
-    fn parse_name(&self, may_be_grouped: bool) -> Result<Name, CallError> {
+    fn parse_name(&self, may_be_grouped: bool) -> Result<RawName, CallError> {
         let service = self.required("serviceName")?;
         let (namespace, group) = (self.text("namespaceId"), self.text("groupName"));
         if !may_be_grouped {
-            return Ok(Name { namespace, group, service: service.to_owned() });
+            return Ok(RawName { namespace, group, service: service.to_owned() });
         }
         match service.split_once("@@") {
-            None => Ok(Name { namespace, group, service: service.to_owned() }),
+            None => Ok(RawName { namespace, group, service: service.to_owned() }),
             Some(("", _)) => {
                 Err(CallError::invalid("Param 'serviceName' is illegal, groupName can't be empty"))
             }
@@ -185,17 +185,17 @@ impl Input<'_> {
                 "Param 'serviceName' is illegal, it should be format as 'groupName@@serviceName'",
             )),
             Some((group, service)) => {
-                Ok(Name { namespace, group: group.to_owned(), service: service.to_owned() })
+                Ok(RawName { namespace, group: group.to_owned(), service: service.to_owned() })
             }
         }
     }
 
     /// The address of an instance; v1 also accepts `cluster` for `clusterName`.
-    pub fn address(&self) -> Result<Address, CallError> {
+    pub fn address(&self) -> Result<RawAddress, CallError> {
         let ip = self.required("ip")?.trim().to_owned();
         let port = self.required_int("port")?;
         let cluster = self.get_or_alias("clusterName", "cluster").unwrap_or_default().to_owned();
-        Ok(Address { ip, port, cluster })
+        Ok(RawAddress { ip, port, cluster })
     }
 
     pub fn metadata(&self) -> Result<Option<Pairs<'static>>, CallError> {

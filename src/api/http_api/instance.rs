@@ -16,7 +16,7 @@ use nacre_proto::open_api::{self, HeartbeatParam};
 use nacre_proto::quirks::Quirks;
 use nacre_shards::durable::naming::EditMode;
 use nacre_shards::limits;
-use nacre_shards::message::call::{Address, Call, ExistenceCheck, Poller};
+use nacre_shards::message::call::{Call, ExistenceCheck, Poller, RawAddress};
 use nacre_shards::message::checked_call::InstanceAddr;
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::host::{Edit, GroupedName, cluster_or_default};
@@ -34,7 +34,7 @@ pub(super) async fn register(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// The instance that the parameters describe. v1 also accepts `enable` and `cluster`.
 fn instance_from_params(api: &Api, input: &Input<'_>) -> Result<Instance<'static>, CallError> {
-    let Address { ip, port, cluster } = input.address()?;
+    let RawAddress { ip, port, cluster } = input.address()?;
     let enabled = match input.flag("enabled")? {
         Some(enabled) => Some(enabled),
         None => input.flag("enable")?,
@@ -92,9 +92,9 @@ pub(super) async fn get_instance(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let (grouped, mut out) = (GroupedName::new(&service), Vec::new());
     match input.version {
-        Version::V1 => host.write_detail("service", &grouped, &mut out),
-        Version::V2 => host.write_detail("serviceName", &grouped, &mut out),
-        Version::V3 => _ = host.write(&grouped, &mut out),
+        Version::V1 => host.write_detail_json("service", &grouped, &mut out),
+        Version::V2 => host.write_detail_json("serviceName", &grouped, &mut out),
+        Version::V3 => _ = host.write_json(&grouped, &mut out),
     }
     Ok(response::versioned_json(input.version, out.into()))
 }
@@ -108,8 +108,9 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, poller) = (input.name()?, udp_subscriber(input)?);
     let call = Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Nothing, poller };
     let quirks = Quirks::new(input.agent);
-    let list =
-        api.encode_instances(call, |view, filter| view.grouped_body_for(filter, quirks)).await?;
+    let list = api
+        .encode_instances(call, |view, filter| view.grouped_body_with_quirks(filter, quirks))
+        .await?;
     Ok(response::versioned_json(input.version, list))
 }
 
@@ -193,11 +194,11 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
                 metadata: beat.metadata.into_owned(),
                 ..Instance::default()
             };
-            (Address { ip, port: instance.port, cluster }, Some(instance))
+            (RawAddress { ip, port: instance.port, cluster }, Some(instance))
         }
         None => {
             let (ip, port) = (input.text("ip"), input.integer("port", 0)?);
-            (Address { ip, port, cluster }, None)
+            (RawAddress { ip, port, cluster }, None)
         }
     };
     let reply = api.call_shard(Call::Heartbeat { name, address, instance }).await?;

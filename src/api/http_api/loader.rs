@@ -12,8 +12,8 @@ use nacre_shards::key::{ConnKey, Core};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::clients::ConnectionRow;
-use nacre_shards::message::profile::Source;
-use nacre_shards::message::reset::{Reset, ResetScope, ServerAddr};
+use nacre_shards::message::profile::ClientSource;
+use nacre_shards::message::reset::{Redirect, RedirectScope, ServerAddr};
 use nacre_shards::message::result::CallResult;
 use nacre_transport::http1::date::iso_date;
 use nacre_transport::http1::{StatusCode, reply};
@@ -143,8 +143,8 @@ fn connection_json(row: &ConnectionRow, local_port: u16) -> Value {
             "namespaceId": row.tenant,
             "labels": labels.clone(),
             "tlsProtected": false,
-            "sdkSource": row.source == Source::Sdk,
-            "clusterSource": row.source == Source::Cluster,
+            "sdkSource": row.source == ClientSource::Sdk,
+            "clusterSource": row.source == ClientSource::Cluster,
             "tag": labels.get("Vipserver-Tag").cloned(),
             "appLabels": app_labels.clone(),
         },
@@ -210,7 +210,7 @@ async fn redirect_excess_connections(api: &Api, input: &Input<'_>) -> Result<(),
     let to = redirect_address(input)?;
     let mut conns = Vec::new();
     for_each_connection(api, None, |row| {
-        if row.source == Source::Sdk {
+        if row.source == ClientSource::Sdk {
             conns.push(row.conn);
         }
         Ok(())
@@ -242,8 +242,10 @@ async fn reset_connections(
     }
     for (core, conns) in by_home {
         for conns in conns.chunks(INSPECTION_ROWS_MAX) {
-            let reset =
-                Box::new(Reset { clients: ResetScope::Listed(conns.to_vec()), to: to.clone() });
+            let reset = Box::new(Redirect {
+                clients: RedirectScope::Listed(conns.to_vec()),
+                to: to.clone(),
+            });
             match api.call_shard(Call::Reset { core, reset }).await? {
                 CallResult::Done => {}
                 other => return Err(unexpected_result(&other)),

@@ -102,7 +102,7 @@ async fn list_readable(api: &Api, input: &Input<'_>) -> Outcome {
     all.retain(|(id, ..)| input.namespace_access.may_read_in(id));
     if let Some(claims) = &input.claims {
         let granted = api.authenticator.identities().load().permissions_of(&claims.user);
-        all.retain(|(id, ..)| granted.may_read_in(id));
+        all.retain(|(id, ..)| granted.may_read_namespace(id));
     }
     Ok(list_response(input.version, &all))
 }
@@ -203,7 +203,7 @@ async fn masked_list(api: &Api, input: &Input<'_>) -> Result<NamespaceList, Call
     for (namespace, _, configs) in &mut all {
         let all_configs =
             Resource::Item { namespace, group: "", kind: ResourceKind::Config, name: "" };
-        if granted.decide(Action::Read, &all_configs).is_err() {
+        if granted.authorize(Action::Read, &all_configs).is_err() {
             *configs = 0;
         }
     }

@@ -119,7 +119,7 @@ pub fn error_envelope(status: StatusCode, code: Code, text: Option<&str>) -> Rep
 }
 
 pub fn status_for_error(reason: ErrorKind) -> StatusCode {
-    StatusCode::from_u16(reason.number()).expect("the numbers are those of HTTP statuses")
+    StatusCode::from_u16(reason.http_status()).expect("the numbers are those of HTTP statuses")
 }
 
 /// Formats an error: plain text in v1 and for parameter check errors, otherwise an envelope.

@@ -13,10 +13,10 @@ use nacre_proto::open_api::{HealthChecker, Selector};
 use nacre_shards::auth::Action;
 use nacre_shards::auth::private::HiddenItems;
 use nacre_shards::auth::resource::for_service;
-use nacre_shards::message::call::{Call, Cluster, Name, Settings};
+use nacre_shards::message::call::{Call, Cluster, RawName, RawSettings};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::detail::ServiceDetail;
-use nacre_shards::naming::replicated::{Checker, pairs_json};
+use nacre_shards::naming::replicated::{Checker, pairs_to_json};
 
 type Outcome = Result<Reply, CallError>;
 
@@ -92,14 +92,14 @@ pub(super) fn hide_passwords(api: &Api, input: &Input<'_>, service: &mut Service
 
 /// Restores the stored password of a MySQL checker whose `pwd` is null or absent, so that clients
 /// can send back a response in which it was hidden.
-fn with_stored_password(api: &Api, name: &Name, cluster: &str, checker: &str) -> Option<String> {
+fn with_stored_password(api: &Api, name: &RawName, cluster: &str, checker: &str) -> Option<String> {
     let Checker::Mysql { user, command, .. } = Checker::parse(checker)? else { return None };
     if HealthChecker::parse(checker).ok()??.password.is_some() {
         return None;
     }
     let entry = api.tables.services().get(&name.required_key().ok()?)?;
     let Checker::Mysql { password, .. } = entry.checker(cluster).0 else { return None };
-    Some(Checker::Mysql { user, password, command }.json())
+    Some(Checker::Mysql { user, password, command }.to_json())
 }
 
 pub(super) fn hidden_items(api: &Api, input: &Input<'_>) -> Option<HiddenItems> {
@@ -112,7 +112,7 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V1 => (input.required_int("pageNo")?, input.required_int("pageSize")?),
         _ => (input.integer("pageNo", 1)?, input.integer("pageSize", 20)?.min(PAGE_SIZE_MAX)),
     };
-    let name = Name {
+    let name = RawName {
         namespace: input.text("namespaceId"),
         group: input.text("groupName"),
         service: String::new(),
@@ -129,13 +129,13 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     }
 }
 
-fn settings_from_params(input: &Input<'_>) -> Result<Settings, CallError> {
+fn settings_from_params(input: &Input<'_>) -> Result<RawSettings, CallError> {
     let protect_threshold = input.float("protectThreshold")?.unwrap_or(0.0) as f32;
     if !protect_threshold.is_finite() {
         // JSON cannot represent NaN or infinity.
         return Err(CallError::invalid("Param 'protectThreshold' is illegal, it is not a number"));
     }
-    Ok(Settings {
+    Ok(RawSettings {
         protect_threshold,
         metadata: metadata_param(input)?,
         selector: selector_param(input)?,
@@ -144,7 +144,7 @@ fn settings_from_params(input: &Input<'_>) -> Result<Settings, CallError> {
 
 /// The `metadata` parameter in its stored form; empty if it is absent.
 fn metadata_param(input: &Input<'_>) -> Result<String, CallError> {
-    Ok(input.metadata()?.as_ref().map(pairs_json).unwrap_or_default())
+    Ok(input.metadata()?.as_ref().map(pairs_to_json).unwrap_or_default())
 }
 
 /// Parses the `selector` parameter into the JSON that responses contain; empty if there is no

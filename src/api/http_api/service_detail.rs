@@ -78,7 +78,7 @@ fn write_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
         if at > 0 {
             out.push(b',');
         }
-        host.write(&grouped, out);
+        host.write_json(&grouped, out);
     }
     out.push(b']');
 }

@@ -3,7 +3,7 @@
 use super::{Api, CallError, unexpected_result};
 use nacre_node::jobs::{self, Deadline};
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{Call, Case, Name};
+use nacre_shards::message::call::{Call, Case, RawName};
 use nacre_shards::message::result::CallResult;
 use regex::bytes::{Regex, RegexBuilder};
 
@@ -23,7 +23,7 @@ pub struct ServicePattern {
 
 impl ServicePattern {
     /// Moves the group and service patterns out of `name`. `None` if neither has regex syntax.
-    pub fn take(name: &mut Name, case: Case) -> Option<Self> {
+    pub fn take(name: &mut RawName, case: Case) -> Option<Self> {
         let texts = [&mut name.group, &mut name.service];
         let has_syntax = texts.iter().any(|text| text.contains(|it| r"\.+*?()|[{^$".contains(it)));
         has_syntax.then(|| Self { patterns: texts.map(std::mem::take), case })
@@ -67,7 +67,11 @@ fn compile(text: &str, case: Case) -> Option<Regex> {
 }
 
 /// Fetches all services that match `name` by substring.
-pub async fn candidates(api: &Api, name: &Name, case: Case) -> Result<Vec<ServiceKey>, CallError> {
+pub async fn candidates(
+    api: &Api,
+    name: &RawName,
+    case: Case,
+) -> Result<Vec<ServiceKey>, CallError> {
     let mut all = Vec::new();
     for page_no in 1.. {
         let name = name.clone();

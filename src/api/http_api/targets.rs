@@ -16,7 +16,7 @@ use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial};
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::message::call::Call;
-use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetFilter};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, InstanceFilter};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::host::Host;
 use nacre_transport::http1::{DeadlineExtension, StatusCode, gzip, reply};
@@ -52,10 +52,10 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
     // Path parameters take precedence over query parameters of the same name.
     let named = |name| Some(input.form.get(name).unwrap_or_default().to_owned());
     let filter = match scope {
-        TargetScope::All => TargetFilter::default(),
-        TargetScope::Namespace => TargetFilter { namespace: named("namespaceId"), service: None },
+        TargetScope::All => InstanceFilter::default(),
+        TargetScope::Namespace => InstanceFilter { namespace: named("namespaceId"), service: None },
         TargetScope::Service => {
-            TargetFilter { namespace: named("namespaceId"), service: named("serviceName") }
+            InstanceFilter { namespace: named("namespaceId"), service: named("serviceName") }
         }
     };
     // Buffer the comma-prefixed chunks, because a later query can still change the status.
@@ -64,7 +64,8 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
     for core in 0..api.info.cores {
         let mut from = Some((0, 0));
         while let Some(cursor) = from {
-            let inspection = Box::new(Inspection::Targets { from: cursor, filter: filter.clone() });
+            let inspection =
+                Box::new(Inspection::Instances { from: cursor, filter: filter.clone() });
             let inspected = match api
                 .call_shard(Call::Inspection { core: Core(core), query: inspection })
                 .await?
@@ -72,7 +73,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
                 CallResult::InspectionReply(inspected) => *inspected,
                 other => return Err(unexpected_result(&other)),
             };
-            let InspectionReply::Targets { rows, next } = inspected else {
+            let InspectionReply::Instances { rows, next } = inspected else {
                 return Err(unexpected_result(&CallResult::InspectionReply(Box::new(inspected))));
             };
             let mut list = Vec::new();
@@ -122,7 +123,7 @@ fn may_read_in(api: &Api, input: &Input<'_>, namespace: &str) -> bool {
         && input
             .claims
             .as_ref()
-            .is_none_or(|claims| all.permissions_of(&claims.user).may_read_in(namespace))
+            .is_none_or(|claims| all.permissions_of(&claims.user).may_read_namespace(namespace))
 }
 
 /// Appends a comma and a target group with one target. Instances without an address are skipped.

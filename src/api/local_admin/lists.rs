@@ -35,7 +35,7 @@ fn row_filter(listing: &ListRequest, rows: usize) -> RowFilter {
     RowFilter {
         namespace: listing.namespace.clone(),
         text: listing.name.clone(),
-        rows,
+        limit: rows,
         ..RowFilter::default()
     }
 }
@@ -88,7 +88,7 @@ pub async fn list_services(
         let InspectionReply::Services { rows, next } = reply else { return Ok(None) };
         if !rows.is_empty() {
             let names: Vec<_> = rows.iter().map(|row| row.service.clone()).collect();
-            let count_query = || Inspection::Subscribers { services: names.clone() };
+            let count_query = || Inspection::SubscriberCounts { services: names.clone() };
             let subscribers = handler.sum(names.len(), count_query).await;
             let encoded =
                 rows.iter().zip(subscribers).map(|(row, all)| service_json(row, core, all));
@@ -167,7 +167,7 @@ pub async fn list_configs(
             executor::yield_now().await;
             if !rows.is_empty() {
                 let keys: Vec<ConfigKey> = entries.iter().map(|entry| entry.key.clone()).collect();
-                let query = || Inspection::Listeners { configs: keys.clone() };
+                let query = || Inspection::ListenerCounts { configs: keys.clone() };
                 let listeners = handler.sum(keys.len(), query).await;
                 for (row, listeners) in rows.iter_mut().zip(listeners) {
                     row["listeners"] = listeners.into();
@@ -214,7 +214,7 @@ fn scan_step(
 fn config_json(entry: &Entry) -> Value {
     let name = entry.key.name();
     let formal = entry.formal.as_ref();
-    let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex()).into_owned());
+    let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex_bytes()).into_owned());
     json!({
         "namespace": name.namespace,
         "group": name.group,

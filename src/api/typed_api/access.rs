@@ -9,7 +9,7 @@ use nacre_node::reactor::task_calls::Metadata;
 use nacre_runtime::executor::sleep;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
-use nacre_shards::message::call::Name;
+use nacre_shards::message::call::RawName;
 use nacre_shards::validate::call::validated_key;
 use std::cell::OnceCell;
 use std::net::IpAddr;
@@ -66,7 +66,7 @@ impl Caller<'_> {
 
     /// Checks the user's permission for a service. If authorization is off, this does nothing and
     /// leaves validating the name to the shard.
-    pub async fn authorize_service(&self, action: Action, service: &Name) -> Outcome<()> {
+    pub async fn authorize_service(&self, action: Action, service: &RawName) -> Outcome<()> {
         if self.api.is_auth_enabled() {
             self.authorize(action, &for_service(&validated_key(service, true)?)).await?;
         }

@@ -81,7 +81,7 @@ impl Caller<'_> {
             auto_tag: None,
             client_ip: &self.peer.to_string(),
         };
-        Ok(validate::read::find(&self.api.tables, &self.api.config_settings, &params)?)
+        Ok(validate::read::find_variant(&self.api.tables, &self.api.config_settings, &params)?)
     }
 }
 
@@ -149,7 +149,7 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         _ => error.into(),
     };
     // Counts the writes without allocating them.
-    validate::batch::check_count(super::decode_flat::<WriteCount>(message)?.writes.len())
+    validate::batch::check_item_count(super::decode_flat::<WriteCount>(message)?.writes.len())
         .map_err(rejected)?;
     let BatchWriteConfigsRequest { writes, validate_only } = super::decode_flat(message)?;
     let (mut items, mut first) = (Vec::new(), None);

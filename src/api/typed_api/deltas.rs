@@ -116,7 +116,7 @@ impl DeltaLog {
     }
 
     fn append(&mut self, view: &Arc<View>, filter: &Filter) {
-        let bytes_max = view.bytes().clamp(LOG_BYTES_MIN, LOG_BYTES_MAX);
+        let bytes_max = view.json_len().clamp(LOG_BYTES_MIN, LOG_BYTES_MAX);
         let Some(step) = self.delta_to(view, filter, bytes_max) else {
             *self = Self::new(Arc::clone(view));
             return;

@@ -9,7 +9,7 @@ use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::{Task, spawn};
 use nacre_shards::containers::slab::Slab;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::call::{Call, RawName};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::view::View;
 use nacre_transport::grpc::Status;
@@ -144,7 +144,7 @@ impl Drop for NextView<'_> {
 /// Keeps a feed up to date until it is dropped or the watch is rejected.
 async fn run_feed(shard_client: ShardClient, feed: Weak<Feed>) {
     let Some(key) = feed.upgrade().map(|feed| feed.key.clone()) else { return };
-    let name = Name {
+    let name = RawName {
         namespace: key.namespace().to_owned(),
         group: key.group().to_owned(),
         service: key.service().to_owned(),

@@ -26,7 +26,7 @@ impl ListCache {
             return Ok(message);
         }
         // Reserve memory for the JSON, its parsed form and the message.
-        let _room = heap::reserve(view.bytes() * 3)
+        let _room = heap::reserve(view.json_len() * 3)
             .ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))?;
         let message = parse_list(&view.body(filter))?.encode_to_vec();
         // Unregistered services get a new revision each time, so they are not cached.

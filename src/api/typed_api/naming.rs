@@ -21,7 +21,7 @@ use nacre_runtime::executor::sleep;
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::durable::answer::CommandReply as Decision;
-use nacre_shards::message::call::{Address, Call, ExistenceCheck, Name};
+use nacre_shards::message::call::{Call, ExistenceCheck, RawAddress, RawName};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::host::{HEART_BEAT_INTERVAL, HEART_BEAT_TIMEOUT, IP_DELETE_TIMEOUT};
 use nacre_shards::naming::view::{Filter, View};
@@ -45,14 +45,14 @@ const PAGE_SIZE_MAX: u32 = 1_000;
 
 #[derive(Clone)]
 struct InstanceRequest {
-    name: Name,
+    name: RawName,
     instance: Instance,
     lease_ms: u32,
 }
 
-fn parse_name(service: Option<Service>) -> Outcome<Name> {
+fn parse_name(service: Option<Service>) -> Outcome<RawName> {
     let Service { namespace, group, name } = required("service", service)?;
-    Ok(Name { namespace, group, service: name })
+    Ok(RawName { namespace, group, service: name })
 }
 
 impl InstanceRequest {
@@ -77,9 +77,9 @@ impl InstanceRequest {
         Ok(Self { name, instance, lease_ms: request.lease_ms })
     }
 
-    fn address(&self) -> Address {
+    fn address(&self) -> RawAddress {
         let Instance { ip, port, cluster, .. } = &self.instance;
-        Address { ip: ip.clone(), port: i64::from(*port), cluster: cluster.clone() }
+        RawAddress { ip: ip.clone(), port: i64::from(*port), cluster: cluster.clone() }
     }
 
     /// Returns the shard call that registers the instance, and the effective lease in milliseconds.
@@ -300,7 +300,7 @@ pub async fn subscribe(
             let advanced = subscriber.as_mut().map(|it| it.advance(position.as_ref(), &view));
             let (position, delta) = advanced.unzip();
             let delta = delta.flatten();
-            let bytes = delta.as_ref().map_or(view.bytes(), Bytes::len);
+            let bytes = delta.as_ref().map_or(view.json_len(), Bytes::len);
             Ok(Some((Update { view, delta, position }, bytes)))
         };
         let encode = |Update { view, delta, position }| {
@@ -376,8 +376,8 @@ pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         let text = format!("page_size must be at most {PAGE_SIZE_MAX}");
         return Err(RpcError::invalid("page_size", text));
     }
-    let name = Name { namespace, group, service: String::new() };
-    let all = Name { service: "all".to_owned(), ..name.clone() };
+    let name = RawName { namespace, group, service: String::new() };
+    let all = RawName { service: "all".to_owned(), ..name.clone() };
     let key = validated_key(&all, true)?;
     let resource = nacre_shards::auth::Resource::Item {
         namespace: key.namespace(),

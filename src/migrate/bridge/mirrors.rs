@@ -19,7 +19,7 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 
 /// The metadata key of a mirror. Its value is the side on which the mirror was made.
-pub const MARK: &str = nacre_shards::naming::host::mirror::MARK;
+pub const MARK: &str = nacre_shards::naming::host::mirror::MIRROR_KEY;
 
 /// The metadata key that marks a probe instance; see [`super::overrides`].
 pub const PROBE_MARK: &str = "nacre.bridge.probe";

@@ -188,9 +188,9 @@ fn is_registration(kind: Kind) -> bool {
 pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
     let user = &claims.user;
     if is_registration(kind) {
-        Message::Publisher { conn, user }
+        Message::PublisherIdentity { conn, user }
     } else {
-        Message::Authenticated { conn, user }
+        Message::SubscriberIdentity { conn, user }
     }
 }
 

@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn encodes_get_request() {
-        let Ok(Probe::Get(get)) = Probe::get("up?a=b", "X-A:1|Host:me") else { panic!() };
+        let Ok(Probe::Get(get)) = Probe::http("up?a=b", "X-A:1|Host:me") else { panic!() };
         let to = "10.0.0.1:80".parse().unwrap();
         let expected = "GET /up?a=b HTTP/1.1\r\nHost: me\r\nUser-Agent: nacre-health-check\r\n\
                         Accept: */*\r\nConnection: close\r\nX-A: 1\r\n\r\n";

@@ -21,7 +21,7 @@ fn run_probe(to: SocketAddr, probe: Probe) -> ProbeOutcome {
 }
 
 fn http_probe() -> Probe {
-    Probe::get("/up", "").unwrap()
+    Probe::http("/up", "").unwrap()
 }
 
 /// Starts a server that accepts one connection, reads the request and then runs `script`.
@@ -101,7 +101,7 @@ fn status_codes_map_to_outcomes_as_in_nacos() {
 
 #[test]
 fn status_204_passes_with_the_prefer_minimal_header() {
-    let minimal = || Probe::get("/", &format!("A:1|{}", super::PREFER_MINIMAL)).unwrap();
+    let minimal = || Probe::http("/", &format!("A:1|{}", super::PREFER_MINIMAL)).unwrap();
     assert_eq!(
         run_probe(peer_with_response(b"HTTP/1.1 204 Empty\r\n\r\n"), minimal()),
         ProbeOutcome::Passed
@@ -200,7 +200,7 @@ fn each_concurrent_probe_yields_exactly_one_outcome() {
         for slot in 0..PROBES as u32 {
             let id = ProbeId { slot, generation: 1 };
             let to = if slot % 2 == 0 { open } else { closed_port };
-            prober.start(Check { id, to, probe: Probe::Connect });
+            prober.start(ProbeRequest { id, to, probe: Probe::Connect });
         }
         let mut outcomes = Vec::new();
         while outcomes.len() < PROBES {

@@ -245,7 +245,7 @@ impl CoreState {
     }
 
     pub fn next_due(&self) -> Option<u64> {
-        [self.shard.next_wake(), self.delayed.next_due(), self.checks.next_due()]
+        [self.shard.next_wake_ms(), self.delayed.next_due(), self.checks.next_due()]
             .into_iter()
             .flatten()
             .min()

@@ -15,7 +15,7 @@
 use super::shard_client::ShardClient;
 use nacre_shards::key::Core;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::event::{Event, EventFilter, EventPage, EventRead, Position};
+use nacre_shards::message::event::{Event, EventFilter, EventPage, EventsRequest, Position};
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::message::result::{CallError, CallResult};
 use std::future::{Future, poll_fn};
@@ -74,7 +74,7 @@ impl EventReader {
             let position = match positions.as_ref().filter(|_| !is_lost) {
                 Some(positions) => positions[usize::from(core)],
                 None => {
-                    let read = EventRead { after: None, filter: filter.clone() };
+                    let read = EventsRequest { after: None, filter: filter.clone() };
                     into_event_page(read_events(shard_client.clone(), Core(core), read).await)?.next
                 }
             };
@@ -102,7 +102,7 @@ impl EventReader {
         for core in (self.first..cores).chain(0..self.first) {
             let Cursor { position, pending: in_flight } = &mut self.cursors[core];
             let request = in_flight.get_or_insert_with(|| {
-                let read = EventRead { after: Some(*position), filter: self.filter.clone() };
+                let read = EventsRequest { after: Some(*position), filter: self.filter.clone() };
                 Box::pin(read_events(self.shard_client.clone(), Core(core as u16), read))
             });
             if let Poll::Ready(reply) = request.as_mut().poll(cx) {
@@ -133,7 +133,7 @@ fn parse_positions(text: &str) -> Option<Vec<Position>> {
     text.split('.').map(position).collect()
 }
 
-async fn read_events(shard_client: ShardClient, core: Core, read: EventRead) -> CallResult {
+async fn read_events(shard_client: ShardClient, core: Core, read: EventsRequest) -> CallResult {
     let inspect = |inspect| Call::Inspection { core, query: Box::new(inspect) };
     let call = inspect(Inspection::Events(read));
     shard_client.call_cancellable(call, inspect(Inspection::CancelEvents)).await

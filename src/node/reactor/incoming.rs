@@ -108,12 +108,12 @@ impl Service for IncomingHandler<'_> {
             route::UNARY => self.on_unary(stream, message),
             route::STREAM => self.on_stream_message(stream, message),
             _ if method.id >= FIRST_TASK_METHOD => {
-                self.dispatch(Message::WithoutSetup { conn: self.conn });
+                self.dispatch(Message::SetupNotRequired { conn: self.conn });
                 let peer = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
                 self.task_calls.deliver_message((self.conn, stream), method, message, peer);
             }
             _ => {
-                self.dispatch(Message::WithoutSetup { conn: self.conn });
+                self.dispatch(Message::SetupNotRequired { conn: self.conn });
                 let (serves, mode) = (self.shard.is_serving(), self.shard.function_mode());
                 let has_quorum = !self.shard.is_in_minority();
                 let response = standard::respond(method, message, serves, has_quorum, mode);

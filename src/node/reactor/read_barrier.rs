@@ -13,8 +13,8 @@ use nacre_runtime::executor;
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::ConnKey;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::reset::{Reset, ResetScope};
-use nacre_shards::message::result::{CallError, CallResult, Unavailable};
+use nacre_shards::message::reset::{Redirect, RedirectScope};
+use nacre_shards::message::result::{CallError, CallResult, UnavailableCause};
 use nacre_storage::raft::runtime::{LocalOneshotSender, oneshot_channel};
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -44,7 +44,7 @@ impl ReadError {
 
 impl From<ReadError> for CallError {
     fn from(error: ReadError) -> Self {
-        let cause = (error == ReadError::Unconfirmed).then_some(Unavailable::UnconfirmedRead);
+        let cause = (error == ReadError::Unconfirmed).then_some(UnavailableCause::UnconfirmedRead);
         CallError { cause, ..CallError::busy(error.text()) }
     }
 }
@@ -96,8 +96,8 @@ impl ReadBarrier {
     /// Fails and redirects the client if this node's instance lists are incomplete.
     pub fn check_lists(&self, conn: ConnKey) -> Result<(), CallError> {
         self.0.readiness.check_lists().inspect_err(|_| {
-            let reset = Reset {
-                clients: ResetScope::Listed(vec![conn]),
+            let reset = Redirect {
+                clients: RedirectScope::Listed(vec![conn]),
                 to: self.0.readiness.replacement(),
             };
             let call = Call::Reset { core: conn.home.0, reset: Box::new(reset) };

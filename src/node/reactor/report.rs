@@ -54,7 +54,7 @@ impl MetricsReporter {
             engine: sends.counters(),
             grpc: &core_state.codec.counters,
             http2: &core_state.codec.http2.counters,
-            shard: &core_state.shard.counts(),
+            shard: &core_state.shard.metrics(),
             passwords: &core_state.authenticator.counts(),
             policy: policy.as_ref(),
             store: status.as_ref().map(|status| &status.counters),

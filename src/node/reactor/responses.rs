@@ -66,7 +66,7 @@ impl CoreState {
                 }
                 PayloadOutput::Call { publisher, author, request } => {
                     if let Some(user) = &publisher {
-                        self.dispatch(sends, ShardMessage::Publisher { conn, user });
+                        self.dispatch(sends, ShardMessage::PublisherIdentity { conn, user });
                     }
                     let (app, tag, request) = (None, None, Ok(Some(*request)));
                     let call = ShardMessage::Call { conn, stream, app, tag, author, request };

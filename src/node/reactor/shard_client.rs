@@ -225,7 +225,7 @@ mod tests {
     use super::*;
     use futures_lite::future::{block_on, poll_once};
     use nacre_runtime::engine::event_fd;
-    use nacre_shards::message::call::Name;
+    use nacre_shards::message::call::RawName;
     use nacre_shards::message::result::ErrorKind;
 
     fn shard_client() -> ShardClient {
@@ -233,7 +233,7 @@ mod tests {
     }
 
     fn call() -> Call {
-        Call::Delete { name: Name::default() }
+        Call::Delete { name: RawName::default() }
     }
 
     #[test]

@@ -15,12 +15,13 @@ use nacre_shards::message::waiter::Purpose;
 
 pub(super) fn report(tables: &Tables, webhook: Option<&Queue>, command: &[u8], revision: u64) {
     let changes = tables.changes();
-    if !changes.may_have_transitions(revision) {
+    if !changes.may_have_events_at(revision) {
         return;
     }
     let Ok(command) = Command::decode(command) else { return };
-    let transitions =
-        changes.transitions(revision).filter(|(_, event)| is_caused_by_command(command, event));
+    let transitions = changes
+        .events_at_revision(revision)
+        .filter(|(_, event)| is_caused_by_command(command, event));
     let reply = CommandReply::Done { revision };
     for (stored, event) in transitions {
         let request = Request::record_transition(&stored.change, event);

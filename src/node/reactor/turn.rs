@@ -74,7 +74,7 @@ impl Reactor {
                 self.core_state.metrics.record_turn(cpu_us);
             }
             self.core_state.read_ns = started_ns;
-            self.core_state.shard.set_turn_us(started_ns / 1_000);
+            self.core_state.shard.set_loop_start_us(started_ns / 1_000);
             let progress = self.turn();
             self.report.busy_ns += self.core_state.clock.precise_ns() - started_ns;
             let now_ms = self.core_state.now.tick_ms;
@@ -178,7 +178,7 @@ impl Reactor {
             count += 1;
         }
         while let Some((ticket, outcome)) = core_state.prober.take_result() {
-            core_state.dispatch(sends, Message::Checked { ticket, outcome });
+            core_state.dispatch(sends, Message::HealthChecked { ticket, outcome });
             count += 1;
         }
         for _ in 0..CALLS_PER_TURN_MAX {

@@ -355,10 +355,10 @@ entries! {
         ProbesUnable ["outcome" = "unable"] = checks.unsent,
     }
     "nacre_health_probes_begun", "Health checks started, by protocol" {
-        ProbesConnect ["how" = "tcp"] = checks.connects,
-        ProbesRequest ["how" = "http"] = checks.requests,
-        ProbesCall ["how" = "grpc"] = checks.calls,
-        ProbesQuery ["how" = "mysql"] = checks.queries,
+        ProbesConnect ["how" = "tcp"] = checks.tcp_probes,
+        ProbesRequest ["how" = "http"] = checks.http_probes,
+        ProbesCall ["how" = "grpc"] = checks.grpc_probes,
+        ProbesQuery ["how" = "mysql"] = checks.mysql_probes,
     }
     "nacre_health_probes_postponed", "Health checks postponed by the per-host concurrency limit" {
         ProbesPostponed [] = checks.postponed

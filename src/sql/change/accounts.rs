@@ -68,7 +68,7 @@ impl Accounts {
 }
 
 fn permission_columns(permission: &Permission) -> (&str, &'static str) {
-    (permission.pattern.stored(), permission.action.text())
+    (permission.pattern.stored_text(), permission.action.text())
 }
 
 /// Converts a resource of the default namespace to Nacos 2's spelling, `:group:name`; `None` for

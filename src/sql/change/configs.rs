@@ -279,7 +279,7 @@ impl<'a> ConfigWriter<'a> {
                 tenant,
                 content: row.content.as_deref().unwrap_or_default(),
                 md5: row.md5,
-                details: row.details.get(),
+                details: row.details.unpack(),
                 source: [&row.source_ip, stored_author(&row.source_user)],
                 comment: &row.comment,
                 operation: row.operation,

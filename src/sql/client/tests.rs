@@ -2,7 +2,7 @@ use super::*;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
 use nacre_shards::config::details::Details;
-use nacre_shards::config::entry::{Variant, VariantDraft};
+use nacre_shards::config::entry::{Variant, VariantParams};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::stored::StoredRow;
 use nacre_shards::key::{ConfigKey, ConfigName};
@@ -43,7 +43,8 @@ impl MockDatabase {
 
 fn sample_row() -> StoredRow {
     let (md5, details) = (Md5::digest("one"), Details::default());
-    let draft = VariantDraft { content: "one", md5, id: 1, created_ms: 1, modified_ms: 1, details };
+    let draft =
+        VariantParams { content: "one", md5, id: 1, created_ms: 1, modified_ms: 1, details };
     let formal = Some(Variant::new(&draft, None));
     StoredRow::Config { key: ConfigKey::new(NAME).unwrap(), formal, grays: [].into() }
 }

@@ -24,7 +24,7 @@ impl Store {
 }
 
 pub fn md5(content: &str) -> String {
-    String::from_utf8_lossy(&Md5::digest(content).hex()).into_owned()
+    String::from_utf8_lossy(&Md5::digest(content).hex_bytes()).into_owned()
 }
 
 pub fn console_request(

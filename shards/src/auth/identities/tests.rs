@@ -2,9 +2,10 @@ use super::*;
 use crate::auth::resource::ResourceKind;
 
 fn add_role(identities: &mut Identities, name: &str, rows: &[(&str, PermissionAction)]) {
-    let rows = rows
-        .iter()
-        .map(|(resource, action)| Permission { pattern: Pattern::new(resource), action: *action });
+    let rows = rows.iter().map(|(resource, action)| Permission {
+        pattern: ResourcePattern::new(resource),
+        action: *action,
+    });
     identities.permissions.insert(name.into(), Arc::new(rows.collect()));
     *identities = identities.clone().with_indexes(identities);
 }
@@ -64,12 +65,12 @@ fn access_depends_on_user_resource_and_action() {
     ] {
         let found = cases.iter().flat_map(|resource| {
             [Action::Read, Action::Write]
-                .map(|action| all.decide(&name.into(), action, resource).is_ok())
+                .map(|action| all.authorize(&name.into(), action, resource).is_ok())
         });
         assert_eq!(found.collect::<Vec<_>>(), expected, "{name}");
         let granted = all.permissions_of(&name.into());
         let found = cases.iter().flat_map(|resource| {
-            [Action::Read, Action::Write].map(|action| granted.decide(action, resource).is_ok())
+            [Action::Read, Action::Write].map(|action| granted.authorize(action, resource).is_ok())
         });
         assert_eq!(found.collect::<Vec<_>>(), expected, "{name}, by `granted`");
     }
@@ -89,7 +90,7 @@ fn namespace_is_readable_only_with_a_read_permission() {
         ("deleted", [false, false]),
     ] {
         let granted = all.permissions_of(&name.into());
-        assert_eq!(["dev", "public"].map(|id| granted.may_read_in(id)), expected, "{name}");
+        assert_eq!(["dev", "public"].map(|id| granted.may_read_namespace(id)), expected, "{name}");
     }
 }
 
@@ -105,7 +106,7 @@ fn role_and_permission_lookups_match_the_table() {
         !all.has_permission("both", "dev:G:*", PermissionAction::Read),
         "the text must be equal, not matched"
     );
-    assert_eq!(all.roles().filter(|(_, user)| *user == "two").count(), 2);
+    assert_eq!(all.bindings().filter(|(_, user)| *user == "two").count(), 2);
     assert!(all.permissions().any(|row| row == ("legacy", ":*:*", PermissionAction::ReadWrite)));
     for text in ["r", "w", "rw"] {
         assert_eq!(PermissionAction::parse(text).map(PermissionAction::text), Some(text));
@@ -125,13 +126,13 @@ fn debug_hides_secrets() {
 }
 
 #[test]
-fn each_publish_starts_a_new_epoch() {
+fn storing_a_table_increments_the_epoch() {
     let shared = SharedIdentities::default();
     let before = shared.load().epoch();
-    shared.publish(&sample_identities());
+    shared.store(&sample_identities());
     let table = shared.load_full();
     assert!(table.epoch() > before && table.user("root").is_some());
     assert_eq!(table.permissions_of(&"root".into()).epoch(), table.epoch());
-    shared.publish(&sample_identities());
+    shared.store(&sample_identities());
     assert!(shared.load().epoch() > table.epoch(), "also if the content is equal");
 }

@@ -10,7 +10,7 @@ fn naming_resource<'a>(namespace: &'a str, group: &'a str, name: &'a str) -> Res
 }
 
 fn covers(stored: &str, resource: Resource<'_>) -> bool {
-    Pattern::new(stored).covers(&resource)
+    ResourcePattern::new(stored).covers(&resource)
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn patterns_match_their_namespaces() {
         ("", "dev", false),
     ] {
         assert_eq!(
-            Pattern::new(stored).may_cover_namespace(namespace),
+            ResourcePattern::new(stored).may_cover_namespace(namespace),
             expected,
             "{stored} {namespace}"
         );
@@ -81,7 +81,7 @@ fn patterns_match_their_namespaces() {
 
 /// Names that contain `:` or `*` must not match permissions of other parts.
 #[test]
-fn separators_in_names_do_not_match_other_parts() {
+fn colons_and_stars_in_names_do_not_bypass_permissions() {
     assert!(!covers("dev:*:*", config_resource("dev:x", "G", "a")), "a namespace with a colon");
     assert!(!covers("dev:*", config_resource("dev:x", "G", "a")));
     assert!(!covers("dev:A:*", config_resource("dev", "A:config/x", "a")), "a group with a colon");
@@ -100,14 +100,14 @@ fn named_resources_are_matched_verbatim() {
     assert!(covers("/v1/*", Resource::Named("/v1/cs/ops")));
     assert!(covers("*", Resource::Named("grpc/lock")));
     assert!(!covers("*:*:*", Resource::Named("grpc/lock")));
-    assert!(Resource::Named("console/users").is_for_administrators());
-    assert!(!config_resource("console", "G", "a").is_for_administrators());
+    assert!(Resource::Named("console/users").is_admin_only());
+    assert!(!config_resource("console", "G", "a").is_admin_only());
 }
 
 #[test]
 fn stored_text_round_trips() {
     for stored in ["", ":*:*", "dev:G:config/a", "*", "::", ":"] {
-        assert_eq!(Pattern::new(stored).stored(), stored);
+        assert_eq!(ResourcePattern::new(stored).stored_text(), stored);
     }
 }
 
@@ -146,7 +146,7 @@ proptest! {
         let kind = if is_config { ResourceKind::Config } else { ResourceKind::Naming };
         let resource = Resource::Item { namespace: &theirs, group: &group, kind, name: &name };
         let stored = format!("{mine}:{rest}");
-        prop_assert!(!Pattern::new(&stored).covers(&resource), "{} of {:?}", stored, resource);
+        prop_assert!(!ResourcePattern::new(&stored).covers(&resource), "{} of {:?}", stored, resource);
     }
 
     /// Invariant: a user who may read any resource in a namespace also sees that namespace listed.
@@ -157,7 +157,7 @@ proptest! {
         group in "[a-b]{1,2}",
         name in "[a-b]{1,2}",
     ) {
-        let pattern = Pattern::new(&stored);
+        let pattern = ResourcePattern::new(&stored);
         if pattern.covers(&config_resource(&namespace, &group, &name)) {
             prop_assert!(pattern.may_cover_namespace(&namespace), "{} {}", stored, namespace);
         }
@@ -165,7 +165,7 @@ proptest! {
 
     #[test]
     fn arbitrary_patterns_never_panic(stored in ".{0,40}", a in ".{0,20}", b in ".{0,20}", c in ".{0,20}") {
-        let _ = Pattern::new(&stored).covers(&config_resource(&a, &b, &c));
-        let _ = Pattern::new(&stored).covers(&Resource::Named(&a));
+        let _ = ResourcePattern::new(&stored).covers(&config_resource(&a, &b, &c));
+        let _ = ResourcePattern::new(&stored).covers(&Resource::Named(&a));
     }
 }

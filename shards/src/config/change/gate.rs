@@ -120,7 +120,7 @@ impl RolloutGate {
     }
 
     /// Returns the step to propose, with its explanation. `now_ms` is from a monotonic clock.
-    pub fn decide(
+    pub fn next_step(
         &mut self,
         change: &Change,
         observed: &Observation,
@@ -137,16 +137,16 @@ impl RolloutGate {
             self.grace_until_ms = now_ms + RECONNECT_GRACE_MS;
         }
         let was_baking = std::mem::take(&mut self.was_baking);
-        let loss = self.check_instances(change, observed, elapsed_ms);
+        let loss = self.track_instance_loss(change, observed, elapsed_ms);
         if self.loss_ms >= LOSS_CONFIRMATION_MS {
             return Some((Step::RollBack, loss.unwrap_or_default()));
         }
         if progress.is_advance_requested {
-            return Some(next_stage(change, observed));
+            return Some(next_stage_step(change, observed));
         }
         if let Some((reason, text)) = blocking_reason(change, observed, loss) {
             let is_due = now_ms >= *self.blocked_since_ms.get_or_insert(now_ms) + PAUSE_AFTER_MS;
-            if !is_due || progress.waits_for_user() || progress.pause_reason == Some(reason) {
+            if !is_due || progress.needs_manual_resume() || progress.pause_reason == Some(reason) {
                 return None;
             }
             self.blocked_since_ms = None;
@@ -154,17 +154,17 @@ impl RolloutGate {
         }
         self.blocked_since_ms = None;
         if change.state == ChangeState::Paused {
-            return (!progress.waits_for_user()).then(|| (Step::Resume, String::new()));
+            return (!progress.needs_manual_resume()).then(|| (Step::Resume, String::new()));
         }
         self.was_baking = true;
         self.baked_ms += if was_baking { elapsed_ms } else { 0 };
         let stage = progress.stage.checked_sub(1).and_then(|at| change.stages().get(at as usize));
         let bake_ms = stage.map_or(0, |stage| u64::from(stage.bake_seconds) * 1_000);
-        (self.baked_ms >= bake_ms && self.loss_ms == 0).then(|| next_stage(change, observed))
+        (self.baked_ms >= bake_ms && self.loss_ms == 0).then(|| next_stage_step(change, observed))
     }
 
     /// Updates the duration of a confirmed instance loss. Describes the loss if one is suspected.
-    fn check_instances(
+    fn track_instance_loss(
         &mut self,
         change: &Change,
         observed: &Observation,
@@ -240,7 +240,7 @@ fn blocking_reason(
     })
 }
 
-fn next_stage(change: &Change, observed: &Observation) -> (Step, String) {
+fn next_stage_step(change: &Change, observed: &Observation) -> (Step, String) {
     let Some(stage) = change.stages().get(change.progress.stage as usize) else {
         return (Step::Complete, String::new());
     };

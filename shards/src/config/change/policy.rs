@@ -68,7 +68,7 @@ impl Policy {
 }
 
 impl Actor {
-    fn acts_for(&self, user: &str) -> bool {
+    fn is_user_or_their_token(&self, user: &str) -> bool {
         self.user == user || self.token_creator.as_deref() == Some(user)
     }
 }
@@ -141,12 +141,12 @@ impl<'a> Review<'a> {
     }
 
     /// Checks an action against the state and the policies. The caller checks permissions.
-    pub fn check(&self, action: ChangeAction, actor: &Actor) -> Result<(), ActionError> {
+    pub fn check_action(&self, action: ChangeAction, actor: &Actor) -> Result<(), ActionError> {
         use ChangeAction::*;
         let Change { state, progress, .. } = self.change;
         let is_valid_state = match action {
             Approve | Publish | Bypass | Withdraw => *state == ChangeState::Draft,
-            Pause => state.has_rollout() && !progress.waits_for_user(),
+            Pause => state.has_rollout() && !progress.needs_manual_resume(),
             Resume => *state == ChangeState::Paused,
             Advance | Rollback => state.has_rollout(),
             Revert => *state == ChangeState::Completed,
@@ -185,19 +185,19 @@ impl<'a> Review<'a> {
 
     fn check_approver(&self, actor: &Actor) -> Result<(), ActionError> {
         let Change { editors, approvals, .. } = self.change;
-        let counts = self.policies.iter().any(|policy| policy.accepts_approver(actor));
+        let is_eligible = self.policies.iter().any(|policy| policy.accepts_approver(actor));
         if actor.user.is_empty() {
             Err(ActionError::Anonymous)
         } else if editors.iter().any(String::is_empty) {
             Err(ActionError::AnonymousEditor)
-        } else if editors.iter().any(|editor| actor.acts_for(editor)) {
+        } else if editors.iter().any(|editor| actor.is_user_or_their_token(editor)) {
             Err(ActionError::OwnChange)
-        } else if approvals
-            .iter()
-            .any(|it| actor.acts_for(&it.approver.user) || it.approver.acts_for(&actor.user))
-        {
+        } else if approvals.iter().any(|it| {
+            actor.is_user_or_their_token(&it.approver.user)
+                || it.approver.is_user_or_their_token(&actor.user)
+        }) {
             Err(ActionError::AlreadyApproved)
-        } else if !counts && !self.policies.is_empty() {
+        } else if !is_eligible && !self.policies.is_empty() {
             Err(ActionError::NotApprover)
         } else {
             Ok(())

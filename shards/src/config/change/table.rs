@@ -59,13 +59,13 @@ impl ChangeTable {
     }
 
     /// The id of the change whose rollout includes this config.
-    pub fn rollout_of(&self, name: ConfigName<'_>) -> Option<u64> {
+    pub fn rollout_id(&self, name: ConfigName<'_>) -> Option<u64> {
         let mut all = self.in_namespace(name.namespace).map(|stored| &stored.change);
         all.find(|it| it.state.has_rollout() && it.names().any(|it| it == name)).map(|it| it.id)
     }
 
     /// The id of the completed or drafted change that reverts this one.
-    pub fn revert_of(&self, change: &Change) -> Option<u64> {
+    pub fn revert_id(&self, change: &Change) -> Option<u64> {
         let mut all = self.in_namespace(&change.namespace).map(|stored| &stored.change);
         all.find(|it| it.reverts == Some(change.id) && it.state != ChangeState::Withdrawn)
             .map(|it| it.id)
@@ -76,11 +76,11 @@ impl ChangeTable {
     }
 
     /// Whether the command that returned `revision` may have caused a state transition of a change.
-    pub fn may_have_transitions(&self, revision: u64) -> bool {
+    pub fn may_have_events_at(&self, revision: u64) -> bool {
         revision <= self.revision
     }
 
-    pub fn transitions(
+    pub fn events_at_revision(
         &self,
         revision: u64,
     ) -> impl Iterator<Item = (&Arc<StoredChange>, &ChangeEvent)> + use<'_> {

@@ -1,9 +1,9 @@
 use super::*;
 use crate::response::config::query_response;
 
-fn draft<'a>(content: &'a str, details: Details<'a>) -> VariantDraft<'a> {
+fn variant_params<'a>(content: &'a str, details: Details<'a>) -> VariantParams<'a> {
     let md5 = Md5::digest(content);
-    VariantDraft { content, md5, id: 7, created_ms: 1, modified_ms: 1_795_264_950_755, details }
+    VariantParams { content, md5, id: 7, created_ms: 1, modified_ms: 1_795_264_950_755, details }
 }
 
 fn response_json(variant: &Variant) -> String {
@@ -13,9 +13,9 @@ fn response_json(variant: &Variant) -> String {
 
 /// The expected responses were recorded from Nacos 3.1.1.
 #[test]
-fn responses_match_reference_server() {
+fn query_responses_match_nacos() {
     let details = Details { config_type: "yaml", ..Details::default() };
-    let formal = Variant::new(&draft("a: v1 é\n", details), None);
+    let formal = Variant::new(&variant_params("a: v1 é\n", details), None);
     assert_eq!(
         response_json(&formal),
         "{\"resultCode\":200,\"errorCode\":0,\"content\":\"a: v1 é\\n\",\"encryptedDataKey\":\"\",\
@@ -23,7 +23,7 @@ fn responses_match_reference_server() {
          \"lastModified\":1795264950755,\"beta\":false,\"success\":true}"
     );
     let rule = Rule { kind: RuleKind::Beta, expression: "192.0.2.2", priority: i32::MAX };
-    let beta = Variant::new(&draft("a: beta\n", details), Some(rule));
+    let beta = Variant::new(&variant_params("a: beta\n", details), Some(rule));
     assert_eq!(
         response_json(&beta),
         "{\"resultCode\":200,\"errorCode\":0,\"content\":\"a: beta\\n\",\"contentType\":\"yaml\",\
@@ -32,7 +32,7 @@ fn responses_match_reference_server() {
     );
     let rule = Rule { kind: RuleKind::Tag, expression: "t 1/é", priority: 0 };
     let details = Details { encrypted_data_key: "k\"", ..details };
-    let tagged = Variant::new(&draft("x", details), Some(rule));
+    let tagged = Variant::new(&variant_params("x", details), Some(rule));
     assert!(response_json(&tagged).contains(",\"encryptedDataKey\":\"k\\\"\",\"contentType\""));
     assert!(
         response_json(&tagged)
@@ -41,9 +41,9 @@ fn responses_match_reference_server() {
 }
 
 #[test]
-fn content_survives_escaping() {
+fn content_round_trips_through_json_escaping() {
     for content in ["x", "a\nb\t\"c\" \\ é\u{1}", "", &"key=value\n".repeat(1_000)] {
-        let variant = Variant::new(&draft(content, Details::default()), None);
+        let variant = Variant::new(&variant_params(content, Details::default()), None);
         assert_eq!(variant.content(), content);
         assert_eq!(variant.details(), Details::default());
     }
@@ -54,7 +54,7 @@ fn client_gets_the_matching_gray_variant_with_highest_priority() {
     use crate::key::ConfigName;
     let gray = |name: &str, kind, expression, priority| {
         let rule = Rule { kind, expression, priority };
-        Gray::new(name, rule, &draft(name, Details::default()))
+        Gray::new(name, rule, &variant_params(name, Details::default()))
     };
     let mut grays = vec![
         gray("tag_b", RuleKind::Tag, "b", RuleKind::Tag.default_priority()),
@@ -64,7 +64,7 @@ fn client_gets_the_matching_gray_variant_with_highest_priority() {
     ];
     sort_grays(&mut grays);
     let name = ConfigName { data_id: "d", group: "g", namespace: "public" };
-    let formal = Variant::new(&draft("formal", Details::default()), None);
+    let formal = Variant::new(&variant_params("formal", Details::default()), None);
     let entry =
         Entry { key: ConfigKey::from_valid(name), formal: Some(formal), grays: grays.into() };
     let seen = |client_ip, tag| {

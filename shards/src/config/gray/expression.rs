@@ -31,7 +31,7 @@ pub(super) fn validate(expression: &str) -> Result<(), ExpressionError> {
     for conjunction in expression.split(OR) {
         let mut keys = BTreeSet::new();
         for condition in conjunction.split(AND) {
-            let (key, mut values) = parse(condition).ok_or(ExpressionError::Syntax)?;
+            let (key, mut values) = parse_condition(condition).ok_or(ExpressionError::Syntax)?;
             if !is_token(key) || !values.all(is_token) {
                 return Err(ExpressionError::Syntax);
             }
@@ -44,16 +44,16 @@ pub(super) fn validate(expression: &str) -> Result<(), ExpressionError> {
 }
 
 /// Evaluates an expression; `label` returns the client's value for a key.
-pub(super) fn matches<'a>(expression: &str, label: impl Fn(&str) -> Option<&'a str>) -> bool {
+pub(super) fn evaluate<'a>(expression: &str, label: impl Fn(&str) -> Option<&'a str>) -> bool {
     let holds = |condition| {
-        parse(condition).is_some_and(|(key, mut values)| {
+        parse_condition(condition).is_some_and(|(key, mut values)| {
             label(key).is_some_and(|label| values.any(|value| value == label))
         })
     };
     expression.split(OR).any(|conjunction| conjunction.split(AND).all(holds))
 }
 
-fn parse(condition: &str) -> Option<(&str, impl Iterator<Item = &str>)> {
+fn parse_condition(condition: &str) -> Option<(&str, impl Iterator<Item = &str>)> {
     let (key, values) = condition.split_once('=')?;
     Some((key.trim_ascii(), values.split(',').map(str::trim_ascii)))
 }
@@ -102,7 +102,7 @@ mod tests {
             ("zone=north||zone=south&&tier=db", true),
             ("zone=south&&tier=web||tier=db", false),
         ] {
-            assert_eq!(matches(expression, label), expected, "{expression}");
+            assert_eq!(evaluate(expression, label), expected, "{expression}");
         }
     }
 }

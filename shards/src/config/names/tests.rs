@@ -6,11 +6,11 @@ fn key(namespace: &str, group: &str, data_id: &str) -> ConfigKey {
     ConfigKey::from_valid(ConfigName { data_id, group, namespace })
 }
 
-fn list_paths(names: &Names, range: Range<usize>) -> Vec<String> {
+fn list_paths(names: &NameIndex, range: Range<usize>) -> Vec<String> {
     let mut scan = names.scan(range.start);
     let mut lines = Vec::new();
     while lines.len() < range.len()
-        && let Some(name) = scan.step()
+        && let Some(name) = scan.next_name()
     {
         assert!(!(name.is_same_group() && lines.is_empty()));
         let key = name.key();
@@ -21,15 +21,15 @@ fn list_paths(names: &Names, range: Range<usize>) -> Vec<String> {
 }
 
 #[test]
-fn ranges_of_an_empty_list_are_empty() {
-    let names = Names::default();
+fn ranges_of_an_empty_index_are_empty() {
+    let names = NameIndex::default();
     assert!(names.namespace_range("n").is_empty() && names.group_range("n", "g").is_empty());
     assert!(names.data_id_range("n", "g", "").is_empty() && names.get(0).is_none());
 }
 
 #[test]
 fn names_with_common_prefix_are_contiguous() {
-    let mut names = Names::default();
+    let mut names = NameIndex::default();
     let mut all = Vec::new();
     for namespace in ["a", "b"] {
         for group in ["g", "g1", "h"] {
@@ -55,17 +55,17 @@ proptest! {
 
     /// Uses small and large batches, and checks that earlier clones do not change.
     #[test]
-    fn names_behave_like_ordered_set(
+    fn name_index_behaves_like_a_btree_set(
         batches in proptest::collection::vec(
             proptest::collection::vec((0u16..900, proptest::bool::weighted(0.7)), 1..400),
             1..20,
         ),
         start in 0usize..1_000,
     ) {
-        let mut names = Names::default();
+        let mut names = NameIndex::default();
         let mut model = BTreeSet::new();
         for batch in batches {
-            let (held, before) = (names.clone(), model.clone());
+            let (snapshot, before) = (names.clone(), model.clone());
             let name_parts = |number: u16| {
                 (format!("n{}", number % 2), format!("g{}", number % 5), format!("d{number:03}"))
             };
@@ -80,7 +80,7 @@ proptest! {
                     false => model.remove(&name_parts(number)),
                 };
             }
-            prop_assert_eq!(held.len(), before.len());
+            prop_assert_eq!(snapshot.len(), before.len());
         }
         prop_assert_eq!(names.len(), model.len());
         let path = |(n, g, d): &(String, String, String)| format!("{n}/{g}/{d}");

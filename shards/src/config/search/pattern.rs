@@ -61,7 +61,7 @@ impl Pattern {
         Self { ignores_case: text.bytes().any(|byte| byte.is_ascii_alphabetic()), ..lower }
     }
 
-    pub fn is_any(&self) -> bool {
+    pub fn matches_all(&self) -> bool {
         self.text.is_empty()
     }
 
@@ -70,19 +70,19 @@ impl Pattern {
         if self.ignores_case {
             return None;
         }
-        if self.segments.is_none() && !self.is_any() {
+        if self.segments.is_none() && !self.matches_all() {
             return Some(NameRange::Exact(&self.text));
         }
         let prefix = self.text.trim_end_matches('*');
-        let is_open = prefix.is_empty();
+        let is_all = prefix.is_empty();
         match prefix.contains('*') {
             true => None,
-            false if is_open => Some(NameRange::All),
+            false if is_all => Some(NameRange::All),
             false => Some(NameRange::Prefix(prefix)),
         }
     }
 
-    pub(super) fn prefix(&self) -> &str {
+    pub(super) fn literal_prefix(&self) -> &str {
         match self.segments {
             _ if self.ignores_case => "",
             Some(_) => self.text.split('*').next().unwrap_or_default(),
@@ -97,14 +97,14 @@ impl Pattern {
 
     pub(super) fn matches_bytes(&self, text: &[u8]) -> bool {
         match self.ignores_case && text.iter().any(u8::is_ascii_uppercase) {
-            true => self.matches_verbatim(&text.to_ascii_lowercase()),
-            false => self.matches_verbatim(text),
+            true => self.matches_case_sensitive(&text.to_ascii_lowercase()),
+            false => self.matches_case_sensitive(text),
         }
     }
 
-    fn matches_verbatim(&self, text: &[u8]) -> bool {
+    fn matches_case_sensitive(&self, text: &[u8]) -> bool {
         let Some(Segments { first, between, last }) = &self.segments else {
-            return self.is_any() || self.text.as_bytes() == text;
+            return self.matches_all() || self.text.as_bytes() == text;
         };
         let Some(rest) = text.strip_prefix(&**first) else { return false };
         let Some(mut rest) = rest.strip_suffix(&**last) else { return false };

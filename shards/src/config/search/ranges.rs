@@ -3,7 +3,7 @@
 use super::Filter;
 use super::pattern::NameRange;
 use crate::config::class::ENCODED_GROUP_PREFIXES;
-use crate::config::names::Names;
+use crate::config::names::NameIndex;
 use crate::config::table::Tables;
 use crate::key::{ConfigKey, ConfigName};
 use std::ops::Range;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 #[derive(Debug)]
 pub struct NameRanges<'a> {
-    names: Arc<Names>,
+    names: Arc<NameIndex>,
     namespace: &'a str,
     data_id: NameRange<'a>,
     filter: &'a Filter,
@@ -44,7 +44,7 @@ impl<'a> NameRanges<'a> {
             }
             (Some(NameRange::All), NameRange::All) => {
                 let mut all = std::mem::take(&mut search.rest);
-                for prefix in ENCODED_GROUP_PREFIXES.iter().filter(|_| filter.hides_encoded) {
+                for prefix in ENCODED_GROUP_PREFIXES.iter().filter(|_| filter.hides_ai_groups) {
                     let hidden = search.names.group_prefix_range(namespace, prefix);
                     if !hidden.is_empty() {
                         search.ranges.push(all.start..hidden.start);
@@ -76,7 +76,7 @@ impl<'a> NameRanges<'a> {
     }
 
     /// Checks up to `groups_max` groups (about 5 µs each at a million names). Returns true if done.
-    pub fn step(&mut self, groups_max: usize) -> bool {
+    pub fn search_groups(&mut self, groups_max: usize) -> bool {
         for _ in 0..groups_max {
             if self.rest.is_empty() {
                 return true;
@@ -104,7 +104,7 @@ impl<'a> NameRanges<'a> {
             let count = (range.len() - skipped).min(items - page.len());
             let mut scan = self.names.scan(range.start + skipped);
             for _ in 0..count {
-                let Some(name) = scan.step() else { break };
+                let Some(name) = scan.next_name() else { break };
                 page.push(name.key());
             }
         }

@@ -2,7 +2,7 @@
 
 use super::Filter;
 use super::pattern::NameRange;
-use crate::config::names::Names;
+use crate::config::names::NameIndex;
 use crate::config::table::Tables;
 use crate::key::ConfigKey;
 use std::ops::Range;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// A scan of all names in a namespace, or in a group if the filter names one exactly.
 #[derive(Debug)]
 pub struct NameScan<'a> {
-    names: Arc<Names>,
+    names: Arc<NameIndex>,
     filter: &'a Filter,
     remaining: Range<usize>,
     total: usize,
@@ -46,7 +46,7 @@ impl<'a> NameScan<'a> {
         let names = tables.names();
         let remaining = match filter.group.name_range() {
             Some(NameRange::Exact(group)) => {
-                names.data_id_range(&filter.namespace, group, filter.data_id.prefix())
+                names.data_id_range(&filter.namespace, group, filter.data_id.literal_prefix())
             }
             _ => names.namespace_range(&filter.namespace),
         };
@@ -55,18 +55,18 @@ impl<'a> NameScan<'a> {
     }
 
     /// Checks up to `names_max` names (about 50 ns each). Returns true if the scan is complete.
-    pub fn step(&mut self, names_max: usize) -> bool {
+    pub fn scan_names(&mut self, names_max: usize) -> bool {
         let mut scan = self.names.scan(self.remaining.start);
         let mut group_matches = false;
         for _ in 0..names_max.min(self.remaining.len()) {
-            let Some(name) = scan.step() else { break };
+            let Some(name) = scan.next_name() else { break };
             self.remaining.start += 1;
             if !name.is_same_group() {
                 group_matches = self.filter.matches_group(name.group());
             }
             if !group_matches
                 || !self.filter.data_id.matches_bytes(name.data_id())
-                || self.filter.hides(name.group(), name.data_id())
+                || self.filter.is_hidden(name.group(), name.data_id())
             {
                 continue;
             }

@@ -27,16 +27,16 @@ fn wildcards_match_any_text() {
 
 #[test]
 fn full_scan_applies_every_criterion() {
-    let mut centre = ConfigFixture::new(Settings::default());
+    let mut fixture = ConfigFixture::new(Settings::default());
     for number in 0..20 {
         let members = format!(r#""type":"yaml","config_tags":"x,t{number}","appName":"shop""#);
-        centre.publish_with(&format!("d{number}"), &format!("c {number}"), &members);
+        fixture.publish_with(&format!("d{number}"), &format!("c {number}"), &members);
     }
-    centre.publish_with("gray-only", "g", r#""betaIps":"::1""#);
-    centre.publish("plain", "c 3");
+    fixture.publish_with("gray-only", "g", r#""betaIps":"::1""#);
+    fixture.publish("plain", "c 3");
     let found = |filter: Filter| {
         let filter = Filter { namespace: "public".into(), ..filter };
-        let tables = centre.state.tables();
+        let tables = fixture.state.tables();
         let walk = |keep| FullScan::run(tables, keep, |entry| filter.matches(entry));
         let (names, first) = (walk(usize::MAX).into_matches(), walk(3));
         assert_eq!(first.total(), names.len());
@@ -74,10 +74,10 @@ fn full_scan_keys(tables: &Tables, filter: &Filter) -> Vec<ConfigKey> {
     keys
 }
 
-fn assert_name_scan(tables: &Tables, filter: &Filter, matches: &[ConfigKey]) {
+fn assert_name_scan_finds(tables: &Tables, filter: &Filter, matches: &[ConfigKey]) {
     for (all_max, slice) in [(usize::MAX, usize::MAX), (matches.len(), 7), (7, 100)] {
         let mut scan = NameScan::new(filter, tables, all_max, 7..12).expect("names alone decide");
-        while !scan.step(slice) {}
+        while !scan.scan_names(slice) {}
         assert_eq!(scan.total(), matches.len(), "{filter:?}");
         let expected = match matches.len() <= all_max {
             true => ScanResult::All(matches.to_vec()),
@@ -89,12 +89,12 @@ fn assert_name_scan(tables: &Tables, filter: &Filter, matches: &[ConfigKey]) {
 
 #[test]
 fn name_scan_finds_non_contiguous_matches() {
-    let mut centre = ConfigFixture::new(Settings::default());
+    let mut fixture = ConfigFixture::new(Settings::default());
     for number in 0..600 {
         let data_id = format!("app-{}.d{number:03}", number % 7);
-        centre.publish_in(&format!("g{}", number % 30), &data_id, "x");
+        fixture.publish_in(&format!("g{}", number % 30), &data_id, "x");
     }
-    let tables = centre.state.tables();
+    let tables = fixture.state.tables();
     for (data_id, group) in ["*3", "*1*d*0*", "app-2*9", "*", "*x*", "app-3.d003"]
         .iter()
         .flat_map(|id| ["", "g3", "*3", "*1*"].map(|group| (id, group)))
@@ -102,7 +102,7 @@ fn name_scan_finds_non_contiguous_matches() {
         let (data_id, group) = (Pattern::wildcard(data_id), Pattern::wildcard(group));
         let filter = Filter { namespace: "public".into(), data_id, group, ..Filter::default() };
         let expected = full_scan_keys(tables, &filter);
-        assert_name_scan(tables, &filter, &expected);
+        assert_name_scan_finds(tables, &filter, &expected);
     }
     let content = Filter { content: Pattern::containing("x"), ..Filter::default() };
     assert!(NameScan::new(&content, tables, 1, 0..1).is_none());
@@ -110,13 +110,13 @@ fn name_scan_finds_non_contiguous_matches() {
 
 #[test]
 fn name_ranges_match_full_scan() {
-    let mut centre = ConfigFixture::new(Settings::default());
+    let mut fixture = ConfigFixture::new(Settings::default());
     for number in 0..600 {
         let data_id = format!("app-{}.d{number:03}", number % 7);
-        centre.publish_in(&format!("g{}", number % 30), &data_id, "x");
+        fixture.publish_in(&format!("g{}", number % 30), &data_id, "x");
     }
-    centre.publish_with("gray-only", "g", r#""betaIps":"::1""#);
-    let tables = centre.state.tables();
+    fixture.publish_with("gray-only", "g", r#""betaIps":"::1""#);
+    let tables = fixture.state.tables();
     let pattern = |text: &str, exact| match exact {
         true => Pattern::exact(text),
         false => Pattern::wildcard(text),
@@ -132,10 +132,10 @@ fn name_ranges_match_full_scan() {
                 ..Filter::default()
             };
             let expected = full_scan_keys(tables, &filter);
-            assert_name_scan(tables, &filter, &expected);
+            assert_name_scan_finds(tables, &filter, &expected);
             let mut ranges = NameRanges::new(&filter, tables).expect("names alone decide");
             let mut steps = 1;
-            while !ranges.step(4) {
+            while !ranges.search_groups(4) {
                 steps += 1;
             }
             assert!(steps < 10);

@@ -66,7 +66,7 @@ encoded! {
 }
 
 encoded! {
-    pub struct Source {
+    pub struct LinkSource {
         /// Reserved for a remote site; must be empty.
         pub site: String,
         pub namespace: String,
@@ -78,7 +78,7 @@ encoded! {
 encoded! {
     pub struct Link {
         pub header: Header,
-        pub sources: Vec<Source>,
+        pub sources: Vec<LinkSource>,
         pub mode: Mode,
         pub min_available: u32,
         pub stable_seconds: u32,
@@ -109,15 +109,15 @@ pub fn decode<T: Field>(bytes: &[u8]) -> Result<T, DecodeError> {
     reader.finish().map(|()| value)
 }
 
-fn require(holds: bool, error: impl Into<String>) -> Result<(), String> {
+fn ensure(holds: bool, error: impl Into<String>) -> Result<(), String> {
     if holds { Ok(()) } else { Err(error.into()) }
 }
 
-fn check_pattern(field: &str, text: &str, stars_max: usize) -> Result<(), String> {
+fn validate_pattern(field: &str, text: &str, stars_max: usize) -> Result<(), String> {
     // These characters suggest a regular expression or a list, which would silently match nothing.
     let is_illegal =
         |it: char| it.is_control() || it.is_whitespace() || "?[]{}()|,^\\".contains(it);
-    require(
+    ensure(
         (1..=PATTERN_BYTES_MAX).contains(&text.len())
             && !text.contains(is_illegal)
             && !text.contains("@@")
@@ -142,7 +142,7 @@ impl Edit {
     pub fn validate(&self) -> Result<(), String> {
         let (_, _, name) = self.target();
         let is_legal = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
-        require(
+        ensure(
             is_legal && (1..=NAME_BYTES_MAX).contains(&name.len()),
             format!("invalid name: expected 1 to {NAME_BYTES_MAX} letters, digits, -, _ and ."),
         )?;
@@ -166,9 +166,9 @@ impl Header {
     }
 
     fn validate(&self) -> Result<(), String> {
-        check_pattern("groupName", &self.group, 1)?;
-        check_pattern("pattern", &self.pattern, 1)?;
-        require(
+        validate_pattern("groupName", &self.group, 1)?;
+        validate_pattern("pattern", &self.pattern, 1)?;
+        ensure(
             self.comment.len() <= COMMENT_BYTES_MAX,
             format!("invalid comment: expected at most {COMMENT_BYTES_MAX} bytes"),
         )
@@ -182,14 +182,14 @@ impl Export {
 
     fn validate(&self) -> Result<(), String> {
         self.header.validate()?;
-        require(
+        ensure(
             !self.consumers.is_empty() && self.consumers.is_sorted_by(|a, b| a < b),
             "invalid consumers: expected one or more distinct namespaces",
         )
     }
 }
 
-impl Source {
+impl LinkSource {
     pub fn group_for<'a>(&'a self, requested: &'a str) -> &'a str {
         if self.group.is_empty() { requested } else { &self.group }
     }
@@ -199,36 +199,36 @@ impl Link {
     fn validate(&self) -> Result<(), String> {
         let Header { namespace, group, kind, comment, .. } = &self.header;
         self.header.validate()?;
-        require(
+        ensure(
             (1..=SOURCES_MAX).contains(&self.sources.len()),
             format!("invalid sources: expected 1 to {SOURCES_MAX}"),
         )?;
         let mut seen = vec![(namespace, group.as_str())];
         for source in &self.sources {
-            require(source.site.is_empty(), "invalid source: remote sites are not supported")?;
+            ensure(source.site.is_empty(), "invalid source: remote sites are not supported")?;
             if !source.group.is_empty() {
-                check_pattern("groupName of a source", &source.group, 0)?;
+                validate_pattern("groupName of a source", &source.group, 0)?;
                 let error = "a source can name a group only if the link's groupName has no *";
-                require(!group.contains('*'), error)?;
+                ensure(!group.contains('*'), error)?;
             }
             let id = (&source.namespace, source.group_for(group));
-            require(!seen.contains(&id), "a source is repeated, or is the linked group itself")?;
+            ensure(!seen.contains(&id), "a source is repeated, or is the linked group itself")?;
             seen.push(id);
         }
-        require(
+        ensure(
             (1..=MIN_AVAILABLE_MAX).contains(&self.min_available),
             format!("invalid minAvailable: expected 1 to {MIN_AVAILABLE_MAX}"),
         )?;
-        require(
+        ensure(
             self.stable_seconds <= STABLE_SECONDS_MAX,
             format!("invalid stableSeconds: expected 0 to {STABLE_SECONDS_MAX}"),
         )?;
         let options = (self.mode, self.min_available, self.stable_seconds);
-        require(
+        ensure(
             *kind == Kind::Service || options == (Mode::Fallback, 1, DEFAULT_STABLE_SECONDS),
             "mode, minAvailable and stableSeconds apply only to services",
         )?;
-        require(
+        ensure(
             !self.bypasses_approval || (*kind == Kind::Config && !comment.trim().is_empty()),
             "bypassApproval applies only to configs, and requires a comment",
         )

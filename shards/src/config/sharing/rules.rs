@@ -2,7 +2,7 @@
 
 use crate::config::class::{ConfigClass, MCP_SERVICE_GROUP};
 use crate::config::sharing::pattern::{overlap, specificity};
-use crate::config::sharing::record::{Export, Header, Kind, Link, Source};
+use crate::config::sharing::record::{Export, Header, Kind, Link, LinkSource};
 use crate::key::slot_of;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -18,7 +18,7 @@ pub(crate) type ByNamespace<T> = HashMap<String, Vec<Arc<T>>, BuildHasherDefault
 #[derive(Debug, Clone, Default)]
 pub struct Rules {
     pub(crate) exports: ByNamespace<Export>,
-    pub(crate) links: ByNamespace<Link>,
+    pub(crate) sharing_links: ByNamespace<Link>,
     /// Increases with each change on this node.
     epoch: u64,
     /// The last epoch in which a namespace's config sources may have changed, by namespace slot.
@@ -31,7 +31,7 @@ pub struct Rules {
 
 /// Whether a name may belong to the AI registry, which has its own access control and is never
 /// shared. Depends only on the name, so it also covers deleted resources.
-pub fn is_reserved(kind: Kind, group: &str, name: &str) -> bool {
+pub fn is_ai_registry_name(kind: Kind, group: &str, name: &str) -> bool {
     let (group, name) = (group.trim(), name.trim());
     match kind {
         Kind::Service => [MCP_SERVICE_GROUP, "agent-endpoints"].contains(&group),
@@ -52,7 +52,7 @@ impl Rules {
     }
 
     pub fn links_of(&self, namespace: &str) -> &[Arc<Link>] {
-        self.links.get(namespace).map_or(&[], Vec::as_slice)
+        self.sharing_links.get(namespace).map_or(&[], Vec::as_slice)
     }
 
     /// Iterates over all exports, in no particular order.
@@ -62,18 +62,18 @@ impl Rules {
 
     /// The namespaces that have links, in no particular order.
     pub fn linking_namespaces(&self) -> impl Iterator<Item = &str> {
-        self.links.keys().map(String::as_str)
+        self.sharing_links.keys().map(String::as_str)
     }
 
     /// The most specific link that matches a name.
-    pub fn link(&self, kind: Kind, [namespace, group, name]: Parts<'_>) -> Option<&Link> {
+    pub fn find_link(&self, kind: Kind, [namespace, group, name]: Parts<'_>) -> Option<&Link> {
         let links = self.links_of(namespace).iter().map(|link| &**link);
         links
             .filter(|link| link.header.matches(kind, group, name))
             .min_by_key(|it| {
                 Reverse([&it.header.pattern, &it.header.group].map(|it| specificity(it)))
             })
-            .filter(|_| !is_reserved(kind, group, name))
+            .filter(|_| !is_ai_registry_name(kind, group, name))
     }
 
     fn matching_exports<'a>(
@@ -82,7 +82,7 @@ impl Rules {
         [namespace, group, name]: Parts<'a>,
     ) -> impl Iterator<Item = &'a Arc<Export>> {
         self.exports_of(namespace).iter().filter(move |export| {
-            export.header.matches(kind, group, name) && !is_reserved(kind, group, name)
+            export.header.matches(kind, group, name) && !is_ai_registry_name(kind, group, name)
         })
     }
 
@@ -93,7 +93,7 @@ impl Rules {
     /// The sources of a linked name, by priority. Only sources with a matching export are included.
     pub fn sources<'a>(&'a self, kind: Kind, name: Parts<'a>) -> impl Iterator<Item = Parts<'a>> {
         let [consumer, group, item] = name;
-        let sources = self.link(kind, name).into_iter().flat_map(|link| &link.sources);
+        let sources = self.find_link(kind, name).into_iter().flat_map(|link| &link.sources);
         sources.map(move |source| [&*source.namespace, source.group_for(group), item]).filter(
             move |source| self.matching_exports(kind, *source).any(|it| it.allows(consumer)),
         )
@@ -140,8 +140,8 @@ impl Rules {
     }
 
     /// Whether a source exports any of the names that a link matches.
-    pub fn is_exported_for_link(&self, link: &Link, source: &Source) -> bool {
-        self.exports_of(&source.namespace).iter().any(|export| supplies_link(export, link, source))
+    pub fn is_exported_for_link(&self, link: &Link, source: &LinkSource) -> bool {
+        self.exports_of(&source.namespace).iter().any(|export| serves_link(export, link, source))
     }
 
     /// The links that use an export.
@@ -150,7 +150,7 @@ impl Rules {
         export: &'a Export,
     ) -> impl Iterator<Item = &'a Arc<Link>> {
         let links = export.consumers.iter().flat_map(|consumer| self.links_of(consumer));
-        links.filter(|link| link.sources.iter().any(|source| supplies_link(export, link, source)))
+        links.filter(|link| link.sources.iter().any(|source| serves_link(export, link, source)))
     }
 
     /// Whether the sources of a namespace's configs may have changed after `epoch`.
@@ -160,7 +160,7 @@ impl Rules {
 
     /// Whether a namespace may have gained an externally authorized source after `epoch`. Older
     /// subscriptions were not authorized for that source.
-    pub(crate) fn needs_authorization(&self, namespace: &str, epoch: u64) -> bool {
+    pub(crate) fn needs_reauthorization(&self, namespace: &str, epoch: u64) -> bool {
         self.authorization_epochs.get(namespace).is_some_and(|changed| *changed > epoch)
     }
 
@@ -168,7 +168,7 @@ impl Rules {
     fn controlled_exports<'a>(&'a self, consumer: &'a str) -> Vec<&'a Header> {
         let exports = self.controlled.iter().flat_map(|source| self.exports_of(source));
         let uses =
-            |link: &Link, export| link.sources.iter().any(|it| supplies_link(export, link, it));
+            |link: &Link, export| link.sources.iter().any(|it| serves_link(export, link, it));
         exports
             .filter(|export| self.links_of(consumer).iter().any(|link| uses(link, export)))
             .map(|export| &export.header)
@@ -193,7 +193,9 @@ impl Rules {
     pub(crate) fn with_next_epoch(&self, previous: &Self) -> Self {
         let (epoch, mut config_epochs) = (previous.epoch + 1, previous.config_epochs.clone());
         for (one, other) in [(self, previous), (previous, self)] {
-            for link in one.links.values().flatten().filter(|it| it.header.kind == Kind::Config) {
+            for link in
+                one.sharing_links.values().flatten().filter(|it| it.header.kind == Kind::Config)
+            {
                 if !other.links_of(&link.header.namespace).contains(link) {
                     config_epochs.insert(slot_of(&link.header.namespace), epoch);
                 }
@@ -216,7 +218,7 @@ impl Rules {
     }
 }
 
-fn supplies_link(export: &Export, link: &Link, source: &Source) -> bool {
+fn serves_link(export: &Export, link: &Link, source: &LinkSource) -> bool {
     export.header.namespace == source.namespace
         && export.header.kind == link.header.kind
         && export.allows(&link.header.namespace)

@@ -6,7 +6,7 @@ use crate::config::gray::Labels;
 use crate::config::sharing::record::Kind;
 use crate::config::sharing::rules::{Parts, Rules};
 use crate::key::{ConfigKey, ConfigName, slot_of_hash};
-use crate::naming::fuzzy::Name;
+use crate::naming::fuzzy::MatchableName;
 use arc_swap::Guard;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ impl ServedConfig {
     }
 
     /// The key of the name that the client requested, which may differ from the served config's.
-    pub fn key(served: Option<&Self>, requested: ConfigName<'_>) -> ConfigKey {
+    pub fn requested_key(served: Option<&Self>, requested: ConfigName<'_>) -> ConfigKey {
         let own = served.filter(|served| served.is_own);
         own.map_or_else(|| ConfigKey::from_valid(requested), |own| own.entry().key.clone())
     }
@@ -69,7 +69,7 @@ impl Tables {
     }
 
     /// The configs that may be served for `name`, depending on the client's labels, by precedence.
-    pub fn candidates(&self, name: ConfigName<'_>) -> Vec<Arc<Entry>> {
+    pub fn candidate_configs(&self, name: ConfigName<'_>) -> Vec<Arc<Entry>> {
         let (sharing, parts) = (self.sharing.load(), [name.namespace, name.group, name.data_id]);
         let names = std::iter::once(parts).chain(sharing.rules.sources(Kind::Config, parts));
         let mut found: Vec<_> = names.filter_map(|name| self.get(config_name(name))).collect();
@@ -107,7 +107,7 @@ impl Tables {
         for source in rules.source_namespaces(Kind::Config, namespace) {
             let range = names.namespace_range(source);
             let mut scan = names.scan(range.start);
-            for key in range.map_while(|_| Some(scan.step()?.key())) {
+            for key in range.map_while(|_| Some(scan.next_name()?.key())) {
                 let linked = rules.dependents_in(Kind::Config, key.parts(), namespace);
                 found.extend(linked.into_iter().map(|it| ConfigKey::from_valid(config_name(it))));
             }

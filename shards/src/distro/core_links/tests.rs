@@ -88,13 +88,13 @@ fn only_the_latest_connection_of_a_peer_is_admitted() {
     for (peer, connection, slots) in
         [(1, 5, LOW_SLOTS), (1, 6, HIGH_SLOTS), (2, 7, LOW_SLOTS), (1, 8, LOW_SLOTS)]
     {
-        links.admit(Peer(peer), connection, slots);
+        links.admit(PeerId(peer), connection, slots);
     }
     let admitted = |links: &CoreLinks<u32>| {
         [5, 6, 7, 8].map(|connection| links.admitted(connection).is_some())
     };
     assert_eq!(admitted(&links), [false, true, true, true]);
-    links.revoke(Peer(1));
+    links.revoke(PeerId(1));
     assert_eq!(admitted(&links), [false, false, true, false]);
 }
 
@@ -109,9 +109,9 @@ fn repaired_slot_is_not_reported_as_mismatched() {
         };
         differ
     };
-    links.admit(Peer(1), 7, LOW_SLOTS);
+    links.admit(PeerId(1), 7, LOW_SLOTS);
     links.on_received(7, &vec![change(0, 1), (1, item::full_slot(0).into())]);
     assert_eq!(awaited(&mut links, 7), [0]);
-    links.admit(Peer(1), 8, LOW_SLOTS);
+    links.admit(PeerId(1), 8, LOW_SLOTS);
     assert_eq!(awaited(&mut links, 8), [0, 1]);
 }

@@ -8,7 +8,7 @@ use crate::distro::limits::LINKS_OPEN_MS;
 use crate::distro::link::LinkRequest;
 use crate::distro::retention::{Conditions, Visibility};
 use crate::distro::{PurgeScope, Reachability, Request, Route};
-use crate::key::{Core, Peer};
+use crate::key::{Core, PeerId};
 use crate::limits::SENDERS_RETAINED_MAX;
 use crate::settings::PlantedBug;
 
@@ -81,7 +81,7 @@ impl Peers {
         }
     }
 
-    pub(super) fn on_shutdown_announced(&mut self, peer: Peer) {
+    pub(super) fn on_shutdown_announced(&mut self, peer: PeerId) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.is_stopping = true;
         if let Some(feed) = self.feeds.get_mut(&sender.address) {
@@ -133,7 +133,7 @@ impl Peers {
         }
     }
 
-    pub(super) fn purge(&mut self, peer: Peer, scope: PurgeScope) {
+    pub(super) fn purge(&mut self, peer: PeerId, scope: PurgeScope) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.running_purges += 1;
         // Revoke the links first, so that they cannot add publications during the purge.
@@ -151,7 +151,7 @@ impl Peers {
     pub(super) fn on_purged(
         &mut self,
         now_ms: u64,
-        (peer, scope): (Peer, PurgeScope),
+        (peer, scope): (PeerId, PurgeScope),
         services: u32,
         kept: u32,
     ) {

@@ -5,7 +5,7 @@ use crate::distro::Digests;
 use crate::distro::assessment::{Assessment, AssessmentInputs, Inbound, ProbeResponse, Voter};
 use crate::distro::control::RetainedEnd;
 use crate::limits::{
-    DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, RELAY_REQUEST_DELAY_MS, TAKE_OVER_MS,
+    DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, INITIAL_SYNC_WAIT_MS, RELAY_REQUEST_DELAY_MS,
     UNREACHABLE_RETENTION_MS,
 };
 
@@ -197,9 +197,9 @@ fn expiry_waits_for_quorum_and_grace_period() {
 #[test]
 fn startup_without_quorum_waits_only_for_the_take_over_timeout() {
     let mut node = Node::starting(&[]);
-    node.run_for(TAKE_OVER_MS);
-    assert_eq!(node.peers.initial_sync_status(TAKE_OVER_MS - 1), None);
-    assert_eq!(node.peers.initial_sync_status(TAKE_OVER_MS), Some(InstanceSync::Partial));
+    node.run_for(INITIAL_SYNC_WAIT_MS);
+    assert_eq!(node.peers.initial_sync_status(INITIAL_SYNC_WAIT_MS - 1), None);
+    assert_eq!(node.peers.initial_sync_status(INITIAL_SYNC_WAIT_MS), Some(InstanceSync::Partial));
 }
 
 #[test]

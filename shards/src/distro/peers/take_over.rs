@@ -12,8 +12,8 @@ use crate::distro::Request;
 use crate::distro::control::{Control, Expiry, RetainedEnd, RetentionStage};
 use crate::distro::item::{Items, Run};
 use crate::distro::queue::QueueEntry;
-use crate::key::{Core, Peer};
-use crate::limits::{DISTRO_EXPIRY_MS, RELAY_REQUEST_DELAY_MS, TAKE_OVER_MS};
+use crate::key::{Core, PeerId};
+use crate::limits::{DISTRO_EXPIRY_MS, INITIAL_SYNC_WAIT_MS, RELAY_REQUEST_DELAY_MS};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A transfer of the publications of departed or unreachable nodes to a starting node.
@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, VecDeque};
 pub struct RetainedTransfer {
     pub feed: u32,
     pub to: Run,
-    pub remaining: Vec<Peer>,
+    pub remaining: Vec<PeerId>,
     pub is_relay: bool,
 }
 
@@ -30,12 +30,12 @@ impl Peers {
     /// instances. `waited_ms` is the time since it started replicating.
     pub fn initial_sync_status(&self, waited_ms: u64) -> Option<InstanceSync> {
         let (mut synced, mut has_all) = (Vec::new(), true);
-        let longest_ms = self.retention_ms.max(TAKE_OVER_MS);
+        let longest_ms = self.retention_ms.max(INITIAL_SYNC_WAIT_MS);
         for (address, feed) in &self.feeds {
             let Some(sender) = self.connected_sender(address, feed) else { continue };
             // A reconnect resets `contact_since_ms`, so cap the total wait for a flapping link.
-            let is_syncing = self.last_tick_ms < sender.contact_since_ms + TAKE_OVER_MS
-                && waited_ms < longest_ms + TAKE_OVER_MS;
+            let is_syncing = self.last_tick_ms < sender.contact_since_ms + INITIAL_SYNC_WAIT_MS
+                && waited_ms < longest_ms + INITIAL_SYNC_WAIT_MS;
             // Wait for a link that is down or slow, because no peer relays its slots.
             let has_clients =
                 sender.links_since_ms.is_some() && feed.identity.is_some_and(|peer| peer.serves);
@@ -58,7 +58,8 @@ impl Peers {
         let can_relay = |(sender, feed): &(&Sender, &Feed)| {
             sender.retained_end.is_some() && !has_relayed(sender) && !feed.is_down()
         };
-        let timeout_ms = if synced.iter().any(can_relay) { longest_ms } else { TAKE_OVER_MS };
+        let timeout_ms =
+            if synced.iter().any(can_relay) { longest_ms } else { INITIAL_SYNC_WAIT_MS };
         (waited_ms >= timeout_ms).then_some(InstanceSync::Partial)
     }
 
@@ -93,14 +94,14 @@ impl Peers {
         let request = Control::RelayRequest { synced };
         for (_, number, _) in connected.into_iter().filter(|(.., is_due)| *is_due) {
             if let Some(feed) = self.feed_mut(number) {
-                feed.next_relay_request_ms = now_ms + TAKE_OVER_MS;
+                feed.next_relay_request_ms = now_ms + INITIAL_SYNC_WAIT_MS;
             }
             self.send_control(number, &request);
         }
     }
 
     /// Sends a starting node the publications of all nodes except those that it has `synced` with.
-    fn relay(&mut self, to: Peer, synced: &[u64]) {
+    fn relay(&mut self, to: PeerId, synced: &[u64]) {
         let Some(Sender { run, address, .. }) = self.senders.get(&to) else { return };
         // Ignore the request until the initial transfer is done; the starting node repeats it.
         let Some(feed) = self.feeds.get(address).filter(|feed| feed.retained_sent_to == Some(*run))
@@ -160,12 +161,12 @@ impl Peers {
     pub(super) fn apply_control(
         &mut self,
         now_ms: u64,
-        from: Peer,
+        from: PeerId,
         items: Items,
         steps: &mut VecDeque<(Core, Request)>,
     ) -> Items {
         let mut others = Vec::with_capacity(items.len());
-        let mut retained: BTreeMap<(Peer, Core), Items> = BTreeMap::new();
+        let mut retained: BTreeMap<(PeerId, Core), Items> = BTreeMap::new();
         for (slot, bytes) in items {
             match Control::decode(&bytes) {
                 None => others.push((slot, bytes)),
@@ -211,7 +212,7 @@ impl Peers {
     }
 
     /// Records a node that a peer reports as departed. Returns `None` if it is connected here.
-    fn departed_peer(&mut self, now_ms: u64, run: Run, expiry: Expiry) -> Option<Peer> {
+    fn departed_peer(&mut self, now_ms: u64, run: Run, expiry: Expiry) -> Option<PeerId> {
         let same = self.senders.iter().find(|(_, sender)| sender.run == run);
         if let Some((peer, sender)) = same {
             return (sender.is_departed && !sender.is_dropped).then_some(*peer);

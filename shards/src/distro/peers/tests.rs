@@ -120,7 +120,7 @@ fn links_are_revoked_before_departure_and_admitted_after_return() {
     execute(&mut peers);
     assert!(!is_rejected(&mut peers));
     peers.on_disconnect(PEER_RUN, 1);
-    let (peer, (mut requests, _)) = (Peer(1), execute(&mut peers));
+    let (peer, (mut requests, _)) = (PeerId(1), execute(&mut peers));
     requests.retain(|request| !matches!(request, Request::Purge { .. }));
     let revoke = Request::Link(LinkRequest::Revoke { peer });
     assert_eq!(requests, [revoke, Request::Departed { peer, is_departed: true }]);

@@ -1,6 +1,6 @@
 use super::*;
 use crate::config::details::Details;
-use crate::config::rules::{Limits, Quotas};
+use crate::config::rules::{DefaultQuotas, Limits};
 use crate::durable::admission;
 use crate::durable::query::{Lookup, StateQuery, StateReply};
 use crate::durable::state::ReplicatedState;
@@ -12,7 +12,7 @@ const LIMITS: Limits = Limits {
     grays_max: 1,
     history_entries_max: 9,
     history_bytes_max: 9_999,
-    quotas: Some(Quotas { cluster: 9, namespace: 3, content_bytes: 4 }),
+    quotas: Some(DefaultQuotas { cluster: 9, namespace: 3, content_bytes: 4 }),
 };
 
 fn config_name(data_id: &str) -> ConfigName<'_> {

@@ -179,7 +179,7 @@ fn first_step(is_node_down: bool, state: fn(u64, bool) -> ClientState) -> (u64, 
             }
         }
         observed.healthy = Some(healthy);
-        match gate.decide(&change, &observed, second * 1_000) {
+        match gate.next_step(&change, &observed, second * 1_000) {
             Some((step, _)) if second > 0 => return (second, step),
             Some((step, _)) => replicas.step(&change, step).unwrap(),
             None => {}

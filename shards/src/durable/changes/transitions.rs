@@ -199,7 +199,7 @@ impl<'a> Transaction<'a> {
         }
         self.configs.check_batch(&batch)?;
         let bases: Vec<_> = change.names().map(|name| self.configs.formal(name)).collect();
-        let replaced = bases.iter().flatten().map(|it| it.escaped.len() + it.details().bytes());
+        let replaced = bases.iter().flatten().map(|it| it.escaped.len() + it.details().byte_len());
         check_limit(replaced.sum(), BATCH_BYTES_MAX, "bytes of replaced content per change")?;
         let undo = contents::undo_batch(&batch, &bases);
         self.configs.record_apply(&batch, self.cx)?;
@@ -212,7 +212,7 @@ impl<'a> Transaction<'a> {
         let ChangeRequest { actor, at_ms, namespace, comment, .. } = self.request;
         let mut stored = self.find_version(target)?;
         let change = &mut stored.change;
-        let checked = self.configs.changes.table.review(change).check(action, actor);
+        let checked = self.configs.changes.table.review(change).check_action(action, actor);
         checked.map_err(|error| rejection(action.name(), target.id, &error))?;
         let kind = match action {
             ChangeAction::Approve => {
@@ -295,7 +295,7 @@ impl<'a> Transaction<'a> {
     fn revert(&mut self, original: StoredChange) -> CheckResult {
         let StoredChange { change: original, batch, undo } = original;
 
-        if let Some(revert) = self.configs.changes.table.revert_of(&original) {
+        if let Some(revert) = self.configs.changes.table.revert_id(&original) {
             return conflict(format!("change {revert} already reverts change {}", original.id));
         }
         let mut change = Change {

@@ -4,9 +4,9 @@ use crate::auth::api_token::USER_PREFIX;
 use crate::config::change::limits::EVENTS_MAX;
 use crate::config::change::table::{ChangeTable, StoredChange};
 use crate::config::change::{
-    Actor, Change, ChangeEvent, ChangeItem, ChangeState, EventKind, Progress, Reason, plan,
+    Actor, Change, ChangeEvent, ChangeItem, ChangeState, EventKind, Reason, RolloutProgress, plan,
 };
-use crate::config::entry::{self, Entry, Gray, Variant, VariantDraft};
+use crate::config::entry::{self, Entry, Gray, Variant, VariantParams};
 use crate::config::gray::{Rule, RuleKind};
 use crate::durable::answer::CommandReply;
 use crate::durable::changes::contents;
@@ -43,7 +43,7 @@ impl Change {
         self.progress.pause_reason = (kind == Paused).then_some(reason);
         self.progress.is_advance_requested = kind == AdvanceRequested;
         if !self.state.is_open() {
-            self.progress = Progress { stage, ..Progress::default() };
+            self.progress = RolloutProgress { stage, ..RolloutProgress::default() };
         }
         if matches!(kind, Edited | ApprovalsVoided) {
             self.approvals.clear();
@@ -146,7 +146,8 @@ impl Configs {
         for stored in affected {
             // Republishing the old content also ends a rollout: the writer wants it served.
             let change = &stored.change;
-            let written = change.items.iter().find(|item| names.contains(&change.name(item)));
+            let written =
+                change.items.iter().find(|item| names.contains(&change.config_name(item)));
             let item = if change.state.has_rollout() { written } else { self.stale_item(change) };
             let Some(item) = item else { continue };
             let text = &format!("another writer has published or deleted {}", item.label());
@@ -197,7 +198,7 @@ impl Configs {
 
     /// The first item whose config has changed since the draft was saved.
     pub(super) fn stale_item<'c>(&self, change: &'c Change) -> Option<&'c ChangeItem> {
-        let md5 = |item| self.formal(change.name(item)).map(|formal| formal.md5);
+        let md5 = |item| self.formal(change.config_name(item)).map(|formal| formal.md5);
         change.items.iter().find(|item| md5(item) != item.base)
     }
 
@@ -218,7 +219,7 @@ impl Configs {
                 continue;
             };
             let started_ms = old.gray(&name).map_or(at_ms, |gray| gray.variant.modified_ms);
-            let draft = VariantDraft {
+            let draft = VariantParams {
                 content: publish.content,
                 md5: publish.md5,
                 id: formal.id,
@@ -242,7 +243,7 @@ impl Configs {
     }
 
     fn replace_variant(&mut self, old: &Entry, rollout: Option<Gray>, cx: &mut ApplyContext) {
-        let mut grays: Vec<_> = old.releases().iter().cloned().chain(rollout).collect();
+        let mut grays: Vec<_> = old.gray_releases().iter().cloned().chain(rollout).collect();
         entry::sort_grays(&mut grays);
         let entry = Entry { key: old.key.clone(), formal: old.formal.clone(), grays: grays.into() };
         self.put(entry, old.formal.is_some(), true, cx);

@@ -1,7 +1,7 @@
 use super::*;
 use crate::auth::identities::{PermissionAction, Secret};
 use crate::config::gray::RuleKind;
-use crate::config::rules::Quotas;
+use crate::config::rules::DefaultQuotas;
 use crate::durable::naming::{
     ClusterDraft, EditDraft, EditMode, EncodedInstance, HealthChanges, InstanceRefs, ServiceRef,
     SettingsDraft,
@@ -13,7 +13,7 @@ const LIMITS: Limits = Limits {
     grays_max: 10,
     history_entries_max: 1_000,
     history_bytes_max: 1 << 30,
-    quotas: Some(Quotas { cluster: 100_000, namespace: 200, content_bytes: 102_400 }),
+    quotas: Some(DefaultQuotas { cluster: 100_000, namespace: 200, content_bytes: 102_400 }),
 };
 
 const NAME: ConfigName<'static> = ConfigName { data_id: "a.yaml", group: "G", namespace: "public" };

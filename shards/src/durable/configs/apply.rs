@@ -3,7 +3,7 @@
 use crate::config::class::is_internal_group;
 use crate::config::details::Details;
 use crate::config::entry;
-use crate::config::entry::{Entry, Gray, Variant, VariantDraft};
+use crate::config::entry::{Entry, Gray, Variant, VariantParams};
 use crate::config::gray::TAG_PREFIX;
 use crate::config::rules::Limits;
 use crate::durable::answer::CommandReply;
@@ -124,7 +124,7 @@ impl Configs {
             let counts = formal.is_none().then_some(ConfigCounts { total, in_namespace });
             return capacity::check(&self.capacities, publish, counts);
         };
-        let grays = entry.map_or(&[][..], Entry::releases);
+        let grays = entry.map_or(&[][..], Entry::gray_releases);
         let current = grays.iter().find(|gray| *gray.name == *draft.name);
         if differs(current.map(|gray| &gray.variant)) {
             let text = "Cas publish gray config fail, server md5 may have changed.";
@@ -160,7 +160,7 @@ impl Configs {
                     source_ip: info.ip,
                     comment: info.comment,
                     gray: None,
-                    draft: VariantDraft { id: 0, ..draft },
+                    draft: VariantParams { id: 0, ..draft },
                 };
                 self.write_row(&row, &key, info.limits, cx);
                 self.counts.increment(publish.name.namespace);
@@ -200,7 +200,7 @@ impl Configs {
                     source_ip: info.ip,
                     comment: info.comment,
                     gray: Some((gray.name, gray.rule)),
-                    draft: VariantDraft { id: 0, ..draft },
+                    draft: VariantParams { id: 0, ..draft },
                 };
                 self.write_row(&row, &key, info.limits, cx);
             }
@@ -275,7 +275,7 @@ impl Configs {
             source_ip: info.ip,
             comment: info.comment,
             gray: gray.map(|gray| (&*gray.name, gray.rule())),
-            draft: VariantDraft {
+            draft: VariantParams {
                 content: &content,
                 md5: old.md5,
                 id: old.id,
@@ -327,8 +327,8 @@ fn variant_draft<'a>(
     publish: &Publish<'a>,
     old: Option<&Variant>,
     revision: u64,
-) -> VariantDraft<'a> {
-    VariantDraft {
+) -> VariantParams<'a> {
+    VariantParams {
         content: publish.content,
         md5: publish.md5,
         id: old.map_or(revision, |old| old.id),

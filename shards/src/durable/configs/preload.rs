@@ -86,7 +86,7 @@ impl Configs {
             self.preload.deferred.insert(new.key);
         } else if new != *old {
             self.replace(&old, new);
-            self.entries.publish(tables);
+            self.entries.flush_to(tables);
         }
         Ok(())
     }
@@ -108,7 +108,7 @@ impl Configs {
                 self.replace(&old, new);
             }
         }
-        self.entries.publish(tables);
+        self.entries.flush_to(tables);
     }
 
     fn replace(&mut self, old: &Entry, new: Entry) {
@@ -117,7 +117,7 @@ impl Configs {
         if new.formal.is_none() && new.grays.is_empty() {
             self.entries.remove(old.key.name());
         } else {
-            self.entries.put(Arc::new(new));
+            self.entries.insert(Arc::new(new));
         }
     }
 }

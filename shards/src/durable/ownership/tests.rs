@@ -73,9 +73,9 @@ impl Store {
         let (identities, key) = (self.state.tables().identities().load_full(), key(name));
         let may_read = |user: &&str| {
             let (subject, resource) = (Subject::from(*user), for_config(&key));
-            let decision = identities.decide(&subject, Action::Read, &resource);
+            let decision = identities.authorize(&subject, Action::Read, &resource);
             assert_eq!(
-                identities.permissions_of(&subject).decide(Action::Read, &resource),
+                identities.permissions_of(&subject).authorize(Action::Read, &resource),
                 decision
             );
             decision.is_ok()

@@ -7,7 +7,7 @@ use crate::durable::{Record, Table, naming};
 use crate::key::ServiceKey;
 use crate::naming::host::Host;
 use crate::naming::replicated::{
-    Cluster, ExplicitSettings, Override, PersistentInstance, pairs_json,
+    Cluster, ExplicitSettings, Override, PersistentInstance, pairs_to_json,
 };
 use bytes::Bytes;
 use nacre_proto::open_api::parse_json_object;
@@ -102,7 +102,7 @@ fn override_key(service: &ServiceKey, value: &Override) -> Bytes {
 pub fn instance_metadata(service: &ServiceKey, over: &Override) -> Record {
     let mut writer = value(128);
     writer.u64(over.revision);
-    let metadata = pairs_json(&over.metadata);
+    let metadata = pairs_to_json(&over.metadata);
     let weight = over.weight.map(f64::to_bits);
     naming::write_override_values(weight, over.enabled, Some(&metadata), &mut writer);
     put(Table::Metadata, override_key(service, over), writer)

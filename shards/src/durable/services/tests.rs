@@ -225,7 +225,7 @@ fn edit_modes_combine_with_existing_override() {
     fixture.edit(ip, merge);
     let current = |fixture: &mut Fixture| {
         let over = fixture.entry().unwrap().overrides[0].clone();
-        (over.weight, over.enabled, replicated::pairs_json(&over.metadata))
+        (over.weight, over.enabled, replicated::pairs_to_json(&over.metadata))
     };
     assert_eq!(current(&mut fixture), (Some(2.0), None, "{\"b\":\"2\",\"c\":\"3\"}".into()));
     let without = EditDraft { mode: EditMode::RemoveKeys, ..patch(None, Some("{\"b\":\"\"}")) };

@@ -1,7 +1,7 @@
 //! Exports and links for tests.
 
 use crate::config::sharing::record::{
-    DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, Mode, Side, Source,
+    DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, LinkSource, Mode, Side,
 };
 use crate::key::PUBLIC;
 
@@ -20,7 +20,7 @@ pub fn export(header: Header, consumers: &[&str]) -> Edit {
 pub fn link(header: Header, sources: &[[&str; 2]]) -> Link {
     let sources = sources.iter().map(|source| {
         let [namespace, group] = source.map(str::to_owned);
-        Source { site: String::new(), namespace, group }
+        LinkSource { site: String::new(), namespace, group }
     });
     Link {
         header,

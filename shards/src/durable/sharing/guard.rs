@@ -8,7 +8,7 @@ use crate::config::sharing::record::{
     ALL_CONSUMERS_MAX, CONSUMERS_MAX, Edit, EditRequest, Export, Header, Kind, Link,
     PER_NAMESPACE_MAX, RECORDS_MAX, Side, decode,
 };
-use crate::config::sharing::rules::{Rules, is_reserved};
+use crate::config::sharing::rules::{Rules, is_ai_registry_name};
 use crate::durable::answer::CommandReply;
 use crate::durable::changes::request::ChangeOperation;
 use crate::durable::command::Command;
@@ -100,7 +100,7 @@ impl SharingValidator<'_> {
             ),
             Side::Link => (
                 rules.links_of(namespace).iter().map(|it| &it.header).collect(),
-                rules.links.values().map(Vec::len).sum(),
+                rules.sharing_links.values().map(Vec::len).sum(),
             ),
         };
         let (side, old) = (side.name(), headers.iter().find(|header| header.name == name));
@@ -174,7 +174,7 @@ impl SharingValidator<'_> {
 }
 
 fn check_not_reserved(Header { kind, group, pattern, .. }: &Header) -> CheckResult {
-    if is_reserved(*kind, group, pattern) {
+    if is_ai_registry_name(*kind, group, pattern) {
         let text =
             format!("{group}/{pattern} is reserved for the AI registry and cannot be shared");
         return reject(Code::ParameterValidateError, text);

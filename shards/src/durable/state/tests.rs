@@ -3,7 +3,7 @@ use crate::budget::Budget;
 use crate::config::details::Details;
 use crate::config::gray::{Labels, Rule, RuleKind};
 use crate::config::md5::Md5;
-use crate::config::rules::{Limits, Quotas};
+use crate::config::rules::{DefaultQuotas, Limits};
 use crate::durable::answer::CommandRejection;
 use crate::durable::command::*;
 use crate::durable::history::{ContentLocation, Operation};
@@ -219,7 +219,7 @@ fn listeners_are_notified_only_of_content_changes() {
 #[test]
 fn cas_publish_with_stale_md5_is_rejected() {
     let mut fixture = Fixture::new();
-    let hex = |content: &str| String::from_utf8(Md5::digest(content).hex().to_vec()).unwrap();
+    let hex = |content: &str| String::from_utf8(Md5::digest(content).hex_bytes().to_vec()).unwrap();
     let mut cas = |data_id: &str, md5: &str, content: &str| {
         let draft = fixture.draft(data_id, content);
         fixture.apply(Command::Publish(Publish { cas_md5: md5, ..draft }))
@@ -340,7 +340,7 @@ fn history_is_bounded_by_number_bytes_and_age() {
 #[test]
 fn capacity_is_enforced_when_quotas_are_set() {
     let mut fixture = Fixture::new();
-    let quotas = Quotas { cluster: 4, namespace: 2, content_bytes: 10 };
+    let quotas = DefaultQuotas { cluster: 4, namespace: 2, content_bytes: 10 };
     let mut publish = |namespace, data_id, content| {
         let draft = fixture.draft(data_id, content);
         let name = ConfigName { data_id, group: "g", namespace };

@@ -1,9 +1,9 @@
 use super::*;
 use crate::config::details::Details;
-use crate::config::entry::VariantDraft;
+use crate::config::entry::VariantParams;
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
-use crate::config::rules::{Limits, Quotas};
+use crate::config::rules::{DefaultQuotas, Limits};
 use crate::durable::command::{GrayDraft, NamespaceDraft, Publish, Remove};
 use crate::durable::history::Operation;
 use crate::durable::identity::change::IdentityChange;
@@ -34,7 +34,7 @@ fn publish(content: &str) -> Publish<'_> {
 
 fn variant(content: &str, id: u64) -> Variant {
     let (md5, details) = (Md5::digest(content), Details::default());
-    Variant::new(&VariantDraft { content, md5, id, created_ms: 1, modified_ms: 2, details }, None)
+    Variant::new(&VariantParams { content, md5, id, created_ms: 1, modified_ms: 2, details }, None)
 }
 
 fn config_row(formal: Option<Variant>) -> StoredRow {
@@ -79,7 +79,7 @@ fn update_records_replaced_content_in_history() {
 #[test]
 fn scratch_state_rejects_like_the_raft_log_and_keeps_no_state() {
     let mut scratch = ScratchState::default();
-    let old = Md5::digest("zero").hex();
+    let old = Md5::digest("zero").hex_bytes();
     let cas = std::str::from_utf8(&old).unwrap();
     let command = Command::Publish(Publish { cas_md5: cas, ..publish("two") });
     let evaluation =
@@ -89,7 +89,7 @@ fn scratch_state_rejects_like_the_raft_log_and_keeps_no_state() {
     // Without the config's row any MD5 is accepted, so the rejected command left no state.
     let evaluation = scratch.evaluate(&command, vec![], QuotaUsage::default()).unwrap();
     assert!(matches!(evaluation.reply, CommandReply::Done { .. }));
-    let quotas = Some(Quotas { cluster: 3, namespace: 2, content_bytes: 9 });
+    let quotas = Some(DefaultQuotas { cluster: 3, namespace: 2, content_bytes: 9 });
     let limits = Limits { quotas, ..limits() };
     let command = Command::Publish(Publish { limits, ..publish("two") });
     for (usage, code) in [

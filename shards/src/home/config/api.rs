@@ -1,7 +1,7 @@
 //! HTTP config writes, long polls and listener queries (`http-api.md` 2, 5, 6), validated as in
 //! gRPC.
 
-use crate::config::md5::md5_string;
+use crate::config::md5::to_hex_or_empty;
 use crate::durable::admission;
 use crate::durable::command::{CapacityDraft, Command, GrayDraft, NamespaceDraft};
 use crate::home::HomeState;
@@ -41,29 +41,31 @@ impl HomeState {
             }
             Call::Batch { batch, source } => self.propose_batch(ticket, &batch, &source, turn),
             Call::PublishGray { request, gray, source } => {
-                let gray = validate::gray::draft(&gray)?;
+                let gray = validate::gray::validate_gray_release(&gray)?;
                 self.propose_publish(ticket, &request, Some(gray), &source, turn)
             }
             Call::RemoveGray { request, source } => {
                 let caller = caller(&source, turn);
-                let command = validate::config::remove_gray(&request, rules, caller)?;
+                let command = validate::config::gray_removal_command(&request, rules, caller)?;
                 env.counters.configs.removes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::Remove { request, source } => {
-                let command = validate::config::remove(&request, rules, caller(&source, turn))?;
+                let command =
+                    validate::config::removal_command(&request, rules, caller(&source, turn))?;
                 env.counters.configs.removes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::RegistryPublish { request, source } => {
                 let caller = caller(&source, turn);
-                let command = validate::config::registry_publish(&request, tables, rules, caller)?;
+                let command =
+                    validate::config::ai_publish_command(&request, tables, rules, caller)?;
                 env.counters.configs.publishes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::RegistryRemove { request, source } => {
                 let caller = caller(&source, turn);
-                let command = validate::config::registry_remove(&request, rules, caller)?;
+                let command = validate::config::ai_removal_command(&request, rules, caller)?;
                 env.counters.configs.removes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
@@ -208,11 +210,12 @@ impl ConfigListeners {
                 all.len() as u32
             }
             ListenerFilter::Client(address) => {
-                let step = (from..last.min(records.end())).filter_map(|index| records.get(index));
+                let step =
+                    (from..last.min(records.index_bound())).filter_map(|index| records.get(index));
                 found.extend(step.filter(|it| *ip(it.conn) == **address).map(|it| {
                     (group_key(&self.listeners.topics()[it.topic].key), md5_text(&it.client))
                 }));
-                records.end()
+                records.index_bound()
             }
         };
         match filter {
@@ -229,5 +232,5 @@ impl ConfigListeners {
 }
 
 fn md5_text(listener: &Listener) -> String {
-    md5_string(listener.md5)
+    to_hex_or_empty(listener.md5)
 }

@@ -9,7 +9,7 @@ use crate::home::env::Env;
 use crate::home::requests::Outcome;
 use crate::home::turn::Turn;
 use crate::limits::REJECTION_DELAY_MS;
-use crate::message::profile::Profile;
+use crate::message::profile::ClientProfile;
 use crate::message::waiter::{Purpose, Waiter};
 use crate::message::{CoreRequest, result};
 use crate::response;
@@ -19,7 +19,7 @@ use bytes::Bytes;
 pub(crate) struct ClientLabels<'a> {
     client_ip: String,
     tag: Option<&'a str>,
-    profile: Option<&'a Profile>,
+    profile: Option<&'a ClientProfile>,
 }
 
 impl ClientLabels<'_> {

@@ -91,7 +91,7 @@ impl ConfigFixture {
         let changes = self.state.publish();
         let mut all = self.bench.handle(Message::CoreReply {
             from: OWNER,
-            core_reply: CoreReply::ConfigsChanged { changes },
+            core_reply: CoreReply::ConfigChangeNotice { changes },
         });
         for core_reply in replies {
             all.extend(self.bench.owner_reply(core_reply));
@@ -132,7 +132,9 @@ impl ConfigFixture {
             Request::ConfigPublish(request) => {
                 validate::config::publish(&request, None, self.state.tables(), rules, caller)
             }
-            Request::ConfigRemove(request) => validate::config::remove(&request, rules, caller),
+            Request::ConfigRemove(request) => {
+                validate::config::removal_command(&request, rules, caller)
+            }
             other => panic!("{other:?}"),
         };
         let reply = self.state.apply(1, &command.unwrap(), &mut Vec::new());

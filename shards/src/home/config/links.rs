@@ -11,7 +11,7 @@ use crate::durable::state::ConfigChange;
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::key::ConfigKey;
-use crate::naming::fuzzy::{Name, NameChange};
+use crate::naming::fuzzy::{MatchableName, NameChange};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -154,7 +154,7 @@ impl LinkNotifier {
         from: u32,
     ) -> Vec<ConfigChange> {
         let (topics, polls) = (home.listeners.notifications().topics(), &home.listeners.polls);
-        let end = topics.end().max(polls.config_index_end());
+        let end = topics.index_bound().max(polls.config_index_end());
         let next = end.min(from + NAMES_PER_TURN as u32);
         if next < end {
             self.jobs.push_front(Job::Listeners { previous_epoch, next });

@@ -12,9 +12,9 @@ pub mod respond;
 use crate::budget::usage::{Amount, Ledger};
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
-use crate::config::md5::{Md5, md5_string};
+use crate::config::md5::{Md5, to_hex_or_empty};
 use crate::config::table::Tables;
-use crate::containers::index::Index;
+use crate::containers::index::RecordIndex;
 use crate::containers::slab::{END, Slab};
 use crate::key::ConfigKey;
 use crate::limits::{POLL_KEYS_PER_CORE_MAX, POLLS_PER_CORE_MAX};
@@ -82,8 +82,8 @@ pub struct Polls {
     held: Slab<HeldPoll>,
     links: Slab<PollLink>,
     configs: Slab<PolledConfig>,
-    by_key: Index,
-    by_ticket: Index,
+    by_key: RecordIndex,
+    by_ticket: RecordIndex,
     /// Configs whose polls are being checked, round-robin. May contain indexes of removed configs.
     check_queue: VecDeque<u32>,
     pub(crate) receipts: Receipts,
@@ -96,8 +96,8 @@ impl Polls {
             held: Slab::default(),
             links: Slab::default(),
             configs: Slab::default(),
-            by_key: Index::new(hasher.clone()),
-            by_ticket: Index::new(hasher.clone()),
+            by_key: RecordIndex::new(hasher.clone()),
+            by_ticket: RecordIndex::new(hasher.clone()),
             receipts: Receipts::new(hasher),
             check_queue: VecDeque::new(),
             ledger: Ledger::default(),
@@ -228,7 +228,7 @@ impl Polls {
 
     /// One beyond the highest index of a polled config.
     pub(crate) fn config_index_end(&self) -> u32 {
-        self.configs.end()
+        self.configs.index_bound()
     }
 
     pub(crate) fn config_at(&self, index: u32) -> Option<&ConfigKey> {
@@ -258,7 +258,7 @@ impl Polls {
         let Some(config) = self.find_config(key) else { return };
         for link in &self.configs[config].links {
             let link = &self.links[*link];
-            visit(&self.held[link.poll].client_ip, md5_string(link.md5));
+            visit(&self.held[link.poll].client_ip, to_hex_or_empty(link.md5));
         }
     }
 
@@ -272,7 +272,7 @@ impl Polls {
             let mut next = held.first_link;
             while let Some(link) = self.links.get(next) {
                 next = link.next;
-                visit(&self.configs[link.config].key, md5_string(link.md5));
+                visit(&self.configs[link.config].key, to_hex_or_empty(link.md5));
             }
         }
     }

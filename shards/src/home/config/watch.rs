@@ -13,7 +13,7 @@ use crate::home::fuzzy::visibility::TRACKED_NAMES_MAX;
 use crate::key::{ConfigKey, ConfigName, SLOTS};
 use crate::limits::SCAN_SLOTS_PER_TURN;
 use crate::message::waiter::Waiter;
-use crate::naming::fuzzy::{Name, Pattern, Watch};
+use crate::naming::fuzzy::{MatchableName, Pattern, Watch};
 use std::collections::{BTreeSet, VecDeque};
 
 /// Scans of the config tables in progress. They advance round-robin, one slice at a time.

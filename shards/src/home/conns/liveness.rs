@@ -13,7 +13,7 @@ use crate::key::ConnKey;
 use crate::limits::{INSPECTION_ROWS_MAX, OPTIONAL_REDIRECT_MS, REDIRECT_TIMEOUT_MS};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::Module;
-use crate::message::reset::{Reset, ResetScope, ServerAddr};
+use crate::message::reset::{Redirect, RedirectScope, ServerAddr};
 use crate::message::{CoreRequest, RetainReason};
 use crate::response;
 use crate::settings::{PlantedBug, Settings};
@@ -162,7 +162,7 @@ impl Connections {
         connection.waiting_until = (now_ms as u32).wrapping_add(env.settings.detection_ms);
         env.counters.detections += 1;
         if !connection.congested {
-            let body = response::naming::client_detection(id::for_connection(number));
+            let body = response::naming::client_detection_push(id::for_connection(number));
             turn.effects.push(Effect::Push { conn, body });
         }
         self.arm_connection_timer(env, conn.slot, now_ms);
@@ -240,7 +240,7 @@ impl Connections {
         Ok(())
     }
 
-    pub(crate) fn reset(&mut self, env: &mut Env, reset: &Reset, turn: &mut Turn<'_>) {
+    pub(crate) fn reset(&mut self, env: &mut Env, reset: &Redirect, turn: &mut Turn<'_>) {
         let registered = |connection: &Connection| connection.stage == Stage::Registered;
         let is_subscriber = |it: &Connection| {
             it.subscriptions.count > 0
@@ -250,18 +250,18 @@ impl Connections {
         // write (a reset without a target), because they cannot renew their locks there.
         let is_eligible = |it: &Connection| {
             (reset.to.is_none() || self.profiles.get(it.profile).module != Module::Lock)
-                && (reset.clients != ResetScope::Subscribers || is_subscriber(it))
+                && (reset.clients != RedirectScope::Subscribers || is_subscriber(it))
         };
         let mut next = |count| self.table.next_clients(&mut self.reset_cursor, count, is_eligible);
         let conns = match &reset.clients {
-            ResetScope::Listed(conns) => conns.clone(),
-            ResetScope::Any(count) => next(*count),
-            ResetScope::Subscribers | ResetScope::Optional => next(INSPECTION_ROWS_MAX),
+            RedirectScope::Listed(conns) => conns.clone(),
+            RedirectScope::Any(count) => next(*count),
+            RedirectScope::Subscribers | RedirectScope::Optional => next(INSPECTION_ROWS_MAX),
         };
         for conn in conns.iter().take(INSPECTION_ROWS_MAX) {
             match reset.clients {
                 _ if !self.table.get(*conn).is_some_and(registered) => {}
-                ResetScope::Optional => {
+                RedirectScope::Optional => {
                     self.send_optional_reset(env, *conn, reset.to.as_ref(), turn)
                 }
                 _ => self.send_reset_to(env, *conn, reset.to.as_ref(), turn),
@@ -338,7 +338,7 @@ impl Connections {
 
 fn push_reset(conn: ConnKey, number: u64, to: Option<&ServerAddr>, turn: &mut Turn<'_>) {
     let to = to.map(|to| response::naming::Redirect { ip: &to.ip, port: &to.port });
-    let body = response::naming::connect_reset(id::for_connection(number), to, None);
+    let body = response::naming::connect_reset_push(id::for_connection(number), to, None);
     turn.effects.push(Effect::Push { conn, body });
 }
 

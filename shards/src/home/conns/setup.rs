@@ -10,7 +10,7 @@ use crate::home::turn::{Phase, Turn};
 use crate::key::{ConnKey, ServiceKey};
 use crate::limits::{CLIENT_IP_BYTES_MAX, WITHDRAWALS_PER_TURN_MAX};
 use crate::message::effect::{CloseReason, Effect};
-use crate::message::profile::{Module, Profile, Source};
+use crate::message::profile::{ClientProfile, ClientSource, Module};
 use crate::message::waiter::Waiter;
 use crate::message::{CoreRequest, RetainReason};
 use crate::response;
@@ -72,8 +72,8 @@ impl Connections {
             Stage::Closing => return Ok(()),
             Stage::Registered => {}
             Stage::Accepted | Stage::WithoutSetup => {
-                let profile = Profile::from_setup(setup);
-                if profile.source == Source::Sdk && env.phase == Phase::Starting {
+                let profile = ClientProfile::from_setup(setup);
+                if profile.source == ClientSource::Sdk && env.phase == Phase::Starting {
                     return Err(Close(conn, CloseReason::Starting));
                 }
                 connection.stage = Stage::Registered;
@@ -94,7 +94,7 @@ impl Connections {
             }
         }
         if setup.ability_table.is_some() {
-            let body = response::naming::setup_ack(&abilities(env.settings.has_ai));
+            let body = response::naming::setup_ack_push(&abilities(env.settings.has_ai));
             turn.effects.push(Effect::Push { conn, body });
         }
         if env.phase == Phase::Stopping {

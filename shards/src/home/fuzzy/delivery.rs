@@ -4,7 +4,7 @@
 //! also within unacknowledged batches, so a retry never sends an old state after a newer one.
 
 use crate::limits::UNVERIFIED_NAMES_PER_CONNECTION_MAX;
-use crate::naming::fuzzy::{Name, NameChange, Pattern, Watch};
+use crate::naming::fuzzy::{MatchableName, NameChange, Pattern, Watch};
 use crate::response::naming::{FuzzySync, SyncKind};
 use crate::wheel::{NO_TICK, Tick};
 use std::collections::BTreeMap;
@@ -115,7 +115,7 @@ impl<N> Delivery<N> {
     }
 }
 
-impl<N: Name + Ord> ConnWatches<N> {
+impl<N: MatchableName + Ord> ConnWatches<N> {
     pub fn patterns(&self) -> impl Iterator<Item = &str> {
         self.watches.iter().map(|watch| &*watch.pattern)
     }

@@ -4,7 +4,7 @@
 //! client that watches *any* matching pattern gets a message. The fan-out proceeds in steps.
 
 use crate::containers::slab::Slab;
-use crate::naming::fuzzy::{Name, NameChange, Pattern};
+use crate::naming::fuzzy::{MatchableName, NameChange, Pattern};
 use ahash::RandomState;
 use std::collections::{HashMap, VecDeque};
 
@@ -36,7 +36,7 @@ struct NameFanOut {
     needs_rerun: bool,
 }
 
-impl<N: Name> Patterns<N> {
+impl<N: MatchableName> Patterns<N> {
     pub fn new(hasher: RandomState) -> Self {
         Self {
             records: Slab::default(),

@@ -49,7 +49,7 @@ fn directory_reply(
 ) -> Vec<Effect> {
     let watch = Watch { pattern: pattern().into(), known: Vec::new(), initializing };
     let (waiter, watch) = (Waiter { conn, stream: 5 }, Box::new(watch));
-    bench.owner_reply(CoreReply::Watched {
+    bench.owner_reply(CoreReply::FuzzyWatched {
         waiter,
         watch,
         body: response::naming::fuzzy_watch_ok(),

@@ -124,7 +124,7 @@ mod tests {
     fn hidden_names_are_limited_and_end_with_their_watch() {
         let (mut bench, pattern) = (Fixture::new(Settings::default()), "public>>*>>*");
         let conn = bench.client(1);
-        bench.handle(Message::Authenticated { conn, user: &"eve".into() });
+        bench.handle(Message::SubscriberIdentity { conn, user: &"eve".into() });
         let (cx, watches) = (&mut bench.home.cx, &mut bench.home.service_watches);
         assert!(watches.watch(cx, conn, pattern).is_ok());
         for number in 0..=TRACKED_NAMES_MAX {

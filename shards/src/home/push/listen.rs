@@ -14,7 +14,7 @@ use crate::home::push::notify::Listener;
 use crate::home::push::subscription::{Stage, UNVERIFIED};
 use crate::key::{ConfigKey, ConfigName, ConnKey};
 use crate::limits::{LISTENERS_PER_CONNECTION_MAX, LISTENERS_PER_CORE_MAX};
-use crate::response::naming::{GrpcRejection, over_limit};
+use crate::response::naming::{GrpcRejection, over_limit_rejection};
 
 impl Subscriptions<Configs> {
     /// Checks the limits before listeners are added. Configs that the connection already listens to
@@ -32,7 +32,7 @@ impl Subscriptions<Configs> {
             || self.records.len() + count_new > LISTENERS_PER_CORE_MAX;
         if is_exceeded && count_new > 0 {
             cx.env.counters.configs.listeners_rejected += 1;
-            return Err(over_limit("Too many config listeners on this connection."));
+            return Err(over_limit_rejection("Too many config listeners on this connection."));
         }
         let budget = cx.env.config_tables.budget();
         // Count only new listeners: SDKs periodically repeat the request for all their configs.
@@ -44,7 +44,7 @@ impl Subscriptions<Configs> {
         {
             budget.admit_watches(count, added)?;
         }
-        budget.admit_watches_in(new.map(|name| name.namespace))?;
+        budget.admit_namespace_watches(new.map(|name| name.namespace))?;
         Ok(())
     }
 

@@ -4,7 +4,7 @@
 //! to a subscriber and when, [`ack`](crate::home::push::ack) handles the responses.
 
 use crate::auth::resource::Resource;
-use crate::counts::{Counters, Deliveries};
+use crate::counts::{Counters, DeliveryCounters};
 use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
 use crate::home::fuzzy::{Configs, FuzzyModule, Services};
@@ -30,7 +30,7 @@ impl Payload for Services {
     const IS_IN_PUSH: bool = true;
 
     fn payload_bytes(all: &Subscriptions<Self>, _: &Context, topic: u32) -> usize {
-        all.topics[topic].state.view.as_ref().map_or(0, |view| view.bytes())
+        all.topics[topic].state.view.as_ref().map_or(0, |view| view.json_len())
     }
 }
 
@@ -82,7 +82,7 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     ) -> bool;
     /// Builds the push message for one subscriber, with the request number `number`.
     fn message(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, number: u64) -> Body;
-    fn deliveries(counters: &mut Counters) -> &mut Deliveries;
+    fn deliveries(counters: &mut Counters) -> &mut DeliveryCounters;
     /// Called when a push is acknowledged. May schedule a repeat of the push.
     fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64);
     /// Called when a push fails. Returns the retry delay, or `None` if no retries are left.

@@ -12,7 +12,7 @@ use crate::auth::resource::{Resource, for_config};
 use crate::config::function_mode::Module;
 use crate::config::md5::Md5;
 use crate::containers::slab::Slab;
-use crate::counts::{Counters, Deliveries};
+use crate::counts::{Counters, DeliveryCounters};
 use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
 use crate::home::fuzzy::{Configs, Services};
@@ -124,10 +124,10 @@ impl PushModule for Configs {
     fn message(all: &mut Subscriptions<Self>, _: &mut Context, index: u32, number: u64) -> Body {
         let key = &all.topic_of(index).key;
         let has_tenant = !all.records[index].client.blank_tenant;
-        response::config::notify(id::for_listener(number, index), key, has_tenant)
+        response::config::change_notify_push(id::for_listener(number, index), key, has_tenant)
     }
 
-    fn deliveries(counters: &mut Counters) -> &mut Deliveries {
+    fn deliveries(counters: &mut Counters) -> &mut DeliveryCounters {
         &mut counters.configs.notifications
     }
 

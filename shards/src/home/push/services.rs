@@ -10,7 +10,7 @@
 use crate::auth::resource::{Resource, for_service};
 use crate::config::function_mode::Module;
 use crate::containers::intern::Interner;
-use crate::counts::{Counters, Deliveries};
+use crate::counts::{Counters, DeliveryCounters};
 use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
 use crate::home::fuzzy::{FuzzyModule, Services};
@@ -109,10 +109,10 @@ impl PushModule for Services {
         if info.is_unique() {
             all.copied_bytes += info.len();
         }
-        response::naming::notify(id::for_subscription(number, index), info)
+        response::naming::subscriber_push(id::for_subscription(number, index), info)
     }
 
-    fn deliveries(counters: &mut Counters) -> &mut Deliveries {
+    fn deliveries(counters: &mut Counters) -> &mut DeliveryCounters {
         &mut counters.pushes
     }
 

@@ -18,7 +18,7 @@ use crate::message::body::Body;
 use crate::message::waiter::Waiter;
 use crate::naming::view::{Filter, View};
 use crate::response;
-use crate::response::naming::{GrpcRejection, over_limit};
+use crate::response::naming::{GrpcRejection, over_limit_rejection};
 use crate::settings::PlantedBug;
 use std::sync::Arc;
 
@@ -39,11 +39,11 @@ impl Subscriptions<Services> {
             || self.records.len() >= SUBSCRIPTIONS_PER_CORE_MAX
         {
             cx.env.counters.rejections.subscriptions += 1;
-            return Err(over_limit("Too many subscriptions on this connection."));
+            return Err(over_limit_rejection("Too many subscriptions on this connection."));
         }
         let budget = cx.env.config_tables.budget();
         budget.admit_watches(connection.subscriptions.count as usize, 1)?;
-        budget.admit_watches_in([service.namespace()])?;
+        budget.admit_namespace_watches([service.namespace()])?;
         let filter = self.filters.intern(filter.clone());
         let list = &mut connection.subscriptions;
         let index = self.add(conn.slot, list, service, filter);
@@ -211,7 +211,7 @@ impl Subscriptions<Services> {
     }
 
     fn subscribe_response(&mut self, service: Option<u32>, view: &View, filter: &Filter) -> Body {
-        response::naming::subscribe(match service {
+        response::naming::subscribe_response(match service {
             Some(service) => self.topics[service].state.bodies.get(view, filter),
             None => view.body(filter),
         })

@@ -1,7 +1,7 @@
 //! The subscriptions of this core's connections, grouped by topic (a service or a config).
 
 use crate::budget::usage::{Amount, Ledger};
-use crate::containers::index::Index;
+use crate::containers::index::RecordIndex;
 use crate::containers::slab::{END, Slab};
 use crate::home::conns::connection::SubscriptionList;
 use crate::home::push::Subscriptions;
@@ -112,8 +112,8 @@ impl<M: PushModule> Subscriptions<M> {
         Self {
             records: Slab::default(),
             topics: Slab::default(),
-            by_pair: Index::new(hasher.clone()),
-            by_key: Index::new(hasher),
+            by_pair: RecordIndex::new(hasher.clone()),
+            by_key: RecordIndex::new(hasher),
             ready: VecDeque::new(),
             fan_out_queue: VecDeque::new(),
             window: Window::default(),

@@ -6,7 +6,7 @@
 
 pub mod watch;
 
-use crate::containers::index::Index;
+use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
 use crate::key::ServiceKey;
 use crate::naming::view::View;
@@ -32,7 +32,7 @@ struct WatchedService {
 #[derive(Debug)]
 pub struct Watchers {
     services: Slab<WatchedService>,
-    by_key: Index,
+    by_key: RecordIndex,
     by_ticket: HashMap<u32, u32, RandomState>,
 }
 
@@ -40,7 +40,7 @@ impl Watchers {
     pub fn new(hasher: RandomState) -> Self {
         Self {
             services: Slab::default(),
-            by_key: Index::new(hasher.clone()),
+            by_key: RecordIndex::new(hasher.clone()),
             by_ticket: HashMap::with_hasher(hasher),
         }
     }

@@ -25,7 +25,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, _: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
-        let tag = validate::config::listen_tag(call.tag)?;
+        let tag = validate::config::validate_listen_tag(call.tag)?;
         let contexts = self.contexts.as_deref().unwrap_or_default();
         let mut names = Vec::with_capacity(contexts.len());
         for context in contexts {
@@ -56,7 +56,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             let client_md5 = context.md5.as_deref().unwrap_or("");
             let is_current =
                 served.map_or(client_md5.is_empty(), |served| served.md5.eq_hex(client_md5));
-            let key = ServedConfig::key(config.as_ref(), name);
+            let key = ServedConfig::requested_key(config.as_ref(), name);
             let blank_tenant = validate::config::is_blank_tenant(&context.tenant);
             drop(config);
             let listener = Listener::new(Md5::parse(client_md5), blank_tenant);

@@ -1,7 +1,7 @@
 //! `ConfigPublishRequest` and `ConfigRemoveRequest`: commands for the Raft core.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::auth::request::config;
+use crate::auth::request::config_permission;
 use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
@@ -12,7 +12,7 @@ use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 
 impl UnaryRequest for ConfigPublishRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
-        config(Action::Write, &self.tenant, &self.group, &self.data_id)
+        config_permission(Action::Write, &self.tenant, &self.group, &self.data_id)
     }
 
     fn creates_subscription(&self) -> bool {
@@ -31,7 +31,7 @@ impl UnaryRequest for ConfigPublishRequest<'_> {
 
 impl UnaryRequest for ConfigRemoveRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
-        config(Action::Write, &self.tenant, &self.group, &self.data_id)
+        config_permission(Action::Write, &self.tenant, &self.group, &self.data_id)
     }
 
     fn creates_subscription(&self) -> bool {
@@ -41,7 +41,8 @@ impl UnaryRequest for ConfigRemoveRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let ip = home.cx.conns.client_ip(call.waiter);
         let caller = Caller { client_ip: &ip, user: call.author, now: turn.now };
-        let command = validate::config::remove(self, &home.cx.env.settings.config, caller)?;
+        let command =
+            validate::config::removal_command(self, &home.cx.env.settings.config, caller)?;
         home.cx.env.counters.configs.removes += 1;
         home.propose(call.waiter, Purpose::Remove, command, turn)
     }

@@ -1,7 +1,7 @@
 //! `ConfigQueryRequest`: served from the shared tables, with no cross-core message or content copy.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::auth::request::config;
+use crate::auth::request::config_permission;
 use crate::auth::resource::{Action, Resource};
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
@@ -13,7 +13,7 @@ use nacre_proto::config::ConfigQueryRequest;
 
 impl UnaryRequest for ConfigQueryRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
-        config(Action::Read, &self.tenant, &self.group, &self.data_id)
+        config_permission(Action::Read, &self.tenant, &self.group, &self.data_id)
     }
 
     fn creates_subscription(&self) -> bool {
@@ -22,7 +22,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, _: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
-        let op = validate::config::query(self, &home.cx.env.settings.config)?;
+        let op = validate::config::validate_query(self, &home.cx.env.settings.config)?;
         home.cx.env.counters.configs.queries += 1;
         let listens = home.listeners.notifications().has_listeners(&home.cx, waiter.conn);
         let find_gray = |entry: &Entry| {
@@ -45,7 +45,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
             None => (response::config::not_found_response(op.tag), None),
         };
         if listens {
-            let key = ServedConfig::key(config.as_ref(), op.name);
+            let key = ServedConfig::requested_key(config.as_ref(), op.name);
             home.listeners.notifications_mut().record_read(waiter.conn, &key, md5);
         }
         Ok(Some(body))

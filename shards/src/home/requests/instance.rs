@@ -1,7 +1,7 @@
 //! `InstanceRequest`, `PersistentInstanceRequest`, `BatchInstanceRequest`: (de)register instances.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::auth::request::naming;
+use crate::auth::request::service_permission;
 use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
@@ -14,16 +14,18 @@ use crate::naming::check;
 use crate::naming::check::Params;
 use crate::naming::host::{HeartbeatTimes, Host, IdGenerator, Publication};
 use crate::naming::rules::NamingSettings;
-use crate::response::naming::{GrpcRejection, over_limit};
+use crate::response::naming::{GrpcRejection, over_limit_rejection};
 use crate::time::Now;
-use crate::validate::naming::{Name, check_fields, check_params, missing_param};
+use crate::validate::naming::{
+    RawServiceName, check_params, check_stored_field_limits, missing_param,
+};
 use crate::validate::replicated;
 use nacre_proto::naming::{BatchInstanceRequest, Instance, InstanceRequest};
 use nacre_proto::request::Kind;
 
 impl UnaryRequest for InstanceRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
-        naming(Action::Write, &self.namespace, &self.group_name, &self.service_name)
+        service_permission(Action::Write, &self.namespace, &self.group_name, &self.service_name)
     }
 
     fn creates_subscription(&self) -> bool {
@@ -61,7 +63,7 @@ impl UnaryRequest for InstanceRequest<'_> {
 
 impl UnaryRequest for BatchInstanceRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
-        naming(Action::Write, &self.namespace, &self.group_name, &self.service_name)
+        service_permission(Action::Write, &self.namespace, &self.group_name, &self.service_name)
     }
 
     fn creates_subscription(&self) -> bool {
@@ -109,7 +111,7 @@ fn publish(
     let published = &mut connection.links.get_or_insert_default().published;
     if published.len() >= PUBLISHED_PER_CONNECTION_MAX && !published.contains(&service) {
         home.cx.env.counters.rejections.published += 1;
-        return Err(over_limit("Too many services published by this connection."));
+        return Err(over_limit_rejection("Too many services published by this connection."));
     }
     published.insert(&service, &home.hasher);
     let profile = connection.profile;
@@ -136,14 +138,14 @@ pub fn check_ephemeral(
     now: Now,
     ids: &mut IdGenerator,
 ) -> Result<InstanceOp, GrpcRejection> {
-    let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
+    let name = RawServiceName::new(&request.namespace, &request.group_name, &request.service_name);
     let instance = request.instance.as_ref();
     check_params(&name.params_with(instance), rules)?;
     let service = name.required_key()?;
     match request.operation.as_deref() {
         Some("registerInstance") => {
             let instance = instance.ok_or_else(|| missing_param("instance"))?;
-            check_fields(instance)?;
+            check_stored_field_limits(instance)?;
             check_registration(instance)?;
             let host = Host::new(instance, &service, ids, now);
             let publication = Box::new(Publication::One(host));
@@ -163,7 +165,7 @@ pub fn check_persistent(
     now: Now,
     ids: &mut IdGenerator,
 ) -> Result<CheckedCall, GrpcRejection> {
-    let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
+    let name = RawServiceName::new(&request.namespace, &request.group_name, &request.service_name);
     let instance = request.instance.as_ref();
     check_params(&name.params_with(instance), rules)?;
     let service = name.required_key()?;
@@ -174,7 +176,7 @@ pub fn check_persistent(
         other => return Err(GrpcRejection::unsupported(other)),
     };
     let instance = instance.ok_or_else(|| missing_param("instance"))?;
-    check_fields(instance)?;
+    check_stored_field_limits(instance)?;
     Ok(match purpose {
         Purpose::Register => {
             let host = Host::new(instance, &service, ids, now);
@@ -195,7 +197,7 @@ pub fn check_batch(
     now: Now,
     ids: &mut IdGenerator,
 ) -> Result<(ServiceKey, Box<Publication>), GrpcRejection> {
-    let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
+    let name = RawServiceName::new(&request.namespace, &request.group_name, &request.service_name);
     check_params(&name.params(), rules)?;
     let instances = request.instances.as_deref();
     for instance in instances.unwrap_or_default() {
@@ -214,7 +216,7 @@ pub fn check_batch(
         return Err(GrpcRejection::unsupported(request.operation.as_deref()));
     }
     let instances = instances.ok_or_else(|| missing_param("instances"))?;
-    instances.iter().try_for_each(check_fields)?;
+    instances.iter().try_for_each(check_stored_field_limits)?;
     let hosts = instances.iter().map(|instance| Host::new(instance, &service, ids, now)).collect();
     Ok((service, Box::new(Publication::Batch(hosts))))
 }

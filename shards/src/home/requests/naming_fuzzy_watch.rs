@@ -57,7 +57,7 @@ pub(super) fn check(
     let text = request.group_key_pattern.as_deref().unwrap_or("");
     if text.len() > FUZZY_PATTERN_BYTES_MAX {
         let reason = check::too_long_message("groupKeyPattern", FUZZY_PATTERN_BYTES_MAX);
-        return Err(GrpcRejection::param(&reason));
+        return Err(GrpcRejection::invalid(&reason));
     }
     let watches = match request.watch_type.as_deref() {
         Some("WATCH") => true,

@@ -2,7 +2,7 @@
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::private::HiddenItems;
-use crate::auth::request::naming;
+use crate::auth::request::service_permission;
 use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
@@ -13,14 +13,14 @@ use crate::message::result::CallResult;
 use crate::naming::rules::NamingSettings;
 use crate::response;
 use crate::response::naming::GrpcRejection;
-use crate::validate::naming::{Name, check_params};
+use crate::validate::naming::{RawServiceName, check_params};
 use nacre_proto::naming::ServiceListRequest;
 use nacre_proto::request::Kind;
 
 impl UnaryRequest for ServiceListRequest<'_> {
     /// Requires permission on the whole group, which is listed even if the request names a service.
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
-        naming(Action::Read, &self.namespace, &self.group_name, &None)
+        service_permission(Action::Read, &self.namespace, &self.group_name, &None)
     }
 
     fn creates_subscription(&self) -> bool {
@@ -42,7 +42,7 @@ pub fn check(
     rules: &NamingSettings,
     hidden: Option<HiddenItems>,
 ) -> Result<CheckedCall, GrpcRejection> {
-    let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
+    let name = RawServiceName::new(&request.namespace, &request.group_name, &request.service_name);
     check_params(&name.params(), rules)?;
     name.check_key_length()?;
     Ok(CheckedCall::Names {
@@ -57,7 +57,7 @@ pub fn check(
 pub fn response(result: CallResult) -> Body {
     match result {
         CallResult::Services { count, services } => {
-            response::naming::service_list(count, services.iter().map(ServiceKey::service))
+            response::naming::service_list_response(count, services.iter().map(ServiceKey::service))
         }
         other => response::naming::read_error_response(Kind::ServiceList, &other),
     }

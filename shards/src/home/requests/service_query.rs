@@ -1,7 +1,7 @@
 //! `ServiceQueryRequest`: the instances of a service.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
-use crate::auth::request::naming;
+use crate::auth::request::service_permission;
 use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
@@ -12,12 +12,12 @@ use crate::naming::check::Params;
 use crate::naming::rules::NamingSettings;
 use crate::naming::view::Filter;
 use crate::response::naming::GrpcRejection;
-use crate::validate::naming::{Name, check_clusters, check_params};
+use crate::validate::naming::{RawServiceName, check_clusters, check_params};
 use nacre_proto::naming::ServiceQueryRequest;
 
 impl UnaryRequest for ServiceQueryRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
-        naming(Action::Read, &self.namespace, &self.group_name, &self.service_name)
+        service_permission(Action::Read, &self.namespace, &self.group_name, &self.service_name)
     }
 
     fn creates_subscription(&self) -> bool {
@@ -42,7 +42,7 @@ pub fn check(
     request: &ServiceQueryRequest<'_>,
     rules: &NamingSettings,
 ) -> Result<(ServiceKey, Filter), GrpcRejection> {
-    let name = Name::new(&request.namespace, &request.group_name, &request.service_name);
+    let name = RawServiceName::new(&request.namespace, &request.group_name, &request.service_name);
     let clusters = request.cluster.as_deref().unwrap_or("");
     check_params(
         &Params { clusters: Some(clusters), port: Some(request.udp_port), ..name.params() },

@@ -1,7 +1,7 @@
 //! Inspection queries about clients: connections, publishers, subscribers.
 
 use crate::key::{ConnKey, ServiceKey};
-use crate::message::profile::{Abilities, Source};
+use crate::message::profile::{Abilities, ClientSource};
 
 /// A pagination cursor, valid only on the core that returned it. The default is the first page.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    pub fn after_rows(rows: u32) -> Self {
+    pub fn skipping_rows(rows: u32) -> Self {
         Self { skip: rows, ..Self::default() }
     }
 
@@ -23,7 +23,7 @@ impl Cursor {
         self.slot
     }
 
-    pub(crate) fn next_part(&mut self) {
+    pub(crate) fn start_next_part(&mut self) {
         *self = Self { part: self.part + 1, slot: 0, offset: 0, skip: self.skip };
     }
 }
@@ -70,7 +70,7 @@ pub struct ConnectionRow {
     pub version: Box<str>,
     pub app: Box<str>,
     pub tenant: Box<str>,
-    pub source: Source,
+    pub source: ClientSource,
     pub is_naming: bool,
     pub labels: Box<[(Box<str>, Box<str>)]>,
     pub abilities: Option<Abilities>,
@@ -104,13 +104,13 @@ pub enum Client {
 pub struct AddressRow {
     pub service: ServiceKey,
     pub address: Address,
-    pub role: Role,
+    pub role: AddressRole,
     /// Time of the client's last heartbeat or poll, in Unix ms.
     pub active_ms: u64,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum Role {
+pub enum AddressRole {
     Publishes { cluster: Box<str> },
     Polls { agent: Box<str> },
 }

@@ -58,7 +58,7 @@ impl Host {
     }
 
     /// The port and the gRPC service to check, if the instance has opted in.
-    pub fn grpc_check(&self) -> Option<(i32, Arc<str>)> {
+    pub fn grpc_check_target(&self) -> Option<(i32, Arc<str>)> {
         if !self.opts_in_to_checks() {
             return None;
         }
@@ -69,7 +69,7 @@ impl Host {
     }
 
     /// Applies a health check result to the instance. Returns true if its status changed.
-    fn set_status(&mut self, status: CheckStatus) -> bool {
+    fn set_check_status(&mut self, status: CheckStatus) -> bool {
         let hidden =
             if status == CheckStatus::Hidden { CheckOptIn::Hidden } else { CheckOptIn::Yes };
         let before = std::mem::replace(&mut self.opt_in, hidden);
@@ -83,10 +83,10 @@ impl Publication {
     }
 
     /// Sets the check status of the opted-in instance at this address. Returns true if it changed.
-    pub fn set_status(&mut self, ip: &str, port: i32, status: CheckStatus) -> bool {
+    pub fn set_check_status(&mut self, ip: &str, port: i32, status: CheckStatus) -> bool {
         let hosts = self.hosts_mut().iter_mut();
         let checked = hosts.filter(|host| host.opts_in_to_checks() && host.is_at(ip, port));
-        checked.fold(false, |changed, host| changed | host.set_status(status))
+        checked.fold(false, |changed, host| changed | host.set_check_status(status))
     }
 }
 
@@ -121,7 +121,7 @@ mod tests {
             ),
             (&[grpc, (PORT_KEY, "x")], Some((80, ""))),
         ] {
-            let check = host(metadata).grpc_check();
+            let check = host(metadata).grpc_check_target();
             let check = check.as_ref().map(|(port, service)| (*port, &**service));
             assert_eq!(check, expected, "{metadata:?}");
         }
@@ -132,16 +132,16 @@ mod tests {
         let opted_in = host(&[(CHECK_KEY, GRPC)]);
         let mut all = Publication::Batch([opted_in.clone(), host(&[])].into());
         let before = all.clone();
-        assert!(!all.set_status("10.0.0.2", 80, CheckStatus::Hidden));
-        assert!(all.set_status("10.0.0.1", 80, CheckStatus::Unhealthy));
+        assert!(!all.set_check_status("10.0.0.2", 80, CheckStatus::Hidden));
+        assert!(all.set_check_status("10.0.0.1", 80, CheckStatus::Unhealthy));
         assert!(
             !all.hosts()[0].healthy() && all.hosts()[1].healthy(),
             "only opted-in instances change"
         );
-        assert!(all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
-        assert!(!all.set_status("10.0.0.1", 80, CheckStatus::Hidden));
+        assert!(all.set_check_status("10.0.0.1", 80, CheckStatus::Hidden));
+        assert!(!all.set_check_status("10.0.0.1", 80, CheckStatus::Hidden));
         assert_eq!(all.visible_hosts().count(), 1);
-        assert!(all.set_status("10.0.0.1", 80, CheckStatus::Healthy));
+        assert!(all.set_check_status("10.0.0.1", 80, CheckStatus::Healthy));
         assert_eq!(all, before);
     }
 }

@@ -86,7 +86,7 @@ impl Host {
 
     /// Appends the response of `GET /ns/instance` (`http-api.md` 3.1, 5). `service_key` is the API
     /// version's key for the service's name.
-    pub fn write_detail(&self, service_key: &str, grouped: &GroupedName, out: &mut Vec<u8>) {
+    pub fn write_detail_json(&self, service_key: &str, grouped: &GroupedName, out: &mut Vec<u8>) {
         out.extend_from_slice(b"{\"");
         out.extend_from_slice(service_key.as_bytes());
         out.extend_from_slice(b"\":\"");
@@ -135,7 +135,7 @@ mod tests {
 
     fn json(host: &Host) -> Value {
         let mut out = Vec::new();
-        host.write(&GroupedName::new(&key()), &mut out);
+        host.write_json(&GroupedName::new(&key()), &mut out);
         serde_json::from_slice(&out).unwrap()
     }
 
@@ -196,7 +196,7 @@ mod tests {
     fn instance_detail_json_matches_nacos() {
         let instance = Instance { metadata: [("a", "b")].into_iter().collect(), ..base_instance() };
         let mut out = Vec::new();
-        host(&instance).write_detail("service", &GroupedName::new(&key()), &mut out);
+        host(&instance).write_detail_json("service", &GroupedName::new(&key()), &mut out);
         let expected = r#"{"service":"g@@s","ip":"10.0.0.1","port":80,"clusterName":"DEFAULT",
             "weight":1.0,"healthy":true,"instanceId":"10.0.0.1#80#DEFAULT#g@@s",
             "metadata":{"a":"b"}}"#;

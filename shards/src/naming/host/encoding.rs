@@ -13,7 +13,7 @@ const HEALTHY: u8 = 2;
 const ENABLED: u8 = 4;
 
 impl IdForm {
-    const fn number(self) -> u8 {
+    const fn to_u8(self) -> u8 {
         match self {
             IdForm::Text => 0,
             IdForm::Null => 1,
@@ -44,7 +44,7 @@ impl Host {
         writer.u64(u64::from(self.port as u32));
         let start = usize::from(self.ip_bytes);
         writer.text(&self.text[start..start + usize::from(self.cluster_bytes)]);
-        writer.u8(self.id.number());
+        writer.u8(self.id.to_u8());
         writer.text(self.id_text());
         writer.raw(&self.weight_bits.to_le_bytes());
         writer.text(self.metadata());
@@ -121,7 +121,7 @@ mod tests {
         Host::new(instance, &key, &mut IdGenerator::new(Core(0)), now).into_persistent()
     }
 
-    fn encoded(host: &Host) -> Vec<u8> {
+    fn encode_host(host: &Host) -> Vec<u8> {
         let mut writer = Writer::default();
         host.encode(&mut writer);
         writer.finish()
@@ -149,7 +149,7 @@ mod tests {
         ];
         for instance in table {
             let host = host(&instance);
-            let bytes = encoded(&host);
+            let bytes = encode_host(&host);
             let mut reader = Reader::new(&bytes);
             assert_eq!(Host::decode(&mut reader), Ok(host.clone()), "{instance:?}");
             assert_eq!(reader.finish(), Ok(()));
@@ -172,12 +172,12 @@ mod tests {
             let metadata = [("a", "b")].into_iter().collect();
             let ip = Some("10.0.0.1".into());
             let instance = Instance { ip, port: 80, metadata, ..Instance::default() };
-            let mut bytes = encoded(&host(&instance));
+            let mut bytes = encode_host(&host(&instance));
             let at = at % bytes.len();
             bytes[at] = byte;
             if let Ok(host) = Host::decode(&mut Reader::new(&bytes)) {
                 let mut out = Vec::new();
-                host.write(&super::super::GroupedName::new(&ServiceKey::from_valid("n", "g", "s")), &mut out);
+                host.write_json(&super::super::GroupedName::new(&ServiceKey::from_valid("n", "g", "s")), &mut out);
             }
         }
     }

@@ -4,7 +4,7 @@ use super::{Edit, Host};
 use nacre_proto::text::Pairs;
 
 /// The metadata key that marks an instance as a mirror.
-pub const MARK: &str = "nacre.bridge";
+pub const MIRROR_KEY: &str = "nacre.bridge";
 
 /// The metadata key of a *hold*: an override that disables its address unless it sets `enabled`.
 /// The bridge sets one while it does not know whether an operator or the client disabled an
@@ -30,14 +30,14 @@ pub const SAVED_KEYS: [(&str, &str); 3] = [
 pub fn original_key(key: &str) -> Option<&str> {
     match SAVED_KEYS.iter().find(|(replaced, saved)| key == *replaced || key == *saved) {
         Some((replaced, saved)) => (key == *saved).then_some(*replaced),
-        None => (key != MARK).then_some(key),
+        None => (key != MIRROR_KEY).then_some(key),
     }
 }
 
 impl Host {
     /// Whether the metadata has [`MIRROR_KEY`]. A substring check avoids most JSON parsing.
     pub fn is_mirror(&self) -> bool {
-        self.text.contains(MARK) && self.has_metadata_key(MARK)
+        self.text.contains(MIRROR_KEY) && self.has_metadata_key(MIRROR_KEY)
     }
 
     /// Whether this mirror is from the bridge of release 0.1, which renews it with heartbeats.

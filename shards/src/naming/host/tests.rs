@@ -13,13 +13,13 @@ fn host(instance: &Instance<'_>) -> Host {
 
 fn json_text(host: &Host) -> String {
     let mut out = Vec::new();
-    let at = host.write(&GroupedName::new(&service()), &mut out);
+    let at = host.write_json(&GroupedName::new(&service()), &mut out);
     let flag = if host.healthy() { "true," } else { "false," };
     assert!(out[at..].starts_with(flag.as_bytes()), "the position of `healthy`");
     String::from_utf8(out).unwrap()
 }
 
-fn json_of(instance: &Instance<'_>) -> Value {
+fn to_json(instance: &Instance<'_>) -> Value {
     serde_json::from_str(&json_text(&host(instance))).unwrap()
 }
 
@@ -44,7 +44,7 @@ fn java_instance_json_matches_reference() {
 
 #[test]
 fn id_generator_is_simple_without_metadata() {
-    let json = json_of(&base_instance());
+    let json = to_json(&base_instance());
     assert_eq!(json["metadata"], json!({}));
     assert_eq!(json["instanceIdGenerator"], "simple");
 }
@@ -59,7 +59,7 @@ fn instance_id_contains_the_cluster_as_sent() {
         (Some("c-1"), "192.0.2.11#8080#c-1#DEFAULT_GROUP@@j31-svc", "c-1"),
     ];
     for (cluster, id, expected_cluster) in table {
-        let json = json_of(&Instance { cluster_name: cluster.map(Into::into), ..base_instance() });
+        let json = to_json(&Instance { cluster_name: cluster.map(Into::into), ..base_instance() });
         assert_eq!(json["instanceId"], id);
         assert_eq!(json["clusterName"], expected_cluster);
     }
@@ -67,12 +67,12 @@ fn instance_id_contains_the_cluster_as_sent() {
 
 #[test]
 fn id_uses_client_supplied_id_or_service_name() {
-    let json = json_of(&Instance { instance_id: Some("mine \"1\"".into()), ..base_instance() });
+    let json = to_json(&Instance { instance_id: Some("mine \"1\"".into()), ..base_instance() });
     assert_eq!(json["instanceId"], "mine \"1\"");
-    let json = json_of(&Instance { service_name: Some("other".into()), ..base_instance() });
+    let json = to_json(&Instance { service_name: Some("other".into()), ..base_instance() });
     assert_eq!(json["instanceId"], "192.0.2.11#8080#null#other");
     assert_eq!(json["serviceName"], "DEFAULT_GROUP@@j31-svc");
-    let json = json_of(&Instance { ip: None, ..base_instance() });
+    let json = to_json(&Instance { ip: None, ..base_instance() });
     assert_eq!(json["instanceId"], "null#8080#null#DEFAULT_GROUP@@j31-svc");
     assert!(json.get("ip").is_none());
 }
@@ -87,7 +87,7 @@ fn only_numeric_reserved_metadata_sets_heartbeat_times() {
         ("customInstanceId", "gone"),
         ("publishInstanceWeight", "gone"),
     ];
-    let json = json_of(&Instance { metadata: metadata.into_iter().collect(), ..base_instance() });
+    let json = to_json(&Instance { metadata: metadata.into_iter().collect(), ..base_instance() });
     assert_eq!(json["instanceHeartBeatInterval"], 1000);
     assert_eq!(json["instanceHeartBeatTimeOut"], 15000);
     assert_eq!(json["ipDeleteTimeout"], 30000);
@@ -95,7 +95,7 @@ fn only_numeric_reserved_metadata_sets_heartbeat_times() {
     assert_eq!(json["metadata"].as_object().unwrap().len(), 4);
     // Metadata that has only reserved keys counts as empty.
     let metadata = [("customInstanceId", "x")].into_iter().collect();
-    let json = json_of(&Instance { metadata, ..base_instance() });
+    let json = to_json(&Instance { metadata, ..base_instance() });
     assert_eq!((&json["metadata"], &json["instanceIdGenerator"]), (&json!({}), &json!("simple")));
 }
 
@@ -103,12 +103,12 @@ fn only_numeric_reserved_metadata_sets_heartbeat_times() {
 fn snowflake_ids_are_unique_and_repeatable() {
     let metadata: Pairs = [("preserved.instance.id.generator", "snowflake")].into_iter().collect();
     let instance = Instance { metadata, ..base_instance() };
-    let json = json_of(&instance);
+    let json = to_json(&instance);
     let id = json["instanceId"].as_str().unwrap();
     let (number, rest) = id.split_once('#').unwrap();
     assert!(number.parse::<u64>().unwrap() > 0);
     assert_eq!(rest, "null#DEFAULT_GROUP@@j31-svc");
-    assert_eq!(json_of(&instance), json);
+    assert_eq!(to_json(&instance), json);
 
     let (mut one, mut other) = (IdGenerator::new(Core(1)), IdGenerator::new(Core(2)));
     let mut seen = std::collections::HashSet::new();
@@ -133,7 +133,7 @@ fn unusual_values_produce_valid_json() {
         metadata: [("k\u{1}", "v\"")].into_iter().collect(),
         ..Instance::default()
     };
-    let json = json_of(&instance);
+    let json = to_json(&instance);
     assert_eq!((&json["ip"], &json["port"]), (&json!("a\"b\\\n"), &json!(-1)));
     assert_eq!((&json["healthy"], &json["enabled"]), (&json!(false), &json!(false)));
     assert_eq!(json["weight"], "Infinity");
@@ -142,7 +142,7 @@ fn unusual_values_produce_valid_json() {
 }
 
 #[test]
-fn json_bytes_is_exact_for_common_hosts_and_an_upper_bound_for_others() {
+fn json_len_hint_is_exact_for_common_hosts_and_else_an_upper_bound() {
     let metadata: Pairs = [("zone", "a"), ("version", "1")].into_iter().collect();
     let reserved = [("preserved.heart.beat.interval", "100")].into_iter().collect();
     let usual = [
@@ -157,7 +157,7 @@ fn json_bytes_is_exact_for_common_hosts_and_an_upper_bound_for_others() {
     for instance in usual {
         let host = host(&instance);
         assert_eq!(
-            host.json_bytes(&GroupedName::new(&service())),
+            host.json_len_hint(&GroupedName::new(&service())),
             json_text(&host).len(),
             "{instance:?}"
         );
@@ -171,7 +171,7 @@ fn json_bytes_is_exact_for_common_hosts_and_an_upper_bound_for_others() {
     for instance in unusual {
         let host = host(&instance);
         assert!(
-            host.json_bytes(&GroupedName::new(&service())) >= json_text(&host).len(),
+            host.json_len_hint(&GroupedName::new(&service())) >= json_text(&host).len(),
             "{instance:?}"
         );
     }

@@ -122,16 +122,16 @@ fn local_value_overrides_replicated_until_set_for_all() {
     shared.set_local("healthCheckTimes", "7").unwrap();
     assert!(shared.set_local("check?", "x").is_err());
     all.put("pushEnabled", "false").unwrap();
-    shared.publish(&all);
+    shared.store_replicated(&all);
     let now = shared.load();
     assert_eq!((now.health_check_enabled, now.push_enabled, now.check_times), (false, false, 7));
     all.put("check", "true").unwrap();
-    shared.publish(&all);
+    shared.store_replicated(&all);
     let now = shared.load();
     assert_eq!((now.health_check_enabled, now.push_enabled, now.check_times), (true, false, 7));
     // Publishing another entry republishes `check` unchanged, which must not undo the local value.
     shared.set_local("check", "false").unwrap();
     all.put("distro", "false").unwrap();
-    shared.publish(&all);
+    shared.store_replicated(&all);
     assert!(!shared.load().health_check_enabled);
 }

@@ -11,11 +11,11 @@ const BEFORE_NAME: &str = "{\"name\":";
 impl View {
     /// [`View::body`] with the name `group@@service`, for HTTP responses and UDP pushes.
     pub fn grouped_body(&self, filter: &Filter) -> Bytes {
-        self.grouped_body_for(filter, Quirks::default())
+        self.grouped_body_with_quirks(filter, Quirks::default())
     }
 
     /// Like [`View::grouped_body`], with the workarounds that a client with these quirks needs.
-    pub fn grouped_body_for(&self, filter: &Filter, quirks: Quirks) -> Bytes {
+    pub fn grouped_body_with_quirks(&self, filter: &Filter, quirks: Quirks) -> Bytes {
         let plain = self.body(filter);
         let mut name = Vec::with_capacity(self.service.service().len() + 2);
         json::write_string(&mut name, self.service.service());
@@ -35,14 +35,14 @@ impl View {
 
     /// Returns only the `hosts` array of [`View::body`], optionally with disabled instances.
     pub fn hosts_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
-        let selected = self.select(filter, enabled_only);
-        let protected = self.is_protected(&selected, filter.healthy_only);
+        let selected = self.select_hosts(filter, enabled_only);
+        let protected = self.reaches_protect_threshold(&selected, filter.healthy_only);
         self.json_array(&selected, protected)
     }
 
     /// The number of instances, disabled ones included, and one page of them as a JSON array.
     pub fn hosts_page(&self, filter: &Filter, start: usize, items: usize) -> (usize, Bytes) {
-        let selected = self.select(filter, false);
+        let selected = self.select_hosts(filter, false);
         let end = start.saturating_add(items).min(selected.len());
         (selected.len(), self.json_array(&selected[start.min(end)..end], false))
     }
@@ -53,7 +53,7 @@ impl View {
         enabled.map(|span| &self.text[span.start as usize..][..span.bytes as usize])
     }
 
-    pub fn has_clusters(&self, filter: &Filter) -> bool {
+    pub fn has_any_selected_cluster(&self, filter: &Filter) -> bool {
         let mut selected = filter.selected_clusters().into_iter().flatten().peekable();
         let exists = |name: &str| self.clusters.iter().any(|cluster| **cluster == *name);
         selected.peek().is_none() || selected.any(exists)

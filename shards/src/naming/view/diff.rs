@@ -10,7 +10,7 @@ use std::collections::{HashMap, HashSet};
 
 /// The changes between two views, as JSON arrays of instances.
 #[derive(Debug)]
-pub struct Diff {
+pub struct ViewDiff {
     /// All current instances at the addresses where something has changed.
     pub updated: Bytes,
     /// For each address that no longer has an instance, one of the instances that it had.
@@ -32,12 +32,12 @@ impl View {
         filter: &Filter,
         bytes_max: usize,
         hasher: &RandomState,
-    ) -> Option<Diff> {
-        let (old, new) = (base.select(filter, true), self.select(filter, true));
-        let was_protected = base.is_protected(&old, filter.healthy_only);
-        let is_protected = self.is_protected(&new, filter.healthy_only);
-        let old_content = |host: &HostSpan| base.content(*host, was_protected);
-        let new_content = |host: &HostSpan| self.content(*host, is_protected);
+    ) -> Option<ViewDiff> {
+        let (old, new) = (base.select_hosts(filter, true), self.select_hosts(filter, true));
+        let was_protected = base.reaches_protect_threshold(&old, filter.healthy_only);
+        let is_protected = self.reaches_protect_threshold(&new, filter.healthy_only);
+        let old_content = |host: &HostSpan| base.host_content(*host, was_protected);
+        let new_content = |host: &HostSpan| self.host_content(*host, is_protected);
 
         // Most changes keep the order, so that only a few instances need to be hashed.
         let is_same = |(old, new): &(&HostSpan, &HostSpan)| old_content(old) == new_content(new);
@@ -56,23 +56,23 @@ impl View {
         }
         let mut changed = HashSet::with_hasher(hasher.clone());
         let unbalanced = balances.into_values().filter(|(balance, ..)| *balance != 0_i32);
-        changed.extend(unbalanced.map(|(_, view, host)| view.address(host)));
+        changed.extend(unbalanced.map(|(_, view, host)| view.host_address(host)));
 
-        let is_updated = |host: &HostSpan| changed.contains(&self.address(*host));
+        let is_updated = |host: &HostSpan| changed.contains(&self.host_address(*host));
         let updated: Vec<_> = new.iter().copied().filter(is_updated).collect();
         for host in &updated {
-            changed.remove(&self.address(*host));
+            changed.remove(&self.host_address(*host));
         }
-        let is_removed = |host: &HostSpan| changed.remove(&base.address(*host));
+        let is_removed = |host: &HostSpan| changed.remove(&base.host_address(*host));
         let removed: Vec<_> = old_rest.iter().copied().filter(is_removed).collect();
         let bytes: usize = updated.iter().chain(&removed).map(|host| host.bytes as usize).sum();
-        (bytes <= bytes_max).then(|| Diff {
+        (bytes <= bytes_max).then(|| ViewDiff {
             updated: self.json_array(&updated, is_protected),
             removed: base.json_array(&removed, was_protected),
         })
     }
 
-    fn content(&self, host: HostSpan, is_protected: bool) -> HostContent<'_> {
+    fn host_content(&self, host: HostSpan, is_protected: bool) -> HostContent<'_> {
         let text = &self.text[host.start as usize..][..host.bytes as usize];
         let (before, rest) = text.split_at(host.healthy_at as usize);
         let stored = if host.healthy() { "true" } else { "false" };
@@ -80,7 +80,7 @@ impl View {
     }
 
     /// Extracts an instance's address from its JSON. A missing IP is empty; a negative port is 0.
-    fn address(&self, host: HostSpan) -> Address<'_> {
+    fn host_address(&self, host: HostSpan) -> Address<'_> {
         const IP: &[u8] = b",\"ip\":\"";
         // `{"instanceId":"…","ip":"…","port":80,"weight":1.0,"healthy":`
         let text = &self.text[host.start as usize..][..host.healthy_at as usize];

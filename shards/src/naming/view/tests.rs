@@ -101,7 +101,7 @@ fn reserved_capacity_is_exact() {
         let view = build_view(&specs[..count], None);
         let grouped = GroupedName::new(&service());
         let hosts = specs[..count].iter().copied().map(host);
-        let hosts: usize = hosts.map(|host| host.json_bytes(&grouped) + 1).sum();
+        let hosts: usize = hosts.map(|host| host.json_len_hint(&grouped) + 1).sum();
         let frame = head_and_tail_bytes(&service(), Some(""), 10_000, 1_795_264_929_711);
         assert_eq!(hosts.saturating_sub(1) + frame, view.text.len());
     }
@@ -241,18 +241,18 @@ proptest! {
     ) {
         const NAMES: [&str; 3] = ["a", "b", "DEFAULT"];
         let ips: Vec<String> = (0..40).map(|ip| ip.to_string()).collect();
-        let sketches: Vec<HostSpec> = picks.iter()
+        let specs: Vec<HostSpec> = picks.iter()
             .map(|(ip, cluster, healthy, enabled)| {
                 (&*String::leak(ips[*ip].clone()), NAMES[*cluster], *healthy, *enabled)
             })
             .collect();
-        let view = build_view(&sketches, None);
+        let view = build_view(&specs, None);
         let body = view.body(&filter(wanted.as_deref(), healthy_only));
         let text = wanted.unwrap_or_default();
         let parts: Vec<&str> = text.split(',').filter(|part| !part.is_empty()).collect();
         let all = text.trim().is_empty() || parts.is_empty();
         let mut seen = HashSet::new();
-        let expected: Vec<String> = sketches.iter()
+        let expected: Vec<String> = specs.iter()
             .filter(|sketch| seen.insert(**sketch))
             .filter(|(_, cluster, healthy, enabled)| {
                 *enabled && (!healthy_only || *healthy) && (all || parts.contains(cluster))

@@ -115,7 +115,7 @@ impl Fixture {
         };
         let command = Command::Naming(change).encode();
         let approved = ApprovedCommand { purpose: Purpose::Http, command };
-        self.call(CheckedCall::Approve { service: key, check: Precondition::Exists, approved })
+        self.call(CheckedCall::ProposeIf { service: key, check: Precondition::Exists, approved })
     }
 
     fn expect_rejection(&mut self, call: CheckedCall) -> (ErrorKind, Code) {
@@ -622,7 +622,7 @@ fn manual_health_requires_cluster_without_checker() {
         let change = NamingChange::SetCluster { service: ServiceRef::from_key(&key), cluster };
         let command = Command::Naming(change).encode();
         let approved = ApprovedCommand { purpose: Purpose::Http, command };
-        bench.call(CheckedCall::Approve { service: key, check: Precondition::Exists, approved })
+        bench.call(CheckedCall::ProposeIf { service: key, check: Precondition::Exists, approved })
     };
     assert_eq!(set(&mut bench, r#"{"type":"NONE"}"#), CallResult::Done);
     assert_eq!(bench.call(health(false)), CallResult::Done);

@@ -62,7 +62,7 @@ impl Fixture {
     }
 
     /// Advances the clock up to `now_ms`, stopping early when probes start. Returns those probes.
-    fn run_until(&mut self, now_ms: u64) -> Vec<Check> {
+    fn run_until(&mut self, now_ms: u64) -> Vec<ProbeRequest> {
         let mut out = Vec::new();
         while self.now_ms < now_ms && out.is_empty() {
             let next = self.wheel.next_ms().unwrap_or(now_ms).clamp(self.now_ms + 1, now_ms);
@@ -71,10 +71,10 @@ impl Fixture {
         out
     }
 
-    fn run_at(&mut self, now_ms: u64) -> Vec<Check> {
+    fn run_at(&mut self, now_ms: u64) -> Vec<ProbeRequest> {
         self.now_ms = now_ms;
         let mut out = Vec::new();
-        while let Some((timer, tick)) = self.wheel.next_due(now_ms) {
+        while let Some((timer, tick)) = self.wheel.pop_due(now_ms) {
             let Timer::Check(at) = timer else { panic!("{timer:?}") };
             self.with_context(|checks, context| checks.on_timer(at, tick, context));
         }
@@ -83,13 +83,13 @@ impl Fixture {
     }
 
     /// Advances the clock until a probe starts, and asserts that it is the only one.
-    fn next_probe(&mut self) -> Check {
+    fn next_probe(&mut self) -> ProbeRequest {
         let mut started = self.run_until(self.now_ms + 60_000);
         assert_eq!(started.len(), 1, "{started:?}");
         started.remove(0)
     }
 
-    fn finish_probe(&mut self, check: &Check, outcome: ProbeOutcome) {
+    fn finish_probe(&mut self, check: &ProbeRequest, outcome: ProbeOutcome) {
         self.with_context(|checks, context| checks.on_probe_done(check.id, outcome, context));
     }
 
@@ -342,7 +342,7 @@ fn changed_checker_applies_from_the_next_probe() {
     bench.put("10.0.0.1", 80, true);
     let check = bench.next_probe();
     assert_eq!((check.to, check.probe.clone()), ("10.0.0.1:80".parse().unwrap(), Probe::Connect));
-    bench.probe = Some(Probe::get("/up", "").unwrap());
+    bench.probe = Some(Probe::http("/up", "").unwrap());
     bench.check_port = Some(8_080);
     bench.put("10.0.0.1", 80, true);
     bench.finish_probe(&check, ProbeOutcome::Passed);
@@ -362,7 +362,7 @@ fn probes_are_bounded_per_core_and_host_without_starvation() {
         bench.put(&format!("10.1.{}.{}", number / 250, number % 250), 80, true);
         bench.put("10.0.0.1", number, true);
     }
-    let mut in_flight: Vec<Check> = Vec::new();
+    let mut in_flight: Vec<ProbeRequest> = Vec::new();
     let mut probed: BTreeMap<SocketAddr, u32> = BTreeMap::new();
     while probed.len() < 2_000 {
         assert!(bench.now_ms < 60_000, "only {} were probed", probed.len());

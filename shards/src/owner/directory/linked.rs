@@ -4,7 +4,7 @@ use super::Directory;
 use crate::config::sharing::record::Kind;
 use crate::config::sharing::{Sharing, service_key};
 use crate::key::ServiceKey;
-use crate::naming::fuzzy::{Name, NameChange, Pattern};
+use crate::naming::fuzzy::{MatchableName, NameChange, Pattern};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

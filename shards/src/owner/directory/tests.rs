@@ -19,7 +19,7 @@ fn now(tick_ms: u64) -> Now {
 }
 
 fn key(text: &str) -> ServiceKey {
-    parse_key(text).unwrap()
+    parse_service_key(text).unwrap()
 }
 
 fn publish(directory: &mut Directory, text: &str) {
@@ -57,7 +57,7 @@ fn watch(
     let known = known.iter().map(|key| (*key).into()).collect();
     let request = Box::new(Watch { pattern: pattern.into(), known, initializing: true });
     match directory.watch(now(0), Core(home), waiter, request.clone()) {
-        CoreReply::Watched { watch, body, differences, .. } => {
+        CoreReply::FuzzyWatched { watch, body, differences, .. } => {
             assert_eq!(watch, request);
             let code = json(&body)["errorCode"].as_i64().unwrap();
             (code, differences.iter().map(format_change).collect())

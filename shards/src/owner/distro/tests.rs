@@ -16,7 +16,7 @@ use crate::time::Now;
 use nacre_proto::naming::Instance;
 
 const CORES: CoreMap = CoreMap { cores: 1 };
-const PEER: Peer = Peer(1);
+const PEER: PeerId = PeerId(1);
 
 fn now(tick_ms: u64) -> Now {
     Now { tick_ms, unix_ms: 1_000 + tick_ms }
@@ -53,7 +53,7 @@ fn withdraw(owner: &mut OwnerState, n: u32, slot: u32) {
 
 /// Returns the node's outgoing changes since the last call, and its digests.
 fn changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
-    let waiter = Waiter::no_reply(Home(Core(0)));
+    let waiter = Waiter::for_internal_request(Home(Core(0)));
     owner.services.exchange_mut().unwrap().request_comparison();
     assert!(
         owner.handle_distro(now(0), Core(0), waiter, Request::Changes, &mut Vec::new()).is_none()
@@ -74,7 +74,7 @@ fn changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
 }
 
 fn execute(owner: &mut OwnerState, request: Request) -> Reply {
-    let waiter = Waiter::no_reply(Home(Core(0)));
+    let waiter = Waiter::for_internal_request(Home(Core(0)));
     match owner.handle_distro(now(0), Core(0), waiter, request, &mut Vec::new()) {
         Some(CoreReply::ApiReply { result: CallResult::Distro(reply), .. }) => *reply,
         other => panic!("{other:?}"),
@@ -181,7 +181,7 @@ fn purge_counts_services_that_lose_over_half_their_instances() {
 fn replicated_change_notifies_subscriber() {
     let (mut local, mut remote) = (node(), node());
     publish(&mut local, 1, 1, 80);
-    let waiter = Waiter::no_reply(Home(Core(0)));
+    let waiter = Waiter::for_internal_request(Home(Core(0)));
     let filter = Box::new(crate::naming::view::Filter::all());
     remote.handle(
         now(0),
@@ -244,7 +244,7 @@ fn registration_replaces_instance_from_previous_run() {
     else {
         panic!("two instances fit into one reply")
     };
-    const PREVIOUS_RUN: Peer = Peer(0);
+    const PREVIOUS_RUN: PeerId = PeerId(0);
     execute(&mut restarted, Request::Departed { peer: PREVIOUS_RUN, is_departed: true });
     execute(&mut restarted, Request::Apply { peer: PREVIOUS_RUN, items, digests: None });
     assert_eq!(ports(&restarted, 1), [80, 81]);
@@ -421,7 +421,7 @@ fn subscribe(
     at_ms: u64,
     age_ms: u32,
 ) -> std::sync::Arc<crate::naming::view::View> {
-    let waiter = Waiter::no_reply(Home(Core(0)));
+    let waiter = Waiter::for_internal_request(Home(Core(0)));
     let (filter, age_ms) = (Box::new(crate::naming::view::Filter::all()), Some(age_ms));
     let request = CoreRequest::Subscribe { waiter, service: service(1), filter, age_ms };
     match owner.handle(now(at_ms), Core(0), request) {
@@ -562,8 +562,8 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
     expected.sort();
     assert_eq!(compacted, expected);
     let mut older = node();
-    execute(&mut older, Request::Departed { peer: Peer::PREVIOUS_RUN, is_departed: true });
-    execute(&mut older, Request::Apply { peer: Peer::PREVIOUS_RUN, items: file, digests: None });
+    execute(&mut older, Request::Departed { peer: PeerId::PREVIOUS_RUN, is_departed: true });
+    execute(&mut older, Request::Apply { peer: PeerId::PREVIOUS_RUN, items: file, digests: None });
     for n in 0..4 {
         let [loaded, live] =
             [&older, &local].map(|owner| HashSet::<i32>::from_iter(ports(owner, n)));

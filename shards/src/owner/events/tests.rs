@@ -9,7 +9,7 @@ use crate::durable::state::ReplicatedState;
 use crate::key::{ConfigName, ConnKey, CoreMap, ServiceKey};
 use crate::message::CoreRequest;
 use crate::message::checked_call::CheckedCall;
-use crate::message::event::{EventFilter, EventRead, Position};
+use crate::message::event::{EventFilter, EventsRequest, Position};
 use crate::message::waiter::Purpose;
 use crate::naming::host::{IdGenerator, Publication};
 use crate::naming::rules::NamingSettings;
@@ -66,7 +66,7 @@ impl Fixture {
     }
 
     fn read(&mut self, after: Option<Position>) -> Option<EventPage> {
-        let read = EventRead { after, filter: EventFilter::default() };
+        let read = EventsRequest { after, filter: EventFilter::default() };
         let reply =
             self.owner.events().read(self.now, (LOCAL_CORE, READER), Inspection::Events(read))?;
         Some(page_of(reply))
@@ -175,7 +175,7 @@ fn no_event_while_other_connection_publishes_instance() {
 #[test]
 fn persistent_instance_events_come_from_raft_log() {
     let mut fixture = Fixture::new();
-    let CheckedCall::Approve { approved, .. } =
+    let CheckedCall::ProposeIf { approved, .. } =
         register_persistent(key(), &host(80, 1.0), Purpose::Http)
     else {
         panic!("no command")

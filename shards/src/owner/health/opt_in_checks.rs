@@ -67,7 +67,7 @@ impl HealthChecks {
         let publication = service.publishers.get(publisher);
         let hosts = publication.into_iter().flat_map(|publication| publication.hosts());
         let targets = hosts.filter_map(|host| {
-            let (check_port, grpc_service) = host.grpc_check()?;
+            let (check_port, grpc_service) = host.grpc_check_target()?;
             Some((host.ip().into(), host.port(), check_port, grpc_service))
         });
         let targets: Vec<(Box<str>, i32, i32, _)> = targets.collect();
@@ -96,7 +96,7 @@ pub fn apply_check_result(services: &mut ServiceTable, now: Now, result: &Client
     let ClientCheckResult { service, ip, port, status } = result;
     for (id, client) in publishers_at(services, service, ip, *port) {
         services.change_publication(now, (id, client), Cause::HealthCheck, |publication| {
-            publication.set_status(ip, *port, *status)
+            publication.set_check_status(ip, *port, *status)
         });
     }
 }

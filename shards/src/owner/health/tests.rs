@@ -3,7 +3,7 @@ use crate::config::table::Tables;
 use crate::durable::command::Command;
 use crate::durable::naming::{ClusterDraft, NamingChange, ServiceRef};
 use crate::durable::state::ReplicatedState;
-use crate::health::check::Check;
+use crate::health::check::ProbeRequest;
 use crate::key::{Core, CoreMap};
 use crate::message::CoreRequest;
 use crate::message::checked_call::CheckedCall;
@@ -53,7 +53,7 @@ impl Fixture {
         let instance = Instance { ip, port: 80, cluster_name, ..Instance::default() };
         let host = Host::new(&instance, &key(), &mut IdGenerator::new(LOCAL_CORE), self.now);
         match register_persistent(key(), &host, Purpose::Http) {
-            CheckedCall::Approve { approved, .. } => self.apply(&approved.command),
+            CheckedCall::ProposeIf { approved, .. } => self.apply(&approved.command),
             other => panic!("{other:?}"),
         }
     }
@@ -71,7 +71,7 @@ impl Fixture {
         self.apply(&Command::SetSwitch { entry, value }.encode());
     }
 
-    fn next_probes(&mut self, within_ms: u64) -> Vec<Check> {
+    fn next_probes(&mut self, within_ms: u64) -> Vec<ProbeRequest> {
         let end_ms = self.now.tick_ms + within_ms;
         while self.now.tick_ms < end_ms {
             let due_ms = self.owner.next_deadline().unwrap_or(end_ms);
@@ -79,11 +79,11 @@ impl Fixture {
             self.owner.handle_timers(self.now);
             let mut effects = Effects::default();
             self.owner.check(self.now, &mut effects);
-            let checks: Vec<Check> = effects
+            let checks: Vec<ProbeRequest> = effects
                 .list
                 .into_iter()
                 .map(|effect| match effect {
-                    Effect::Check(check) => check,
+                    Effect::HealthCheck(check) => check,
                     other => panic!("{other:?}"),
                 })
                 .collect();

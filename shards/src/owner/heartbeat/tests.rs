@@ -33,7 +33,7 @@ impl Fixture {
     fn advance_to(&mut self, end_ms: u64) -> Vec<(u64, ClientKey, TimeoutAction)> {
         let mut all = Vec::new();
         while let Some(next) = self.wheel.next_ms().filter(|next| *next <= end_ms) {
-            while let Some((timer, tick)) = self.wheel.next_due(next) {
+            while let Some((timer, tick)) = self.wheel.pop_due(next) {
                 let Timer::Heartbeat(at) = timer else { panic!("{timer:?}") };
                 let missed = self.heartbeats.on_timer(at, tick, next, &mut self.wheel);
                 all.extend(missed.map(|missed| (next, missed.publisher, missed.action)));

@@ -4,7 +4,7 @@
 
 use crate::distro::registration::Registration;
 use crate::distro::{Route, address_hash};
-use crate::key::{ClientKey, Peer, ServiceKey};
+use crate::key::{ClientKey, PeerId, ServiceKey};
 use crate::limits::REPLACEMENT_SCAN_MAX;
 use crate::message::checked_call::InstanceAddr;
 use crate::message::event::Cause;
@@ -155,8 +155,9 @@ impl Heartbeats {
             return true;
         }
         // An ownerless copy will expire, so it must not block an identical registration.
-        let is_copy =
-            |other: ClientKey, other_host: &Host| other.is_from(Peer::MOVING) && other_host == host;
+        let is_copy = |other: ClientKey, other_host: &Host| {
+            other.is_from(PeerId::MOVING) && other_host == host
+        };
         let mut existing = registrations(service, ip, port);
         existing
             .all(|(at, other, other_host)| at <= Some(registration) || is_copy(other, other_host))

@@ -14,8 +14,8 @@ fn event(namespace: &str, number: usize) -> Event {
     Event { unix_ms: 0, kind: Kind::ConfigChanged, subject }
 }
 
-fn read_after(position: Position) -> EventRead {
-    EventRead { after: Some(position), filter: EventFilter::default() }
+fn read_after(position: Position) -> EventsRequest {
+    EventsRequest { after: Some(position), filter: EventFilter::default() }
 }
 
 fn names(page: &EventPage) -> Vec<String> {
@@ -26,7 +26,7 @@ fn names(page: &EventPage) -> Vec<String> {
     page.events.iter().map(name).collect()
 }
 
-fn read(journal: &mut Journal, read: EventRead) -> Option<EventPage> {
+fn read(journal: &mut Journal, read: EventsRequest) -> Option<EventPage> {
     journal.read(0, (Core(0), READER), read).expect("below the reader limit")
 }
 
@@ -34,7 +34,7 @@ fn read(journal: &mut Journal, read: EventRead) -> Option<EventPage> {
 fn reader_gets_events_after_its_position() {
     let mut journal = Journal::new(1);
     journal.write(event("a", 0));
-    let begin = EventRead { after: None, filter: EventFilter::default() };
+    let begin = EventsRequest { after: None, filter: EventFilter::default() };
     let first = read(&mut journal, begin).expect("where the journal ends");
     assert_eq!((names(&first).len(), first.is_lost), (0, false));
     assert_eq!(read(&mut journal, read_after(first.next)), None, "the read is pending");
@@ -46,7 +46,7 @@ fn reader_gets_events_after_its_position() {
     let [(Core(0), READER, page)] = &replies[..] else { panic!("{replies:?}") };
     assert_eq!(names(page), ["1", "2"]);
     let only = EventFilter { namespaces: ["b".into()].into(), kinds: vec![] };
-    let again = read(&mut journal, EventRead { after: Some(first.next), filter: only });
+    let again = read(&mut journal, EventsRequest { after: Some(first.next), filter: only });
     assert_eq!(names(&again.expect("an event in namespace b")), ["2"]);
     assert_eq!(journal.take_replies(0), []);
 }
@@ -56,7 +56,7 @@ fn filtered_events_advance_the_position() {
     let mut journal = Journal::new(1);
     let none = EventFilter { namespaces: [].into(), kinds: vec![Kind::Removed] };
     let start = journal.end();
-    assert_eq!(read(&mut journal, EventRead { after: Some(start), filter: none }), None);
+    assert_eq!(read(&mut journal, EventsRequest { after: Some(start), filter: none }), None);
     for number in 0..2 * INSPECTION_VISITS_MAX {
         journal.write(event("a", number));
     }

@@ -69,7 +69,7 @@ impl Pollers {
             let Some(ready) = self.next_ready() else { return false };
             let ReadyPoller { at, service: id, to, filter, user, sharing_epoch } = ready;
             let Some(service) = cx.services.get(id) else { continue };
-            if tables.sharing().needs_authorization(service.key.namespace(), sharing_epoch) {
+            if tables.sharing().needs_reauthorization(service.key.namespace(), sharing_epoch) {
                 continue;
             }
             let is_denied = !may_read(tables, user, service);
@@ -110,5 +110,5 @@ impl Pollers {
 /// permissions can change between two polls.
 fn may_read(tables: &Tables, user: Option<&Subject>, service: &Service) -> bool {
     let Some(user) = user else { return true };
-    tables.identities().load().decide(user, Action::Read, &for_service(&service.key)).is_ok()
+    tables.identities().load().authorize(user, Action::Read, &for_service(&service.key)).is_ok()
 }

@@ -54,7 +54,7 @@ impl Fixture {
         let mut sent = Vec::new();
         while let Some(next) = self.wheel.next_ms().filter(|next| *next <= end) {
             self.now_ms = next.max(self.now_ms);
-            while let Some((timer, tick)) = self.wheel.next_due(next) {
+            while let Some((timer, tick)) = self.wheel.pop_due(next) {
                 let Timer::Poller(at) = timer else { panic!("{timer:?}") };
                 self.ended.extend(self.pollers.on_timer(at, tick, self.now_ms, &mut self.wheel));
             }

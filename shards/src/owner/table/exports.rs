@@ -6,7 +6,7 @@ use crate::key::{Core, Home, ServiceKey};
 use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS_MAX};
 use crate::message::CoreReply;
 use crate::message::effect::Effect;
-use crate::naming::fuzzy::Name;
+use crate::naming::fuzzy::MatchableName;
 use crate::naming::services::{Service, Services};
 use crate::naming::sources::SourceCopy;
 use crate::owner::environment::Environment;
@@ -59,10 +59,11 @@ impl Exports {
                 continue;
             }
             self.queued.remove(&key);
-            let copy = services.find(&key).and_then(|id| services.get(id)).and_then(|service| {
-                service.has_copy = needs_copy(sharing, service);
-                service.has_copy.then(|| copy_of(now, service))
-            });
+            let copy =
+                services.find(&key).and_then(|id| services.get_mut(id)).and_then(|service| {
+                    service.has_copy = needs_copy(sharing, service);
+                    service.has_copy.then(|| copy_of(now, service))
+                });
             copies.push((key, copy));
         }
         if !copies.is_empty() {

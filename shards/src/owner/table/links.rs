@@ -11,7 +11,7 @@ use crate::config::sharing::Sharing;
 use crate::key::ServiceKey;
 use crate::message::effect::Effect;
 use crate::naming::linked::{ServiceSources, SourceSelection};
-use crate::naming::services::{LinkedPart, ServiceId};
+use crate::naming::services::{LinkedState, ServiceId};
 use crate::owner::environment::Environment;
 use crate::owner::list_readers::ListReaders;
 use crate::time::Now;
@@ -33,7 +33,7 @@ pub(super) struct Links {
     version: u64,
     /// The linked services by source.
     dependents: BTreeMap<ServiceKey, BTreeSet<ServiceId>>,
-    /// The sweep queue, which holds exactly the services that have a [`LinkedPart`].
+    /// The sweep queue, which holds exactly the services that have a [`LinkedState`].
     sweep: VecDeque<ServiceId>,
     /// Service table slots that the current rescan has yet to check against changed rules.
     rescan: std::ops::Range<u32>,
@@ -79,7 +79,7 @@ impl ServiceTable {
         })?;
         self.attach_sources(now, id);
         // Extend the view's lifetime only within the memory budget; else the next sweep frees it.
-        if let Some(part) = &mut self.services.get(id)?.linked
+        if let Some(part) = &mut self.services.get_mut(id)?.linked
             && part.selection.is_active()
             && env.tables.budget().can_add_watches(0, 1)
         {
@@ -94,7 +94,7 @@ impl ServiceTable {
         let own: Vec<_> = service.iter().flat_map(|it| it.hosts()).map(Cow::into_owned).collect();
         let mut selection = self.sharing().source_selection(key).unwrap_or_default();
         match service.and_then(|service| service.linked.as_ref()) {
-            Some(part) if part.selection.has_same_link(&selection) => {
+            Some(part) if part.selection.has_same_definition(&selection) => {
                 selection = part.selection.clone();
             }
             _ => {
@@ -106,7 +106,7 @@ impl ServiceTable {
     }
 
     pub fn attach_sources(&mut self, now: Now, id: ServiceId) {
-        let Some(service) = self.services.get(id) else { return };
+        let Some(service) = self.services.get_mut(id) else { return };
         let sharing = &self.changes.sharing;
         // Only equality matters, so the truncation is harmless.
         let epoch = sharing.rules.epoch() as u32;
@@ -115,15 +115,15 @@ impl ServiceTable {
         }
         let selection = sharing.source_selection(&service.key);
         if selection.is_some() && service.linked.is_none() {
-            service.linked = Some(Box::<LinkedPart>::default());
+            service.linked = Some(Box::<LinkedState>::default());
             self.links.sweep.push_back(id);
         }
         self.set_selection(now, id, selection.unwrap_or_default());
     }
 
     fn set_selection(&mut self, now: Now, id: ServiceId, new: SourceSelection) {
-        let Some(service) = self.services.get(id) else { return };
-        let part = service.linked.as_mut().filter(|part| !part.selection.has_same_link(&new));
+        let Some(service) = self.services.get_mut(id) else { return };
+        let part = service.linked.as_mut().filter(|part| !part.selection.has_same_definition(&new));
         let Some(part) = part else { return };
         let old = std::mem::replace(&mut part.selection, new);
         for source in &old.sources {
@@ -158,14 +158,14 @@ impl ServiceTable {
         for (key, is_new_or_gone) in new.copies.differences(&old.copies) {
             self.links.names_changed |= is_new_or_gone;
             // Cached lists of a namespace also depend on the revisions of its sources.
-            self.changes.namespaces.advance(key.namespace());
+            self.changes.namespaces.increment(key.namespace());
             let ids = self.links.dependents.get(key).into_iter().flatten().copied();
             let copy = new.copies.get(key);
             for id in ids.collect::<Vec<_>>() {
                 // Apply the current rules first, so that outdated ones propagate no change.
                 self.attach_sources(now, id);
-                let Some(service) = self.services.get(id) else { continue };
-                let Some(LinkedPart { selection, .. }) = service.linked.as_deref_mut() else {
+                let Some(service) = self.services.get_mut(id) else { continue };
+                let Some(LinkedState { selection, .. }) = service.linked.as_deref_mut() else {
                     continue;
                 };
                 let Some(at) = selection.sources.iter().position(|it| it.key == *key) else {
@@ -202,7 +202,7 @@ impl ServiceTable {
 
     fn rescan_some(&mut self, now: Now) {
         if self.links.rescan.is_empty() && std::mem::take(&mut self.links.needs_rescan) {
-            self.links.rescan = 0..self.services.slots();
+            self.links.rescan = 0..self.services.slot_count();
         }
         for _ in 0..SERVICES_PER_TURN {
             let Some(slot) = self.links.rescan.next() else { return };
@@ -221,7 +221,7 @@ impl ServiceTable {
         let count = self.links.len();
         for _ in 0..count.min(SERVICES_PER_TURN.max(count.div_ceil(SWEEP_TICKS_MAX))) {
             let Some(id) = self.links.sweep.pop_front() else { return };
-            let Some(service) = self.services.get(id) else { continue };
+            let Some(service) = self.services.get_mut(id) else { continue };
             if service.linked.as_ref().is_some_and(|part| part.selection.is_recovering())
                 && service.select_sources(now.tick_ms)
             {
@@ -240,10 +240,10 @@ impl ServiceTable {
                 continue;
             }
             self.set_selection(now, id, SourceSelection::default());
-            if let Some(service) = self.services.get(id) {
+            if let Some(service) = self.services.get_mut(id) {
                 (service.linked, service.rules_epoch) = (None, 0);
             }
-            self.services.remove_idle(id);
+            self.services.remove_if_idle(id);
         }
     }
 }

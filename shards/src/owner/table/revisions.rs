@@ -4,7 +4,9 @@ use super::ServiceTable;
 use crate::distro::limits::REVISION_LEAP_MS;
 use crate::distro::retention::Visibility;
 use crate::key::ClientKey;
-use crate::limits::{CHANGES_PER_TURN_MAX, DISTRO_COMPARE_MS, RECONNECT_MS, REPLACEMENT_SCAN_MAX};
+use crate::limits::{
+    CHANGES_PER_TURN_MAX, DISTRO_COMPARE_MS, RECONNECT_GAP_MS, REPLACEMENT_SCAN_MAX,
+};
 use crate::naming::host::Publication;
 use crate::naming::services::{Service, ServiceId};
 use crate::owner::environment::Environment;
@@ -84,7 +86,7 @@ impl ServiceTable {
         self.set_revision_floor(revision);
         if is_leap && !env.reachability.has_started {
             for id in self.services.ids() {
-                if let Some(service) = self.services.get(id) {
+                if let Some(service) = self.services.get_mut(id) {
                     self.changes.record(now, id, service);
                 }
             }
@@ -103,7 +105,7 @@ impl ServiceTable {
             floor if floor > now.unix_ms => floor.saturating_sub(age_ms / FLOOR_SLOWDOWN),
             _ => now.unix_ms.saturating_sub(age_ms),
         };
-        if let Some(service) = self.services.get(id).filter(|it| it.revision < left_ms) {
+        if let Some(service) = self.services.get_mut(id).filter(|it| it.revision < left_ms) {
             // Only bump the revision: recording a change would postpone an empty service's cleanup.
             self.changes.bump_revision(now, id, service);
         }
@@ -125,10 +127,10 @@ impl ServiceTable {
     /// Defers the revision bump and returns true if a new subscriber's list cannot be older than
     /// this node's: the node is isolated, and the service has not changed recently.
     pub fn defer_revision(&mut self, now: Now, env: &Environment, id: ServiceId) -> bool {
-        let Some(service) = self.services.get(id).filter(|_| is_isolated(env)) else {
+        let Some(service) = self.services.get_mut(id).filter(|_| is_isolated(env)) else {
             return false;
         };
-        if now.tick_ms < last_change_ms(service) + RECONNECT_MS {
+        if now.tick_ms < last_change_ms(service) + RECONNECT_GAP_MS {
             return false;
         }
         self.revisions.deferred.insert(id.slot(), id);
@@ -146,7 +148,7 @@ impl ServiceTable {
         }
         for _ in 0..CHANGES_PER_TURN_MAX {
             let Some((_, id)) = self.revisions.deferred.pop_first() else { break };
-            if let Some(service) = self.services.get(id) {
+            if let Some(service) = self.services.get_mut(id) {
                 self.changes.bump_revision(now, id, service);
             }
         }

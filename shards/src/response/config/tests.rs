@@ -8,7 +8,7 @@ fn json(body: &Body) -> Value {
     serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
-fn read<M: NamedMessage>(body: &Body) -> M {
+fn parse_body<M: NamedMessage>(body: &Body) -> M {
     assert_eq!(body.kind, M::NAME);
     serde_json::from_value(json(body)).unwrap()
 }
@@ -18,19 +18,19 @@ fn key(namespace: &str) -> ConfigKey {
 }
 
 #[test]
-fn not_found_response_has_nacos_members() {
+fn not_found_response_matches_nacos_json() {
     let text = |body: &Body| String::from_utf8(body.json.chunks().concat()).unwrap();
     assert_eq!(
         text(&not_found_response(None)),
         r#"{"resultCode":500,"errorCode":300,"message":"config data not exist","lastModified":0,"beta":false,"success":false}"#
     );
-    let tagged: response::ConfigQueryResponse = read(&not_found_response(Some("t\"1")));
+    let tagged: response::ConfigQueryResponse = parse_body(&not_found_response(Some("t\"1")));
     assert_eq!(tagged.tag.as_deref(), Some("t\"1"));
     assert_eq!(not_found_response(None).error_code, 300);
 }
 
 #[test]
-fn proposals_get_typed_responses() {
+fn publish_and_remove_outcomes_map_to_typed_responses() {
     let done = Ok(CommandReply::Done { revision: 1 });
     assert_eq!(proposal_response(Purpose::Publish, &done).kind, "ConfigPublishResponse");
     assert_eq!(proposal_response(Purpose::Remove, &done).kind, "ConfigRemoveResponse");
@@ -44,7 +44,7 @@ fn proposals_get_typed_responses() {
         (Err(CommitError::ReadOnly), 503),
     ] {
         let body = proposal_response(Purpose::Publish, &outcome);
-        let parsed: response::ConfigPublishResponse = read(&body);
+        let parsed: response::ConfigPublishResponse = parse_body(&body);
         assert_eq!((parsed.result_code, parsed.error_code, parsed.success), (500, code, false));
         assert_eq!(body.error_code, code);
         assert!(parsed.message.is_some_and(|message| !message.is_empty()));
@@ -52,34 +52,35 @@ fn proposals_get_typed_responses() {
 }
 
 #[test]
-fn changed_configs_echo_the_request() {
+fn batch_listen_response_echoes_the_requested_names() {
     let contexts = [
-        ListenContext { tenant: Some("".into()), ..context() },
-        ListenContext { tenant: None, ..context() },
-        ListenContext { tenant: Some("public".into()), group: None, ..context() },
+        ListenContext { tenant: Some("".into()), ..listen_context() },
+        ListenContext { tenant: None, ..listen_context() },
+        ListenContext { tenant: Some("public".into()), group: None, ..listen_context() },
     ];
     assert_eq!(
         json(&changed_configs(contexts.iter()))["changedConfigs"].to_string(),
         r#"[{"dataId":"d","group":"G","tenant":""},{"dataId":"d","group":"G"},{"dataId":"d","tenant":"public"}]"#
     );
-    let none: response::ConfigChangeBatchListenResponse = read(&changed_configs([].iter()));
+    let none: response::ConfigChangeBatchListenResponse = parse_body(&changed_configs([].iter()));
     assert_eq!(none, response::ConfigChangeBatchListenResponse::default());
 }
 
-fn context() -> ListenContext<'static> {
+fn listen_context() -> ListenContext<'static> {
     let text = |text: &'static str| Some(text.into());
     ListenContext { group: text("G"), md5: text("m"), data_id: text("d"), tenant: None }
 }
 
 #[test]
 fn pushes_round_trip() {
-    let notified: push::ConfigChangeNotifyRequest = read(&notify(29, &key("dev"), true));
+    let notified: push::ConfigChangeNotifyRequest =
+        parse_body(&change_notify_push(29, &key("dev"), true));
     assert_eq!(notified.request_id.as_deref(), Some("29"));
     assert_eq!((&*notified.data_id, &*notified.group), ("a.yaml", "G"));
     assert_eq!(notified.tenant.as_deref(), Some("dev"));
-    assert_eq!(json(&notify(29, &key("public"), false)).get("tenant"), None);
+    assert_eq!(json(&change_notify_push(29, &key("public"), false)).get("tenant"), None);
     let changed: push::ConfigFuzzyWatchChangeNotifyRequest =
-        read(&fuzzy_change(7, &key("public"), NameChange::Deleted));
+        parse_body(&fuzzy_change_push(7, &key("public"), NameChange::Deleted));
     assert_eq!(changed.group_key, "a.yaml+G+public");
     assert_eq!(changed.change_type, "DELETE_CONFIG");
 }
@@ -96,11 +97,11 @@ fn final_fuzzy_sync_message_has_no_contexts() {
         current_batch: batch,
     };
     let init: push::ConfigFuzzyWatchSyncRequest =
-        read(&fuzzy_sync(1, &sync(SyncKind::Init, &contexts, 1)));
+        parse_body(&fuzzy_sync_push(1, &sync(SyncKind::Init, &contexts, 1)));
     assert_eq!(init.contexts.unwrap()[0].changed_type, "ADD_CONFIG");
-    let finish = fuzzy_sync(2, &sync(SyncKind::Finish, &[], 0));
+    let finish = fuzzy_sync_push(2, &sync(SyncKind::Finish, &[], 0));
     assert_eq!(json(&finish).get("contexts"), None);
-    let finish: push::ConfigFuzzyWatchSyncRequest = read(&finish);
+    let finish: push::ConfigFuzzyWatchSyncRequest = parse_body(&finish);
     assert_eq!((finish.total_batch, finish.current_batch), (0, 0));
 }
 

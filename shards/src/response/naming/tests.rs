@@ -14,7 +14,7 @@ fn key(name: &str) -> ServiceKey {
 }
 
 /// Loads messages that Nacos sent to the SDKs Java 3.1.1, 2.5.1 and Go 2.3.2, as (type, body).
-fn samples() -> Vec<(String, Value)> {
+fn recorded_messages() -> Vec<(String, Value)> {
     let lines = include_str!("../../../testdata/answers.jsonl");
     let read = |line: &str| {
         let line: Value = serde_json::from_str(line).unwrap();
@@ -38,7 +38,8 @@ fn rebuild_recorded_message(kind: &str, sent: &Value) -> Option<Body> {
         "DELETE_SERVICE" => NameChange::Deleted,
         other => panic!("{other}"),
     };
-    let service = |value: &Value| crate::naming::fuzzy::parse_key(value.as_str().unwrap()).unwrap();
+    let service =
+        |value: &Value| crate::naming::fuzzy::parse_service_key(value.as_str().unwrap()).unwrap();
     let message = sent["message"].as_str().unwrap_or_default();
     if sent["success"] == false {
         let codes = (sent["resultCode"].as_i64().unwrap(), sent["errorCode"].as_i64().unwrap());
@@ -53,25 +54,25 @@ fn rebuild_recorded_message(kind: &str, sent: &Value) -> Option<Body> {
     }
     Some(match kind {
         "HealthCheckResponse" => health(),
-        "ServerCheckResponse" => server_check(sent["connectionId"].as_str().unwrap()),
+        "ServerCheckResponse" => server_check_response(sent["connectionId"].as_str().unwrap()),
         "InstanceResponse" if sent["type"] == "registerInstance" => register_response(),
         "InstanceResponse" => deregister_response(),
         "BatchInstanceResponse" => batch_register_response(),
-        "QueryServiceResponse" => query(info()),
-        "SubscribeServiceResponse" => subscribe(info()),
-        "NotifySubscriberRequest" => notify(id(), info()),
+        "QueryServiceResponse" => query_response(info()),
+        "SubscribeServiceResponse" => subscribe_response(info()),
+        "NotifySubscriberRequest" => subscriber_push(id(), info()),
         "NamingFuzzyWatchResponse" => fuzzy_watch_ok(),
-        "ClientDetectionRequest" => client_detection(id()),
+        "ClientDetectionRequest" => client_detection_push(id()),
         "ServiceListResponse" => {
             let names = sent["serviceNames"].as_array().unwrap();
             let count = sent["count"].as_u64().unwrap() as usize;
-            service_list(count, names.iter().map(|name| name.as_str().unwrap()))
+            service_list_response(count, names.iter().map(|name| name.as_str().unwrap()))
         }
         "SetupAckRequest" => {
             let abilities = sent["abilityTable"].as_object().unwrap();
             let abilities: Vec<(&str, bool)> =
                 abilities.iter().map(|(name, on)| (name.as_str(), on.as_bool().unwrap())).collect();
-            setup_ack(&abilities)
+            setup_ack_push(&abilities)
         }
         "NamingFuzzyWatchSyncRequest" => {
             let contexts = sent["contexts"].as_array().unwrap().iter();
@@ -87,10 +88,10 @@ fn rebuild_recorded_message(kind: &str, sent: &Value) -> Option<Body> {
                 total_batch: sent["totalBatch"].as_u64().unwrap() as usize,
                 current_batch: sent["currentBatch"].as_u64().unwrap() as usize,
             };
-            fuzzy_sync(id(), &sync)
+            fuzzy_sync_push(id(), &sync)
         }
         "NamingFuzzyWatchChangeNotifyRequest" => {
-            fuzzy_change(id(), &service(&sent["serviceKey"]), change(&sent["changedType"]))
+            fuzzy_change_push(id(), &service(&sent["serviceKey"]), change(&sent["changedType"]))
         }
         _ => return None,
     })
@@ -99,7 +100,7 @@ fn rebuild_recorded_message(kind: &str, sent: &Value) -> Option<Body> {
 #[test]
 fn reproduces_every_recorded_response_and_push() {
     let mut kinds = std::collections::BTreeSet::new();
-    for (kind, sent) in samples() {
+    for (kind, sent) in recorded_messages() {
         let body =
             rebuild_recorded_message(&kind, &sent).unwrap_or_else(|| panic!("{kind} is unknown"));
         assert_eq!(
@@ -116,12 +117,12 @@ fn reproduces_every_recorded_response_and_push() {
 #[test]
 fn encodes_messages_without_recorded_sample() {
     let redirect = Redirect { ip: "10.0.0.2", port: "8848" };
-    let body = connect_reset(7, Some(redirect), Some("1_10.0.0.1_5"));
+    let body = connect_reset_push(7, Some(redirect), Some("1_10.0.0.1_5"));
     let expected = json!({"headers": {}, "requestId": "7", "serverIp": "10.0.0.2",
         "serverPort": "8848", "connectionId": "1_10.0.0.1_5", "module": "internal"});
     assert_eq!((body.kind, json_of(&body)), ("ConnectResetRequest", expected));
     let expected = json!({"headers": {}, "requestId": "7", "module": "internal"});
-    assert_eq!(json_of(&connect_reset(7, None, None)), expected);
+    assert_eq!(json_of(&connect_reset_push(7, None, None)), expected);
 
     let failed = |code: i32, message: &str| json!({"resultCode": 500, "errorCode": code, "message": message, "success": false});
     let over = fuzzy_pattern_limit();
@@ -137,7 +138,7 @@ fn encodes_messages_without_recorded_sample() {
 
 #[test]
 fn longest_push_id_needs_no_allocation() {
-    let body = notify(u64::MAX, Bytes::from_static(b"{}"));
+    let body = subscriber_push(u64::MAX, Bytes::from_static(b"{}"));
     assert_eq!(json_of(&body)["requestId"], u64::MAX.to_string());
     assert!(matches!(body.json, Json::Shared { .. }));
 }
@@ -145,7 +146,7 @@ fn longest_push_id_needs_no_allocation() {
 #[test]
 fn oversized_page_is_rejected() {
     let long = "n".repeat(512);
-    let body = service_list(30_000, std::iter::repeat_n(long.as_str(), 30_000));
+    let body = service_list_response(30_000, std::iter::repeat_n(long.as_str(), 30_000));
     let json = json_of(&body);
     assert_eq!((&json["errorCode"], &json["success"]), (&json!(400), &json!(false)));
     assert_eq!(
@@ -153,7 +154,7 @@ fn oversized_page_is_rejected() {
         format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.")
     );
     assert_eq!(
-        json_of(&service_list(1, [key("a\"").service()].into_iter()))["serviceNames"],
+        json_of(&service_list_response(1, [key("a\"").service()].into_iter()))["serviceNames"],
         json!(["a\""])
     );
 }
@@ -162,7 +163,11 @@ fn oversized_page_is_rejected() {
 fn legacy_all_ips_rewrite_shares_instances_and_keeps_user_data() {
     let hyperf = Quirks::new("Nacos-Hyperf-Client:v3.1");
     let info = Bytes::from(r#"{"hosts":[{"metadata":{"allIps":"x"}}],"allIps":false}"#.to_owned());
-    for body in [query(info.clone()), subscribe(info.clone()), notify(1, info.clone())] {
+    for body in [
+        query_response(info.clone()),
+        subscribe_response(info.clone()),
+        subscriber_push(1, info.clone()),
+    ] {
         assert_eq!(apply_quirks(body.clone(), Quirks::default()), body);
         let adapted = apply_quirks(body.clone(), hyperf);
         assert_eq!(adapted.json.chunks()[1].as_ptr(), info.as_ptr());

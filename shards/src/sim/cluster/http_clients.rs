@@ -1,7 +1,7 @@
 //! HTTP clients. They have no connection, and send each call to any node.
 
 use crate::key::ServiceKey;
-use crate::message::call::{Address, Call, Name};
+use crate::message::call::{Call, RawAddress, RawName};
 use crate::message::result::CallResult;
 use crate::sim::client::Instance;
 use crate::sim::cluster::events::{Event, NodeRun};
@@ -74,12 +74,12 @@ impl HttpClient {
 
     /// The client's next call; `None` if it has nothing to send.
     fn next_call(&self) -> Option<Call> {
-        let name = Name {
+        let name = RawName {
             namespace: self.service.namespace().to_owned(),
             group: self.service.group().to_owned(),
             service: self.service.service().to_owned(),
         };
-        let address = Address {
+        let address = RawAddress {
             ip: self.instance.ip.clone(),
             port: i64::from(self.instance.port),
             cluster: self.instance.cluster.to_owned(),

@@ -5,11 +5,11 @@ use crate::distro::item::{Items, Run};
 use crate::distro::peers::Peers;
 use crate::distro::retention::Departure;
 use crate::distro::{PurgeScope, Reply, Request};
-use crate::key::{Core, CoreMap, Peer};
+use crate::key::{Core, CoreMap, PeerId};
 use crate::limits::UNREACHABLE_RETENTION_MS;
 use crate::message::call::Call;
 use crate::message::effect::{Effect, Effects};
-use crate::message::reset::{Reset, ResetScope};
+use crate::message::reset::{Redirect, RedirectScope};
 use crate::settings::{PlantedBug, Settings};
 use crate::shard::{DrainLimits, Shard};
 use crate::sim::cluster::core_links::Connection;
@@ -160,7 +160,7 @@ impl Node {
     /// Starts loading the instances of the last run. Returns false if there are none.
     pub fn load(&mut self, pages: Vec<Items>, now_ms: u64) -> bool {
         let mut task = FileTask::default();
-        let peer = Peer::PREVIOUS_RUN;
+        let peer = PeerId::PREVIOUS_RUN;
         if pages.iter().any(|items| !items.is_empty()) {
             self.last_run = Some(Departure::LAST_RUN);
             for core in (0..self.map.cores).map(Core) {
@@ -179,7 +179,7 @@ impl Node {
     }
 
     pub fn redirect(&mut self, core: Core, now_ms: u64) {
-        let reset = Box::new(Reset { clients: ResetScope::Any(usize::MAX), to: None });
+        let reset = Box::new(Redirect { clients: RedirectScope::Any(usize::MAX), to: None });
         self.call(Requester::Redirect, Call::Reset { core, reset }, now_ms);
     }
 
@@ -196,7 +196,7 @@ impl Node {
     /// Begins to purge the instances of the last run within `scope`.
     pub fn purge_last_run(&mut self, scope: PurgeScope, now_ms: u64) {
         self.purge_scope = scope;
-        let purge = Request::Purge { peer: Peer::PREVIOUS_RUN, from: 0, scope };
+        let purge = Request::Purge { peer: PeerId::PREVIOUS_RUN, from: 0, scope };
         let steps = (0..self.map.cores).map(|core| (Core(core), purge.clone())).collect();
         self.file_task = Some(FileTask { steps, ..FileTask::default() });
         self.last_run = self.last_run.filter(|_| scope != PurgeScope::All);
@@ -230,7 +230,7 @@ impl Node {
             Reply::Purged { next, kept, .. } => {
                 task.kept += kept;
                 let purge = |from| Request::Purge {
-                    peer: Peer::PREVIOUS_RUN,
+                    peer: PeerId::PREVIOUS_RUN,
                     from,
                     scope: self.purge_scope,
                 };
@@ -284,7 +284,7 @@ impl Node {
             }
             self.apply_effects(core, now_ms, &mut effects, &mut external, random)?;
         }
-        if self.servers[at].shard.next_wake().is_some_and(|wake_ms| wake_ms <= now.tick_ms) {
+        if self.servers[at].shard.next_wake_ms().is_some_and(|wake_ms| wake_ms <= now.tick_ms) {
             self.servers[at].shard.tick(now, &mut effects);
             self.apply_effects(core, now_ms, &mut effects, &mut external, random)?;
         }
@@ -305,7 +305,7 @@ impl Node {
     fn schedule_wake(&mut self, core: Core, now_ms: u64) {
         let server = &self.servers[usize::from(core.0)];
         let busy = !server.inbox.is_empty() || server.shard.has_work();
-        let wake_ms = server.shard.next_wake().map(|tick_ms| tick_ms + self.began_ms);
+        let wake_ms = server.shard.next_wake_ms().map(|tick_ms| tick_ms + self.began_ms);
         let next = [busy.then_some(now_ms), wake_ms, self.net.next_arrival_ms(server.addr)];
         if let Some(next_ms) = next.into_iter().flatten().min() {
             self.wakeups.push((core, next_ms.max(now_ms + 1)));

@@ -136,7 +136,7 @@ impl Node {
             let capacity = |to| self.net.change_capacity(addr(core), addr(Core(to as u16)));
             let changes: Vec<_> = (0..self.shards.len()).map(capacity).collect();
             let (shard, mut effects) = (&mut self.shards[at], Effects::default());
-            if shard.has_work() || shard.next_wake().is_some_and(|due| due <= now.tick_ms) {
+            if shard.has_work() || shard.next_wake_ms().is_some_and(|due| due <= now.tick_ms) {
                 shard.tick(now, &mut effects);
                 shard.drain(now, DrainLimits { changes: &changes, pushes: 16 }, &mut effects);
             }

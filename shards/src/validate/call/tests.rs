@@ -3,12 +3,12 @@ use crate::key::Core;
 use crate::message::call::ExistenceCheck;
 use nacre_proto::text::Pairs;
 
-fn name(service: &str) -> Name {
-    Name { service: service.into(), ..Name::default() }
+fn name(service: &str) -> RawName {
+    RawName { service: service.into(), ..RawName::default() }
 }
 
-fn address(ip: &str, port: i64) -> Address {
-    Address { ip: ip.into(), port, cluster: String::new() }
+fn address(ip: &str, port: i64) -> RawAddress {
+    RawAddress { ip: ip.into(), port, cluster: String::new() }
 }
 
 fn instance() -> Instance<'static> {
@@ -24,7 +24,7 @@ fn validate_with(call: Call, rules: &NamingSettings) -> Result<CheckedCall, Call
     validate_call(call, &mut CallContext { rules, now, ids: &mut IdGenerator::new(Core(0)) })
 }
 
-fn register(name: Name, instance: Instance<'static>) -> Call {
+fn register(name: RawName, instance: Instance<'static>) -> Call {
     Call::Register { name, instance }
 }
 
@@ -33,11 +33,11 @@ fn pairs(entries: &[(&'static str, &'static str)]) -> Pairs<'static> {
 }
 
 #[test]
-fn blank_parts_of_a_name_have_their_defaults() {
-    let blank = Name { namespace: " ".into(), group: String::new(), service: "s".into() };
+fn blank_namespace_and_group_get_defaults() {
+    let blank = RawName { namespace: " ".into(), group: String::new(), service: "s".into() };
     let call = validate(Call::Delete { name: blank }).unwrap();
     assert_eq!(call.service().unwrap().text(), "public@@DEFAULT_GROUP@@s");
-    let own = Name { namespace: "dev".into(), group: "g".into(), service: "s".into() };
+    let own = RawName { namespace: "dev".into(), group: "g".into(), service: "s".into() };
     let call = validate(Call::Delete { name: own }).unwrap();
     assert_eq!(call.service().unwrap().text(), "dev@@g@@s");
 }
@@ -114,7 +114,7 @@ fn stored_fields_are_limited_without_param_check() {
         },
         Call::Create {
             name: name("s"),
-            settings: Settings { metadata: long.clone(), ..Settings::default() },
+            settings: RawSettings { metadata: long.clone(), ..RawSettings::default() },
             ephemeral: false,
         },
     ] {
@@ -138,7 +138,7 @@ fn heartbeat_may_carry_an_instance() {
 }
 
 #[test]
-fn edits_are_checked_as_registrations_are() {
+fn instance_edits_are_validated_like_registrations() {
     let edit = |edit| Call::Edit {
         name: name("s"),
         address: address("1", 80),
@@ -158,7 +158,7 @@ fn edits_are_checked_as_registrations_are() {
 
 /// The minimum versions are specified in `http-api.md` 3.5.
 #[test]
-fn datagram_support_depends_on_agent() {
+fn udp_push_support_depends_on_user_agent() {
     for (agent, expected) in [
         ("Nacos-Java-Client:v1.4.8", true),
         ("Nacos-Java-Client:v0.1.0", true),

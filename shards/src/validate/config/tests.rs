@@ -88,7 +88,7 @@ fn blank_tenant_means_public() {
 
 /// Covers the errors of the handler and of the parameter check, which runs first.
 #[test]
-fn rejections_have_nacos_texts() {
+fn publish_errors_match_nacos_messages() {
     let long = |units: usize| "x".repeat(units);
     let table = [
         (r#"{"group":"g","content":"c"}"#.to_owned(), 400, "invalid dataId : null"),
@@ -160,16 +160,16 @@ fn remove_request_is_converted_to_a_command() {
     let json = br#"{"dataId":"d","group":"g","tenant":"dev","tag":"t1"}"#;
     let request = Request::parse(Kind::ConfigRemove, json).unwrap().unwrap();
     let Request::ConfigRemove(request) = request else { panic!("{request:?}") };
-    let bytes = remove(&request, &ConfigSettings::default(), caller()).unwrap();
+    let bytes = removal_command(&request, &ConfigSettings::default(), caller()).unwrap();
     let Ok(Command::Remove(remove)) = Command::decode(&bytes) else { panic!("{bytes:?}") };
     assert_eq!((remove.gray, remove.name.namespace, remove.source_ip), ("t1", "dev", "192.0.2.2"));
 }
 
 #[test]
 fn invalid_listen_tag_gives_untyped_error() {
-    assert_eq!(listen_tag(None), Ok(None));
-    assert_eq!(listen_tag(Some(" ")), Ok(None));
-    assert_eq!(listen_tag(Some("t1")), Ok(Some("t1")));
-    let rejection = listen_tag(Some("12345678901234567")).unwrap_err();
+    assert_eq!(validate_listen_tag(None), Ok(None));
+    assert_eq!(validate_listen_tag(Some(" ")), Ok(None));
+    assert_eq!(validate_listen_tag(Some("t1")), Ok(Some("t1")));
+    let rejection = validate_listen_tag(Some("12345678901234567")).unwrap_err();
     assert_eq!((rejection.typed, rejection.error_code), (false, 500));
 }

@@ -13,7 +13,7 @@ use nacre_shards::config::change::table::StoredChange;
 use nacre_shards::config::change::{Actor, Change, Reason};
 use nacre_shards::durable::answer::CommitError;
 use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRequest};
-use nacre_shards::message::result::{ErrorKind, Unavailable};
+use nacre_shards::message::result::{ErrorKind, UnavailableCause};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,12 +50,12 @@ async fn evaluate_rollout(api: &Api, change: &Change, gate: Option<RolloutGate>)
     observed.healthy = survey::healthy_instances(api, change).await.ok();
     let now_ms = api.authenticator.now().tick_ms;
     let mut gate = gate.unwrap_or_else(|| RolloutGate::new(change, now_ms));
-    let Some((step, text)) = gate.decide(change, &observed, now_ms) else { return gate };
+    let Some((step, text)) = gate.next_step(change, &observed, now_ms) else { return gate };
     let mut result = submit(api, change, step, text).await;
     // Pause the rollout if the write was rejected, since a quota or memory limit would recur.
     if let Err(error) = &result
         && (error.reason == ErrorKind::Invalid
-            || matches!(error.cause, Some(Unavailable::Write(CommitError::Rejected(_)))))
+            || matches!(error.cause, Some(UnavailableCause::Write(CommitError::Rejected(_)))))
     {
         let pause = Step::Pause { reason: Reason::WriteRejected };
         result = submit(api, change, pause, error.text.to_string()).await;

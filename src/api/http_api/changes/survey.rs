@@ -9,7 +9,7 @@ use nacre_shards::config::change::gate::{ListenerCounts, Observation};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::key::ConfigKey;
 use nacre_shards::message::config::ListenerFilter;
-use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetFilter};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, InstanceFilter};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,10 +23,10 @@ pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Valu
     let stored = stored.ok_or_else(|| CallError::busy("this node does not have the change"))?;
     let (change, mut addresses) = (&stored.change, BTreeMap::<_, ListenerCounts>::new());
     for item in change.items.iter().filter(|item| item.is_staged()) {
-        let key = ConfigKey::new(change.name(item))?;
+        let key = ConfigKey::new(change.config_name(item))?;
         for key in api.tables.served_names(key) {
-            let entries = api.tables.candidates(key.name());
-            let releases: Vec<_> = entries.iter().flat_map(|entry| entry.releases()).collect();
+            let entries = api.tables.candidate_configs(key.name());
+            let releases: Vec<_> = entries.iter().flat_map(|entry| entry.gray_releases()).collect();
             let mut count = |ip, md5: String| {
                 let md5 = Md5::parse(&md5);
                 // A gray release outranks the rollout, so its clients never receive the change.
@@ -75,17 +75,17 @@ pub async fn healthy_instances(
     }
     let mut namespaces = BTreeSet::from([change.namespace.clone()]);
     for item in change.items.iter().filter(|item| item.is_staged()) {
-        let keys = api.tables.served_names(ConfigKey::new(change.name(item))?);
+        let keys = api.tables.served_names(ConfigKey::new(change.config_name(item))?);
         for_each(keys, |key| _ = namespaces.insert(key.name().namespace.to_owned())).await;
     }
     let namespace = (namespaces.len() == 1).then(|| change.namespace.clone());
-    let filter = TargetFilter { namespace, service: None };
+    let filter = InstanceFilter { namespace, service: None };
     let mut healthy = BTreeMap::new();
     for core in api.core_query.cores() {
         let mut cursor = Some((0, 0));
         while let Some(from) = cursor {
-            let query = Inspection::Targets { from, filter: filter.clone() };
-            let InspectionReply::Targets { rows, next } = api.inspect(core, query).await? else {
+            let query = Inspection::Instances { from, filter: filter.clone() };
+            let InspectionReply::Instances { rows, next } = api.inspect(core, query).await? else {
                 return Err(unexpected_reply());
             };
             let watched = rows.iter().filter(|(key, _)| {

@@ -9,7 +9,7 @@ use crate::http_api::{Api, Outcome, identity, memory, unexpected_reply};
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::key::{Core, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::call::{Call, ExistenceCheck, Name};
+use nacre_shards::message::call::{Call, ExistenceCheck, RawName};
 use nacre_shards::message::inspection::clients::{
     Client, Cursor, PublisherRow, ServiceFilter, SubscriberRow,
 };
@@ -189,7 +189,8 @@ pub async fn readable_services(
         let mut from = Some(0);
         while let Some(slot) = from {
             let namespace = namespace.map(str::to_owned);
-            let filter = RowFilter { namespace, rows: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+            let filter =
+                RowFilter { namespace, limit: INSPECTION_ROWS_MAX, ..RowFilter::default() };
             let query = Inspection::Services { from: slot, filter };
             let InspectionReply::Services { rows, next } = api.inspect(core, query).await? else {
                 return Err(unexpected_reply());
@@ -253,7 +254,7 @@ pub async fn list_instance_statuses(api: &Api, input: &Input<'_>) -> Outcome {
     if !may_read(api, input, (namespace, checked_group, service)) {
         return Ok(identity::denial_reply(Denial::Forbidden, input.path));
     }
-    let name = Name {
+    let name = RawName {
         namespace: namespace.to_owned(),
         group: group.to_owned(),
         service: service.to_owned(),

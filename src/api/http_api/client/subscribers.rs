@@ -184,7 +184,7 @@ pub async fn local_page(
     for (core, count) in counts {
         let skipped = from.saturating_sub(before);
         before += count;
-        let mut at = (skipped < count).then(|| Cursor::after_rows(skipped as u32));
+        let mut at = (skipped < count).then(|| Cursor::skipping_rows(skipped as u32));
         while let Some(cursor) = at.filter(|_| rows.len() < size) {
             let left = size - rows.len();
             let (more, next) = query_subscribers(api, core, filter.clone(), cursor, left).await?;

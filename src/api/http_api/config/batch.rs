@@ -140,7 +140,7 @@ async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
         Some(_) => return Err(CallError::invalid("invalid dryRun: expected true or false").into()),
     };
     // Check the number of items before allocating them.
-    validate::batch::check_count(input.json_body::<BatchBody<IgnoredAny>>()?.items.len())?;
+    validate::batch::check_item_count(input.json_body::<BatchBody<IgnoredAny>>()?.items.len())?;
     let BatchBody { items, apply } = input.json_body::<BatchBody<Item>>()?;
     for item in &items {
         authorize(api, input, [&item.group_name, &item.data_id]).await?;

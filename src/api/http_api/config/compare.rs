@@ -12,7 +12,7 @@ use nacre_node::hooks::encryption;
 use nacre_node::jobs;
 use nacre_shards::auth::ResourceKind;
 use nacre_shards::config::entry::{Entry, Variant};
-use nacre_shards::config::names::{Names, Scan};
+use nacre_shards::config::names::{NameIndex, NameIter};
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::validate::read::check_ready;
@@ -57,7 +57,7 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 struct NameCursor<'a> {
-    scan: Scan<'a>,
+    scan: NameIter<'a>,
     remaining: usize,
     current: Option<ConfigKey>,
 }
@@ -66,7 +66,7 @@ impl NameCursor<'_> {
     fn advance(&mut self) {
         self.current = match self.remaining {
             0 => None,
-            _ => self.scan.step().map(|name| name.key()),
+            _ => self.scan.next_name().map(|name| name.key()),
         };
         self.remaining = self.remaining.saturating_sub(1);
     }
@@ -75,7 +75,7 @@ impl NameCursor<'_> {
 impl Comparison {
     fn open_cursor<'n>(
         &self,
-        names: &'n Names,
+        names: &'n NameIndex,
         at: usize,
         from: Option<&(String, String)>,
     ) -> NameCursor<'n> {
@@ -185,7 +185,7 @@ fn has_same_content(
 fn summary_json(formal: &Variant) -> Value {
     let details = formal.details();
     json!({
-        "md5": String::from_utf8_lossy(&formal.md5.hex()),
+        "md5": String::from_utf8_lossy(&formal.md5.hex_bytes()),
         "type": details.config_type,
         "modifyTime": formal.modified_ms,
         "srcUser": details.source_user,

@@ -19,7 +19,7 @@ use nacre_shards::config::function_mode::Module;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::{ConfigKey, ServiceKey};
-use nacre_shards::message::call::{Call, Case, Name};
+use nacre_shards::message::call::{Call, Case, RawName};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::validate::read::check_ready;
 use serde_json::{Value, json};
@@ -114,7 +114,7 @@ async fn find_services(
     }
     let mut results = Vec::new();
     for namespace in namespaces.iter().filter(|id| reader.may_read_in(id)) {
-        let name = Name {
+        let name = RawName {
             namespace: namespace.to_string(),
             group: String::new(),
             service: text.to_owned(),
@@ -156,7 +156,7 @@ impl Search {
         let readable = |range: Range<usize>| {
             let mut scan = names.scan(range.start);
             range
-                .map_while(move |_| scan.step().map(|name| name.key()))
+                .map_while(move |_| scan.next_name().map(|name| name.key()))
                 .filter(|key| self.may_read(key))
         };
         let count = |range: Range<usize>| match self.may_read_all() {

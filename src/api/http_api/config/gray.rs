@@ -49,7 +49,7 @@ pub fn get_config_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
             let has_beta = entry.as_deref().is_some_and(|entry| entry.gray(BETA).is_some());
             let names = entry.as_deref().map(render::gray_names);
             let mut more = json!({ "hasBeta": has_beta, "grayNames": names });
-            if let Some(id) = api.tables.changes().rollout_of(name) {
+            if let Some(id) = api.tables.changes().rollout_id(name) {
                 more["rollout"] = id.into();
             }
             let json = render::merge_fields(render::detail_info(name, formal), more);
@@ -189,5 +189,5 @@ fn check_column_sizes(name: &str, expression: &str) -> Result<(), CallError> {
 }
 
 fn gray_name<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
-    validate::gray::name(input.required("grayName")?.trim())
+    validate::gray::validate_gray_name(input.required("grayName")?.trim())
 }

@@ -135,7 +135,7 @@ fn use_stored_md5s(api: &Api, watched: &mut [PollItem]) -> Result<(), HandlerErr
     for item in watched {
         let name = item.key.name();
         let entries =
-            encryption::uses_encryption(name.data_id).then(|| api.tables.candidates(name));
+            encryption::uses_encryption(name.data_id).then(|| api.tables.candidate_configs(name));
         for entry in entries.unwrap_or_default() {
             if let Some(md5) = encryption::stored_md5(&entry, &item.md5)? {
                 item.md5 = md5.into();

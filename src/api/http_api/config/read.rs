@@ -61,7 +61,7 @@ pub fn client_query(api: &Api, input: &Input<'_>) -> HandlerResult {
     out.extend_from_slice(b",\"contentType\":");
     json::write_string(&mut out, details.config_type);
     out.extend_from_slice(b",\"md5\":\"");
-    out.extend_from_slice(&variant.md5.hex());
+    out.extend_from_slice(&variant.md5.hex_bytes());
     out.extend_from_slice(b"\",\"lastModified\":");
     json::write_u64(&mut out, variant.modified_ms);
     out.extend_from_slice(b",\"tag\":");
@@ -87,7 +87,7 @@ fn find_config(api: &Api, input: &Input<'_>) -> Result<ReadResult, super::Handle
         auto_tag: input.header("vipserver-tag")?,
         client_ip: &client_ip,
     };
-    Ok(validate::read::find(&api.tables, &api.info.config, &params)?)
+    Ok(validate::read::find_variant(&api.tables, &api.info.config, &params)?)
 }
 
 fn not_found(lookup: &ReadResult, input: &Input<'_>) -> Reply {
@@ -111,7 +111,7 @@ fn with_content_headers(reply: Reply, lookup: &ReadResult, variant: &Variant) ->
     let mut reply = with_no_cache(reply);
     let details = variant.details();
     set_header(&mut reply, "config-type", details.config_type.as_bytes());
-    set_header(&mut reply, "content-md5", &variant.md5.hex());
+    set_header(&mut reply, "content-md5", &variant.md5.hex_bytes());
     let gray = lookup.gray().map(|gray| gray.rule());
     // As in Nacos, an empty data key is sent for formal configs but not for gray variants. A key
     // that is not a valid header value is omitted; the other APIs still return it.

@@ -22,7 +22,7 @@ impl ReadAccess {
 
     pub fn may_read_in(&self, namespace: &str) -> bool {
         self.namespaces.may_read_in(namespace)
-            && self.granted.as_ref().is_none_or(|granted| granted.may_read_in(namespace))
+            && self.granted.as_ref().is_none_or(|granted| granted.may_read_namespace(namespace))
     }
 
     pub fn require_namespace(
@@ -44,7 +44,7 @@ impl ReadAccess {
     pub fn may_read(&self, kind: ResourceKind, [namespace, group, name]: [&str; 3]) -> bool {
         let resource = Resource::Item { namespace, group, kind, name };
         let is_granted =
-            |granted: &UserPermissions| granted.decide(Action::Read, &resource).is_ok();
+            |granted: &UserPermissions| granted.authorize(Action::Read, &resource).is_ok();
         self.namespaces.may_read_in(namespace) && self.granted.as_ref().is_none_or(is_granted)
     }
 }

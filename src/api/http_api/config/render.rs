@@ -147,7 +147,7 @@ pub fn detail_info(name: ConfigName<'_>, variant: &Variant) -> Value {
 }
 
 pub fn gray_names(entry: &Entry) -> Vec<&str> {
-    entry.releases().iter().map(|gray| &*gray.name).collect()
+    entry.gray_releases().iter().map(|gray| &*gray.name).collect()
 }
 
 /// Encodes Nacos' v3 `ConfigGrayInfo` inside the response envelope.
@@ -218,8 +218,8 @@ fn with_comment(mut json: Value, row: &HistoryRow) -> Value {
 
 fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
     let name = row.key.name();
-    let details = row.details.get();
-    let (md5, operation) = (row.md5.hex(), padded_op_type(row.operation));
+    let details = row.details.unpack();
+    let (md5, operation) = (row.md5.hex_bytes(), padded_op_type(row.operation));
     let md5 = String::from_utf8_lossy(&md5);
     let publish_type = if row.gray.is_some() { "gray" } else { "formal" };
     let gray_name = row.gray.as_ref().map(|gray| &*gray.name);
@@ -273,7 +273,7 @@ pub struct ConfigState {
 /// Moves the content out of a history row, and decrypts it.
 pub fn take_state(row: &mut HistoryRow) -> Result<ConfigState, CallError> {
     let stored = row.content.take().unwrap_or_default();
-    let (data_id, details) = (row.key.name().data_id, row.details.get());
+    let (data_id, details) = (row.key.name().data_id, row.details.unpack());
     new_state(data_id, &details, row.md5, stored, row_ext_info(row))
 }
 
@@ -329,7 +329,7 @@ fn change_json(
         "opType": padded_op_type(row.operation),
         "publishType": if row.gray.is_some() { "gray" } else { "formal" },
         "grayName": row.gray.as_ref().map(|gray| &*gray.name),
-        "appName": row.details.get().app_name,
+        "appName": row.details.unpack().app_name,
         "srcIp": row.source_ip,
         "srcUser": row.source_user,
         "originalMd5": before.map(|state| &state.md5),
@@ -359,7 +359,7 @@ fn padded_op_type(operation: Operation) -> String {
 
 /// Encodes the non-blank details of a history row as Nacos' `ext_info` (`config.md` 11).
 fn row_ext_info(row: &HistoryRow) -> String {
-    let details = row.details.get();
+    let details = row.details.unpack();
     let mut extra = Map::new();
     let mut put = |key: &str, value: &str| {
         if !value.trim().is_empty() {

@@ -122,7 +122,7 @@ async fn search_by_name(
 ) -> Result<Option<(usize, ScanResult)>, CallError> {
     if let Some(mut ranges) = NameRanges::new(filter, &api.tables) {
         let _searching = api.searches.acquire()?;
-        while !ranges.step(GROUPS_PER_STEP) {
+        while !ranges.search_groups(GROUPS_PER_STEP) {
             pause(STEP_PAUSE).await;
         }
         let total = ranges.total();
@@ -137,7 +137,7 @@ async fn search_by_name(
         return Ok(None);
     };
     let _searching = api.searches.acquire()?;
-    while !scan.step(NAMES_PER_STEP) {
+    while !scan.scan_names(NAMES_PER_STEP) {
         pause(STEP_PAUSE).await;
     }
     Ok(Some((scan.total(), scan.into_result())))
@@ -184,7 +184,7 @@ fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> Handler
             // `grayCount` is a nacre extension: the console marks configs with gray releases.
             false if is_console => render::merge_fields(
                 render::basic_info(name, formal),
-                json!({ "grayCount": entry.releases().len() }),
+                json!({ "grayCount": entry.gray_releases().len() }),
             ),
             false => render::basic_info(name, formal),
         })
@@ -261,7 +261,7 @@ fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Cal
         types: list("type", "types").map(str::to_owned).collect(),
         content: Pattern::containing(content),
         ids: Vec::new(),
-        hides_encoded: api.has_ai()
+        hides_ai_groups: api.has_ai()
             && !is_one_group
             && input.flag("includeInternal")? != Some(true),
         hidden: input.claims.as_ref().and_then(|claims| {

@@ -16,7 +16,7 @@ use nacre_shards::key::{ConfigName, PUBLIC};
 use nacre_shards::message;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::ErrorKind;
-use nacre_shards::message::result::Unavailable;
+use nacre_shards::message::result::UnavailableCause;
 use nacre_shards::validate;
 use nacre_transport::http1::reply;
 
@@ -65,7 +65,7 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// Replaces the 503 with a 400 if the cluster version is too old for publish comments, because a
 /// retry cannot succeed.
 pub fn map_comment_error(input: &Input<'_>, rejection: CallError) -> CallError {
-    let is_too_old = rejection.cause == Some(Unavailable::Write(CommitError::ClusterVersion));
+    let is_too_old = rejection.cause == Some(UnavailableCause::Write(CommitError::ClusterVersion));
     if input.get("comment").is_none() || !is_too_old {
         return rejection;
     }
@@ -106,7 +106,7 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
     let Some(formal) = entry.as_ref().and_then(|entry| entry.formal.as_ref()) else {
         return Err(config_not_found().into());
     };
-    if let Some(id) = api.tables.changes().rollout_of(name) {
+    if let Some(id) = api.tables.changes().rollout_id(name) {
         let text = format!("change {id} is rolling out this config, and a publish would end that");
         return Err(CallError::new(ErrorKind::Conflict, Code::ResourceConflict, text).into());
     }
@@ -114,7 +114,7 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
     let content = reserve_rewrite(formal).map(|_reservation| formal.content().into_owned())?;
     let mut request = parts.publish_request(content);
     nacre_node::hooks::hash_content(&mut request).await;
-    request.cas_md5 = Some(owned_text(&String::from_utf8_lossy(&formal.md5.hex())));
+    request.cas_md5 = Some(owned_text(&String::from_utf8_lossy(&formal.md5.hex_bytes())));
     let param_or = |name: &str, current: &str| input.form.get(name).unwrap_or(current).to_owned();
     let members = [
         ("type", details.config_type.to_owned()),

@@ -12,9 +12,9 @@ use nacre_runtime::executor::{for_each, yield_if_slice_ended};
 use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::durable::naming::EditMode;
 use nacre_shards::key::{ConfigKey, Core};
-use nacre_shards::message::call::{Call, Name};
+use nacre_shards::message::call::{Call, RawName};
 use nacre_shards::message::checked_call::InstanceAddr;
-use nacre_shards::message::inspection::clients::{AddressRow, PublisherRow, Role};
+use nacre_shards::message::inspection::clients::{AddressRole, AddressRow, PublisherRow};
 use nacre_shards::message::inspection::{ClientRow, Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::ErrorKind;
 use nacre_shards::naming::host::Edit;
@@ -101,7 +101,7 @@ fn is_visible(api: &Api, input: &Input<'_>, row: &Value) -> bool {
     let all_configs =
         Resource::Item { namespace: tenant, group: "", kind: ResourceKind::Config, name: "" };
     granted.is_administrator()
-        || !tenant.is_empty() && granted.decide(Action::Read, &all_configs).is_ok()
+        || !tenant.is_empty() && granted.authorize(Action::Read, &all_configs).is_ok()
 }
 
 pub async fn local_page(
@@ -121,7 +121,7 @@ pub async fn local_page(
         }
         let text = text.trim().to_owned();
         let rows = size - clients.len();
-        let filter = RowFilter { text, congested: stuck, rows, ..RowFilter::default() };
+        let filter = RowFilter { text, congested: stuck, limit: rows, ..RowFilter::default() };
         let query = Inspection::Clients { from: slot, filter };
         let InspectionReply::Clients { rows, next } = api.inspect(Core(core), query).await? else {
             return Err(unexpected_reply());
@@ -270,10 +270,10 @@ async fn connectionless_detail(id: &str, data: &ClientData) -> Result<Value, Cal
         }
         ClientData::Addresses(rows) => {
             let encode = |row: &AddressRow| match &row.role {
-                Role::Publishes { cluster } => to_json(row, Some(cluster)),
-                Role::Polls { .. } => to_json(row, None),
+                AddressRole::Publishes { cluster } => to_json(row, Some(cluster)),
+                AddressRole::Polls { .. } => to_json(row, None),
             };
-            let polls = |row: &&AddressRow| matches!(row.role, Role::Polls { .. });
+            let polls = |row: &&AddressRow| matches!(row.role, AddressRole::Polls { .. });
             client["publishes"] =
                 encode_array(rows.iter().filter(|row| !polls(row)), encode).await?;
             client["subscribes"] = encode_array(rows.iter().filter(polls), encode).await?;
@@ -346,7 +346,7 @@ pub async fn set_enabled(api: &Api, input: &Input<'_>) -> Result<Value, CallErro
             continue;
         }
         let edit = Edit { enabled: Some(enabled), ..Edit::default() };
-        let name = Name { namespace, group, service };
+        let name = RawName { namespace, group, service };
         api.call_write(Call::EditMany { name, instances: addresses, edit, mode: EditMode::Patch })
             .await?;
         changed.push(summary);

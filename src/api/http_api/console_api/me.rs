@@ -68,7 +68,7 @@ fn namespace_access(granted: Option<&UserPermissions>, namespace: &str) -> Optio
     };
     let allows = |kind, action| {
         let resource = Resource::Item { namespace, group: "", kind, name: "" };
-        granted.decide(action, &resource).is_ok()
+        granted.authorize(action, &resource).is_ok()
     };
     let access_to = |kind| match (allows(kind, Action::Read), allows(kind, Action::Write)) {
         (true, true) => "rw",
@@ -80,7 +80,7 @@ fn namespace_access(granted: Option<&UserPermissions>, namespace: &str) -> Optio
         [ResourceKind::Naming, ResourceKind::Config, ResourceKind::Ai].map(access_to);
     let is_partial =
         |resource: &str| services.is_empty() || configs.is_empty() || !resource.ends_with(":*:*");
-    let rows = granted.in_namespace(namespace).filter(|(resource, _)| is_partial(resource));
+    let rows = granted.permissions_in(namespace).filter(|(resource, _)| is_partial(resource));
     let partial: Vec<Value> =
         rows.map(|(it, action)| json!({ "resource": it, "action": action.text() })).collect();
     let is_empty = services.is_empty() && configs.is_empty() && partial.is_empty();

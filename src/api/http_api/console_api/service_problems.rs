@@ -179,7 +179,7 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
     for core in api.core_query.cores() {
         let mut next = Some(0);
         while let Some(from) = next {
-            let filter = RowFilter { rows: usize::MAX, degraded: true, ..RowFilter::default() };
+            let filter = RowFilter { limit: usize::MAX, degraded: true, ..RowFilter::default() };
             let query = Inspection::Services { from, filter };
             let InspectionReply::Services { rows, next: more } = api.inspect(core, query).await?
             else {
@@ -190,7 +190,7 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
                 continue;
             }
             let services = || rows.iter().map(|row| row.service.clone()).collect();
-            let query = || Inspection::Subscribers { services: services() };
+            let query = || Inspection::SubscriberCounts { services: services() };
             let counts = api.core_query.sum(rows.len(), query).await;
             problems.extend(rows.into_iter().zip(counts).filter_map(|(row, count)| {
                 let subscribers = count + u64::from(row.pollers);

@@ -16,7 +16,7 @@ use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::inspection::{Inspection, InspectionReply, TargetFilter};
+use nacre_shards::message::inspection::{Inspection, InspectionReply, InstanceFilter};
 use nacre_shards::message::result::{CallError, CallResult};
 use nacre_shards::naming::host::Host;
 use std::collections::BTreeSet;
@@ -117,7 +117,7 @@ impl Query<'_> {
 }
 
 async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Document, CallError> {
-    if listing.granted.as_ref().is_some_and(|granted| !granted.may_read_in(namespace)) {
+    if listing.granted.as_ref().is_some_and(|granted| !granted.may_read_namespace(namespace)) {
         return Ok(Document::default());
     }
     let linked = api.tables.sharing().load().linked_services(namespace, &|_| true);
@@ -126,19 +126,19 @@ async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Docume
         let CallResult::Sources(found) = api.call_shard(call).await? else {
             return Err(unexpected_reply());
         };
-        let hosts = found.selection.combine(&found.own).into_iter().map(|(_, host)| host.clone());
+        let hosts = found.selection.merge(&found.own).into_iter().map(|(_, host)| host.clone());
         listing.add(service.clone(), &hosts.collect::<Vec<_>>()).await?;
         listing.rows.check_size()?;
     }
-    let target_filter = TargetFilter { namespace: Some(namespace.to_owned()), service: None };
+    let target_filter = InstanceFilter { namespace: Some(namespace.to_owned()), service: None };
     for core in api.core_query.cores() {
         let mut next = Some((0, 0));
         while let Some(from) = next {
             wait_for_budget(TURN_BUDGET / 2).await;
             let page = api
-                .inspect(core, Inspection::Targets { from, filter: target_filter.clone() })
+                .inspect(core, Inspection::Instances { from, filter: target_filter.clone() })
                 .await?;
-            let InspectionReply::Targets { rows, next: after } = page else {
+            let InspectionReply::Instances { rows, next: after } = page else {
                 return Err(unexpected_reply());
             };
             for (service, hosts) in rows.into_iter().filter(|(key, _)| !linked.contains(key)) {
@@ -169,7 +169,7 @@ struct Listing {
 impl Listing {
     async fn add(&mut self, service: ServiceKey, hosts: &[Host]) -> Result<(), CallError> {
         let may_read =
-            |granted: &UserPermissions| granted.decide(Action::Read, &for_service(&service));
+            |granted: &UserPermissions| granted.authorize(Action::Read, &for_service(&service));
         // Omit services that cannot be queried: one rejected query makes Traefik drop them all.
         if self.granted.as_ref().is_some_and(|granted| may_read(granted).is_err())
             || !instance::can_be_queried(&service)

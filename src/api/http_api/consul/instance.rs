@@ -3,7 +3,7 @@
 
 use crate::http_api::Api;
 use nacre_shards::key::{DEFAULT_GROUP, SLOTS, ServiceKey};
-use nacre_shards::message::call::{Address, Call, Name};
+use nacre_shards::message::call::{Call, RawAddress, RawName};
 use nacre_shards::naming::host::Host;
 use nacre_shards::naming::replicated::Entry;
 use nacre_shards::validate::call::validated_key;
@@ -66,9 +66,9 @@ pub async fn persistent_services(api: &Api) -> Vec<Arc<Entry>> {
     result
 }
 
-pub fn service_name(key: &ServiceKey) -> Name {
+pub fn service_name(key: &ServiceKey) -> RawName {
     let (namespace, group) = (key.namespace().into(), key.group().into());
-    Name { namespace, group, service: key.service().into() }
+    RawName { namespace, group, service: key.service().into() }
 }
 
 /// Consul has no groups, so a service outside the default group is `GROUP@@NAME`.
@@ -83,6 +83,6 @@ pub fn can_be_queried(key: &ServiceKey) -> bool {
 
 pub fn deregister_call(service: &ServiceKey, host: &Host) -> Call {
     let (ip, cluster) = (host.ip().into(), host.cluster().into());
-    let address = Address { ip, port: host.port().into(), cluster };
+    let address = RawAddress { ip, port: host.port().into(), cluster };
     Call::Deregister { name: service_name(service), address, ephemeral: false }
 }

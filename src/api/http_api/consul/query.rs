@@ -188,7 +188,7 @@ async fn render(view: &View, selection: &Selection) -> Result<Document, CallErro
     for host in view.enabled_hosts() {
         if slice_left == 0 {
             rows.check_size()?;
-            slice_left = SLICE_BYTES.min(view.bytes());
+            slice_left = SLICE_BYTES.min(view.json_len());
             wait_for_budget(slice_left * RENDER_WORK).await;
         }
         slice_left = slice_left.saturating_sub(host.len());

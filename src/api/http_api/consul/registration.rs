@@ -104,7 +104,7 @@ impl Registration {
         let checks: Vec<Check> = check.into_iter().chain(checks.unwrap_or_default()).collect();
         let [check] = &checks[..] else { return Err(RegistrationError::CheckCount(checks.len())) };
         let (checker, check_port) = check.checker(ip)?;
-        let (checker, is_passing) = (checker.json(), check.status == "passing");
+        let (checker, is_passing) = (checker.to_json(), check.status == "passing");
         let tags = tags.unwrap_or_default();
         Ok(Self { id, service: name, address, meta, tags, checker, check_port, is_passing })
     }
@@ -132,7 +132,7 @@ impl Check {
         let port = port(url.authority().map_or("", |authority| authority.as_str()))?;
         let path = url.path_and_query().map_or("/", |path| path.as_str());
         // daprd responds with 204, which passes only with this header.
-        Probe::get(path, PREFER_MINIMAL)?;
+        Probe::http(path, PREFER_MINIMAL)?;
         let headers = PREFER_MINIMAL.into();
         Ok((Checker::Http { path: path.into(), headers, expected_code: 200 }, port))
     }

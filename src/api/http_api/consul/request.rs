@@ -13,7 +13,7 @@ use nacre_node::telemetry::health::State;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
-use nacre_shards::message::call::Name;
+use nacre_shards::message::call::RawName;
 use nacre_shards::message::result::CallError;
 use nacre_shards::validate::call::validated_key;
 use nacre_transport::http1::form::{self, Form};
@@ -115,7 +115,7 @@ impl<'a> Request<'a> {
     /// Builds a service key. Consul's datacenter (`dc`) selects the namespace.
     fn key_in(&self, group: &str, service: &str) -> Result<ServiceKey, CallError> {
         let namespace = self.get("dc").unwrap_or_default().to_owned();
-        validated_key(&Name { namespace, group: group.into(), service: service.into() }, true)
+        validated_key(&RawName { namespace, group: group.into(), service: service.into() }, true)
     }
 
     /// Waits before another attempt. Returns false if the retry window has ended.
@@ -186,7 +186,7 @@ impl<'a> Request<'a> {
             (None, _) => {}
             (Some(audit), Ok(_)) => audit.finish(200),
             (Some(audit), Err(error)) => {
-                audit.finish_with_reason(error.reason.number(), &error.text);
+                audit.finish_with_reason(error.reason.http_status(), &error.text);
             }
         }
     }

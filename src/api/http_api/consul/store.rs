@@ -13,7 +13,7 @@ use nacre_shards::auth::Action;
 use nacre_shards::durable::answer::CommitError;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::call::{self, Call};
-use nacre_shards::message::result::Unavailable;
+use nacre_shards::message::result::UnavailableCause;
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::naming::host::Host;
 use nacre_shards::naming::replicated::{Cluster, Entry};
@@ -30,11 +30,11 @@ pub const BODY_BYTES_MAX: usize = 64 * 1024;
 const CLUSTER_REUSE_THRESHOLD: usize = 256;
 
 /// Errors that resolve once a leader is elected.
-const TRANSIENT_ERRORS: [Option<Unavailable>; 4] = [
-    Some(Unavailable::Write(CommitError::NoLeader)),
-    Some(Unavailable::Write(CommitError::Unknown)),
-    Some(Unavailable::Write(CommitError::Full)),
-    Some(Unavailable::UnconfirmedRead),
+const TRANSIENT_ERRORS: [Option<UnavailableCause>; 4] = [
+    Some(UnavailableCause::Write(CommitError::NoLeader)),
+    Some(UnavailableCause::Write(CommitError::Unknown)),
+    Some(UnavailableCause::Write(CommitError::Full)),
+    Some(UnavailableCause::UnconfirmedRead),
 ];
 
 pub async fn register(

@@ -31,7 +31,7 @@ fn user_management_requires_an_administrator() {
             match required_auth(row, &method) {
                 RequiredAuth::Permission(Scope::Admin, _) => {
                     let Target::Named(name) = row.target else { panic!("{row:?}") };
-                    assert!(Resource::Named(name).is_for_administrators(), "{}", row.path);
+                    assert!(Resource::Named(name).is_admin_only(), "{}", row.path);
                 }
                 RequiredAuth::Nothing => {
                     let open =

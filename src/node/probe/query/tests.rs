@@ -17,7 +17,7 @@ const SHA2_PROOF: [u8; 32] = [
 ];
 
 fn query(command: &str) -> Arc<MysqlProbe> {
-    let Ok(Probe::Query(query)) = Probe::query("me", "secret", command) else { panic!() };
+    let Ok(Probe::Query(query)) = Probe::mysql("me", "secret", command) else { panic!() };
     query
 }
 

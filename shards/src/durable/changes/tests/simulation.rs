@@ -140,7 +140,7 @@ impl Simulation {
         expected.observations += u32::from(is_evidence);
         let gate =
             self.gates.entry(change.id).or_insert_with(|| RolloutGate::new(change, self.now_ms));
-        let Some((step, _)) = gate.decide(change, &observed, self.now_ms) else { return };
+        let Some((step, _)) = gate.next_step(change, &observed, self.now_ms) else { return };
         if matches!(step, Step::StartStage { .. } | Step::Complete) {
             let has_baked = is_evidence && expected.observations > BAKE_SECONDS;
             let is_first = change.progress.stage == 0 && observed.unreachable.is_empty();

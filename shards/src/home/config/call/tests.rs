@@ -211,7 +211,7 @@ fn listen_compares_md5_with_the_gray_variant_of_the_client() {
     assert!(is_changed(centre.listen(listed, "a", "null", MD5_OF_1)));
     assert!(!is_changed(centre.listen(other, "a", "null", MD5_OF_1)));
     // The tag header of a listen request selects a variant, like the `tag` of a query.
-    let md5 = String::from_utf8(Md5::digest("tagged").hex().to_vec()).unwrap();
+    let md5 = String::from_utf8(Md5::digest("tagged").hex_bytes().to_vec()).unwrap();
     let body =
         format!(r#"{{"configListenContexts":[{{"dataId":"a","group":"g","md5":"{md5}"}}]}}"#);
     let tagged = centre.call_tagged(other, Kind::ConfigBatchListen, Some("t1"), &body);

@@ -50,7 +50,7 @@ impl ClientQueries {
         for conn in conns {
             let Some(connection) = cx.conns.get_mut(conn) else { continue };
             let number = connection.next_request_number();
-            let body = response::config::client_metrics(
+            let body = response::config::client_metrics_push(
                 id::for_connection(number),
                 query.config.as_deref(),
             );

@@ -27,7 +27,7 @@ impl ConfigListeners {
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         check_ready(&cx.env.config_tables)?;
-        let tag = validate::config::listen_tag(poll.tag.as_deref());
+        let tag = validate::config::validate_listen_tag(poll.tag.as_deref());
         let tag = tag.map_err(|rejection| CallError::invalid(rejection.message))?;
         cx.env.counters.configs.polls += 1;
         let labels = Labels::new(&poll.client_ip, tag);
@@ -67,7 +67,7 @@ impl ConfigListeners {
         }
         let budget = cx.env.config_tables.budget();
         budget.admit_watches(count, count)?;
-        budget.admit_watches_in(poll.items.iter().map(|item| item.key.name().namespace))?;
+        budget.admit_namespace_watches(poll.items.iter().map(|item| item.key.name().namespace))?;
         self.count_poll(cx, &poll, PollEvent::Held, turn.run_time_ms);
         let deadline = turn.run_time_ms + u64::from(hold_ms);
         let poll = self.polls.insert(ticket, poll, deadline);
@@ -124,7 +124,7 @@ impl Polls {
     }
 
     fn current_change(&self, link: u32, tables: &Tables) -> Option<ChangedConfig> {
-        let candidates = tables.candidates(self.configs[self.links[link].config].key.name());
+        let candidates = tables.candidate_configs(self.configs[self.links[link].config].key.name());
         self.change_for(link, &candidates)
     }
 
@@ -163,7 +163,7 @@ impl Polls {
             && let Some(config) = self.check_queue.pop_front()
         {
             let Some(polled) = self.configs.get(config) else { continue };
-            let candidates = tables.candidates(polled.key.name());
+            let candidates = tables.candidate_configs(polled.key.name());
             let mut is_done = false;
             while left > 0 && visits > 0 && !is_done {
                 let Some(link) = self.next_link(config) else {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::config::md5::{Md5, md5_string};
+use crate::config::md5::{Md5, to_hex_or_empty};
 use crate::durable::query::{StateQuery, StateReply};
 use crate::home::config::fixture::{ConfigFixture, one_reply, pushes, request_id};
 use crate::home::fixture::requests;
@@ -29,7 +29,7 @@ fn member_with_client() -> (ConfigFixture, ConnKey) {
 }
 
 fn md5(content: &str) -> String {
-    md5_string((!content.is_empty()).then(|| Md5::digest(content)))
+    to_hex_or_empty((!content.is_empty()).then(|| Md5::digest(content)))
 }
 
 fn drain_all(node: &mut ConfigFixture, mut effects: Vec<Effect>) -> Vec<Effect> {

@@ -68,11 +68,11 @@ impl FuzzyModule for Configs {
     }
 
     fn sync_message(request_id: u64, sync: &FuzzySync<'_, ConfigKey>) -> Body {
-        response::config::fuzzy_sync(request_id, sync)
+        response::config::fuzzy_sync_push(request_id, sync)
     }
 
     fn change_message(request_id: u64, key: &ConfigKey, change: NameChange) -> Body {
-        response::config::fuzzy_change(request_id, key, change)
+        response::config::fuzzy_change_push(request_id, key, change)
     }
 }
 

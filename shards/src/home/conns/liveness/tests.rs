@@ -4,7 +4,7 @@ use crate::key::ConnKey;
 use crate::limits::{OPTIONAL_REDIRECT_MS, TIMER_EFFECTS_MAX};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::lock::LockCall;
-use crate::message::reset::{Reset, ResetScope, ServerAddr};
+use crate::message::reset::{Redirect, RedirectScope, ServerAddr};
 use crate::message::{CoreRequest, Message};
 use crate::settings::Settings;
 use nacre_proto::request::Request;
@@ -188,7 +188,11 @@ fn lock_client(bench: &mut Fixture) -> ConnKey {
 
 fn redirect(bench: &mut Fixture, to: Option<ServerAddr>) -> Vec<Effect> {
     bench.turn(|home, turn| {
-        home.cx.conns.reset(&mut home.cx.env, &Reset { clients: ResetScope::Any(9), to }, turn)
+        home.cx.conns.reset(
+            &mut home.cx.env,
+            &Redirect { clients: RedirectScope::Any(9), to },
+            turn,
+        )
     })
 }
 
@@ -209,12 +213,12 @@ fn a_client_may_ignore_an_optional_redirect() {
     let conn = bench.client(1);
     let mut reset = |scope| {
         bench.turn(|home, turn| {
-            home.cx.conns.reset(&mut home.cx.env, &Reset { clients: scope, to: None }, turn)
+            home.cx.conns.reset(&mut home.cx.env, &Redirect { clients: scope, to: None }, turn)
         })
     };
-    assert_eq!(pushes(&reset(ResetScope::Subscribers)).len(), 0, "it has no subscription");
-    assert_eq!(pushes(&reset(ResetScope::Optional)).len(), 1);
-    assert_eq!(pushes(&reset(ResetScope::Optional)).len(), 0, "the first is pending");
+    assert_eq!(pushes(&reset(RedirectScope::Subscribers)).len(), 0, "it has no subscription");
+    assert_eq!(pushes(&reset(RedirectScope::Optional)).len(), 1);
+    assert_eq!(pushes(&reset(RedirectScope::Optional)).len(), 0, "the first is pending");
     let effects = bench.advance(u64::from(OPTIONAL_REDIRECT_MS) + 1_000);
     assert!(effects.is_empty(), "{effects:?}");
     assert_eq!(bench.home.cx.conns.get(conn).map(|it| it.waiting), Some(ExpectedResponse::Nothing));
@@ -230,7 +234,7 @@ fn fuzzy_watchers_are_redirected_with_the_subscribers() {
         ..Default::default()
     };
     bench.call(conn, 5, Request::NamingFuzzyWatch(request));
-    let reset = Reset { clients: ResetScope::Subscribers, to: None };
+    let reset = Redirect { clients: RedirectScope::Subscribers, to: None };
     let effects = bench.turn(|home, turn| home.cx.conns.reset(&mut home.cx.env, &reset, turn));
     assert_eq!(pushes(&effects).len(), 1);
 }

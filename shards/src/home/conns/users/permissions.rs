@@ -45,7 +45,7 @@ impl ConnectionUsers {
             || tables
                 .identities()
                 .load()
-                .decide(self.users.get(user), Action::Read, resource)
+                .authorize(self.users.get(user), Action::Read, resource)
                 .is_ok()
     }
 }
@@ -56,7 +56,7 @@ impl Connections {
     pub(crate) fn authorize_push(&mut self, env: &Env, slot: u32, resource: &Resource<'_>) -> bool {
         let (connection, tables) = (self.table.at(slot), &env.config_tables);
         if let (Some(connection), Resource::Item { namespace, .. }) = (connection, resource)
-            && tables.sharing().needs_authorization(namespace, connection.sharing_epoch)
+            && tables.sharing().needs_reauthorization(namespace, connection.sharing_epoch)
         {
             self.connection_users.to_reauthorize.push(self.table.key_of(slot, connection));
             return false;

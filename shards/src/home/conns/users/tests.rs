@@ -29,7 +29,7 @@ fn apply_change(centre: &mut ConfigFixture, change: IdentityChange<'_>) -> Vec<E
 }
 
 fn md5(content: &str) -> String {
-    String::from_utf8(crate::config::md5::Md5::digest(content).hex().to_vec()).unwrap()
+    String::from_utf8(crate::config::md5::Md5::digest(content).hex_bytes().to_vec()).unwrap()
 }
 
 fn set_permission(centre: &mut ConfigFixture, is_granted: bool) -> Vec<Effect> {
@@ -44,7 +44,7 @@ fn set_permission(centre: &mut ConfigFixture, is_granted: bool) -> Vec<Effect> {
 }
 
 fn authenticate(centre: &mut ConfigFixture, conn: ConnKey, user: &str) {
-    assert_eq!(centre.bench.handle(Message::Authenticated { conn, user: &user.into() }), []);
+    assert_eq!(centre.bench.handle(Message::SubscriberIdentity { conn, user: &user.into() }), []);
 }
 
 /// Connects a client as `user` that listens to config `d` and has its current content.
@@ -189,7 +189,7 @@ fn forbidden_fuzzy_watches_end_in_both_modules() {
     let [CoreRequest::Watch { waiter, watch }] = requests(&sent)[..] else { panic!("{sent:?}") };
     let body = crate::response::naming::health();
     let (waiter, watch, differences) = (*waiter, watch.clone(), Vec::new());
-    centre.bench.owner_reply(CoreReply::Watched { waiter, watch, body, differences });
+    centre.bench.owner_reply(CoreReply::FuzzyWatched { waiter, watch, body, differences });
     let effects = centre.bench.advance(2_000);
     assert_eq!(pushes(&effects), []);
     assert!(matches!(requests(&effects)[..], [CoreRequest::Unwatch { .. }]), "{effects:?}");

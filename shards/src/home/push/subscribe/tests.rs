@@ -213,7 +213,7 @@ fn query_response_suppresses_only_older_pushes() {
     bench.notify_change(&service(0), 3);
     assert_eq!(bench.drain(), []);
     assert_eq!(requests(&bench.call(conn, 3, query(&service(0)))).len(), 1);
-    let body = crate::response::naming::query(view(&service(0), 4).body(&Filter::all()));
+    let body = crate::response::naming::query_response(view(&service(0), 4).body(&Filter::all()));
     let waiter = Waiter { conn, stream: 3 };
     only_reply(&bench.owner_reply(CoreReply::Queried {
         waiter,
@@ -235,7 +235,7 @@ fn query_between_subscribes_does_not_suppress_first_push() {
     bench.subscribe(conn, &service(0), true);
     only_reply(&bench.confirm_subscribe(conn, &service(0), 1));
     assert_eq!(requests(&bench.call(conn, 3, query(&service(0)))).len(), 1);
-    let body = crate::response::naming::query(view(&service(0), 2).body(&Filter::all()));
+    let body = crate::response::naming::query_response(view(&service(0), 2).body(&Filter::all()));
     let waiter = Waiter { conn, stream: 3 };
     only_reply(&bench.owner_reply(CoreReply::Queried {
         waiter,

@@ -1,7 +1,7 @@
 use super::*;
 use crate::home::fixture::{Fixture, OWNER, view};
 use crate::key::{Core, CoreMap};
-use crate::message::call::{Call, Name};
+use crate::message::call::{Call, RawName};
 use crate::message::effect::Effect;
 use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
@@ -17,7 +17,7 @@ fn service() -> ServiceKey {
 }
 
 fn watch(bench: &mut Fixture, ticket: u32, after: u64) -> Vec<Effect> {
-    let name = Name { service: service().service().to_owned(), ..Name::default() };
+    let name = RawName { service: service().service().to_owned(), ..RawName::default() };
     bench.handle(Message::ApiCall { ticket, call: Call::Watch { name, after } })
 }
 

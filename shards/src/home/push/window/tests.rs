@@ -7,7 +7,7 @@ use crate::settings::Settings;
 
 /// Creates a fixture in which every instance list is large, and the window holds `count` of them.
 fn fixture(count: usize) -> Fixture {
-    let in_flight_bytes = count * view(&service(0), 1).bytes() - count;
+    let in_flight_bytes = count * view(&service(0), 1).json_len() - count;
     let push_window = PushWindowLimits { large_bytes: 0, in_flight_bytes, ..PUSH_WINDOW };
     Fixture::new(Settings { push_window, idle_ms: u32::MAX, ..Settings::default() })
 }

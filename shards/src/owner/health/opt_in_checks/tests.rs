@@ -1,5 +1,5 @@
 use super::*;
-use crate::health::check::{Check, ProbeOutcome};
+use crate::health::check::{ProbeOutcome, ProbeRequest};
 use crate::key::{ConnKey, Core, CoreMap, Home};
 use crate::limits::GRPC_CHECKS_IN_FLIGHT_MAX;
 use crate::message::CoreRequest;
@@ -53,7 +53,7 @@ impl Fixture {
         );
     }
 
-    fn next_checks(&mut self, within_ms: u64) -> Vec<Check> {
+    fn next_checks(&mut self, within_ms: u64) -> Vec<ProbeRequest> {
         let end_ms = self.now.tick_ms + within_ms;
         while self.now.tick_ms < end_ms {
             let due_ms = self.owner.next_deadline().unwrap_or(end_ms);
@@ -62,10 +62,10 @@ impl Fixture {
             let mut effects = Effects::default();
             self.owner.check(self.now, &mut effects);
             let checks = effects.list.into_iter().map(|effect| match effect {
-                Effect::Check(check) => check,
+                Effect::HealthCheck(check) => check,
                 other => panic!("{other:?}"),
             });
-            let checks: Vec<Check> = checks.collect();
+            let checks: Vec<ProbeRequest> = checks.collect();
             if !checks.is_empty() {
                 return checks;
             }
@@ -102,7 +102,7 @@ fn instance_is_unhealthy_after_one_failure_and_hidden_after_three() {
     let service = ("preserved.health.grpc.service", "shop.Orders");
     fixture.publish(client(1), &[host("10.0.0.1", &[GRPC, more, service]), host("10.0.0.2", &[])]);
     let checks = fixture.next_checks(8_000);
-    let [Check { id, to, probe }] = &checks[..] else { panic!("{checks:?}") };
+    let [ProbeRequest { id, to, probe }] = &checks[..] else { panic!("{checks:?}") };
     assert_eq!(to.to_string(), "10.0.0.1:90");
     assert_eq!(*probe, Probe::Grpc("shop.Orders".into()));
     fixture.owner.on_probe_done(fixture.now, *id, ProbeOutcome::Passed);
@@ -176,7 +176,7 @@ fn checks_end_with_the_last_opted_in_client() {
 #[test]
 fn remote_clients_are_not_checked_locally() {
     let mut fixture = Fixture::new();
-    let remote = ClientKey::Remote { peer: crate::key::Peer(1), core: 0, slot: 1, generation: 0 };
+    let remote = ClientKey::Remote { peer: crate::key::PeerId(1), core: 0, slot: 1, generation: 0 };
     fixture.publish(client(1), &[host("10.0.0.1", &[GRPC])]);
     for weight in [1, 2] {
         let hosts = (1..=weight).map(|last| host(&format!("10.0.1.{last}"), &[GRPC]));

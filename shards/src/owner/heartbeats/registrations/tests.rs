@@ -33,7 +33,7 @@ fn node(id: u64) -> OwnerState {
 }
 
 fn execute(owner: &mut OwnerState, at_ms: u64, request: Request) -> Option<CoreReply> {
-    let waiter = Waiter::no_reply(Home(Core(0)));
+    let waiter = Waiter::for_internal_request(Home(Core(0)));
     owner.handle_distro(now(at_ms), Core(0), waiter, request, &mut Vec::new())
 }
 
@@ -83,7 +83,7 @@ fn changes(owner: &mut OwnerState, at_ms: u64) -> Items {
 }
 
 fn apply(owner: &mut OwnerState, at_ms: u64, from: u8, items: &Items) {
-    let request = Request::Apply { peer: Peer(from), items: items.clone(), digests: None };
+    let request = Request::Apply { peer: PeerId(from), items: items.clone(), digests: None };
     execute(owner, at_ms, request).expect("a reply");
 }
 
@@ -220,7 +220,7 @@ fn expired_instance_is_removed_on_all_nodes() {
 /// Older versions do not key clients by their registration time.
 #[test]
 fn older_release_registration_wins_only_if_its_node_is_responsible() {
-    let client = Origin { core: ClientKey::HEARTBEATS, slot: 7, generation: 9 };
+    let client = Origin { core: ClientKey::HEARTBEAT_FLAG, slot: 7, generation: 9 };
     let item = item::put(&service(), client, 3, &Publication::One(host("older")));
     let items = vec![(service().slot() as u16, item.into())];
     for is_remote in [false, true] {

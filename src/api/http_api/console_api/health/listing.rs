@@ -118,7 +118,7 @@ fn build_listing(
     let grouped = GroupedName::new(&service.key);
     let as_json = |host: &&Host| {
         let mut out = Vec::new();
-        host.write(&grouped, &mut out);
+        host.write_json(&grouped, &mut out);
         serde_json::from_slice(&out)
     };
     let instances = matches.iter().skip(start).take(items).map(as_json);

@@ -8,7 +8,7 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::{
-    DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, Mode, Side, Source,
+    DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, LinkSource, Mode, Side,
 };
 use nacre_shards::config::sharing::rules::Rules;
 use nacre_shards::durable::answer::CommandReply;
@@ -82,7 +82,7 @@ pub async fn put_export(api: &Api, input: &Input<'_>) -> JsonResult {
 pub async fn put_link(api: &Api, input: &Input<'_>) -> JsonResult {
     let body: LinkBody = input.json_body()?;
     let mode = body.mode.map_or(Some(Mode::Fallback), |mode| Mode::from_name(&mode));
-    let sources = body.sources.into_iter().map(|source| Source {
+    let sources = body.sources.into_iter().map(|source| LinkSource {
         site: String::new(),
         namespace: source.namespace_id,
         group: source.group_name.unwrap_or_default(),

@@ -11,9 +11,9 @@ use nacre_shards::config::sharing::rules::{Parts, Rules};
 use nacre_shards::config::table::Tables;
 use nacre_shards::config::table::linked::config_name;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{Call, Case, Name, Page};
+use nacre_shards::message::call::{Call, Case, Page, RawName};
 use nacre_shards::message::result::CallResult;
-use nacre_shards::naming::fuzzy::Name as _;
+use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_shards::naming::host::{GroupedName, Host};
 use nacre_shards::naming::linked::ServiceSources;
 use nacre_shards::validate;
@@ -34,7 +34,7 @@ fn has_config(tables: &Tables, name: Parts<'_>) -> bool {
 
 async fn service_sources(api: &Api, name: Parts<'_>) -> Result<Box<ServiceSources>, CallError> {
     let [namespace, group, service] = name.map(str::to_owned);
-    match api.call_shard(Call::Sources { name: Name { namespace, group, service } }).await? {
+    match api.call_shard(Call::Sources { name: RawName { namespace, group, service } }).await? {
         CallResult::Sources(sources) => Ok(sources),
         other => Err(unexpected_result(&other)),
     }
@@ -79,7 +79,7 @@ pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> Json
             let resource = Resource::Item { namespace, group, kind, name };
             [group, name].iter().any(|part| Case::Insensitive.contains(part, &search))
                 && [namespace, source].iter().all(|it| access.may_read_in(it))
-                && granted.as_ref().is_none_or(|it| it.decide(Action::Read, &resource).is_ok())
+                && granted.as_ref().is_none_or(|it| it.authorize(Action::Read, &resource).is_ok())
         });
         (names.len(), names.into_iter().skip(start).take(items).collect::<Vec<_>>())
     };
@@ -93,7 +93,7 @@ pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> Json
         };
         rows.push(json!({
             "groupName": name[1], "name": name[2], "source": source_json(source), "active": active,
-            "link": rules.link(kind, name).map(|link| &link.header.name),
+            "link": rules.find_link(kind, name).map(|link| &link.header.name),
         }));
     }
     Ok(json!({ "totalCount": count, "pageItems": rows }))
@@ -113,7 +113,7 @@ fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Valu
     let ServiceSources { own, selection } = found;
     let available = |hosts: &[Host]| hosts.iter().filter(|host| host.is_available()).count();
     let (link, included) =
-        (rules.link(Kind::Service, key.parts()), selection.included_sources().len());
+        (rules.find_link(Kind::Service, key.parts()), selection.included_sources().len());
     let sources = selection.sources.iter().enumerate().map(|(at, source)| {
         json!({
             "namespaceId": source.key.namespace(), "groupName": source.key.group(),
@@ -123,10 +123,10 @@ fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Valu
     });
     let without_own = &selection.sources[..selection.sources_needed(std::iter::empty())];
     let activated = without_own.iter().skip(included).find(|source| source.copy.is_some());
-    let (hosts, grouped) = (selection.combine(own), GroupedName::new(key));
+    let (hosts, grouped) = (selection.merge(own), GroupedName::new(key));
     let instances = hosts.iter().take(INSTANCES_MAX).map(|(source, host)| {
         let mut text = Vec::new();
-        host.write(&grouped, &mut text);
+        host.write_json(&grouped, &mut text);
         let mut json: Value = serde_json::from_slice(&text).unwrap_or_default();
         json["source"] = source.map(|at| source_json(selection.sources[at].key.parts())).into();
         json
@@ -162,7 +162,7 @@ pub fn get_config_sources(api: &Api, input: &Input<'_>) -> JsonResult {
         })
     });
     Ok(json!({
-        "link": rules.link(Kind::Config, parts).map(|link| &link.header.name),
+        "link": rules.find_link(Kind::Config, parts).map(|link| &link.header.name),
         "sources": rows.collect::<Value>(),
         "activatedByDeletion": first.filter(|_| active.is_none()).map(|it| source_json(it.0)),
         "dependentCount": rules.dependents(Kind::Config, parts).len(),
