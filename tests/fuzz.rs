@@ -5,8 +5,8 @@ use nacre_mutator::fuzz;
 use nacre_node::cluster::hello::{ClusterView, Hello};
 use nacre_shards::config::table::Tables;
 use nacre_shards::distro::control::Control;
-use nacre_shards::distro::item::{self, Origin, Run};
-use nacre_shards::distro::message::{self, Differences};
+use nacre_shards::distro::item::{self, Origin, RunId};
+use nacre_shards::distro::message::{self, SyncResponse};
 use nacre_shards::durable::Record;
 use nacre_shards::durable::admission::Admission;
 use nacre_shards::durable::state::ReplicatedState;
@@ -40,7 +40,7 @@ fn peer_messages() -> Vec<Vec<u8>> {
     let batch = Publication::Batch([host.clone(), host.clone()].into());
     let put = Bytes::from(item::put(&service, origin, 9, &batch));
     let retained =
-        Control::Retained { run: Run { node: 1, incarnation: 2 }, left_ms: 3, item: put.clone() };
+        Control::Retained { run: RunId { node: 1, incarnation: 2 }, left_ms: 3, item: put.clone() };
     let packed = item::pack(&vec![(7, put.clone()), (8, item::removed(&service, origin).into())]);
     let address = InstanceAddr { ip: "10.0.0.1".into(), port: 80, cluster: "c".into() };
     let register = Some((host, HeartbeatTimes::DEFAULT));
@@ -57,7 +57,7 @@ fn peer_messages() -> Vec<Vec<u8>> {
     };
     let mut corpus = vec![
         put.to_vec(),
-        item::released(&service, "10.0.0.1", 80),
+        item::encode_released(&service, "10.0.0.1", 80),
         item::clock(1),
         retained.to_item(1).1.to_vec(),
         message::encode(vec![packed.clone().into()], &[]).to_vec(),
@@ -77,8 +77,8 @@ fn peer_messages() -> Vec<Vec<u8>> {
 fn fuzz_peer_messages() {
     fuzz(peer_messages(), &BINARY_TOKENS, |input| {
         let bytes = || Bytes::copy_from_slice(input);
-        let _ = (item::read(input), item::unpack(&mut bytes()), Control::decode(&bytes()));
-        let _ = (message::decode(bytes()), Differences::decode(bytes()), Hello::decode(bytes()));
+        let _ = (item::decode(input), item::unpack(&mut bytes()), Control::decode(&bytes()));
+        let _ = (message::decode(bytes()), SyncResponse::decode(bytes()), Hello::decode(bytes()));
         let _ = (forwarding::decode(input), forwarding::decode_result(input));
         let _ = (Response::decode(bytes()), encoding::take_chunk(bytes()));
         if let Ok(Request::Propose(batch)) = Request::decode(bytes()) {

@@ -199,7 +199,7 @@ pub struct Reachability {
 impl Reachability {
     /// Returns true if the heartbeats of this node's HTTP clients go to other nodes, whose
     /// instances may not arrive here. A missed heartbeat then does not show that a client is dead.
-    pub fn misses_heartbeats(&self) -> bool {
+    pub fn may_miss_heartbeats(&self) -> bool {
         self.is_excluded
             || matches!(self.conditions.visibility, Visibility::Fragmented | Visibility::Isolated)
     }

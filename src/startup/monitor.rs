@@ -127,7 +127,7 @@ impl Monitor {
             retention_ms: node.settings.unreachable_retention_ms,
         };
         let assessment =
-            Rc::new(previous.next((now() - self.started_at).as_millis() as u64, &inputs));
+            Rc::new(previous.reassess((now() - self.started_at).as_millis() as u64, &inputs));
         if inputs.is_serving && assessment.visibility != previous.visibility {
             log_visibility(cluster, &previous, &assessment);
         }
@@ -236,7 +236,7 @@ impl Monitor {
         shared.members.set_health(ClusterHealth {
             has_quorum,
             has_complete_lists: assessment.has_complete_lists(),
-            hides_heartbeats: assessment.hides_heartbeats(),
+            hides_heartbeats: assessment.quorum_may_miss_heartbeats(),
             is_behind,
             is_forked,
             foreign_members: foreign.len() as u64,

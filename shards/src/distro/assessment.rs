@@ -147,7 +147,7 @@ impl Streak {
         self.last_ms - self.first_ms
     }
 
-    fn next(previous: Option<Self>, now_ms: u64, holds: bool) -> Option<Self> {
+    fn updated(previous: Option<Self>, now_ms: u64, holds: bool) -> Option<Self> {
         let first_ms = previous.map_or(now_ms, |streak| streak.first_ms);
         match holds {
             true => Some(Self { first_ms, last_ms: now_ms }),
@@ -164,8 +164,8 @@ struct Outage {
 }
 
 impl Outage {
-    fn next(self, now_ms: u64, holds: bool) -> Self {
-        let streak = Streak::next(self.streak, now_ms, holds);
+    fn updated(self, now_ms: u64, holds: bool) -> Self {
+        let streak = Streak::updated(self.streak, now_ms, holds);
         let grace_end_ms = streak.map_or(0, |streak| {
             streak.last_ms + (streak.duration_ms() * RECONNECT_GRACE_FACTOR).min(RECONNECT_GRACE_MS)
         });
@@ -217,7 +217,7 @@ impl Voter<'_> {
 }
 
 impl AssessmentInputs<'_> {
-    fn nodes(&self, is_selected: impl Fn(&Voter<'_>) -> bool) -> Vec<u64> {
+    fn voter_ids(&self, is_selected: impl Fn(&Voter<'_>) -> bool) -> Vec<u64> {
         self.voters.iter().filter(|voter| is_selected(voter)).map(|voter| voter.node).collect()
     }
 
@@ -246,7 +246,7 @@ impl AssessmentInputs<'_> {
 
     /// Whether this node and the selected voters are a majority.
     fn is_majority(&self, is_selected: impl Fn(&Voter<'_>) -> bool) -> bool {
-        (self.nodes(is_selected).len() + 1) * 2 > self.voters.len() + 1
+        (self.voter_ids(is_selected).len() + 1) * 2 > self.voters.len() + 1
     }
 
     /// Whether this node exchanges instances with a quorum, or with every voter that may have some.
@@ -279,7 +279,7 @@ impl AssessmentInputs<'_> {
     }
 
     /// The state of this node's instance lists. `is_incomplete`: a member is missing for too long.
-    fn lists(&self, is_incomplete: bool) -> ListState {
+    fn list_state(&self, is_incomplete: bool) -> ListState {
         let is_active = self.is_serving && self.is_running && self.has_quorum();
         match () {
             () if !self.is_connected() => ListState::Isolated,
@@ -292,14 +292,14 @@ impl AssessmentInputs<'_> {
         }
     }
 
-    fn excluded(&self, is_complete: bool) -> Vec<u64> {
+    fn excluded_nodes(&self, is_complete: bool) -> Vec<u64> {
         let has_complete = is_complete || self.any_reports(ListState::Complete);
         let lacks_instances = |voter: &Voter<'_>| {
             let states = [ListState::Incomplete, ListState::Isolated, ListState::Stale];
             states.into_iter().any(|lists| voter.reports(lists))
         };
         // A starting voter counts as idle, so it must not own the instances of HTTP clients.
-        self.nodes(|voter| voter.is_starting() || has_complete && lacks_instances(voter))
+        self.voter_ids(|voter| voter.is_starting() || has_complete && lacks_instances(voter))
     }
 
     fn visibility(&self, now_ms: u64, timers: &Timers, has_unreachable: bool) -> Visibility {
@@ -321,7 +321,7 @@ impl AssessmentInputs<'_> {
         }
     }
 
-    fn links(&self) -> u16 {
+    fn connected_voters(&self) -> u16 {
         let reaches_back = |report: &AssessmentReport| report.reachable_voters.contains(&self.node);
         let responses = self.voters.iter().filter_map(|voter| voter.response);
         responses.filter(|response| response.report.is_none_or(reaches_back)).count() as u16
@@ -330,7 +330,7 @@ impl AssessmentInputs<'_> {
 
 impl Assessment {
     /// Whether client heartbeats that arrive here may be invisible to a quorum running elsewhere.
-    pub fn hides_heartbeats(&self) -> bool {
+    pub fn quorum_may_miss_heartbeats(&self) -> bool {
         self.is_in_minority && self.report.lists == ListState::Isolated
     }
 
@@ -341,7 +341,7 @@ impl Assessment {
     }
 
     /// The voters whose instances this node must poll, because it keeps serving without them.
-    pub fn polled(&self) -> &[u64] {
+    pub fn voters_to_poll(&self) -> &[u64] {
         if self.replacements.is_empty() { &self.missing } else { &[] }
     }
 
@@ -353,27 +353,27 @@ impl Assessment {
 
     /// Computes the assessment at `now_ms`. `self` is the previous assessment, and only supplies
     /// how long each condition has held.
-    pub fn next(&self, now_ms: u64, inputs: &AssessmentInputs<'_>) -> Self {
+    pub fn reassess(&self, now_ms: u64, inputs: &AssessmentInputs<'_>) -> Self {
         let presence = |voter: &Voter<'_>| voter.presence(inputs.voters);
         let has_quorum = inputs.has_quorum();
-        let missing = inputs.nodes(|voter| presence(voter) == VoterPresence::Missing);
-        let complete = inputs.nodes(|voter| voter.reports(ListState::Complete));
-        let (links, is_leader) = (inputs.links(), inputs.leader == Some(inputs.node));
+        let missing = inputs.voter_ids(|voter| presence(voter) == VoterPresence::Missing);
+        let complete = inputs.voter_ids(|voter| voter.reports(ListState::Complete));
+        let (links, is_leader) = (inputs.connected_voters(), inputs.leader == Some(inputs.node));
         let better_leader = inputs.better_leader(links).filter(|_| is_leader);
 
-        let timers = self.timers.next(now_ms, inputs, better_leader.is_some());
+        let timers = self.timers.updated(now_ms, inputs, better_leader.is_some());
         // A node whose lists were never complete has no clients to lose, so it skips the delay.
         let has_held = |streak: Option<Streak>, ms| {
             streak.is_some_and(|period| period.duration_ms() >= ms || !timers.was_complete)
         };
         let is_recent = |since_ms: &u64| now_ms < since_ms + inputs.retention_ms;
-        let unreachable =
-            inputs.nodes(|voter| timers.absent_since_ms.get(&voter.node).is_some_and(is_recent));
+        let unreachable = inputs
+            .voter_ids(|voter| timers.absent_since_ms.get(&voter.node).is_some_and(is_recent));
         let is_incomplete = has_held(timers.missing, INCOMPLETE_REPORT_MS);
-        let lists = inputs.lists(is_incomplete);
+        let lists = inputs.list_state(is_incomplete);
         // Delayed because, when a partition heals, one node becomes complete just before the rest.
         let is_replaced = has_held(timers.replacement, REPLACEMENT_STABLE_MS);
-        let mut excluded = inputs.excluded(lists == ListState::Complete);
+        let mut excluded = inputs.excluded_nodes(lists == ListState::Complete);
         let lacks_instances = is_incomplete || lists == ListState::Stale;
         excluded.extend((lacks_instances && is_replaced).then_some(inputs.node));
         let is_source =
@@ -383,7 +383,7 @@ impl Assessment {
             None => presence(voter) != VoterPresence::Idle,
         };
         let is_unready = inputs.is_serving && has_held(timers.missing, INCOMPLETE_UNREADY_MS);
-        let sources = inputs.nodes(is_source);
+        let sources = inputs.voter_ids(is_source);
         let is_synced = sources.len() == inputs.voters.len();
         Self {
             has_quorum,
@@ -391,7 +391,9 @@ impl Assessment {
             visibility: inputs.visibility(now_ms, &timers, !unreachable.is_empty()),
             is_synced,
             missing: match is_unready {
-                _ if timers.stays_fragmented() => timers.absent_since_ms.keys().copied().collect(),
+                _ if timers.is_long_fragmented() => {
+                    timers.absent_since_ms.keys().copied().collect()
+                }
                 true => non_empty_or(missing, &self.missing),
                 false => Vec::new(),
             },
@@ -408,7 +410,7 @@ impl Assessment {
             report: AssessmentReport {
                 lists,
                 links,
-                reachable_voters: inputs.nodes(|voter| voter.response.is_some()),
+                reachable_voters: inputs.voter_ids(|voter| voter.response.is_some()),
                 sources,
             },
             timers,
@@ -421,12 +423,12 @@ fn non_empty_or(nodes: Vec<u64>, previous: &[u64]) -> Vec<u64> {
 }
 
 impl Timers {
-    fn stays_fragmented(&self) -> bool {
+    fn is_long_fragmented(&self) -> bool {
         let is_long = |streak: Streak| streak.duration_ms() >= INCOMPLETE_UNREADY_MS;
         self.fragmentation.streak.is_some_and(is_long) && self.isolation.streak.is_none()
     }
 
-    fn next(&self, now_ms: u64, inputs: &AssessmentInputs<'_>, has_better_leader: bool) -> Self {
+    fn updated(&self, now_ms: u64, inputs: &AssessmentInputs<'_>, has_better_leader: bool) -> Self {
         let since = |last: Option<u64>, holds: bool| holds.then(|| last.unwrap_or(now_ms));
         let absent_since = |voter: &Voter<'_>| {
             let presence = voter.presence(inputs.voters);
@@ -449,16 +451,16 @@ impl Timers {
         };
         let any_may_differ = inputs.voters.iter().any(may_differ);
         Self {
-            disagreement: Streak::next(self.disagreement, now_ms, any_may_differ),
+            disagreement: Streak::updated(self.disagreement, now_ms, any_may_differ),
             absent_since_ms,
-            missing: Streak::next(self.missing, now_ms, is_missing || is_repairing)
+            missing: Streak::updated(self.missing, now_ms, is_missing || is_repairing)
                 .filter(|_| !is_resolved),
             was_complete: self.was_complete || inputs.is_serving && !is_missing,
             fragmentation: self
                 .fragmentation
-                .next(now_ms, inputs.is_serving && inputs.is_fragmented()),
-            isolation: self.isolation.next(now_ms, inputs.is_serving && inputs.is_isolated()),
-            replacement: Streak::next(
+                .updated(now_ms, inputs.is_serving && inputs.is_fragmented()),
+            isolation: self.isolation.updated(now_ms, inputs.is_serving && inputs.is_isolated()),
+            replacement: Streak::updated(
                 self.replacement,
                 now_ms,
                 inputs.any_reports(ListState::Complete),

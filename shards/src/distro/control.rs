@@ -2,7 +2,7 @@
 //! [`Peers`](super::peers::Peers) handles them. Older nodes skip unknown kinds and trailing fields.
 
 use super::Item;
-use super::item::Run;
+use super::item::RunId;
 use crate::limits::SLOW_REDO_MS;
 use bytes::{Buf, BufMut, Bytes};
 
@@ -26,7 +26,7 @@ pub enum RetentionStage {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Expiry {
+pub struct ExpirySchedule {
     pub stage: RetentionStage,
     /// Time until the stage ends.
     pub left_ms: u32,
@@ -48,9 +48,9 @@ pub struct RetainedEnd {
 #[derive(Debug, PartialEq)]
 pub enum Control {
     /// Tells a starting node when the following items of a departed node expire.
-    RetainedExpiry { run: Run, expiry: Expiry },
+    RetainedExpiry { run: RunId, expiry: ExpirySchedule },
     /// Gives a starting node one item of a departed node, to be listed for `left_ms`.
-    Retained { run: Run, left_ms: u32, item: Bytes },
+    Retained { run: RunId, left_ms: u32, item: Bytes },
     /// All retained items were sent. `None` if the sender is an older node, which cannot relay.
     RetainedEnd(Option<RetainedEnd>),
     /// A starting node requests the publications of all nodes except the `synced` ones.
@@ -69,13 +69,13 @@ impl Control {
         let mut bytes = Vec::new();
         match self {
             Self::RetainedExpiry { run, expiry } => {
-                put_header(&mut bytes, RETAINED_EXPIRY, *run, expiry.left_ms);
+                write_header(&mut bytes, RETAINED_EXPIRY, *run, expiry.left_ms);
                 bytes.put_u32_le(expiry.slow_left_ms);
                 bytes.put_u8(expiry.stage as u8);
                 bytes.put_u32_le(expiry.elapsed_ms);
             }
             Self::Retained { run, left_ms, item } => {
-                put_header(&mut bytes, RETAINED, *run, *left_ms);
+                write_header(&mut bytes, RETAINED, *run, *left_ms);
                 bytes.put_slice(item);
             }
             Self::RetainedEnd(end) => {
@@ -102,7 +102,7 @@ impl Control {
         let mut item = item.clone();
         match item.try_get_u8().ok()? {
             RETAINED_EXPIRY => {
-                let (run, left_ms) = take_header(&mut item)?;
+                let (run, left_ms) = read_header(&mut item)?;
                 let slow_left_ms = item.try_get_u32_le().ok()?;
                 let stages =
                     [RetentionStage::All, RetentionStage::LossGuarded, RetentionStage::SlowRedo];
@@ -110,11 +110,11 @@ impl Control {
                 // Releases before 0.2.0 do not send `elapsed_ms`.
                 let implied_ms = (SLOW_REDO_MS as u32).saturating_sub(slow_left_ms);
                 let elapsed_ms = item.try_get_u32_le().unwrap_or(implied_ms);
-                let expiry = Expiry { stage, left_ms, slow_left_ms, elapsed_ms };
+                let expiry = ExpirySchedule { stage, left_ms, slow_left_ms, elapsed_ms };
                 Some(Self::RetainedExpiry { run, expiry })
             }
             RETAINED => {
-                let (run, left_ms) = take_header(&mut item)?;
+                let (run, left_ms) = read_header(&mut item)?;
                 Some(Self::Retained { run, left_ms, item })
             }
             RETAINED_END => {
@@ -134,16 +134,16 @@ impl Control {
     }
 }
 
-fn put_header(bytes: &mut Vec<u8>, kind: u8, run: Run, left_ms: u32) {
+fn write_header(bytes: &mut Vec<u8>, kind: u8, run: RunId, left_ms: u32) {
     bytes.put_u8(kind);
     bytes.put_u64_le(run.node);
     bytes.put_u64_le(run.incarnation);
     bytes.put_u32_le(left_ms);
 }
 
-fn take_header(item: &mut Bytes) -> Option<(Run, u32)> {
+fn read_header(item: &mut Bytes) -> Option<(RunId, u32)> {
     let (node, incarnation) = (item.try_get_u64_le().ok()?, item.try_get_u64_le().ok()?);
-    Some((Run { node, incarnation }, item.try_get_u32_le().ok()?))
+    Some((RunId { node, incarnation }, item.try_get_u32_le().ok()?))
 }
 
 #[cfg(test)]
@@ -153,11 +153,11 @@ mod tests {
 
     #[test]
     fn control_encoding_is_stable_and_distinct_from_publications() {
-        let run = Run { node: 7, incarnation: 8 };
+        let run = RunId { node: 7, incarnation: 8 };
         let head = |kind: u8, rest: &[u8]| {
             [&[kind, 7, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0], rest].concat()
         };
-        let expiry = Expiry {
+        let expiry = ExpirySchedule {
             stage: RetentionStage::LossGuarded,
             left_ms: 9,
             slow_left_ms: 258,
@@ -177,11 +177,11 @@ mod tests {
             (Control::Poll { first: 2_048 }, vec![15, 0, 8]),
         ] {
             assert_eq!(control.to_item(0).1, bytes);
-            assert!(item::read(&bytes).is_err(), "{control:?}");
+            assert!(item::decode(&bytes).is_err(), "{control:?}");
             assert_eq!(Control::decode(&bytes.into()), Some(control));
         }
         let complete = Bytes::from(head(10, &[2, 1, 0, 0, 1]));
-        let expiry = Expiry { elapsed_ms: 120_000 - 258, ..expiry };
+        let expiry = ExpirySchedule { elapsed_ms: 120_000 - 258, ..expiry };
         assert_eq!(Control::decode(&complete), Some(Control::RetainedExpiry { run, expiry }));
         assert!(
             (0..complete.len()).all(|length| Control::decode(&complete.slice(..length)).is_none())

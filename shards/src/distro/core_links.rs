@@ -4,7 +4,7 @@
 use super::item::{self, Items};
 use super::limits::LINK_QUEUE_BYTES_MIN;
 use super::link::{LinkReply, LinkReport, SlotRange};
-use super::message::{Differences, EncodedDigests};
+use super::message::{EncodedDigests, SyncResponse};
 use super::queue::{DigestSlots, Queue, QueueEntry, RepairRate};
 use super::{Digests, Item};
 use crate::key::{Core, PeerId, SLOTS};
@@ -22,7 +22,7 @@ pub struct CoreLinks<W> {
     /// The latest unread report of each link.
     reports: BTreeMap<ReportKey, LinkReport>,
     /// Tasks whose link was closed while they waited.
-    orphans: Vec<W>,
+    orphaned_waiters: Vec<W>,
     /// True if a reply may be ready for a waiting task, so [`Self::take_replies`] should run.
     is_ready: bool,
     wants_digests: bool,
@@ -76,7 +76,7 @@ impl<W> CoreLinks<W> {
             outgoing: BTreeMap::new(),
             incoming: BTreeMap::new(),
             reports: BTreeMap::new(),
-            orphans: Vec::new(),
+            orphaned_waiters: Vec::new(),
             is_ready: false,
             wants_digests: false,
             is_stopping: false,
@@ -101,14 +101,14 @@ impl<W> CoreLinks<W> {
 
     pub fn close(&mut self, link: u32, is_overflow: bool) {
         let Some(outgoing) = self.outgoing.remove(&link) else { return };
-        self.orphans.extend(outgoing.waiter);
+        self.orphaned_waiters.extend(outgoing.waiter);
         self.is_ready = true;
         self.reports.insert(ReportKey::Outgoing(link), LinkReport::Closed { link, is_overflow });
     }
 
     /// Closes all outgoing links if the core has stalled since the last call. Clients may have
     /// moved and removed instances meanwhile, which the queued changes would list again.
-    pub fn check_stall(&mut self, stalled_ms: u64) {
+    pub fn close_if_stalled(&mut self, stalled_ms: u64) {
         if std::mem::replace(&mut self.stalled_ms, stalled_ms) != stalled_ms {
             while let Some(&link) = self.outgoing.keys().next() {
                 self.close(link, false);
@@ -116,16 +116,18 @@ impl<W> CoreLinks<W> {
         }
     }
 
-    pub fn stop(&mut self) {
+    pub fn begin_shutdown(&mut self) {
         self.is_stopping = true;
     }
 
     /// Records the response to a link's last message, and the task that waits for the next one.
-    pub fn wait(&mut self, link: u32, response: Option<Bytes>, waiter: W) {
+    pub fn wait_for_message(&mut self, link: u32, response: Option<Bytes>, waiter: W) {
         self.is_ready = true;
-        let Some(outgoing) = self.outgoing.get_mut(&link) else { return self.orphans.push(waiter) };
-        self.orphans.extend(outgoing.waiter.replace(waiter));
-        let response = response.map(Differences::decode).filter(|response| response.has_compared);
+        let Some(outgoing) = self.outgoing.get_mut(&link) else {
+            return self.orphaned_waiters.push(waiter);
+        };
+        self.orphaned_waiters.extend(outgoing.waiter.replace(waiter));
+        let response = response.map(SyncResponse::decode).filter(|response| response.has_compared);
         let Some((compares, response)) = outgoing.compared_slots.take().zip(response) else {
             return;
         };
@@ -136,7 +138,8 @@ impl<W> CoreLinks<W> {
         outgoing.is_synced |= slots.is_empty();
         // A stopping node skips repairs: they could restore instances that a moved client removed.
         let is_skipped = slots.is_empty() || self.is_stopping && outgoing.is_synced;
-        if !is_skipped && outgoing.repair.is_none() && !outgoing.queue.is_outdated(compares) {
+        if !is_skipped && outgoing.repair.is_none() && !outgoing.queue.is_stale_comparison(compares)
+        {
             outgoing.repair = Some((slots, 0));
         }
     }
@@ -158,7 +161,7 @@ impl<W> CoreLinks<W> {
             let slots = outgoing.slots;
             let part = parts
                 .entry(slots)
-                .or_insert_with(|| select_range(self.core, slots, items, digests));
+                .or_insert_with(|| entry_for_slots(self.core, slots, items, digests));
             match part {
                 Some(_) if outgoing.is_full() => full.push(*link),
                 Some(changes) => outgoing.queue.push(changes.clone()),
@@ -184,19 +187,19 @@ impl<W> CoreLinks<W> {
     }
 
     /// Queues a repair page after the changes that it includes. `next` locates the next page.
-    pub fn queue_page(&mut self, now_ms: u64, link: u32, items: &Items, next: Option<u32>) {
+    pub fn queue_repair_page(&mut self, now_ms: u64, link: u32, items: &Items, next: Option<u32>) {
         let Some(outgoing) = self.outgoing.get_mut(&link) else { return };
         outgoing.queue.push(QueueEntry::page(items));
         outgoing.repair = outgoing.repair.take().map(|(slots, _)| slots).zip(next);
-        self.wants_digests |= next.is_none() && outgoing.repair_rate.allows_comparison(now_ms);
+        self.wants_digests |= next.is_none() && outgoing.repair_rate.record_repair(now_ms);
     }
 
     /// Replies to the tasks whose link has a message or is closed.
     pub fn take_replies(&mut self, mut reply: impl FnMut(W, LinkReply)) {
         self.is_ready = false;
-        self.orphans.drain(..).for_each(|waiter| reply(waiter, LinkReply::Closed));
+        self.orphaned_waiters.drain(..).for_each(|waiter| reply(waiter, LinkReply::Closed));
         for outgoing in self.outgoing.values_mut().filter(|link| link.waiter.is_some()) {
-            if let Some(message) = outgoing.queue.next()
+            if let Some(message) = outgoing.queue.next_message()
                 && let Some(waiter) = outgoing.waiter.take()
             {
                 outgoing.compared_slots = message.compared_slots;
@@ -211,12 +214,12 @@ impl<W> CoreLinks<W> {
         self.incoming.insert(connection, Incoming { peer, slots, repaired: BTreeSet::new() });
     }
 
-    pub fn revoke(&mut self, peer: PeerId) {
+    pub fn revoke_peer(&mut self, peer: PeerId) {
         self.incoming.retain(|_, link| link.peer != peer);
     }
 
     /// Returns the peer and the slots of an incoming connection, if its messages may be applied.
-    pub fn admitted(&self, connection: u64) -> Option<(PeerId, SlotRange)> {
+    pub fn admitted_peer(&self, connection: u64) -> Option<(PeerId, SlotRange)> {
         self.incoming.get(&connection).map(|link| (link.peer, link.slots))
     }
 
@@ -228,10 +231,10 @@ impl<W> CoreLinks<W> {
     }
 
     /// Reports the slots that differ from a connection's digests and have not been repaired yet.
-    pub fn on_verified(&mut self, connection: u64, mut differ: Vec<u16>) {
+    pub fn on_digests_compared(&mut self, connection: u64, mut differing_slots: Vec<u16>) {
         if let Some(link) = self.incoming.get(&connection) {
-            differ.retain(|slot| !link.repaired.contains(slot));
-            let report = LinkReport::Verified { connection, mismatched: differ };
+            differing_slots.retain(|slot| !link.repaired.contains(slot));
+            let report = LinkReport::Verified { connection, mismatched: differing_slots };
             self.reports.insert(ReportKey::Incoming(link.peer, link.slots), report);
         }
     }
@@ -252,7 +255,7 @@ impl<W> CoreLinks<W> {
 }
 
 /// Builds a queue entry from the items and digests within `slots`; `None` if there are none.
-fn select_range(
+fn entry_for_slots(
     core: Core,
     slots: SlotRange,
     items: &Items,

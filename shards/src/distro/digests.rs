@@ -19,12 +19,12 @@ impl SlotDigests {
     }
 
     pub fn add(&mut self, service: &ServiceKey, client: Origin, version: u32) {
-        let (slot, hash) = fingerprint(service, client, version);
+        let (slot, hash) = slot_and_fingerprint(service, client, version);
         self.update_slot(slot, |digest| digest.wrapping_add(hash));
     }
 
     pub fn remove(&mut self, service: &ServiceKey, client: Origin, version: u32) {
-        let (slot, hash) = fingerprint(service, client, version);
+        let (slot, hash) = slot_and_fingerprint(service, client, version);
         self.update_slot(slot, |digest| digest.wrapping_sub(hash));
     }
 
@@ -35,12 +35,12 @@ impl SlotDigests {
         }
     }
 
-    pub fn all(&self) -> Digests {
+    pub fn to_digests(&self) -> Digests {
         Digests { first: self.first_slot as u16, digests: self.digests.clone() }
     }
 
     /// The slots whose digests differ from `remote`. Slots of other cores are ignored.
-    pub fn diff(&self, remote: &Digests) -> Vec<u16> {
+    pub fn mismatched_slots(&self, remote: &Digests) -> Vec<u16> {
         let (local_first, first) = (self.first_slot as usize, usize::from(remote.first));
         let begin = local_first.max(first);
         let end = (local_first + self.digests.len()).min(first + remote.digests.len()).max(begin);
@@ -59,7 +59,7 @@ impl SlotDigests {
 }
 
 /// Returns the service's slot and the publication's hash, which must be stable across releases.
-fn fingerprint(service: &ServiceKey, client: Origin, version: u32) -> (u32, u64) {
+fn slot_and_fingerprint(service: &ServiceKey, client: Origin, version: u32) -> (u32, u64) {
     let (slot, hash) = slot_and_hash(service);
     let origin =
         u64::from(client.core) << 56 ^ u64::from(client.slot) << 24 ^ u64::from(client.generation);
@@ -88,10 +88,11 @@ mod tests {
             half.add(&service(n), client(n), n);
         }
         for half in &halves {
-            assert!(half.diff(&whole.all()).is_empty());
+            assert!(half.mismatched_slots(&whole.to_digests()).is_empty());
         }
         whole.add(&service(5), client(500), 1);
-        let differ: Vec<_> = halves.iter().flat_map(|half| half.diff(&whole.all())).collect();
+        let differ: Vec<_> =
+            halves.iter().flat_map(|half| half.mismatched_slots(&whole.to_digests())).collect();
         assert_eq!(differ, [service(5).slot() as u16]);
     }
 }

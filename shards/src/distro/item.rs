@@ -42,7 +42,7 @@ impl Origin {
 
 /// One process lifetime of a node: its id, and an incarnation that changes with each start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Run {
+pub struct RunId {
     pub node: u64,
     pub incarnation: u64,
 }
@@ -105,7 +105,7 @@ pub fn put(
     // Only visible instances are replicated. If all are hidden, an empty batch is sent.
     let visible = publication.visible_hosts().count();
     let is_batch = matches!(publication, Publication::Batch(_)) || visible == 0;
-    let mut writer = write_header(if is_batch { PUT_BATCH } else { PUT }, service, client);
+    let mut writer = start_item(if is_batch { PUT_BATCH } else { PUT }, service, client);
     writer.u64(u64::from(version));
     writer.u64(visible as u64);
     for host in publication.visible_hosts() {
@@ -115,30 +115,30 @@ pub fn put(
 }
 
 pub fn removed(service: &ServiceKey, client: Origin) -> Vec<u8> {
-    write_header(REMOVED, service, client).finish()
+    start_item(REMOVED, service, client).finish()
 }
 
 /// Encodes a [`ReplicatedChange::Ended`]: an HTTP client has deregistered an address.
-pub fn ended(service: &ServiceKey, ip: &str, port: i32, end: Registration) -> Vec<u8> {
+pub fn encode_ended(service: &ServiceKey, ip: &str, port: i32, end: Registration) -> Vec<u8> {
     let mut writer = Writer::with_capacity(96);
     writer.u8(ENDED);
-    put_name(&mut writer, service);
+    write_service_key(&mut writer, service);
     writer.text(ip);
     writer.u64(u64::from(port as u32));
     writer.u64(end.number());
     writer.finish()
 }
 
-pub fn released(service: &ServiceKey, ip: &str, port: i32) -> Vec<u8> {
+pub fn encode_released(service: &ServiceKey, ip: &str, port: i32) -> Vec<u8> {
     let mut writer = Writer::with_capacity(96);
     writer.u8(RELEASED);
-    put_name(&mut writer, service);
+    write_service_key(&mut writer, service);
     writer.text(ip);
     writer.u64(u64::from(port as u32));
     writer.finish()
 }
 
-pub fn full_slot(items: u32) -> Vec<u8> {
+pub fn encode_full_slot(items: u32) -> Vec<u8> {
     let mut writer = Writer::with_capacity(8);
     writer.u8(FULL_SLOT);
     writer.u64(u64::from(items));
@@ -168,23 +168,23 @@ pub fn is_broadcast(item: &[u8]) -> bool {
     matches!(item.first(), Some(&(SERVED_REVISION | CLOCK)))
 }
 
-fn write_header(kind: u8, service: &ServiceKey, client: Origin) -> Writer {
+fn start_item(kind: u8, service: &ServiceKey, client: Origin) -> Writer {
     let mut writer = Writer::with_capacity(128);
     writer.u8(kind);
-    put_name(&mut writer, service);
+    write_service_key(&mut writer, service);
     writer.u8(client.core);
     writer.u64(u64::from(client.slot));
     writer.u64(u64::from(client.generation));
     writer
 }
 
-fn put_name(writer: &mut Writer, service: &ServiceKey) {
+fn write_service_key(writer: &mut Writer, service: &ServiceKey) {
     writer.text(service.namespace());
     writer.text(service.group());
     writer.text(service.service());
 }
 
-pub fn read(bytes: &[u8]) -> Result<ReplicatedChange, DecodeError> {
+pub fn decode(bytes: &[u8]) -> Result<ReplicatedChange, DecodeError> {
     let mut reader = Reader::new(bytes);
     let kind = reader.u8()?;
     if kind == FULL_SLOT {
@@ -254,7 +254,7 @@ pub fn pack(items: &Items) -> Vec<u8> {
 }
 
 /// Concatenates several outputs of [`pack`].
-pub fn join(packed: &[Bytes]) -> Vec<u8> {
+pub fn concat_packed(packed: &[Bytes]) -> Vec<u8> {
     let count = |mut packed: Bytes| packed.try_get_u32_le().unwrap_or(0);
     let items: u32 = packed.iter().cloned().map(count).sum();
     let mut joined = Vec::with_capacity(packed.iter().map(Bytes::len).sum());
@@ -299,40 +299,40 @@ mod tests {
             let bytes = put(&service, client, 9, &publication);
             let (service, publication) = (service.clone(), Box::new(publication));
             let expected = ReplicatedChange::Put { service, client, version: 9, publication };
-            assert_eq!(read(&bytes), Ok(expected));
+            assert_eq!(decode(&bytes), Ok(expected));
             for length in 0..bytes.len() {
-                assert!(read(&bytes[..length]).is_err(), "{length} of {} bytes", bytes.len());
+                assert!(decode(&bytes[..length]).is_err(), "{length} of {} bytes", bytes.len());
             }
         }
         let short = ServiceKey::from_valid("n", "g", "s");
         let bytes = b"\x0d\x01n\x01g\x01s\x01a\x50";
-        assert_eq!(released(&short, "a", 80), bytes);
+        assert_eq!(encode_released(&short, "a", 80), bytes);
         assert_eq!(
-            read(bytes),
+            decode(bytes),
             Ok(ReplicatedChange::Released { service: short, ip: "a".into(), port: 80 })
         );
         let end = Registration::new(1, "10.0.0.1", 80, 1);
-        let ended_item = ended(&service, "10.0.0.1", 80, end);
+        let ended_item = encode_ended(&service, "10.0.0.1", 80, end);
         let expected = ReplicatedChange::Ended {
             service: service.clone(),
             ip: "10.0.0.1".into(),
             port: 80,
             end,
         };
-        assert_eq!(read(&ended_item), Ok(expected));
-        assert!((0..ended_item.len()).all(|length| read(&ended_item[..length]).is_err()));
+        assert_eq!(decode(&ended_item), Ok(expected));
+        assert!((0..ended_item.len()).all(|length| decode(&ended_item[..length]).is_err()));
         assert_eq!(
-            read(&removed(&service, client)),
+            decode(&removed(&service, client)),
             Ok(ReplicatedChange::Removed { service, client })
         );
-        assert_eq!(read(&full_slot(7)), Ok(ReplicatedChange::FullSlot { items: 7 }));
+        assert_eq!(decode(&encode_full_slot(7)), Ok(ReplicatedChange::FullSlot { items: 7 }));
         assert_eq!(
-            read(&served_revision(u64::MAX)),
+            decode(&served_revision(u64::MAX)),
             Ok(ReplicatedChange::ServedRevision { revision: u64::MAX })
         );
         let last_ms = Registration::MS_MAX;
-        assert_eq!(read(&clock(last_ms)), Ok(ReplicatedChange::Clock { unix_ms: last_ms }));
-        assert!(read(&clock(last_ms + 1)).is_err() && read(&clock(u64::MAX)).is_err());
+        assert_eq!(decode(&clock(last_ms)), Ok(ReplicatedChange::Clock { unix_ms: last_ms }));
+        assert!(decode(&clock(last_ms + 1)).is_err() && decode(&clock(u64::MAX)).is_err());
     }
 
     #[test]

@@ -22,7 +22,7 @@ pub struct SlotRange {
 impl SlotRange {
     /// Splits the slots into one range per link between two nodes. Each range has a single owner
     /// core on each node, so there are fewer ranges than the nodes' cores combined.
-    pub fn between(local: CoreMap, remote: CoreMap) -> Vec<Self> {
+    pub fn split_between(local: CoreMap, remote: CoreMap) -> Vec<Self> {
         let owners = |slot: u16| [local, remote].map(|map| map.core_of_slot(slot.into()));
         let mut ranges: Vec<Self> = Vec::new();
         for slot in 0..SLOTS as u16 {
@@ -133,12 +133,12 @@ pub enum LinkReport {
 /// The first byte of the response to `Control::CoreLinks`. A `SyncResponse` starts with 0 or 1.
 const CORE_COUNT_TAG: u8 = 2;
 
-pub fn encode_cores(map: CoreMap) -> Bytes {
+pub fn encode_core_count(map: CoreMap) -> Bytes {
     [&[CORE_COUNT_TAG][..], &map.cores.to_le_bytes()].concat().into()
 }
 
 /// Decodes the receiver's number of cores; `None` for any other response.
-pub fn decode_cores(response: &[u8]) -> Option<CoreMap> {
+pub fn decode_core_count(response: &[u8]) -> Option<CoreMap> {
     let &[CORE_COUNT_TAG, low, high] = response.first_chunk()? else { return None };
     let cores = u16::from_le_bytes([low, high]);
     (1..=SLOTS).contains(&cores.into()).then_some(CoreMap { cores })
@@ -154,7 +154,7 @@ mod tests {
             [(1, 1, 1), (64, 64, 64), (64, 2, 64), (2, 3, 4), (63, 64, 126)]
         {
             let (local, remote) = (CoreMap { cores: local }, CoreMap { cores: remote });
-            let ranges = SlotRange::between(local, remote);
+            let ranges = SlotRange::split_between(local, remote);
             assert_eq!(ranges.len(), count, "{local:?} and {remote:?}");
             assert!(ranges.windows(2).all(|pair| pair[0].end == pair[1].first));
             assert_eq!(ranges.iter().map(|range| range.count()).sum::<usize>(), SLOTS as usize);
@@ -174,10 +174,10 @@ mod tests {
         for invalid in [&[0, 8, 0][..], &[0, 8, 0, 8], &[0, 8, 0, 7], &[0, 8, 1, 16]] {
             assert_eq!(SlotRange::decode(invalid), None, "{invalid:?}");
         }
-        assert_eq!(encode_cores(CoreMap { cores: 64 }), [2, 64, 0][..]);
-        assert_eq!(decode_cores(&[2, 64, 0]).map(|map| map.cores), Some(64));
+        assert_eq!(encode_core_count(CoreMap { cores: 64 }), [2, 64, 0][..]);
+        assert_eq!(decode_core_count(&[2, 64, 0]).map(|map| map.cores), Some(64));
         for invalid in [&[][..], &[2, 64], &[1, 64, 0], &[2, 0, 0], &[2, 1, 16]] {
-            assert!(decode_cores(invalid).is_none(), "{invalid:?}");
+            assert!(decode_core_count(invalid).is_none(), "{invalid:?}");
         }
     }
 }

@@ -21,11 +21,11 @@ impl EncodedDigests {
         Self { first: digests.first, digests: bytes.into() }
     }
 
-    pub fn bytes(&self) -> usize {
+    pub fn byte_len(&self) -> usize {
         self.digests.len()
     }
 
-    pub fn end(&self) -> u16 {
+    pub fn end_slot(&self) -> u16 {
         self.first + (self.digests.len() / DIGEST_BYTES) as u16
     }
 }
@@ -35,7 +35,7 @@ pub fn encode(mut packed: Vec<Bytes>, digests: &[EncodedDigests]) -> Bytes {
     if packed.len() == 1 && digests.is_empty() {
         return packed.remove(0);
     }
-    let mut message = item::join(&packed);
+    let mut message = item::concat_packed(&packed);
     if let Some(first) = digests.first() {
         message.put_u16_le(first.first);
         digests.iter().for_each(|part| message.extend_from_slice(&part.digests));
@@ -56,7 +56,7 @@ pub fn decode(mut message: Bytes) -> Option<(Items, Option<Digests>)> {
     Some((items, Some(Digests { first, digests })))
 }
 
-pub fn split(
+pub fn split_by_core(
     map: CoreMap,
     items: Items,
     digests: Option<&Digests>,
@@ -86,13 +86,13 @@ pub fn split(
 
 /// The response to a replication message: the result of the digest comparison, if there was one.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Differences {
+pub struct SyncResponse {
     pub has_compared: bool,
     /// The slots in which the receiver's copy differs from the sender's publications.
     pub slots: Vec<u16>,
 }
 
-impl Differences {
+impl SyncResponse {
     pub fn encode(&self) -> Bytes {
         let mut response = Vec::with_capacity(1 + 2 * self.slots.len());
         response.put_u8(u8::from(self.has_compared));
@@ -147,7 +147,7 @@ mod tests {
         assert_eq!(bytes[..], *b"\x03\0\x08\0\x10\x01\0\0\0\0\x08\x01\0\0\0x");
         assert_eq!(PolledPage::decode(&bytes), Some(page));
         assert!((0..bytes.len()).all(|end| PolledPage::decode(&bytes.slice(..end)).is_none()));
-        let differences = Differences { has_compared: true, slots: vec![0, 1, 0, 0] };
+        let differences = SyncResponse { has_compared: true, slots: vec![0, 1, 0, 0] };
         assert_eq!(PolledPage::decode(&differences.encode()), None);
     }
 
@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(decode(encoded), Some((items.clone(), Some(digests.clone()))));
         let halves = [vec![1, 2], vec![3]].map(|digests| Digests { first: 2_048, digests });
         let [first, mut second] = halves.map(|half| EncodedDigests::new(&half));
-        second.first = first.end();
+        second.first = first.end_slot();
         let packs = items.iter().map(|item| pack(&vec![item.clone()])).collect();
         assert_eq!(decode(encode(packs, &[first, second])), Some((items.clone(), Some(digests))));
         let alone = encode(vec![pack(&items)], &[]);
@@ -171,10 +171,10 @@ mod tests {
         let beyond = Digests { first: 4_095, digests: vec![1, 2] };
         assert_eq!(decode(encode(vec![pack(&Vec::new())], &[EncodedDigests::new(&beyond)])), None);
         for slots in [vec![], vec![7, 4_095]] {
-            let response = Differences { has_compared: true, slots };
-            assert_eq!(Differences::decode(response.encode()), response);
+            let response = SyncResponse { has_compared: true, slots };
+            assert_eq!(SyncResponse::decode(response.encode()), response);
         }
-        assert_eq!(Differences::decode(Bytes::new()), Differences::default());
+        assert_eq!(SyncResponse::decode(Bytes::new()), SyncResponse::default());
     }
 
     #[test]
@@ -185,7 +185,7 @@ mod tests {
         let cores = |parts: Vec<(Core, Items, Option<Digests>)>| -> Vec<_> {
             parts.iter().map(|(core, items, part)| (core.0, items.len(), part.is_some())).collect()
         };
-        let parts = split(CoreMap { cores: 4 }, items, Some(&digests));
+        let parts = split_by_core(CoreMap { cores: 4 }, items, Some(&digests));
         assert_eq!(cores(parts), [(0, 2, true), (1, 1, true), (3, 2, false)]);
     }
 }

@@ -22,9 +22,9 @@ mod take_over;
 pub use feed::PeerIdentity;
 
 use super::control::Control;
-use super::item::{self, Items, Run};
+use super::item::{self, Items, RunId};
 use super::link::{self, LinkRequest, SlotRange};
-use super::message::{self, Differences, EncodedDigests, PolledPage};
+use super::message::{self, EncodedDigests, PolledPage, SyncResponse};
 use super::queue::QueueEntry;
 use super::retention::Departure;
 use super::{ForwardedCall, Members, PurgeScope, Reachability, Reply, Request};
@@ -56,7 +56,7 @@ pub enum PeerAction {
     /// Respond to a message or a call of another node.
     Respond { number: u64, response: Bytes },
     /// Open a core link to this peer, pass it to the core, and call [`Peers::on_link_connected`].
-    Connect { link: u32, to: String, run: Run, core: Core, slots: SlotRange },
+    Connect { link: u32, to: String, run: RunId, core: Core, slots: SlotRange },
     /// Pass the connection of a requested link to this core; `None` rejects it.
     Admit { connection: u64, core: Option<Core> },
     /// Log that a link was closed because its queue was full.
@@ -70,8 +70,8 @@ pub enum PeerAction {
 }
 
 #[derive(Debug, Clone)]
-pub struct Caller {
-    pub run: Run,
+pub struct MessageSource {
+    pub run: RunId,
     pub address: String,
     /// Increases with each connection that this node accepts.
     pub connection: u64,
@@ -94,7 +94,7 @@ pub struct Peers {
     feeds: BTreeMap<String, Feed>,
     senders: BTreeMap<PeerId, Sender>,
     /// True if changes are sent on core links instead of the control connection.
-    uses_links: bool,
+    uses_core_links: bool,
     links: BTreeMap<u32, Link>,
     jobs: BTreeMap<u32, Job>,
     last_id: u32,
@@ -129,7 +129,7 @@ impl Peers {
             map,
             feeds: BTreeMap::new(),
             senders: BTreeMap::new(),
-            uses_links: false,
+            uses_core_links: false,
             links: BTreeMap::new(),
             jobs: BTreeMap::new(),
             last_id: 0,
@@ -165,7 +165,7 @@ impl Peers {
 
     /// Sets the nodes to which changes are sent.
     pub fn set_addresses(&mut self, now_ms: u64, addresses: &[String]) {
-        self.check_stall(now_ms);
+        self.reset_if_stalled(now_ms);
         let mut parked = Vec::new();
         self.feeds.retain(|address, feed| {
             let stays = addresses.contains(address);
@@ -174,7 +174,7 @@ impl Peers {
             }
             stays
         });
-        self.resume(parked);
+        self.resume_jobs(parked);
         for address in addresses {
             if !self.feeds.contains_key(address) {
                 let number = self.next_id();
@@ -186,11 +186,11 @@ impl Peers {
 
     /// Runs timeouts, handshakes and sweeps. Must be called ten times a second, from startup on.
     pub fn tick(&mut self, now_ms: u64) {
-        self.check_stall(now_ms);
+        self.reset_if_stalled(now_ms);
         self.last_tick_ms = now_ms;
         self.update_links(now_ms);
         self.send_hellos(now_ms);
-        self.update_senders(now_ms);
+        self.detect_peer_failures(now_ms);
         self.update_members(now_ms);
         self.request_relay(now_ms);
         self.send_polls(now_ms);
@@ -200,27 +200,27 @@ impl Peers {
     /// After a process stall, drops all queues and repeats the handshakes. Clients may have moved
     /// to other nodes and deregistered meanwhile; stale changes, queued here or still to be
     /// reported by the cores, would list their instances again.
-    fn check_stall(&mut self, now_ms: u64) {
+    fn reset_if_stalled(&mut self, now_ms: u64) {
         let gap_ms = now_ms - self.last_tick_ms;
         if gap_ms <= STALL_MS {
             return;
         }
         self.last_tick_ms = now_ms;
-        self.senders.values_mut().for_each(|sender| sender.discount_stall(gap_ms));
+        self.senders.values_mut().for_each(|sender| sender.shift_timers(gap_ms));
         let mut parked = Vec::new();
         for feed in self.feeds.values_mut() {
             parked.append(&mut feed.waiting_jobs);
-            feed.fail(now_ms);
+            feed.mark_down(now_ms);
             // A new feed id invalidates pending responses and any repair in progress.
             self.last_id = self.last_id.wrapping_add(1);
             (feed.number, feed.is_repairing) = (self.last_id, false);
         }
-        self.resume(parked);
+        self.resume_jobs(parked);
     }
 
     /// Handles a peer's handshake response; `identity` is `None` if the request failed.
     pub fn on_hello(&mut self, now_ms: u64, feed: u32, identity: Option<PeerIdentity>) {
-        self.check_stall(now_ms);
+        self.reset_if_stalled(now_ms);
         let Some(state) = self.feed_mut(feed) else { return };
         match identity {
             Some(identity) => {
@@ -229,40 +229,40 @@ impl Peers {
                 self.send_next(feed);
                 self.update_links(now_ms);
             }
-            None => state.fail(now_ms),
+            None => state.mark_down(now_ms),
         }
     }
 
     /// Handles the response to a [`PeerAction::Send`], with the responder's incarnation; `None` if
     /// it failed. If the node has restarted, the handshake is repeated.
     pub fn on_sent(&mut self, now_ms: u64, feed: u32, response: Option<(Bytes, u64)>) {
-        self.check_stall(now_ms);
+        self.reset_if_stalled(now_ms);
         let Some(state) = self.feed_mut(feed) else { return };
         let expected = state.identity.map(|expected| expected.run.incarnation);
         match response.filter(|(_, incarnation)| expected == Some(*incarnation)) {
             Some((response, _)) => {
                 if let Some(page) = PolledPage::decode(&response) {
                     state.on_response();
-                    self.on_polled(now_ms, feed, page);
+                    self.on_poll_response(now_ms, feed, page);
                     return self.send_next(feed);
                 }
-                let cores = link::decode_cores(&response);
-                let response = Differences::decode(response);
+                let cores = link::decode_core_count(&response);
+                let response = SyncResponse::decode(response);
                 state.on_response();
                 if state.on_compared(&response) {
-                    self.repair(feed, response.slots);
+                    self.start_repair(feed, response.slots);
                 }
                 self.send_next(feed);
-                match cores.filter(|_| self.uses_links) {
+                match cores.filter(|_| self.uses_core_links) {
                     Some(cores) => self.on_links_accepted(now_ms, feed, cores),
                     None => self.send_heartbeat(now_ms, feed),
                 }
             }
             None => {
-                state.fail(now_ms);
+                state.mark_down(now_ms);
                 // Resume the parked jobs so that they can end: the node is unreachable.
                 let parked = std::mem::take(&mut state.waiting_jobs);
-                self.resume(parked);
+                self.resume_jobs(parked);
             }
         }
     }
@@ -273,8 +273,8 @@ impl Peers {
     }
 
     /// Handles a peer's message. The response follows in a [`PeerAction::Respond`] with `number`.
-    pub fn on_message(&mut self, now_ms: u64, from: &Caller, number: u64, message: Bytes) {
-        self.check_stall(now_ms);
+    pub fn on_message(&mut self, now_ms: u64, from: &MessageSource, number: u64, message: Bytes) {
+        self.reset_if_stalled(now_ms);
         let message = message::decode(message);
         let Some((peer, (items, digests))) = self.resolve_peer(now_ms, from).zip(message) else {
             return self.actions.push_back(PeerAction::Respond { number, response: Bytes::new() });
@@ -282,16 +282,16 @@ impl Peers {
         if let [(_, item)] = &items[..]
             && let Some(Control::Poll { first }) = Control::decode(item)
         {
-            return self.on_poll(number, first);
+            return self.on_poll_request(number, first);
         }
         let is_heartbeat = items == [Control::CoreLinks.to_item(0)];
         let mut steps = VecDeque::new();
-        let items = self.apply_control(now_ms, peer, items, &mut steps);
+        let items = self.apply_control_items(now_ms, peer, items, &mut steps);
         if is_heartbeat {
-            let response = link::encode_cores(self.map);
+            let response = link::encode_core_count(self.map);
             return self.actions.push_back(PeerAction::Respond { number, response });
         }
-        for (core, items, digests) in message::split(self.map, items, digests.as_ref()) {
+        for (core, items, digests) in message::split_by_core(self.map, items, digests.as_ref()) {
             steps.push_back((core, Request::Apply { peer, items, digests }));
         }
         self.start_job(JobKind::Apply { number, peer, digests, mismatched: Vec::new() }, steps);
@@ -305,15 +305,16 @@ impl Peers {
     }
 
     /// Handles the end of another node's incoming connection. The node may reconnect soon.
-    pub fn on_disconnect(&mut self, run: Run, connection: u64) {
-        let is_match = |sender: &Sender| sender.run == run && sender.is_current(connection);
+    pub fn on_disconnect(&mut self, run: RunId, connection: u64) {
+        let is_match =
+            |sender: &Sender| sender.run == run && sender.is_current_connection(connection);
         self.revoke_links(is_match);
         self.mark_departed(is_match);
     }
 
     /// Begins the shutdown. Clients' instances stay published until the clients have moved. Only
     /// starting nodes still get repairs, since a repair could restore a deregistered instance.
-    pub fn stop(&mut self) {
+    pub fn begin_shutdown(&mut self) {
         if !std::mem::replace(&mut self.is_stopping, true) {
             self.notify_cores(|| Request::Link(LinkRequest::Stop));
             for number in self.feeds.values().map(|feed| feed.number).collect::<Vec<_>>() {
@@ -346,13 +347,13 @@ impl Peers {
         self.last_id
     }
 
-    fn feed_mut(&mut self, number: u32) -> Option<&mut Feed> {
-        self.feeds.values_mut().find(|feed| feed.number == number)
+    fn feed_mut(&mut self, feed_id: u32) -> Option<&mut Feed> {
+        self.feeds.values_mut().find(|feed| feed.number == feed_id)
     }
 
     fn send_hellos(&mut self, now_ms: u64) {
         for (address, feed) in &mut self.feeds {
-            if feed.start_handshake(now_ms) {
+            if feed.start_handshake_if_due(now_ms) {
                 self.actions
                     .push_back(PeerAction::Hello { feed: feed.number, to: address.clone() });
             }
@@ -360,14 +361,14 @@ impl Peers {
     }
 
     /// Records a node's identity. If the node has restarted, marks its previous run as departed.
-    fn set_identity(&mut self, number: u32, identity: PeerIdentity) {
-        let Some(feed) = self.feed_mut(number) else { return };
+    fn set_identity(&mut self, feed_id: u32, identity: PeerIdentity) {
+        let Some(feed) = self.feed_mut(feed_id) else { return };
         feed.identity = Some(identity);
-        let is_introduced = feed.retained_sent_to == Some(identity.run);
+        let has_sent_retained = feed.retained_sent_to == Some(identity.run);
         if self.is_stopping {
-            self.send_control(number, &Control::Shutdown);
+            self.send_control(feed_id, &Control::Shutdown);
         }
-        if is_introduced {
+        if has_sent_retained {
             return self.request_digests();
         }
         self.mark_departed(|sender| {
@@ -377,7 +378,7 @@ impl Peers {
         let departed = self.senders.iter().filter(|(_, sender)| is_absent(sender));
         let rest = departed.map(|(peer, _)| *peer).collect();
         self.send_retained(RetainedTransfer {
-            feed: number,
+            feed: feed_id,
             to: identity.run,
             remaining: rest,
             is_relay: false,
@@ -385,21 +386,25 @@ impl Peers {
     }
 
     /// Sends the next queued message to a node; only one is in flight.
-    fn send_next(&mut self, number: u32) {
-        let found = self.feeds.iter_mut().find(|(_, feed)| feed.number == number);
+    fn send_next(&mut self, feed_id: u32) {
+        let found = self.feeds.iter_mut().find(|(_, feed)| feed.number == feed_id);
         let Some((address, feed)) = found else { return };
         if let Some(message) = feed.next() {
-            self.actions.push_back(PeerAction::Send { feed: number, to: address.clone(), message });
+            self.actions.push_back(PeerAction::Send {
+                feed: feed_id,
+                to: address.clone(),
+                message,
+            });
         }
         if !feed.is_full() {
             let parked = std::mem::take(&mut feed.waiting_jobs);
-            self.resume(parked);
+            self.resume_jobs(parked);
         }
     }
 
-    fn resume(&mut self, jobs: Vec<u32>) {
+    fn resume_jobs(&mut self, jobs: Vec<u32>) {
         for job in jobs {
-            self.next_step(self.last_tick_ms, job);
+            self.advance_job(self.last_tick_ms, job);
         }
     }
 
@@ -409,10 +414,10 @@ impl Peers {
 
     /// Sends a request to all cores, after all earlier notifications.
     fn notify_cores(&mut self, request: impl Fn() -> Request) {
-        self.notify((0..self.map.cores).map(|core| (Core(core), request())));
+        self.enqueue((0..self.map.cores).map(|core| (Core(core), request())));
     }
 
-    fn notify(&mut self, steps: impl Iterator<Item = (Core, Request)>) {
+    fn enqueue(&mut self, steps: impl Iterator<Item = (Core, Request)>) {
         match self.notify_job.and_then(|job| self.jobs.get_mut(&job)) {
             Some(job) => job.steps.extend(steps),
             None => {
@@ -441,10 +446,10 @@ impl Peers {
     }
 
     /// Starts a job that resends the mismatched `slots` after the messages that are already queued.
-    fn repair(&mut self, number: u32, slots: Vec<u16>) {
+    fn start_repair(&mut self, feed_id: u32, slots: Vec<u16>) {
         let (is_skipped, is_stopping) =
-            (self.has_bug(PlantedBug::RepairIsSkipped) || self.uses_links, self.is_stopping);
-        let Some(feed) = self.feed_mut(number) else { return };
+            (self.has_bug(PlantedBug::RepairIsSkipped) || self.uses_core_links, self.is_stopping);
+        let Some(feed) = self.feed_mut(feed_id) else { return };
         let serves = feed.identity.is_some_and(|identity| identity.serves);
         let is_skipped = is_skipped || is_stopping && (feed.was_synced || serves);
         if slots.is_empty() || is_skipped || std::mem::replace(&mut feed.is_repairing, true) {
@@ -452,15 +457,15 @@ impl Peers {
         }
         let mut steps = Vec::new();
         for core in (0..self.map.cores).map(Core) {
-            let slots = self.slots_of(core, &slots);
+            let slots = self.slots_owned_by(core, &slots);
             if !slots.is_empty() {
                 steps.push((core, Request::Slots { slots, after: 0 }));
             }
         }
-        self.start_job(JobKind::Repair { feed: number, slots }, steps);
+        self.start_job(JobKind::Repair { feed: feed_id, slots }, steps);
     }
 
-    fn slots_of(&self, core: Core, slots: &[u16]) -> Vec<u16> {
+    fn slots_owned_by(&self, core: Core, slots: &[u16]) -> Vec<u16> {
         let is_owned = |slot: &u16| self.map.core_of_slot(u32::from(*slot)) == core;
         slots.iter().copied().filter(is_owned).collect()
     }
@@ -479,17 +484,17 @@ impl Peers {
         for peer in departed {
             self.notify_cores(|| Request::Departed { peer, is_departed: true });
             // The node's clients may have registered elsewhere before its departure was noticed.
-            self.purge(peer, PurgeScope::Moved);
+            self.start_purge(peer, PurgeScope::Moved);
         }
     }
 
     /// Returns the sender's [`PeerId`] id, which is assigned at the first message of each run. `None`
     /// if the message is stale or there are too many nodes.
-    fn resolve_peer(&mut self, now_ms: u64, from: &Caller) -> Option<PeerId> {
+    fn resolve_peer(&mut self, now_ms: u64, from: &MessageSource) -> Option<PeerId> {
         let accepts_stale = self.has_bug(PlantedBug::OldLinkCounts);
         // A message from an earlier run of the node may arrive long after that run has ended.
         let is_outdated = |sender: &Sender| {
-            sender.run.node == from.run.node && !sender.is_current(from.connection)
+            sender.run.node == from.run.node && !sender.is_current_connection(from.connection)
         };
         if self.senders.values().any(is_outdated) && !accepts_stale {
             return None;
@@ -518,7 +523,7 @@ impl Peers {
     }
 
     /// Whether the cores are still applying items that `run` sent on a control connection.
-    fn is_applying(&self, run: Run) -> bool {
+    fn is_applying_control_items(&self, run: RunId) -> bool {
         self.jobs.values().any(|job| match job.kind {
             JobKind::Apply { peer, .. } | JobKind::ApplyPolled { peer } => {
                 self.senders.get(&peer).is_some_and(|sender| sender.run == run)
@@ -539,23 +544,23 @@ impl Peers {
     ) -> u32 {
         let number = self.next_id();
         self.jobs.insert(number, Job { kind, steps: steps.into_iter().collect() });
-        self.next_step(self.last_tick_ms, number);
+        self.advance_job(self.last_tick_ms, number);
         number
     }
 
-    fn next_step(&mut self, now_ms: u64, number: u32) {
-        let Some(job) = self.jobs.get_mut(&number) else { return };
+    fn advance_job(&mut self, now_ms: u64, job_id: u32) {
+        let Some(job) = self.jobs.get_mut(&job_id) else { return };
         if let Some((core, request)) = job.steps.pop_front() {
-            return self.actions.push_back(PeerAction::Request { job: number, core, request });
+            return self.actions.push_back(PeerAction::Request { job: job_id, core, request });
         }
-        if let Some(job) = self.jobs.remove(&number) {
+        if let Some(job) = self.jobs.remove(&job_id) {
             self.finish_job(now_ms, job.kind);
         }
     }
 
     /// Handles the reply to a [`PeerAction::Request`].
     pub fn on_reply(&mut self, now_ms: u64, number: u32, core: Core, reply: Reply) {
-        self.check_stall(now_ms);
+        self.reset_if_stalled(now_ms);
         let Some(mut job) = self.jobs.remove(&number) else { return };
         let mut waits = false;
         match (&mut job.kind, reply) {
@@ -565,7 +570,7 @@ impl Peers {
             }
             (JobKind::Notify, Reply::Link(reply)) => self.on_link_reply(core, reply),
             // Abort the repair: no page may be sent after core links were announced.
-            (JobKind::Repair { .. }, _) if self.uses_links => job.steps.clear(),
+            (JobKind::Repair { .. }, _) if self.uses_core_links => job.steps.clear(),
             (JobKind::Apply { mismatched, .. }, Reply::Applied { mismatched: slots_found }) => {
                 mismatched.extend(slots_found)
             }
@@ -588,7 +593,7 @@ impl Peers {
                     self.send_page(retained_transfer.feed, &items, rest, &mut job.steps, number);
             }
             (JobKind::Repair { feed, slots }, Reply::Slots { items, next }) => {
-                let slots = self.slots_of(core, slots);
+                let slots = self.slots_owned_by(core, slots);
                 let rest = next.map(|after| (core, Request::Slots { slots, after }));
                 waits = self.send_page(*feed, &items, rest, &mut job.steps, number);
             }
@@ -608,7 +613,7 @@ impl Peers {
         }
         self.jobs.insert(number, job);
         if !waits {
-            self.next_step(now_ms, number);
+            self.advance_job(now_ms, number);
         }
     }
 
@@ -616,13 +621,13 @@ impl Peers {
     /// unreachable. Returns true if the job must wait for queue capacity.
     fn send_page(
         &mut self,
-        number: u32,
+        feed_id: u32,
         items: &Items,
         rest: Option<(Core, Request)>,
         steps: &mut VecDeque<(Core, Request)>,
         job: u32,
     ) -> bool {
-        let Some(feed) = self.feed_mut(number).filter(|feed| !feed.is_down()) else {
+        let Some(feed) = self.feed_mut(feed_id).filter(|feed| !feed.is_down()) else {
             steps.clear();
             return false;
         };
@@ -632,8 +637,8 @@ impl Peers {
         if let Some(step) = rest {
             steps.push_front(step);
         }
-        self.send_next(number);
-        let full = self.feed_mut(number).filter(|feed| feed.is_full());
+        self.send_next(feed_id);
+        let full = self.feed_mut(feed_id).filter(|feed| feed.is_full());
         full.is_some_and(|feed| {
             feed.waiting_jobs.push(job);
             true
@@ -659,7 +664,7 @@ impl Peers {
                 None => self.on_call_response(core, call.call, None),
             }
         }
-        if self.uses_links || items.is_empty() && digests.is_none() {
+        if self.uses_core_links || items.is_empty() && digests.is_none() {
             return;
         }
         let is_dropped = digests.is_none() && self.has_bug(PlantedBug::DeltaIsDropped);
@@ -686,7 +691,7 @@ impl Peers {
                 if let (Some(digests), Some(sender)) = (&digests, self.senders.get_mut(&peer)) {
                     sender.on_compared(digests, &mismatched);
                 }
-                let response = Differences { has_compared: digests.is_some(), slots: mismatched };
+                let response = SyncResponse { has_compared: digests.is_some(), slots: mismatched };
                 self.actions.push_back(PeerAction::Respond { number, response: response.encode() });
             }
             JobKind::SendRetained { retained_transfer, .. } => {
@@ -699,7 +704,7 @@ impl Peers {
                 let map = self.map;
                 let owner = |slot: &u16| map.core_of_slot(u32::from(*slot)).0;
                 let cores: BTreeSet<u16> = slots.iter().map(owner).collect();
-                self.notify(cores.into_iter().map(|core| (Core(core), Request::Compare)));
+                self.enqueue(cores.into_iter().map(|core| (Core(core), Request::Compare)));
             }
             JobKind::Purge { peer, scope, over_limit, kept } => {
                 self.on_purged(now_ms, (peer, scope), over_limit, kept);

@@ -21,10 +21,10 @@ impl QueueEntry {
         Self::Page(item::pack(items).into())
     }
 
-    fn bytes(&self) -> usize {
+    fn byte_len(&self) -> usize {
         match self {
             Self::Changes { items, digests, .. } => {
-                items.len() + digests.as_ref().map_or(0, EncodedDigests::bytes)
+                items.len() + digests.as_ref().map_or(0, EncodedDigests::byte_len)
             }
             Self::Page(items) => items.len(),
         }
@@ -54,7 +54,7 @@ pub struct RepairRate {
 
 impl RepairRate {
     /// Counts a finished repair. Returns whether its slots are to be compared immediately.
-    pub fn allows_comparison(&mut self, now_ms: u64) -> bool {
+    pub fn record_repair(&mut self, now_ms: u64) -> bool {
         if now_ms >= self.since_ms + DISTRO_COMPARE_MS {
             *self = Self { repairs: 0, since_ms: now_ms };
         }
@@ -77,7 +77,7 @@ impl Queue {
         if matches!(entry, QueueEntry::Page(_)) {
             self.last_page_sequence = self.last_sequence;
         }
-        self.bytes += entry.bytes();
+        self.bytes += entry.byte_len();
         self.entries.push_back((self.last_sequence, entry));
     }
 
@@ -92,20 +92,20 @@ impl Queue {
 
     pub fn page_bytes(&self) -> usize {
         let pages = self.entries.iter().filter(|(_, entry)| matches!(entry, QueueEntry::Page(_)));
-        pages.map(|(_, page)| page.bytes()).sum()
+        pages.map(|(_, page)| page.byte_len()).sum()
     }
 
     /// Whether a repair page was queued after these digests, so their mismatch may be stale.
-    pub fn is_outdated(&self, compares: DigestSlots) -> bool {
-        compares.sequence < self.last_page_sequence
+    pub fn is_stale_comparison(&self, compared: DigestSlots) -> bool {
+        compared.sequence < self.last_page_sequence
     }
 
-    pub fn next(&mut self) -> Option<Message> {
+    pub fn next_message(&mut self) -> Option<Message> {
         let (mut packed, mut bytes) = (Vec::new(), 0);
         let mut digests: Vec<(Core, u64, EncodedDigests)> = Vec::new();
         while let Some((number, entry)) = self.entries.pop_front() {
             let is_first = packed.is_empty();
-            let size = entry.bytes();
+            let size = entry.byte_len();
             match entry {
                 QueueEntry::Page(items) if is_first => {
                     self.bytes -= size;
@@ -135,27 +135,27 @@ impl Queue {
         if packed.is_empty() {
             return None;
         }
-        let compares = self.keep_consecutive(&mut digests);
+        let compared = self.keep_consecutive_digests(&mut digests);
         let digests: Vec<EncodedDigests> =
             digests.into_iter().map(|(_, _, digest)| digest).collect();
-        Some(Message { bytes: message::encode(packed, &digests), compared_slots: compares })
+        Some(Message { bytes: message::encode(packed, &digests), compared_slots: compared })
     }
 
     /// Keeps the digests with consecutive slots, and requeues the others for the next message.
-    fn keep_consecutive(
+    fn keep_consecutive_digests(
         &mut self,
         digests: &mut Vec<(Core, u64, EncodedDigests)>,
     ) -> Option<DigestSlots> {
         digests.sort_unstable_by_key(|digest| digest.2.first);
-        let pairs = digests.windows(2).take_while(|pair| pair[0].2.end() == pair[1].2.first);
+        let pairs = digests.windows(2).take_while(|pair| pair[0].2.end_slot() == pair[1].2.first);
         let together = digests.len().min(pairs.count() + 1);
         for (core, number, digests) in digests.drain(together..).rev() {
             let items = Bytes::from(item::pack(&Vec::new()));
             let entry = QueueEntry::Changes { core, items, digests: Some(digests) };
-            self.bytes += entry.bytes();
+            self.bytes += entry.byte_len();
             self.entries.push_front((number, entry));
         }
-        let (first, end) = (digests.first()?.2.first, digests.last()?.2.end());
+        let (first, end) = (digests.first()?.2.first, digests.last()?.2.end_slot());
         let number = digests.iter().map(|digest| digest.1).min()?;
         Some(DigestSlots { first, end, sequence: number })
     }
@@ -179,7 +179,7 @@ mod tests {
     type MessageSummary = (Vec<u16>, Option<(u16, usize)>);
 
     fn drain_messages(queue: &mut Queue) -> Vec<MessageSummary> {
-        let next = |queue: &mut Queue| queue.next().map(|message| message.bytes);
+        let next = |queue: &mut Queue| queue.next_message().map(|message| message.bytes);
         std::iter::from_fn(|| next(queue))
             .map(|message| {
                 let (items, digests) = message::decode(message).expect("a whole message");
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn message_size_is_limited() {
+    fn batches_are_split_at_the_message_size_limit() {
         let items: Items = vec![(1, vec![0; DISTRO_BATCH_BYTES_MAX / 3].into())];
         let items = Bytes::from(item::pack(&items));
         let mut queue = Queue::default();
@@ -249,13 +249,15 @@ mod tests {
     fn digests_queued_before_a_repair_page_are_outdated() {
         let mut queue = Queue::default();
         queue.push(changes(0, &[], true));
-        let first = queue.next().and_then(|message| message.compared_slots).expect("digests");
-        assert!(!queue.is_outdated(first));
+        let first =
+            queue.next_message().and_then(|message| message.compared_slots).expect("digests");
+        assert!(!queue.is_stale_comparison(first));
         queue.push(QueueEntry::page(&Vec::new()));
         queue.push(changes(0, &[], true));
-        assert!(queue.is_outdated(first));
-        assert_eq!(queue.next().expect("the page").compared_slots, None);
-        let second = queue.next().and_then(|message| message.compared_slots).expect("digests");
-        assert!(!queue.is_outdated(second));
+        assert!(queue.is_stale_comparison(first));
+        assert_eq!(queue.next_message().expect("the page").compared_slots, None);
+        let second =
+            queue.next_message().and_then(|message| message.compared_slots).expect("digests");
+        assert!(!queue.is_stale_comparison(second));
     }
 }

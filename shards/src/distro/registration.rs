@@ -54,7 +54,7 @@ impl Registration {
     }
 
     /// The client's key on the node that registered it.
-    pub fn client(self) -> ClientKey {
+    pub fn client_key(self) -> ClientKey {
         ClientKey::Heartbeats { slot: (self.0 >> 32) as u32, generation: self.0 as u32 }
     }
 
@@ -64,12 +64,12 @@ impl Registration {
     }
 
     /// The immediate successor of this id; no later registration sorts before it.
-    pub fn next(self) -> Self {
+    pub fn successor(self) -> Self {
         Self(self.0 + 1)
     }
 
     /// Whether this may be a registration of the address with this hash. False positives are rare.
-    pub fn may_match(self, address: u64) -> bool {
+    pub fn may_match_address(self, address: u64) -> bool {
         (self.0 ^ address) & ADDRESS_MASK == 0
     }
 }
@@ -86,14 +86,14 @@ mod tests {
         assert!(at(ms, 1) < at(ms + 1, 2) && at(ms, 2) < at(ms + 1, 1) && at(0, 1) < at(1, 1));
         assert_ne!(at(ms, 1), at(ms, 2));
         assert_eq!(at(ms, 1).at_ms(), ms);
-        let client = at(ms, 1).client();
+        let client = at(ms, 1).client_key();
         let Origin { core, slot, generation } =
             Origin::from_client(client, Core(3)).expect("a local client");
         let remote = ClientKey::Remote { peer: PeerId(1), core, slot, generation };
         assert_eq!([client, remote].map(Registration::from_client), [Some(at(ms, 1)); 2]);
         let older = ClientKey::Remote { peer: PeerId(1), core, slot: 70_000, generation };
         assert_eq!(Registration::from_client(older), None);
-        assert!(at(ms, 1).may_match(address_hash("10.0.0.1", 80)));
-        assert!(!at(ms, 1).may_match(address_hash("10.0.0.1", 81)));
+        assert!(at(ms, 1).may_match_address(address_hash("10.0.0.1", 80)));
+        assert!(!at(ms, 1).may_match_address(address_hash("10.0.0.1", 81)));
     }
 }

@@ -1,8 +1,8 @@
-//! Decides when the publication of a disconnected client expires. Only [`decide_expiry`] makes this
+//! Decides when the publication of a disconnected client expires. Only [`decide`] makes this
 //! decision; `docs/instance-availability.md` shows it as a table.
 
 use super::PurgeScope;
-use super::control::{Expiry, RetentionStage};
+use super::control::{ExpirySchedule, RetentionStage};
 use super::limits::{HANDOVER_MS, IDLE_SWEEP_MS};
 use super::returns::ReconnectProgress;
 use crate::key::ClientKey;
@@ -42,7 +42,7 @@ pub enum Cause {
     Repair,
 }
 
-/// The inputs of [`decide_expiry`] that describe one retained publication.
+/// The inputs of [`decide`] that describe one retained publication.
 #[derive(Debug, Clone, Copy)]
 pub struct Retained {
     pub cause: Cause,
@@ -65,7 +65,7 @@ pub struct Conditions {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Decision {
+pub enum ExpiryDecision {
     /// Keep the publication until `elapsed_ms` reaches `until_ms`, unless the conditions change.
     Keep {
         until_ms: u64,
@@ -73,7 +73,7 @@ pub enum Decision {
     Expire,
 }
 
-pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
+pub fn decide(retained: Retained, conditions: Conditions) -> ExpiryDecision {
     let Retained { cause, is_slow_sdk, reconnect_until_ms, elapsed_ms } = retained;
     let for_cause_ms = match cause {
         Cause::Redirect { grace_ms } => grace_ms.max(reconnect_until_ms),
@@ -97,8 +97,8 @@ pub fn decide(retained: Retained, conditions: Conditions) -> Decision {
     };
     let for_sdk_ms = if is_slow_sdk { SLOW_REDO_MS } else { 0 };
     match for_cause_ms.max(for_visibility_ms).max(for_sdk_ms) {
-        until_ms if elapsed_ms < until_ms => Decision::Keep { until_ms },
-        _ => Decision::Expire,
+        until_ms if elapsed_ms < until_ms => ExpiryDecision::Keep { until_ms },
+        _ => ExpiryDecision::Expire,
     }
 }
 
@@ -109,7 +109,7 @@ impl Retained {
     }
 
     pub fn has_expired(self, conditions: Conditions) -> bool {
-        decide(self, conditions) == Decision::Expire
+        decide(self, conditions) == ExpiryDecision::Expire
     }
 }
 
@@ -121,7 +121,7 @@ pub struct Departure {
     stage: RetentionStage,
     guards_loss: bool,
     /// Progress of the clients that register again; `None` until the publications were counted.
-    returns: Option<ReconnectProgress>,
+    reconnects: Option<ReconnectProgress>,
     reconnect_until_ms: u64,
     next_count_ms: u64,
     /// The next sweep for HTTP clients; `None` if none is left.
@@ -132,7 +132,7 @@ impl Departure {
     pub const NODE: Self = Self {
         stage: RetentionStage::All,
         guards_loss: true,
-        returns: None,
+        reconnects: None,
         reconnect_until_ms: 0,
         next_count_ms: 0,
         idle_sweep_ms: Some(0),
@@ -141,13 +141,13 @@ impl Departure {
     pub const LAST_RUN: Self = Self { guards_loss: false, ..Self::NODE };
 
     /// Continues the expiry schedule that a peer has relayed along with the publications.
-    pub fn relayed(expiry: Expiry) -> Self {
+    pub fn from_relayed(expiry: ExpirySchedule) -> Self {
         let (left_ms, elapsed_ms) = (u64::from(expiry.left_ms), u64::from(expiry.elapsed_ms));
         let is_extended = expiry.stage != RetentionStage::SlowRedo && left_ms > DISTRO_EXPIRY_MS;
         let reconnect_until_ms = if is_extended { elapsed_ms + left_ms } else { 0 };
         Self {
             stage: expiry.stage,
-            returns: Some(if is_extended {
+            reconnects: Some(if is_extended {
                 ReconnectProgress::UNCOUNTED
             } else {
                 ReconnectProgress::default()
@@ -160,15 +160,15 @@ impl Departure {
 
     /// Exports the schedule for a starting peer. Older releases read only the remaining times; a
     /// time above `DISTRO_EXPIRY_MS` signals that clients are still reconnecting.
-    pub fn expiry(&self, elapsed_ms: u64) -> Expiry {
-        let is_returning = self.returns.is_some_and(ReconnectProgress::may_continue);
+    pub fn export_schedule(&self, elapsed_ms: u64) -> ExpirySchedule {
+        let is_returning = self.reconnects.is_some_and(ReconnectProgress::may_extend_retention);
         let extra_ms = if is_returning { DISTRO_EXPIRY_MS + 1 } else { 0 };
-        let left_ms = |stage| match decide(self.retained(stage, elapsed_ms), Conditions::default())
-        {
-            Decision::Keep { until_ms } => (until_ms - elapsed_ms + extra_ms) as u32,
-            Decision::Expire => extra_ms as u32,
-        };
-        Expiry {
+        let left_ms =
+            |stage| match decide(self.inputs_for_stage(stage, elapsed_ms), Conditions::default()) {
+                ExpiryDecision::Keep { until_ms } => (until_ms - elapsed_ms + extra_ms) as u32,
+                ExpiryDecision::Expire => extra_ms as u32,
+            };
+        ExpirySchedule {
             stage: self.stage,
             left_ms: left_ms(self.stage),
             slow_left_ms: left_ms(RetentionStage::SlowRedo),
@@ -177,11 +177,11 @@ impl Departure {
     }
 
     pub fn awaits_clients(&self) -> bool {
-        self.returns.is_some_and(ReconnectProgress::has_many_outstanding)
+        self.reconnects.is_some_and(ReconnectProgress::has_many_outstanding)
     }
 
-    /// Returns the inputs of [`decide_expiry`] that determine when `stage` ends.
-    fn retained(&self, stage: RetentionStage, elapsed_ms: u64) -> Retained {
+    /// Returns the inputs of [`decide`] that determine when `stage` ends.
+    fn inputs_for_stage(&self, stage: RetentionStage, elapsed_ms: u64) -> Retained {
         let is_guarded = self.guards_loss && stage != RetentionStage::All;
         Retained {
             cause: if is_guarded { Cause::SuddenLoss } else { Cause::Departure },
@@ -193,13 +193,13 @@ impl Departure {
 
     /// Returns the sweep that is due. Call [`Self::on_swept`] with its result before calling again.
     pub fn due_sweep(&self, elapsed_ms: u64, conditions: Conditions) -> Option<PurgeScope> {
-        let Some(returns) = self.returns else { return Some(PurgeScope::Moved) };
+        let Some(returns) = self.reconnects else { return Some(PurgeScope::Moved) };
         let sees_returns = conditions.visibility != Visibility::Isolated;
-        if returns.may_continue() && sees_returns && elapsed_ms >= self.next_count_ms {
+        if returns.may_extend_retention() && sees_returns && elapsed_ms >= self.next_count_ms {
             return Some(PurgeScope::Moved);
         }
         let ends = |stage: RetentionStage| {
-            self.stage <= stage && self.retained(stage, elapsed_ms).has_expired(conditions)
+            self.stage <= stage && self.inputs_for_stage(stage, elapsed_ms).has_expired(conditions)
         };
         // Do not count the failure detection time, during which clients' heartbeats cannot succeed.
         let idle_ms = elapsed_ms.saturating_sub(MEMBER_TIMEOUT_MS);
@@ -224,9 +224,9 @@ impl Departure {
         kept: u32,
     ) -> bool {
         let next_ms = elapsed_ms + DISTRO_EXPIRY_MS;
-        match (scope, &mut self.returns) {
+        match (scope, &mut self.reconnects) {
             (PurgeScope::Moved, None) => {
-                (self.returns, self.next_count_ms) =
+                (self.reconnects, self.next_count_ms) =
                     (Some(ReconnectProgress::new(kept)), DISTRO_EXPIRY_MS);
             }
             (PurgeScope::Moved, Some(returns)) => {

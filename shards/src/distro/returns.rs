@@ -27,7 +27,7 @@ impl ReconnectProgress {
     }
 
     /// Whether reconnecting clients may still postpone the expiry.
-    pub fn may_continue(self) -> bool {
+    pub fn may_extend_retention(self) -> bool {
         self.is_waiting
     }
 
@@ -52,37 +52,38 @@ mod tests {
     use crate::limits::DISTRO_EXPIRY_MS;
 
     /// Returns the expiry time. `outstanding` maps a time to the number of retained publications.
-    fn expiry_s(mut returns: ReconnectProgress, outstanding: impl Fn(u32) -> u32) -> u32 {
+    fn expiry_seconds(mut returns: ReconnectProgress, outstanding: impl Fn(u32) -> u32) -> u32 {
         let mut times = (1..).map(|interval| interval * DISTRO_EXPIRY_MS);
         let end_ms = times.find(|ms| !returns.record_count(outstanding(*ms as u32 / 1000), *ms));
-        assert!(!returns.may_continue());
+        assert!(!returns.may_extend_retention());
         end_ms.expect("the wait ends") as u32 / 1000
     }
 
     #[test]
-    fn wait_ends_after_one_interval_unless_many_clients_are_returning() {
-        assert_eq!(expiry_s(ReconnectProgress::new(99), |_| 1), 15);
-        assert_eq!(expiry_s(ReconnectProgress::new(10_000), |_| 10_000), 15);
-        assert_eq!(expiry_s(ReconnectProgress::new(300_000), |_| 0), 15);
+    fn retention_is_not_extended_unless_many_clients_reconnect() {
+        assert_eq!(expiry_seconds(ReconnectProgress::new(99), |_| 1), 15);
+        assert_eq!(expiry_seconds(ReconnectProgress::new(10_000), |_| 10_000), 15);
+        assert_eq!(expiry_seconds(ReconnectProgress::new(300_000), |_| 0), 15);
     }
 
     #[test]
-    fn wait_ends_one_interval_after_the_last_client_returns() {
+    fn retention_ends_one_interval_after_the_last_reconnect() {
         let three_are_dead = |seconds: u32| 6_000u32.saturating_sub(100 * seconds) + 3;
-        assert_eq!(expiry_s(ReconnectProgress::new(6_003), three_are_dead), 75);
-        assert_eq!(expiry_s(ReconnectProgress::UNCOUNTED, three_are_dead), 75);
+        assert_eq!(expiry_seconds(ReconnectProgress::new(6_003), three_are_dead), 75);
+        assert_eq!(expiry_seconds(ReconnectProgress::UNCOUNTED, three_are_dead), 75);
         let slowly = |seconds: u32| 120u32.saturating_sub(seconds) + 1;
-        assert_eq!(expiry_s(ReconnectProgress::new(121), slowly), 135);
+        assert_eq!(expiry_seconds(ReconnectProgress::new(121), slowly), 135);
     }
 
     #[test]
-    fn wait_without_progress_scales_with_the_client_count() {
-        assert_eq!(expiry_s(ReconnectProgress::new(300_000), |_| 300_000), 300);
+    fn retention_without_reconnects_scales_with_the_client_count() {
+        assert_eq!(expiry_seconds(ReconnectProgress::new(300_000), |_| 300_000), 300);
     }
 
     #[test]
-    fn wait_for_returning_clients_is_capped() {
-        let seconds = expiry_s(ReconnectProgress::new(300_000), |seconds| 300_000 - 10 * seconds);
+    fn retention_for_reconnecting_clients_is_capped() {
+        let seconds =
+            expiry_seconds(ReconnectProgress::new(300_000), |seconds| 300_000 - 10 * seconds);
         assert_eq!(u64::from(seconds) * 1000, RECONNECT_WAIT_MS_MAX);
     }
 }

@@ -196,7 +196,7 @@ pub(super) fn full_slots_page(
         }
         let revision = item::served_revision(services.highest_revision());
         items.entry(*slot).or_default().push((*slot, revision.into()));
-        let head = item::full_slot(slot_items.len() as u32);
+        let head = item::encode_full_slot(slot_items.len() as u32);
         items.entry(*slot).or_default().push((*slot, head.into()));
         items.entry(*slot).or_default().extend(slot_items);
     }
@@ -258,7 +258,7 @@ pub(super) fn apply_items(
     let mut left: BTreeMap<u16, u32> = BTreeMap::new();
     for (slot, bytes) in items {
         // Malformed items are skipped; the digests will reveal the difference.
-        let Ok(change) = item::read(bytes) else { continue };
+        let Ok(change) = item::decode(bytes) else { continue };
         match change {
             ReplicatedChange::ServedRevision { revision } => {
                 cx.services.adopt_revision(cx.now, cx.env, revision)

@@ -105,7 +105,7 @@ impl Exchange {
     /// Sends the peers a tombstone for all registrations of an address up to `end`.
     pub fn send_tombstone(&mut self, service: &ServiceKey, ip: &str, port: i32, end: Registration) {
         // If the tombstone is dropped, peers retain the instance as if its client might have moved.
-        self.send_with_priority(service, item::ended(service, ip, port, end));
+        self.send_with_priority(service, item::encode_ended(service, ip, port, end));
     }
 
     /// Sends an item ahead of the queued changes, unless too many are queued.
@@ -117,7 +117,7 @@ impl Exchange {
 
     pub fn mismatched_slots(&mut self, peer: PeerId, digests: &Digests) -> Vec<u16> {
         let fresh = || SlotDigests::new(self.map, self.core);
-        self.peers.entry(peer).or_insert_with(fresh).diff(digests)
+        self.peers.entry(peer).or_insert_with(fresh).mismatched_slots(digests)
     }
 
     /// Drops the digests of a peer whose publications were all purged.
@@ -183,7 +183,7 @@ impl Exchange {
         let digests = (self.is_comparison_due && is_drained).then(|| {
             self.is_comparison_due = false;
             self.compare_at_ms = now.tick_ms + DISTRO_COMPARE_MS;
-            self.local.all()
+            self.local.to_digests()
         });
         if let Some(slot) =
             items.first().map(|item| item.0).or(digests.as_ref().map(|range| range.first))

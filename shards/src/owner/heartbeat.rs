@@ -170,7 +170,7 @@ impl HeartbeatTable {
     }
 
     pub fn publisher(&self, at: u32) -> ClientKey {
-        self.records[at].name.client()
+        self.records[at].name.client_key()
     }
 
     pub fn registered(&self, at: u32) -> Registration {
@@ -181,7 +181,7 @@ impl HeartbeatTable {
     pub fn rekey(&mut self, at: u32) -> ClientKey {
         let record = &mut self.records[at];
         record.name = record.registered;
-        record.name.client()
+        record.name.client_key()
     }
 
     pub fn interval_ms(&self, at: u32) -> u32 {
@@ -270,7 +270,7 @@ impl HeartbeatTable {
     /// Returns the service and key of a timer's instance, if its heartbeats are overdue.
     pub fn overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.tick == tick)?;
-        (Self::deadline(record) <= now_ms).then(|| (record.service, record.name.client()))
+        (Self::deadline(record) <= now_ms).then(|| (record.service, record.name.client_key()))
     }
 
     /// Returns the instance's service and key if peers would have expired it after `idle_ms`
@@ -278,7 +278,7 @@ impl HeartbeatTable {
     pub fn expired_on_peers(&self, at: u32, idle_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.route != Route::DIRECT)?;
         let is_late = idle_ms >= u64::from(record.times.timeout);
-        is_late.then(|| (record.service, record.name.client()))
+        is_late.then(|| (record.service, record.name.client_key()))
     }
 
     /// Reschedules an expired timer entry while expiry is suspended.
@@ -303,7 +303,7 @@ impl HeartbeatTable {
             self.arm_timer(at, wheel);
             return None;
         }
-        let (service, publisher) = (record.service, record.name.client());
+        let (service, publisher) = (record.service, record.name.client_key());
         if now_ms.saturating_sub(record.last_ms) > u64::from(record.times.delete) {
             self.remove(at);
             return Some(MissedHeartbeats { service, publisher, action: TimeoutAction::Remove });

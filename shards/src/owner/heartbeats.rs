@@ -287,7 +287,7 @@ impl Heartbeats {
     ) -> bool {
         let run_time_ms = cx.run_time_ms();
         if checks_enabled
-            && cx.env.reachability.misses_heartbeats()
+            && cx.env.reachability.may_miss_heartbeats()
             && let Some(overdue) = self.table.overdue(at, tick, run_time_ms)
             && self.disown(cx, retention, at, overdue)
         {

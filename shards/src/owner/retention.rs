@@ -8,7 +8,7 @@
 use crate::distro::item::{self, Origin};
 use crate::distro::limits::{HANDOVER_MS, RECONNECT_MS_PER_CLIENT, RECONNECT_WAIT_MS_MAX};
 use crate::distro::registration::Registration;
-use crate::distro::retention::{self, Decision, Retained, Visibility, decide, is_slow_sdk};
+use crate::distro::retention::{self, ExpiryDecision, Retained, Visibility, decide, is_slow_sdk};
 use crate::distro::{PurgeScope, Reply};
 use crate::key::{ClientKey, PeerId, ServiceKey};
 use crate::limits::{
@@ -248,15 +248,15 @@ impl Retention {
             };
             match decide(retained, cx.env.reachability.conditions) {
                 // Recheck before `until_ms`, because the cluster's conditions may improve earlier.
-                Decision::Keep { until_ms } => {
+                ExpiryDecision::Keep { until_ms } => {
                     let at_ms =
                         since_ms.saturating_add(until_ms).min(run_time_ms + DISTRO_COMPARE_MS);
                     self.expire_at(at_ms, moving);
                 }
-                Decision::Expire if matches!(client, ClientKey::Remote { .. }) => {
+                ExpiryDecision::Expire if matches!(client, ClientKey::Remote { .. }) => {
                     cx.remove_publication(id, client, Cause::Node);
                 }
-                Decision::Expire => cx.remove_publication(id, client, Cause::Disconnect),
+                ExpiryDecision::Expire => cx.remove_publication(id, client, Cause::Disconnect),
             }
         }
     }
@@ -313,7 +313,7 @@ impl Retention {
         if self.release(cx, key, ip, port)
             && let Some(distro) = cx.services.exchange_mut()
         {
-            distro.send_with_priority(key, item::released(key, ip, port));
+            distro.send_with_priority(key, item::encode_released(key, ip, port));
         }
     }
 

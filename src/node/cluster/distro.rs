@@ -13,9 +13,9 @@ use bytes::Bytes;
 use nacre_runtime::executor::{now, sleep, with_timeout};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::assessment::{Assessment, Inbound};
-use nacre_shards::distro::item::Run;
+use nacre_shards::distro::item::RunId;
 use nacre_shards::distro::link::{self, LinkRequest, SlotRange};
-use nacre_shards::distro::peers::{Caller, InstanceSync, PeerAction, PeerIdentity, Peers};
+use nacre_shards::distro::peers::{InstanceSync, MessageSource, PeerAction, PeerIdentity, Peers};
 use nacre_shards::distro::{ForwardedCall, Request};
 use nacre_shards::key::{Core, CoreMap};
 use nacre_storage::raft::network::PeerChannel;
@@ -75,7 +75,7 @@ impl Distro {
         spawn(async move {
             // An error means that the executor is shutting down, so stop in that case too.
             let _ = stop.requested(distro.core).await;
-            distro.peers.borrow_mut().stop();
+            distro.peers.borrow_mut().begin_shutdown();
             distro.run_actions();
         });
         let distro = self.clone();
@@ -91,7 +91,7 @@ impl Distro {
 
     fn check_version(&self) {
         if self.links.cluster_version() >= link::MIN_VERSION {
-            self.peers.borrow_mut().enable_links();
+            self.peers.borrow_mut().enable_core_links();
         }
     }
 
@@ -135,18 +135,18 @@ impl Distro {
 
     /// Whether many clients of a departed node have not reconnected yet.
     pub fn awaits_clients(&self) -> bool {
-        self.peers.borrow().awaits_clients()
+        self.peers.borrow().awaits_reconnecting_clients()
     }
 
     pub fn links_down(&self) -> Vec<String> {
-        self.peers.borrow().links_down()
+        self.peers.borrow().down_peers()
     }
 
     /// Applies a peer's message and returns the slots that differ. `connection` IDs only increase.
     pub async fn receive(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
         let Some(run) = from.run() else { return Bytes::new() };
         self.core_links.metrics.count_control_bytes(Direction::Received, message.len());
-        let caller = Caller { run, address: from.address.clone(), connection };
+        let caller = MessageSource { run, address: from.address.clone(), connection };
         let (number, reply) = self.register_request();
         self.peers.borrow_mut().on_message(self.now_ms(), &caller, number, message);
         self.run_actions();
@@ -282,7 +282,7 @@ impl Distro {
     async fn connect(
         self: &Rc<Self>,
         link: u32,
-        (to, run): (&str, Run),
+        (to, run): (&str, RunId),
         core: Core,
         slots: SlotRange,
     ) {
@@ -290,7 +290,7 @@ impl Distro {
             with_timeout(LINK_SETUP_TIMEOUT, setup::connect(&self.links, to, run, slots)).await;
         let stream = stream.unwrap_or(Err(LinkError::Timeout));
         let is_open = self.send_to_core(core, stream, Role::Sender { link });
-        self.peers.borrow_mut().on_connect(self.now_ms(), link, is_open);
+        self.peers.borrow_mut().on_link_connected(self.now_ms(), link, is_open);
         self.run_actions();
     }
 

@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut, Bytes, TryGetError};
 use nacre_runtime::executor::now;
 use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::distro::assessment::{AssessmentReport, ListState};
-use nacre_shards::distro::item::Run;
+use nacre_shards::distro::item::RunId;
 use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::store::redb_file::Identity;
 use std::cell::{Cell, RefCell};
@@ -153,8 +153,8 @@ pub enum HelloError {
 
 impl Hello {
     /// Returns the node's ID and incarnation, or `None` while it belongs to no cluster.
-    pub fn run(&self) -> Option<Run> {
-        Some(Run { node: self.identity?.node, incarnation: self.incarnation })
+    pub fn run(&self) -> Option<RunId> {
+        Some(RunId { node: self.identity?.node, incarnation: self.incarnation })
     }
 
     /// Whether the node's cluster has a leader. For a version 1 node, `is_serving` implies that.

@@ -25,7 +25,7 @@ impl Cluster {
         cluster
     }
 
-    fn reaches(&self, from: u64, to: u64) -> bool {
+    fn can_reach(&self, from: u64, to: u64) -> bool {
         !self.blocked.contains(&(from, to))
             && !self.shut_down.iter().any(|node| [from, to].contains(node))
     }
@@ -40,19 +40,19 @@ impl Cluster {
             node: other,
             inbound: match () {
                 () if self.shut_down.contains(&other) => Inbound::ShutDown,
-                () if !self.reaches(other, node) => Inbound::Disconnected,
+                () if !self.can_reach(other, node) => Inbound::Disconnected,
                 () if self.failing_links.contains(&(other, node)) => Inbound::Failing,
                 () => Inbound::Synced,
             },
-            response: self.reaches(node, other).then(|| ProbeResponse {
+            response: self.can_reach(node, other).then(|| ProbeResponse {
                 is_serving: true,
                 report: Some(&self.nodes[other as usize].report),
             }),
         };
         let size = self.nodes.len() as u64;
         let voters: Vec<_> = (0..size).filter(|other| *other != node).map(voter).collect();
-        let followers = (1..size).filter(|other| self.reaches(0, *other)).count() as u64;
-        let has_leader = (followers + 1) * 2 > size && (node == 0 || self.reaches(0, node));
+        let followers = (1..size).filter(|other| self.can_reach(0, *other)).count() as u64;
+        let has_leader = (followers + 1) * 2 > size && (node == 0 || self.can_reach(0, node));
         let inputs = AssessmentInputs {
             node,
             is_serving: true,
@@ -62,7 +62,7 @@ impl Cluster {
             voters: &voters,
             retention_ms: 180_000,
         };
-        self.nodes[node as usize].next(self.now_ms, &inputs)
+        self.nodes[node as usize].reassess(self.now_ms, &inputs)
     }
 
     fn run_for(&mut self, ms: u64) {
@@ -72,25 +72,25 @@ impl Cluster {
         }
     }
 
-    fn per_node<T>(&self, read: impl Fn(&Assessment) -> T) -> Vec<T> {
+    fn map_nodes<T>(&self, read: impl Fn(&Assessment) -> T) -> Vec<T> {
         self.nodes.iter().map(read).collect()
     }
 
     fn readiness(&self) -> Vec<bool> {
-        self.per_node(|node| node.replacements.is_empty())
+        self.map_nodes(|node| node.replacements.is_empty())
     }
 }
 
 #[test]
 fn only_the_leader_of_a_healthy_cluster_cleans_up() {
     let cluster = Cluster::new(3);
-    assert_eq!(cluster.per_node(|node| node.may_clean_up), [true, false, false]);
-    assert_eq!(cluster.per_node(|node| node.report.lists), [ListState::Complete; 3]);
-    assert_eq!(cluster.per_node(|node| node.visibility), [Visibility::Complete; 3]);
+    assert_eq!(cluster.map_nodes(|node| node.may_clean_up), [true, false, false]);
+    assert_eq!(cluster.map_nodes(|node| node.report.lists), [ListState::Complete; 3]);
+    assert_eq!(cluster.map_nodes(|node| node.visibility), [Visibility::Complete; 3]);
 }
 
 #[test]
-fn followers_that_lose_each_other_become_unready_after_a_delay() {
+fn followers_partitioned_from_each_other_become_unready_after_delay() {
     let mut cluster = Cluster::new(3);
     cluster.blocked = vec![(1, 2), (2, 1)];
     cluster.run_for(INCOMPLETE_UNREADY_MS - STEP_MS);
@@ -99,7 +99,7 @@ fn followers_that_lose_each_other_become_unready_after_a_delay() {
     cluster.run_for(2 * STEP_MS);
     assert_eq!(cluster.readiness(), [true, false, false]);
     assert_eq!(cluster.nodes[1].missing, [2]);
-    assert_eq!(cluster.nodes[1].polled(), [0; 0], "a complete node takes over its clients");
+    assert_eq!(cluster.nodes[1].voters_to_poll(), [0; 0], "a complete node takes over its clients");
     assert_eq!(cluster.nodes[0].better_leader, None);
     cluster.blocked.clear();
     cluster.run_for(STEP_MS);
@@ -107,13 +107,13 @@ fn followers_that_lose_each_other_become_unready_after_a_delay() {
 }
 
 #[test]
-fn complete_node_expects_different_lists_only_around_a_fault() {
+fn peers_may_differ_only_during_and_just_after_a_fault() {
     let faults: [fn(&mut Cluster); 2] =
         [|cluster| cluster.blocked = vec![(1, 2), (2, 1)], |cluster| cluster.isolate(1)];
     for fault in faults {
         let mut cluster = Cluster::new(3);
         cluster.run_for(INTERRUPTION_MS_MAX);
-        assert_eq!(cluster.per_node(Assessment::peers_may_differ), [false; 3]);
+        assert_eq!(cluster.map_nodes(Assessment::peers_may_differ), [false; 3]);
         fault(&mut cluster);
         cluster.run_for(INCOMPLETE_UNREADY_MS);
         assert!(cluster.nodes[0].peers_may_differ());
@@ -121,19 +121,19 @@ fn complete_node_expects_different_lists_only_around_a_fault() {
         cluster.run_for(INTERRUPTION_MS_MAX - STEP_MS);
         assert!(cluster.nodes[0].peers_may_differ(), "redirected clients are still arriving");
         cluster.run_for(2 * INTERRUPTION_MS_MAX);
-        assert_eq!(cluster.per_node(Assessment::peers_may_differ), [false; 3]);
+        assert_eq!(cluster.map_nodes(Assessment::peers_may_differ), [false; 3]);
     }
 }
 
 #[test]
-fn node_that_is_behind_owns_no_health_checks_unless_all_are_behind() {
+fn lagging_node_owns_no_health_checks_unless_all_nodes_lag() {
     let mut cluster = Cluster::new(3);
     cluster.behind = vec![1];
     cluster.run_for(REPLACEMENT_STABLE_MS);
-    assert_eq!(cluster.per_node(|node| node.excluded.clone()), [[1]; 3]);
+    assert_eq!(cluster.map_nodes(|node| node.excluded.clone()), [[1]; 3]);
     cluster.behind = vec![0, 1, 2];
     cluster.run_for(2 * INTERRUPTION_MS_MAX);
-    assert_eq!(cluster.per_node(|node| node.excluded.len()), [0; 3]);
+    assert_eq!(cluster.map_nodes(|node| node.excluded.len()), [0; 3]);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn failing_core_links_cause_unreadiness_only_if_a_peer_is_complete() {
     cluster.failing_links = vec![(2, 1), (1, 0), (0, 2)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
     assert_eq!(cluster.readiness(), [true; 3]);
-    assert_eq!(cluster.per_node(|node| node.excluded.len()), [0; 3]);
+    assert_eq!(cluster.map_nodes(|node| node.excluded.len()), [0; 3]);
     assert!(!cluster.nodes[0].may_clean_up);
 }
 
@@ -185,7 +185,7 @@ fn node_that_receives_no_instances_is_excluded_by_all() {
     let mut cluster = Cluster::new(3);
     cluster.failing_links = vec![(1, 0), (2, 0)];
     cluster.run_for(INCOMPLETE_UNREADY_MS);
-    assert_eq!(cluster.per_node(|node| node.excluded.clone()), [[0]; 3]);
+    assert_eq!(cluster.map_nodes(|node| node.excluded.clone()), [[0]; 3]);
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn isolated_node_stays_ready_and_blocks_cleanup_while_absent() {
     cluster.isolate(2);
     cluster.run_for(179_000);
     assert_eq!(cluster.readiness(), [true; 3]);
-    assert_eq!(cluster.per_node(|node| node.is_in_minority), [false, false, true]);
+    assert_eq!(cluster.map_nodes(|node| node.is_in_minority), [false, false, true]);
     let visibility = |cluster: &Cluster| [0, 2].map(|node| cluster.nodes[node].visibility);
     assert_eq!(visibility(&cluster), [Visibility::MemberUnreachable, Visibility::Isolated]);
     cluster.run_for(2_000);
@@ -226,7 +226,7 @@ fn node_that_cannot_send_leaves_other_nodes_ready() {
     cluster.blocked = vec![(2, 0), (2, 1)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
     assert_eq!(cluster.readiness(), [true; 3]);
-    assert_eq!(cluster.per_node(|node| node.is_in_minority), [false, false, true]);
+    assert_eq!(cluster.map_nodes(|node| node.is_in_minority), [false, false, true]);
     assert_eq!(cluster.nodes[0].visibility, Visibility::MemberUnreachable);
 }
 
@@ -253,7 +253,7 @@ fn incomplete_nodes_stay_ready_briefly_after_a_peer_recovers() {
 }
 
 #[test]
-fn unreachable_member_makes_visibility_incomplete_if_a_voter_runs_an_old_release() {
+fn lost_member_makes_visibility_incomplete_with_an_old_release_voter() {
     let response = Some(ProbeResponse { is_serving: true, report: None });
     let voters = [
         Voter { node: 1, inbound: Inbound::Synced, response },
@@ -269,7 +269,7 @@ fn unreachable_member_makes_visibility_incomplete_if_a_voter_runs_an_old_release
         voters: &voters,
         retention_ms: 1,
     };
-    assert_eq!(Assessment::default().next(0, &inputs).visibility, Visibility::Incomplete);
+    assert_eq!(Assessment::default().reassess(0, &inputs).visibility, Visibility::Incomplete);
 }
 
 #[test]
@@ -282,7 +282,7 @@ fn a_node_that_starts_with_a_missing_member_is_unready_immediately() {
 }
 
 #[test]
-fn one_way_cuts_in_a_ring_end_isolation_after_the_grace_period() {
+fn ring_of_one_way_partitions_ends_isolation_after_grace_period() {
     let mut cluster = Cluster::new(3);
     (0..3).for_each(|node| cluster.isolate(node));
     cluster.run_for(RECONNECT_GRACE_MS);
@@ -292,27 +292,27 @@ fn one_way_cuts_in_a_ring_end_isolation_after_the_grace_period() {
     ] {
         cluster.blocked = blocked;
         cluster.run_for(RECONNECT_GRACE_MS - STEP_MS);
-        assert_eq!(cluster.per_node(|node| node.visibility), [during_grace; 3]);
+        assert_eq!(cluster.map_nodes(|node| node.visibility), [during_grace; 3]);
         cluster.run_for(STEP_MS);
-        assert_eq!(cluster.per_node(|node| node.visibility), [afterwards; 3]);
+        assert_eq!(cluster.map_nodes(|node| node.visibility), [afterwards; 3]);
         assert_eq!(cluster.readiness(), [true; 3]);
     }
 }
 
 #[test]
-fn one_way_cuts_in_a_ring_are_reported_as_missing_members() {
+fn ring_of_one_way_partitions_reports_missing_members() {
     let mut cluster = Cluster::new(3);
-    assert_eq!(cluster.per_node(Assessment::has_complete_lists), [true; 3]);
+    assert_eq!(cluster.map_nodes(Assessment::has_complete_lists), [true; 3]);
     cluster.blocked = vec![(0, 1), (1, 2), (2, 0)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
-    assert_eq!(cluster.per_node(|node| node.missing.clone()), [[2], [0], [1]]);
-    assert_eq!(cluster.per_node(|node| node.polled().to_vec()), [[2], [0], [1]]);
-    assert_eq!(cluster.per_node(Assessment::has_complete_lists), [false; 3]);
+    assert_eq!(cluster.map_nodes(|node| node.missing.clone()), [[2], [0], [1]]);
+    assert_eq!(cluster.map_nodes(|node| node.voters_to_poll().to_vec()), [[2], [0], [1]]);
+    assert_eq!(cluster.map_nodes(Assessment::has_complete_lists), [false; 3]);
 }
 
 /// Covers every combination of working, blocked and failing links between three nodes.
 #[test]
-fn only_a_node_without_any_connection_retains_instances_without_limit() {
+fn node_is_isolated_only_if_all_its_connections_are_blocked() {
     let links = [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)];
     for combination in 0..3_u32.pow(6) {
         let in_state = |state| {

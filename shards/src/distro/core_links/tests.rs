@@ -5,11 +5,11 @@ const LOW_SLOTS: SlotRange = SlotRange { first: 0, end: 2 };
 const HIGH_SLOTS: SlotRange = SlotRange { first: 2, end: 4 };
 
 /// Opens link 1 for [`LOW_SLOTS`] and link 2 for [`HIGH_SLOTS`]. A task's id is its link number.
-fn two_links() -> CoreLinks<u32> {
+fn open_two_links() -> CoreLinks<u32> {
     let mut links = CoreLinks::new(Core(0));
     for (link, slots) in [(1, LOW_SLOTS), (2, HIGH_SLOTS)] {
         links.open(link, slots, true);
-        links.wait(link, None, link);
+        links.wait_for_message(link, None, link);
     }
     links
 }
@@ -20,22 +20,22 @@ fn replies(links: &mut CoreLinks<u32>) -> Vec<(u32, LinkReply)> {
     replies
 }
 
-fn change(slot: u16, bytes: usize) -> Item {
+fn change_item(slot: u16, bytes: usize) -> Item {
     (slot, vec![1; bytes].into())
 }
 
-fn digests() -> Digests {
+fn sample_digests() -> Digests {
     Digests { first: 0, digests: vec![10, 11, 12, 13] }
 }
 
 #[test]
 fn link_sends_only_changes_of_its_slots() {
-    let mut links = two_links();
+    let mut links = open_two_links();
     let revision = Bytes::from(item::served_revision(7));
-    links.queue_changes(&vec![(0, revision.clone()), change(3, 1)], None);
+    links.queue_changes(&vec![(0, revision.clone()), change_item(3, 1)], None);
     let [(2, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("one message") };
-    assert_eq!(message::decode(sent.clone()), Some((vec![(2, revision), change(3, 1)], None)));
-    links.queue_changes(&Vec::new(), Some(&digests()));
+    assert_eq!(message::decode(sent.clone()), Some((vec![(2, revision), change_item(3, 1)], None)));
+    links.queue_changes(&Vec::new(), Some(&sample_digests()));
     let [(1, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("link 2 is busy") };
     // The fixture of `docs/formats.md`: no items, the first slot, two digests.
     let fixture = b"\0\0\0\0\0\0\x0a\0\0\0\0\0\0\0\x0b\0\0\0\0\0\0\0";
@@ -45,10 +45,10 @@ fn link_sends_only_changes_of_its_slots() {
 
 #[test]
 fn a_full_queue_closes_its_link_only() {
-    let mut links = two_links();
-    links.queue_page(0, 2, &vec![change(2, 2 * LINK_QUEUE_BYTES_MIN)], None);
+    let mut links = open_two_links();
+    links.queue_repair_page(0, 2, &vec![change_item(2, 2 * LINK_QUEUE_BYTES_MIN)], None);
     for _ in 0..2 {
-        links.queue_changes(&vec![change(0, LINK_QUEUE_BYTES_MIN), change(2, 1)], None);
+        links.queue_changes(&vec![change_item(0, LINK_QUEUE_BYTES_MIN), change_item(2, 1)], None);
     }
     assert_eq!(links.take_reports(), [LinkReport::Closed { link: 1, is_overflow: true }]);
     let replies = replies(&mut links);
@@ -57,52 +57,52 @@ fn a_full_queue_closes_its_link_only() {
 
 #[test]
 fn core_stall_closes_links_and_discards_queued_changes() {
-    let mut links = two_links();
-    links.queue_changes(&vec![change(0, 1)], None);
-    links.check_stall(2_000);
+    let mut links = open_two_links();
+    links.queue_changes(&vec![change_item(0, 1)], None);
+    links.close_if_stalled(2_000);
     assert_eq!(replies(&mut links), [(1, LinkReply::Closed), (2, LinkReply::Closed)]);
 }
 
 #[test]
 fn repair_is_paged_and_skipped_on_a_stopping_node() {
-    let mut links = two_links();
-    let differ = |slots| Some(Differences { has_compared: true, slots }.encode());
-    links.queue_changes(&Vec::new(), Some(&digests()));
+    let mut links = open_two_links();
+    let differ = |slots| Some(SyncResponse { has_compared: true, slots }.encode());
+    links.queue_changes(&Vec::new(), Some(&sample_digests()));
     replies(&mut links);
-    links.wait(1, differ(vec![0, 1, 3]), 1);
+    links.wait_for_message(1, differ(vec![0, 1, 3]), 1);
     assert_eq!(links.next_repair(), Some((1, &[0, 1][..], 0)));
-    links.queue_page(0, 1, &vec![change(0, 1)], Some(1));
+    links.queue_repair_page(0, 1, &vec![change_item(0, 1)], Some(1));
     assert_eq!(links.next_repair(), None);
     replies(&mut links);
-    links.wait(1, None, 1);
+    links.wait_for_message(1, None, 1);
     assert_eq!(links.next_repair(), Some((1, &[0, 1][..], 1)));
-    links.queue_page(0, 1, &vec![change(1, 1)], None);
-    links.stop();
-    links.wait(2, differ(vec![2]), 2);
+    links.queue_repair_page(0, 1, &vec![change_item(1, 1)], None);
+    links.begin_shutdown();
+    links.wait_for_message(2, differ(vec![2]), 2);
     assert_eq!(links.next_repair(), None);
 }
 
 #[test]
 fn only_the_latest_connection_of_a_peer_is_admitted() {
-    let mut links = two_links();
+    let mut links = open_two_links();
     for (peer, connection, slots) in
         [(1, 5, LOW_SLOTS), (1, 6, HIGH_SLOTS), (2, 7, LOW_SLOTS), (1, 8, LOW_SLOTS)]
     {
         links.admit(PeerId(peer), connection, slots);
     }
     let admitted = |links: &CoreLinks<u32>| {
-        [5, 6, 7, 8].map(|connection| links.admitted(connection).is_some())
+        [5, 6, 7, 8].map(|connection| links.admitted_peer(connection).is_some())
     };
     assert_eq!(admitted(&links), [false, true, true, true]);
-    links.revoke(PeerId(1));
+    links.revoke_peer(PeerId(1));
     assert_eq!(admitted(&links), [false, false, true, false]);
 }
 
 #[test]
 fn repaired_slot_is_not_reported_as_mismatched() {
-    let mut links = two_links();
-    let awaited = |links: &mut CoreLinks<u32>, connection| {
-        links.on_verified(connection, vec![0, 1]);
+    let mut links = open_two_links();
+    let report_mismatches = |links: &mut CoreLinks<u32>, connection| {
+        links.on_digests_compared(connection, vec![0, 1]);
         let Some(LinkReport::Verified { mismatched: differ, .. }) = links.take_reports().pop()
         else {
             panic!("a report")
@@ -110,8 +110,8 @@ fn repaired_slot_is_not_reported_as_mismatched() {
         differ
     };
     links.admit(PeerId(1), 7, LOW_SLOTS);
-    links.on_received(7, &vec![change(0, 1), (1, item::full_slot(0).into())]);
-    assert_eq!(awaited(&mut links, 7), [0]);
+    links.on_received(7, &vec![change_item(0, 1), (1, item::encode_full_slot(0).into())]);
+    assert_eq!(report_mismatches(&mut links, 7), [0]);
     links.admit(PeerId(1), 8, LOW_SLOTS);
-    assert_eq!(awaited(&mut links, 8), [0, 1]);
+    assert_eq!(report_mismatches(&mut links, 8), [0, 1]);
 }

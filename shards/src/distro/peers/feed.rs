@@ -1,9 +1,9 @@
 //! The outgoing queue and connection state for one node.
 
 use super::polling::PollCursor;
-use crate::distro::item::Run;
+use crate::distro::item::RunId;
 use crate::distro::link::SlotRange;
-use crate::distro::message::Differences;
+use crate::distro::message::SyncResponse;
 use crate::distro::queue::{DigestSlots, Queue, QueueEntry, RepairRate};
 use crate::key::SLOTS;
 use crate::limits::{FEED_BYTES_MAX, HELLO_RETRY_MS};
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// A peer's identity and startup state, from its handshake response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerIdentity {
-    pub run: Run,
+    pub run: RunId,
     /// The node has run long enough to have the instances of all its clients.
     pub is_settled: bool,
     /// The node has finished starting.
@@ -43,7 +43,7 @@ pub struct Feed {
     /// The peer's identity; `None` while it is unreachable.
     pub identity: Option<PeerIdentity>,
     /// The peer run (incarnation) that has received this node's retained publications.
-    pub retained_sent_to: Option<Run>,
+    pub retained_sent_to: Option<RunId>,
     pub is_repairing: bool,
     repair_rate: RepairRate,
     pub waiting_jobs: Vec<u32>,
@@ -52,10 +52,10 @@ pub struct Feed {
     /// True if all slots have matched at least once since the retained publications were sent.
     pub was_synced: bool,
     /// The peer run that has announced its shutdown; cleared when a later run connects.
-    pub shut_down: Option<Run>,
+    pub shut_down: Option<RunId>,
     pub next_relay_request_ms: u64,
     /// Whether the peer has accepted core links since the last handshake.
-    pub has_links: bool,
+    pub has_core_links: bool,
     pub next_heartbeat_ms: u64,
     pub poll: PollCursor,
 }
@@ -76,14 +76,14 @@ impl Feed {
             was_synced: false,
             shut_down: None,
             next_relay_request_ms: 0,
-            has_links: false,
+            has_core_links: false,
             next_heartbeat_ms: 0,
             poll: PollCursor::default(),
         }
     }
 
     /// Whether a handshake is due. If so, marks it as in progress.
-    pub fn start_handshake(&mut self, now_ms: u64) -> bool {
+    pub fn start_handshake_if_due(&mut self, now_ms: u64) -> bool {
         let is_due = matches!(self.state, ConnectionState::Down { until_ms } if until_ms <= now_ms);
         if is_due {
             self.state = ConnectionState::Handshaking;
@@ -95,9 +95,9 @@ impl Feed {
         self.state = ConnectionState::Idle;
     }
 
-    pub fn fail(&mut self, now_ms: u64) {
+    pub fn mark_down(&mut self, now_ms: u64) {
         self.state = ConnectionState::Down { until_ms: now_ms + HELLO_RETRY_MS };
-        (self.identity, self.has_links, self.next_heartbeat_ms) = (None, false, 0);
+        (self.identity, self.has_core_links, self.next_heartbeat_ms) = (None, false, 0);
         self.queue.clear();
     }
 
@@ -138,7 +138,7 @@ impl Feed {
         if self.state != ConnectionState::Idle {
             return None;
         }
-        let message = self.queue.next()?;
+        let message = self.queue.next_message()?;
         self.compared_slots = message.compared_slots;
         self.state = ConnectionState::Sending;
         Some(message.bytes)
@@ -147,7 +147,7 @@ impl Feed {
     /// Ends a repair. Returns whether digests should be compared immediately.
     pub fn end_repair(&mut self, now_ms: u64) -> bool {
         self.is_repairing = false;
-        self.repair_rate.allows_comparison(now_ms)
+        self.repair_rate.record_repair(now_ms)
     }
 
     /// Whether a repair or transfer job should wait before it queues another page.
@@ -157,15 +157,15 @@ impl Feed {
 
     /// Records a digest comparison, and returns whether to repair the differing slots. Digests
     /// older than the last repair are ignored, or each of them would trigger another repair.
-    pub fn on_compared(&mut self, response: &Differences) -> bool {
-        let Some(compares) = self.compared_slots.take().filter(|_| response.has_compared) else {
+    pub fn on_compared(&mut self, response: &SyncResponse) -> bool {
+        let Some(compared) = self.compared_slots.take().filter(|_| response.has_compared) else {
             return false;
         };
         self.set_mismatched(
-            SlotRange { first: compares.first, end: compares.end },
+            SlotRange { first: compared.first, end: compared.end },
             response.slots.len(),
         );
-        !self.queue.is_outdated(compares)
+        !self.queue.is_stale_comparison(compared)
     }
 
     pub fn set_mismatched(&mut self, slots: SlotRange, count: usize) {

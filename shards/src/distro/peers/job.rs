@@ -1,7 +1,7 @@
 //! Jobs: sequences of related requests to owner cores, sent one at a time.
 
 use super::take_over::RetainedTransfer;
-use crate::distro::item::Run;
+use crate::distro::item::RunId;
 use crate::distro::link::SlotRange;
 use crate::distro::{Digests, PurgeScope, Request};
 use crate::key::{Core, PeerId};
@@ -28,7 +28,7 @@ pub enum JobKind {
     /// Execute a call that another node has forwarded, then send the response.
     Execute { number: u64 },
     /// Send a starting node the retained publications of `source`, then continue the transfer.
-    SendRetained { retained_transfer: RetainedTransfer, source: (PeerId, Run), left_ms: u32 },
+    SendRetained { retained_transfer: RetainedTransfer, source: (PeerId, RunId), left_ms: u32 },
     /// Resend the slots that differ.
     Repair { feed: u32, slots: Vec<u16> },
     /// Remove a departed node's publications. `over_limit`: services over the sudden-loss limit.

@@ -12,7 +12,7 @@ use super::sender::Sender;
 use super::{PeerAction, Peers};
 use crate::distro::Request;
 use crate::distro::control::Control;
-use crate::distro::item::Run;
+use crate::distro::item::RunId;
 use crate::distro::limits::{LINK_HANDSHAKES_MAX, LINK_HEARTBEAT_MS};
 use crate::distro::link::{LinkReply, LinkReport, LinkRequest, SlotRange};
 use crate::key::{Core, CoreMap};
@@ -36,15 +36,15 @@ enum LinkState {
 impl Peers {
     /// Switches changes and repairs to core links. Changes made before a link opens reach its peer
     /// with the first repair, as after any reconnect.
-    pub fn enable_links(&mut self) {
-        if !std::mem::replace(&mut self.uses_links, true) {
+    pub fn enable_core_links(&mut self) {
+        if !std::mem::replace(&mut self.uses_core_links, true) {
             self.notify_cores(|| Request::Link(LinkRequest::Enable));
         }
     }
 
     /// Handles the outcome of a [`PeerAction::Connect`].
-    pub fn on_connect(&mut self, now_ms: u64, number: u32, is_open: bool) {
-        self.check_stall(now_ms);
+    pub fn on_link_connected(&mut self, now_ms: u64, number: u32, is_open: bool) {
+        self.reset_if_stalled(now_ms);
         let Some(link) = self.links.get_mut(&number) else { return };
         if is_open {
             link.state = LinkState::Open;
@@ -56,10 +56,10 @@ impl Peers {
     }
 
     /// Handles a peer's request for a link on a new connection. Leads to a [`PeerAction::Admit`].
-    pub fn on_link_request(&mut self, now_ms: u64, run: Run, connection: u64, slots: SlotRange) {
-        self.check_stall(now_ms);
+    pub fn on_link_request(&mut self, now_ms: u64, run: RunId, connection: u64, slots: SlotRange) {
+        self.reset_if_stalled(now_ms);
         // Reject the link while a message from the peer's control connection is being applied.
-        let is_applying = self.is_applying(run);
+        let is_applying = self.is_applying_control_items(run);
         let mut senders = self.senders.iter_mut();
         let sender =
             senders.find(|(_, sender)| sender.run == run && sender.accepts_links() && !is_applying);
@@ -67,7 +67,7 @@ impl Peers {
             return self.actions.push_back(PeerAction::Admit { connection, core: None });
         };
         sender.add_link(now_ms, connection, slots);
-        self.notify_link(core, LinkRequest::Admit { peer, connection, slots });
+        self.send_link_request(core, LinkRequest::Admit { peer, connection, slots });
     }
 
     /// Stops accepting messages on the core links of the senders that `is_match` selects.
@@ -83,10 +83,10 @@ impl Peers {
 
     /// Closes the links of failed feeds, sends heartbeats, and connects the links that are due.
     pub(super) fn update_links(&mut self, now_ms: u64) {
-        if !self.uses_links {
+        if !self.uses_core_links {
             return;
         }
-        let linked = self.feeds.values().filter(|feed| feed.has_links).map(|feed| feed.number);
+        let linked = self.feeds.values().filter(|feed| feed.has_core_links).map(|feed| feed.number);
         let linked: Vec<u32> = linked.collect();
         let stale = self.links.iter().filter(|(_, link)| !linked.contains(&link.feed));
         for number in stale.map(|(number, _)| *number).collect::<Vec<_>>() {
@@ -95,12 +95,12 @@ impl Peers {
         }
         for number in self.feeds.values().map(|feed| feed.number).collect::<Vec<_>>() {
             self.send_heartbeat(now_ms, number);
-            self.open_links(now_ms, number);
+            self.open_due_links(now_ms, number);
         }
     }
 
     pub(super) fn send_heartbeat(&mut self, now_ms: u64, number: u32) {
-        let uses_links = self.uses_links;
+        let uses_links = self.uses_core_links;
         let Some(feed) = self.feed_mut(number).filter(|_| uses_links) else { return };
         if feed.has_sent_retained() && feed.is_idle() && now_ms >= feed.next_heartbeat_ms {
             feed.next_heartbeat_ms = now_ms + LINK_HEARTBEAT_MS;
@@ -110,18 +110,18 @@ impl Peers {
 
     /// Handles a peer's acknowledgement of [`Control::CoreLinks`]. `remote` describes its cores.
     pub(super) fn on_links_accepted(&mut self, now_ms: u64, number: u32, remote: CoreMap) {
-        if self.feed_mut(number).is_none_or(|feed| feed.has_links) {
+        if self.feed_mut(number).is_none_or(|feed| feed.has_core_links) {
             return;
         }
         // Remove the links that were created before the feed last failed.
         self.update_links(now_ms);
         if let Some(feed) = self.feed_mut(number) {
-            feed.has_links = true;
+            feed.has_core_links = true;
         }
-        for slots in SlotRange::between(self.map, remote) {
+        for slots in SlotRange::split_between(self.map, remote) {
             self.add_link(number, slots, now_ms);
         }
-        self.open_links(now_ms, number);
+        self.open_due_links(now_ms, number);
     }
 
     fn add_link(&mut self, feed: u32, slots: SlotRange, until_ms: u64) {
@@ -135,9 +135,9 @@ impl Peers {
 
     /// Opens a feed's links that are due. All peers may connect to one node at once, so each uses
     /// only its share of the handshake limit.
-    fn open_links(&mut self, now_ms: u64, number: u32) {
+    fn open_due_links(&mut self, now_ms: u64, number: u32) {
         let share = (LINK_HANDSHAKES_MAX / self.feeds.len().max(1)).max(1);
-        let Some(feed) = self.feed_mut(number).filter(|feed| feed.has_links) else { return };
+        let Some(feed) = self.feed_mut(number).filter(|feed| feed.has_core_links) else { return };
         let is_synced = feed.was_synced || feed.identity.is_some_and(|peer| peer.serves);
         let is_connecting =
             |link: &&Link| link.feed == number && link.state == LinkState::Connecting;
@@ -151,12 +151,12 @@ impl Peers {
             *state = LinkState::Connecting;
             requests.push((*core, LinkRequest::Open { link, slots: *slots, is_synced }));
         }
-        requests.into_iter().for_each(|(core, request)| self.notify_link(core, request));
+        requests.into_iter().for_each(|(core, request)| self.send_link_request(core, request));
     }
 
     fn close_link(&mut self, link: u32) {
         if let Some(core) = self.links.get(&link).map(|link| link.core) {
-            self.notify_link(core, LinkRequest::Close { link });
+            self.send_link_request(core, LinkRequest::Close { link });
         }
     }
 
@@ -170,14 +170,15 @@ impl Peers {
         self.add_link(link.feed, link.slots, now_ms + HELLO_RETRY_MS);
     }
 
-    fn notify_link(&mut self, core: Core, request: LinkRequest) {
-        self.notify(std::iter::once((core, Request::Link(request))));
+    fn send_link_request(&mut self, core: Core, request: LinkRequest) {
+        self.enqueue(std::iter::once((core, Request::Link(request))));
     }
 
     /// Returns the address and run of a link's peer; `None` if its feed has failed since.
-    fn peer_of_link(&self, link: &Link) -> Option<(String, Run)> {
+    fn peer_of_link(&self, link: &Link) -> Option<(String, RunId)> {
         let mut feeds = self.feeds.iter();
-        let (address, feed) = feeds.find(|(_, feed)| feed.number == link.feed && feed.has_links)?;
+        let (address, feed) =
+            feeds.find(|(_, feed)| feed.number == link.feed && feed.has_core_links)?;
         Some((address.clone(), feed.identity?.run))
     }
 
@@ -223,7 +224,7 @@ impl Peers {
             LinkReport::Verified { connection, mismatched } => {
                 self.senders
                     .values_mut()
-                    .for_each(|sender| sender.on_verified(connection, &mismatched));
+                    .for_each(|sender| sender.on_link_compared(connection, &mismatched));
             }
             LinkReport::Ended { connection } => {
                 self.senders.values_mut().for_each(|sender| sender.remove_link(connection));

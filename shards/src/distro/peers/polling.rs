@@ -6,7 +6,7 @@
 //! Polled lists lag by seconds, so the view stays incomplete until the member's links work again.
 
 use super::job::JobKind;
-use super::{Caller, PeerAction, Peers};
+use super::{MessageSource, PeerAction, Peers};
 use crate::distro::Request;
 use crate::distro::control::Control;
 use crate::distro::item::Items;
@@ -30,7 +30,8 @@ impl Peers {
             feed.is_idle()
                 && now_ms >= feed.poll.due_ms
                 && feed.identity.is_some_and(|peer| {
-                    self.polled.contains(&peer.run.node) && !self.is_applying(peer.run)
+                    self.polled.contains(&peer.run.node)
+                        && !self.is_applying_control_items(peer.run)
                 })
         });
         let due: Vec<_> = due.map(|feed| (feed.number, feed.poll.first)).collect();
@@ -40,13 +41,13 @@ impl Peers {
     }
 
     /// Handles a peer's poll: reads the slots from `first` to the end of their owner core's range.
-    pub(super) fn on_poll(&mut self, number: u64, first: u16) {
+    pub(super) fn on_poll_request(&mut self, number: u64, first: u16) {
         // A stopping node's clients may have moved, and removed their instances since.
         if self.is_starting || self.is_stopping || u32::from(first) >= SLOTS {
             return self.actions.push_back(PeerAction::Respond { number, response: Bytes::new() });
         }
         let core = self.map.core_of_slot(first.into());
-        let slots = self.slots_of(core, &Vec::from_iter(first..SLOTS as u16));
+        let slots = self.slots_owned_by(core, &Vec::from_iter(first..SLOTS as u16));
         let kind =
             JobKind::Poll { number, slots: SlotRange { first, end: first + slots.len() as u16 } };
         self.start_job(kind, [(core, Request::Slots { slots, after: 0 })]);
@@ -65,7 +66,7 @@ impl Peers {
     }
 
     /// Applies a polled page, except for the slots that a working core link already delivers.
-    pub(super) fn on_polled(&mut self, now_ms: u64, number: u32, mut page: PolledPage) {
+    pub(super) fn on_poll_response(&mut self, now_ms: u64, number: u32, mut page: PolledPage) {
         let Some((address, feed)) = self.feeds.iter_mut().find(|(_, it)| it.number == number)
         else {
             return;
@@ -77,12 +78,12 @@ impl Peers {
         let Some(run) = feed.identity.map(|peer| peer.run) else { return };
         let runs = self.senders.values().filter(|sender| sender.run.node == run.node);
         let connection = runs.map(|sender| sender.connection()).max().unwrap_or(0);
-        let caller = Caller { run, address: address.clone(), connection };
+        let caller = MessageSource { run, address: address.clone(), connection };
         let Some(peer) = self.resolve_peer(now_ms, &caller) else { return };
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.on_polled(page.slots);
-        page.items.retain(|(slot, _)| !sender.has_link_for(*slot));
-        let parts = message::split(self.map, page.items, None).into_iter();
+        page.items.retain(|(slot, _)| !sender.has_link_for_slot(*slot));
+        let parts = message::split_by_core(self.map, page.items, None).into_iter();
         let steps =
             parts.map(|(core, items, digests)| (core, Request::Apply { peer, items, digests }));
         self.start_job(JobKind::ApplyPolled { peer }, steps);

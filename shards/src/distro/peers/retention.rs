@@ -14,7 +14,7 @@ use crate::settings::PlantedBug;
 
 impl Peers {
     /// Whether many clients of a departed node have yet to register again.
-    pub fn awaits_clients(&self) -> bool {
+    pub fn awaits_reconnecting_clients(&self) -> bool {
         self.senders.values().any(|sender| sender.is_departed && sender.departure.awaits_clients())
     }
 
@@ -24,7 +24,7 @@ impl Peers {
     }
 
     /// The addresses of connected members whose links have been down or failing for a while.
-    pub fn links_down(&self) -> Vec<String> {
+    pub fn down_peers(&self) -> Vec<String> {
         let down = self.senders.values().filter(|peer| peer.has_links_down(self.last_tick_ms));
         down.map(|sender| sender.address.clone()).collect()
     }
@@ -44,8 +44,8 @@ impl Peers {
             sender.links_since_ms.is_some_and(|at| self.last_tick_ms < at + LINKS_OPEN_MS);
         match sender.is_in_contact(self.last_tick_ms) {
             _ if self.has_bug(PlantedBug::BrokenLinkIsIgnored) => Inbound::Synced,
-            _ if sender.lacks_links() && is_opening => Inbound::Syncing,
-            _ if sender.lacks_links() => Inbound::Failing,
+            _ if sender.lacks_core_links() && is_opening => Inbound::Syncing,
+            _ if sender.lacks_core_links() => Inbound::Failing,
             true => Inbound::Synced,
             false if sender.has_links_down(self.last_tick_ms) => Inbound::Failing,
             false => Inbound::Syncing,
@@ -58,7 +58,7 @@ impl Peers {
             true => Visibility::Complete,
             false => assessment.visibility,
         };
-        let awaits_clients = self.awaits_clients();
+        let awaits_clients = self.awaits_reconnecting_clients();
         let reachability = Reachability {
             has_started: !self.is_starting,
             conditions: Conditions {
@@ -74,7 +74,8 @@ impl Peers {
             is_in_minority: assessment.is_in_minority,
         };
         self.excluded.clone_from(&assessment.excluded);
-        self.polled = if self.uses_links { assessment.polled().to_vec() } else { Vec::new() };
+        self.polled =
+            if self.uses_core_links { assessment.voters_to_poll().to_vec() } else { Vec::new() };
         if self.reachability != reachability {
             self.notify_cores(|| Request::Reachability(reachability.clone()));
             self.reachability = reachability;
@@ -91,13 +92,13 @@ impl Peers {
     }
 
     /// Detects unresponsive nodes, and links that are down.
-    pub(super) fn update_senders(&mut self, now_ms: u64) {
+    pub(super) fn detect_peer_failures(&mut self, now_ms: u64) {
         // Use a timeout, because the kernel keeps a frozen process's connections open.
         self.mark_departed(|sender| !sender.is_responsive(now_ms));
         for sender in self.senders.values_mut() {
             let is_down = !sender.is_departed
                 && sender.links_since_ms.is_some()
-                && (sender.lacks_links() || !sender.is_in_contact(now_ms));
+                && (sender.lacks_core_links() || !sender.is_in_contact(now_ms));
             sender.links_down_ms = is_down.then(|| sender.links_down_ms.unwrap_or(now_ms));
             if let Some(feed) = self.feeds.get_mut(&sender.address).filter(|_| !sender.is_departed)
             {
@@ -119,7 +120,7 @@ impl Peers {
             if sender.is_departed
                 && sender.running_purges == 0
                 && let Some(scope) =
-                    sender.departure.due_sweep(sender.elapsed_ms(now_ms), conditions)
+                    sender.departure.due_sweep(sender.ms_since_last_message(now_ms), conditions)
             {
                 sender.is_dropped = !matches!(scope, PurgeScope::Moved | PurgeScope::Idle { .. });
                 due.push((*peer, scope));
@@ -129,11 +130,11 @@ impl Peers {
         }
         self.revoke_links(|sender| sender.is_dropped);
         for (peer, scope) in due {
-            self.purge(peer, scope);
+            self.start_purge(peer, scope);
         }
     }
 
-    pub(super) fn purge(&mut self, peer: PeerId, scope: PurgeScope) {
+    pub(super) fn start_purge(&mut self, peer: PeerId, scope: PurgeScope) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.running_purges += 1;
         // Revoke the links first, so that they cannot add publications during the purge.
@@ -158,7 +159,7 @@ impl Peers {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.running_purges = sender.running_purges.saturating_sub(1);
         let node = sender.run.node;
-        if sender.departure.on_swept(sender.elapsed_ms(now_ms), scope, services, kept) {
+        if sender.departure.on_swept(sender.ms_since_last_message(now_ms), scope, services, kept) {
             self.actions.push_back(PeerAction::Returning { node, outstanding: kept });
         }
         match scope {
@@ -171,7 +172,7 @@ impl Peers {
             PurgeScope::WithinLossLimit | PurgeScope::ExceptSlowRedo
                 if kept == 0 && services == 0 =>
             {
-                self.purge(peer, PurgeScope::All);
+                self.start_purge(peer, PurgeScope::All);
             }
             PurgeScope::WithinLossLimit | PurgeScope::ExceptSlowRedo => {
                 sender.is_dropped = false;

@@ -16,7 +16,7 @@ struct Node {
     peers: Peers,
     now_ms: u64,
     /// The peers that respond and send digests.
-    live: Vec<Run>,
+    live: Vec<RunId>,
     assessment: Assessment,
     /// When the publications of each node were first dropped.
     dropped_ms: BTreeMap<u64, u64>,
@@ -27,8 +27,8 @@ struct Node {
     polls: Vec<u16>,
 }
 
-fn first_run(node: u64) -> Run {
-    Run { node, incarnation: 1 }
+fn first_run(node: u64) -> RunId {
+    RunId { node, incarnation: 1 }
 }
 
 impl Node {
@@ -58,8 +58,9 @@ impl Node {
         node
     }
 
-    fn deliver(&mut self, run: Run, items: &Items, digests: &[EncodedDigests]) {
-        let from = Caller { run, address: run.node.to_string(), connection: run.incarnation };
+    fn deliver_message(&mut self, run: RunId, items: &Items, digests: &[EncodedDigests]) {
+        let from =
+            MessageSource { run, address: run.node.to_string(), connection: run.incarnation };
         let message = message::encode(vec![item::pack(items).into()], digests);
         self.peers.on_message(self.now_ms, &from, 0, message);
         self.execute_actions();
@@ -71,7 +72,7 @@ impl Node {
         for step in 0..ms / TICK_MS {
             self.now_ms += TICK_MS;
             for run in self.live.clone().into_iter().filter(|_| step % 30 == 0) {
-                self.deliver(run, &Vec::new(), &digests);
+                self.deliver_message(run, &Vec::new(), &digests);
             }
             self.assess();
             self.peers.tick(self.now_ms);
@@ -99,7 +100,7 @@ impl Node {
             voters: &self.peers.feeds.keys().map(voter).collect::<Vec<_>>(),
             retention_ms: UNREACHABLE_RETENTION_MS,
         };
-        self.assessment = self.assessment.next(self.now_ms, &inputs);
+        self.assessment = self.assessment.reassess(self.now_ms, &inputs);
         self.peers.set_assessment(&self.assessment);
     }
 
@@ -124,8 +125,8 @@ impl Node {
                         run.map(|run| PeerIdentity { run: *run, is_settled: true, serves: true });
                     self.peers.on_hello(self.now_ms, feed, identity);
                 }
-                PeerAction::Send { feed, message, .. } if self.peers.uses_links => {
-                    let response = self.respond(message);
+                PeerAction::Send { feed, message, .. } if self.peers.uses_core_links => {
+                    let response = self.respond_to_poll(message);
                     self.peers.on_sent(self.now_ms, feed, Some((response, 1)));
                 }
                 PeerAction::Dropped { node, .. } => {
@@ -137,7 +138,7 @@ impl Node {
     }
 
     /// Responds to a poll with an empty page of half the slots.
-    fn respond(&mut self, message: Bytes) -> Bytes {
+    fn respond_to_poll(&mut self, message: Bytes) -> Bytes {
         let (items, _) = message::decode(message).expect("a message");
         let Some(Control::Poll { first }) = Control::decode(&items[0].1) else {
             return Bytes::new();
@@ -153,7 +154,7 @@ impl Node {
     }
 
     /// Runs for an hour. Returns how long after the last message of node 3 it was dropped.
-    fn expiry_ms(mut self) -> Option<u64> {
+    fn measure_expiry_ms(mut self) -> Option<u64> {
         self.run_for(3_600_000);
         self.dropped_ms.get(&3).map(|at_ms| at_ms - TICK_MS)
     }
@@ -163,22 +164,22 @@ impl Node {
 fn an_unreachable_member_is_retained_for_the_retention_time() {
     let mut node = Node::serving();
     node.make_unreachable(3);
-    let expiry_ms = node.expiry_ms().expect("the member expires");
+    let expiry_ms = node.measure_expiry_ms().expect("the member expires");
     assert_eq!(expiry_ms, UNREACHABLE_RETENTION_MS);
 }
 
 #[test]
-fn a_member_that_has_stopped_restarted_or_been_removed_expires_early() {
+fn stopped_restarted_or_removed_member_expires_early() {
     let reasons: [fn(&mut Node); 3] = [
-        |node| node.deliver(first_run(3), &vec![Control::Shutdown.to_item(0)], &[]),
+        |node| node.deliver_message(first_run(3), &vec![Control::Shutdown.to_item(0)], &[]),
         |node| node.peers.set_addresses(node.now_ms, &["2".to_owned()]),
-        |node| node.live.push(Run { node: 3, incarnation: 2 }),
+        |node| node.live.push(RunId { node: 3, incarnation: 2 }),
     ];
     for (number, reason) in reasons.into_iter().enumerate() {
         let mut node = Node::serving();
         node.make_unreachable(3);
         reason(&mut node);
-        assert_eq!(node.expiry_ms(), Some(DISTRO_EXPIRY_MS), "reason {number}");
+        assert_eq!(node.measure_expiry_ms(), Some(DISTRO_EXPIRY_MS), "reason {number}");
     }
 }
 
@@ -191,11 +192,11 @@ fn expiry_waits_for_quorum_and_grace_period() {
     node.live.push(first_run(2));
     node.run_for(DISTRO_EXPIRY_MS - 1_000);
     assert_eq!(node.dropped_ms, BTreeMap::new());
-    assert!(node.expiry_ms().is_some());
+    assert!(node.measure_expiry_ms().is_some());
 }
 
 #[test]
-fn startup_without_quorum_waits_only_for_the_take_over_timeout() {
+fn startup_without_quorum_is_partial_after_the_sync_timeout() {
     let mut node = Node::starting(&[]);
     node.run_for(INITIAL_SYNC_WAIT_MS);
     assert_eq!(node.peers.initial_sync_status(INITIAL_SYNC_WAIT_MS - 1), None);
@@ -203,7 +204,7 @@ fn startup_without_quorum_waits_only_for_the_take_over_timeout() {
 }
 
 #[test]
-fn startup_with_quorum_waits_for_relay_unless_peer_is_older() {
+fn startup_waits_for_relayed_instances_unless_peer_is_an_old_release() {
     let end = |is_relay| Some(RetainedEnd { is_complete: true, is_relay });
     let mut node = Node::starting(&[2]);
     node.run_for(2 * RELAY_REQUEST_DELAY_MS);
@@ -212,7 +213,7 @@ fn startup_with_quorum_waits_for_relay_unless_peer_is_older() {
         (end(false), None),
         (end(true), Some(InstanceSync::Complete)),
     ] {
-        node.deliver(first_run(2), &vec![Control::RetainedEnd(end).to_item(0)], &[]);
+        node.deliver_message(first_run(2), &vec![Control::RetainedEnd(end).to_item(0)], &[]);
         assert_eq!(node.peers.initial_sync_status(60_000), expected, "{end:?}");
     }
 }
@@ -220,7 +221,7 @@ fn startup_with_quorum_waits_for_relay_unless_peer_is_older() {
 impl Node {
     /// Node 2 announces core links, and opens those for these halves of the slots.
     fn open_links(&mut self, halves: &[u16]) {
-        self.deliver(first_run(2), &vec![Control::CoreLinks.to_item(0)], &[]);
+        self.deliver_message(first_run(2), &vec![Control::CoreLinks.to_item(0)], &[]);
         for half in halves {
             let slots = SlotRange { first: half * 2_048, end: (half + 1) * 2_048 };
             self.peers.on_link_request(self.now_ms, first_run(2), 10 + u64::from(*half), slots);
@@ -238,7 +239,7 @@ fn core_link_that_stays_down_delays_expiry_by_the_retention_time() {
     node.compared_slots = 2_048;
     node.run_for(UNREACHABLE_RETENTION_MS - TICK_MS);
     assert_eq!(node.dropped_ms, BTreeMap::new());
-    assert_eq!(node.peers.links_down(), ["2"]);
+    assert_eq!(node.peers.down_peers(), ["2"]);
     assert_eq!(node.peers.inbound(2, None), Inbound::Failing);
     node.run_for(TICK_MS);
     assert_eq!(node.dropped_ms, BTreeMap::from([(2, node.now_ms), (3, node.now_ms)]));
@@ -249,7 +250,7 @@ fn core_link_that_stays_down_delays_expiry_by_the_retention_time() {
 #[test]
 fn polled_member_is_not_purged_and_still_counts_as_failing() {
     let mut node = Node::starting(&[2]);
-    node.peers.enable_links();
+    node.peers.enable_core_links();
     node.execute_actions();
     node.peers.finish_startup(InstanceSync::Complete);
     node.open_links(&[0]);
@@ -262,7 +263,7 @@ fn polled_member_is_not_purged_and_still_counts_as_failing() {
 }
 
 #[test]
-fn newly_announced_links_count_as_syncing_until_timeout() {
+fn unopened_core_link_counts_as_syncing_then_as_failing() {
     let mut node = Node::serving();
     node.open_links(&[0]);
     assert_eq!(node.peers.inbound(2, None), Inbound::Syncing);
@@ -282,10 +283,10 @@ fn flapping_core_link_is_reported_until_it_stays_open() {
             node.peers.tick(node.now_ms);
             node.execute_actions();
         }
-        assert_eq!(node.peers.links_down().len(), usize::from(round >= 8), "round {round}");
+        assert_eq!(node.peers.down_peers().len(), usize::from(round >= 8), "round {round}");
     }
     node.run_for(TICK_MS);
-    assert!(node.peers.links_down().is_empty());
+    assert!(node.peers.down_peers().is_empty());
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! The inbound replication state of one run (incarnation) of a peer.
 
 use crate::distro::Digests;
-use crate::distro::control::{Expiry, RetainedEnd};
-use crate::distro::item::Run;
+use crate::distro::control::{ExpirySchedule, RetainedEnd};
+use crate::distro::item::RunId;
 use crate::distro::limits::LINKS_DOWN_REPORT_MS;
 use crate::distro::link::SlotRange;
 use crate::distro::retention::{Cause, Conditions, Departure, Retained};
@@ -11,7 +11,7 @@ use crate::limits::{MEMBER_TIMEOUT_MS, SYNC_MS_MAX};
 
 #[derive(Debug)]
 pub struct Sender {
-    pub run: Run,
+    pub run: RunId,
     /// The node's listening address; empty if its publications were only relayed by others.
     pub address: String,
     /// The expiry schedule of the node's publications while it is departed.
@@ -43,11 +43,11 @@ pub struct Sender {
     /// Start of the period in which the node has been connected without working links.
     pub links_down_ms: Option<u64>,
     /// The node's admitted links as (connection, slots). The ranges do not overlap.
-    links: Vec<(u64, SlotRange)>,
+    core_links: Vec<(u64, SlotRange)>,
 }
 
 impl Sender {
-    pub fn new(run: Run, address: String, now_ms: u64) -> Self {
+    pub fn new(run: RunId, address: String, now_ms: u64) -> Self {
         Self {
             run,
             address,
@@ -67,14 +67,14 @@ impl Sender {
             is_dropped: false,
             links_since_ms: None,
             links_down_ms: None,
-            links: Vec::new(),
+            core_links: Vec::new(),
         }
     }
 
     /// Creates the state of a departed node whose publications are relayed by another peer.
-    pub fn departed(run: Run, now_ms: u64, expiry: Expiry) -> Self {
+    pub fn departed(run: RunId, now_ms: u64, expiry: ExpirySchedule) -> Self {
         Self {
-            departure: Departure::relayed(expiry),
+            departure: Departure::from_relayed(expiry),
             relayed_ms: expiry.elapsed_ms.into(),
             is_departed: true,
             ..Self::new(run, String::new(), now_ms)
@@ -103,7 +103,7 @@ impl Sender {
     }
 
     /// Returns true if `connection` is the sender's latest one, or newer.
-    pub fn is_current(&self, connection: u64) -> bool {
+    pub fn is_current_connection(&self, connection: u64) -> bool {
         connection >= self.connection
     }
 
@@ -117,28 +117,28 @@ impl Sender {
 
     /// Records an admitted link. Its slots count as unsynced, because changes may have been lost.
     pub fn add_link(&mut self, now_ms: u64, connection: u64, slots: SlotRange) {
-        self.links.retain(|(_, other)| !other.overlaps(slots));
-        self.links.push((connection, slots));
+        self.core_links.retain(|(_, other)| !other.overlaps(slots));
+        self.core_links.push((connection, slots));
         self.is_slot_synced[usize::from(slots.first)..usize::from(slots.end)].fill(false);
         (self.was_synced, self.contact_since_ms) = (false, now_ms);
     }
 
     pub fn remove_link(&mut self, connection: u64) {
-        self.links.retain(|(other, _)| *other != connection);
+        self.core_links.retain(|(other, _)| *other != connection);
     }
 
-    pub fn has_link_for(&self, slot: u16) -> bool {
-        self.links.iter().any(|(_, slots)| slots.contains(slot))
+    pub fn has_link_for_slot(&self, slot: u16) -> bool {
+        self.core_links.iter().any(|(_, slots)| slots.contains(slot))
     }
 
     /// Removes all links. Returns true if there were any.
     pub fn clear_links(&mut self) -> bool {
-        !std::mem::take(&mut self.links).is_empty()
+        !std::mem::take(&mut self.core_links).is_empty()
     }
 
     /// Returns true if the sender uses core links but they do not cover all slots.
-    pub fn lacks_links(&self) -> bool {
-        let covered = || self.links.iter().map(|(_, slots)| slots.count()).sum::<usize>();
+    pub fn lacks_core_links(&self) -> bool {
+        let covered = || self.core_links.iter().map(|(_, slots)| slots.count()).sum::<usize>();
         self.links_since_ms.is_some() && covered() < SLOTS as usize
     }
 
@@ -163,13 +163,13 @@ impl Sender {
     }
 
     /// Records a digest comparison on a core link. Ignored if the link belongs to another sender.
-    pub fn on_verified(&mut self, connection: u64, mismatched: &[u16]) {
-        if let Some(&(_, slots)) = self.links.iter().find(|(other, _)| *other == connection) {
+    pub fn on_link_compared(&mut self, connection: u64, mismatched: &[u16]) {
+        if let Some(&(_, slots)) = self.core_links.iter().find(|(other, _)| *other == connection) {
             self.record_comparison(slots.first, slots.count(), mismatched);
         }
     }
 
-    pub fn discount_stall(&mut self, gap_ms: u64) {
+    pub fn shift_timers(&mut self, gap_ms: u64) {
         self.last_seen_ms += gap_ms;
         self.contact_since_ms += gap_ms;
         self.compared_ms.iter_mut().flatten().for_each(|at_ms| *at_ms += gap_ms);
@@ -185,13 +185,13 @@ impl Sender {
         !self.is_departed && (self.was_synced || now_ms >= self.contact_since_ms + SYNC_MS_MAX)
     }
 
-    pub fn elapsed_ms(&self, now_ms: u64) -> u64 {
+    pub fn ms_since_last_message(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.last_seen_ms) + self.relayed_ms
     }
 
-    pub fn expiry(&self, now_ms: u64) -> Expiry {
+    pub fn expiry(&self, now_ms: u64) -> ExpirySchedule {
         let departure = if self.is_departed { self.departure } else { Departure::NODE };
-        departure.expiry(self.elapsed_ms(now_ms))
+        departure.export_schedule(self.ms_since_last_message(now_ms))
     }
 
     pub fn on_compared(&mut self, digests: &Digests, mismatched: &[u16]) {

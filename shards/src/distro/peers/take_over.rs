@@ -9,8 +9,8 @@ use super::job::JobKind;
 use super::sender::Sender;
 use super::{InstanceSync, Peers};
 use crate::distro::Request;
-use crate::distro::control::{Control, Expiry, RetainedEnd, RetentionStage};
-use crate::distro::item::{Items, Run};
+use crate::distro::control::{Control, ExpirySchedule, RetainedEnd, RetentionStage};
+use crate::distro::item::{Items, RunId};
 use crate::distro::queue::QueueEntry;
 use crate::key::{Core, PeerId};
 use crate::limits::{DISTRO_EXPIRY_MS, INITIAL_SYNC_WAIT_MS, RELAY_REQUEST_DELAY_MS};
@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Debug)]
 pub struct RetainedTransfer {
     pub feed: u32,
-    pub to: Run,
+    pub to: RunId,
     pub remaining: Vec<PeerId>,
     pub is_relay: bool,
 }
@@ -39,7 +39,7 @@ impl Peers {
             // Wait for a link that is down or slow, because no peer relays its slots.
             let has_clients =
                 sender.links_since_ms.is_some() && feed.identity.is_some_and(|peer| peer.serves);
-            let is_awaited = (sender.lacks_links() || has_clients) && waited_ms < longest_ms;
+            let is_awaited = (sender.lacks_core_links() || has_clients) && waited_ms < longest_ms;
             if !sender.is_synced() && (is_syncing || is_awaited) {
                 return None;
             }
@@ -101,7 +101,7 @@ impl Peers {
     }
 
     /// Sends a starting node the publications of all nodes except those that it has `synced` with.
-    fn relay(&mut self, to: PeerId, synced: &[u64]) {
+    fn relay_publications(&mut self, to: PeerId, synced: &[u64]) {
         let Some(Sender { run, address, .. }) = self.senders.get(&to) else { return };
         // Ignore the request until the initial transfer is done; the starting node repeats it.
         let Some(feed) = self.feeds.get(address).filter(|feed| feed.retained_sent_to == Some(*run))
@@ -150,15 +150,15 @@ impl Peers {
         }
     }
 
-    pub(super) fn send_control(&mut self, number: u32, control: &Control) {
-        if let Some(feed) = self.feed_mut(number) {
+    pub(super) fn send_control(&mut self, feed_id: u32, control: &Control) {
+        if let Some(feed) = self.feed_mut(feed_id) {
             feed.queue(QueueEntry::page(&vec![control.to_item(0)]));
         }
-        self.send_next(number);
+        self.send_next(feed_id);
     }
 
     /// Handles the control items of a message, and returns the others.
-    pub(super) fn apply_control(
+    pub(super) fn apply_control_items(
         &mut self,
         now_ms: u64,
         from: PeerId,
@@ -178,7 +178,7 @@ impl Peers {
                 }
                 // A poll is valid only as the sole item of its message.
                 Some(Control::Poll { .. }) => {}
-                Some(Control::RelayRequest { synced }) => self.relay(from, &synced),
+                Some(Control::RelayRequest { synced }) => self.relay_publications(from, &synced),
                 Some(Control::RetainedEnd(end)) => {
                     if let Some(sender) = self.senders.get_mut(&from) {
                         (sender.has_sent_retained, sender.retained_end) = (true, end);
@@ -188,18 +188,18 @@ impl Peers {
                 // clients may have re-registered since.
                 Some(_) if !self.is_starting => {}
                 Some(Control::RetainedExpiry { run, expiry }) => {
-                    self.departed_peer(now_ms, run, expiry);
+                    self.record_departed(now_ms, run, expiry);
                 }
                 Some(Control::Retained { run, left_ms, item }) => {
                     // Earlier releases send no `RetainedExpiry` before these items.
                     let elapsed_ms = (DISTRO_EXPIRY_MS as u32).saturating_sub(left_ms);
-                    let expiry = Expiry {
+                    let expiry = ExpirySchedule {
                         stage: RetentionStage::All,
                         left_ms,
                         slow_left_ms: left_ms,
                         elapsed_ms,
                     };
-                    let Some(peer) = self.departed_peer(now_ms, run, expiry) else { continue };
+                    let Some(peer) = self.record_departed(now_ms, run, expiry) else { continue };
                     let core = self.map.core_of_slot(u32::from(slot));
                     retained.entry((peer, core)).or_default().push((slot, item));
                 }
@@ -212,7 +212,12 @@ impl Peers {
     }
 
     /// Records a node that a peer reports as departed. Returns `None` if it is connected here.
-    fn departed_peer(&mut self, now_ms: u64, run: Run, expiry: Expiry) -> Option<PeerId> {
+    fn record_departed(
+        &mut self,
+        now_ms: u64,
+        run: RunId,
+        expiry: ExpirySchedule,
+    ) -> Option<PeerId> {
         let same = self.senders.iter().find(|(_, sender)| sender.run == run);
         if let Some((peer, sender)) = same {
             return (sender.is_departed && !sender.is_dropped).then_some(*peer);

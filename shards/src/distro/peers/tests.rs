@@ -5,9 +5,12 @@ use crate::limits::{HELLO_RETRY_MS, UNREACHABLE_RETENTION_MS};
 const ONE_CORE: CoreMap = CoreMap { cores: 1 };
 
 /// Delivers an empty message. Returns whether it was accepted.
-fn is_accepted(peers: &mut Peers, incarnation: u64, connection: u64) -> bool {
-    let from =
-        Caller { run: Run { node: 2, incarnation }, address: "other".to_owned(), connection };
+fn try_deliver_message(peers: &mut Peers, incarnation: u64, connection: u64) -> bool {
+    let from = MessageSource {
+        run: RunId { node: 2, incarnation },
+        address: "other".to_owned(),
+        connection,
+    };
     let message = encode(vec![item::pack(&Vec::new()).into()], &[]);
     peers.on_message(0, &from, 9, message);
     let mut responses =
@@ -21,12 +24,12 @@ fn is_accepted(peers: &mut Peers, incarnation: u64, connection: u64) -> bool {
 #[test]
 fn message_on_older_connection_is_ignored() {
     let mut peers = Peers::new(ONE_CORE, 0, UNREACHABLE_RETENTION_MS);
-    assert!(is_accepted(&mut peers, 1, 4));
-    assert!(is_accepted(&mut peers, 1, 5));
-    assert!(!is_accepted(&mut peers, 1, 4));
-    assert!(is_accepted(&mut peers, 2, 7), "the node has started again");
-    assert!(!is_accepted(&mut peers, 3, 6), "old connection, unknown run");
-    assert!(!is_accepted(&mut peers, 1, 5), "old connection, previous run");
+    assert!(try_deliver_message(&mut peers, 1, 4));
+    assert!(try_deliver_message(&mut peers, 1, 5));
+    assert!(!try_deliver_message(&mut peers, 1, 4));
+    assert!(try_deliver_message(&mut peers, 2, 7), "the node has started again");
+    assert!(!try_deliver_message(&mut peers, 3, 6), "old connection, unknown run");
+    assert!(!try_deliver_message(&mut peers, 1, 5), "old connection, previous run");
 }
 
 /// Queued changes are stale after a stall, because clients may have moved to other nodes.
@@ -42,7 +45,7 @@ fn stall_repeats_handshake_with_all_nodes() {
     };
     let first = next_hello(&mut peers).expect("a Hello action");
     let identity =
-        PeerIdentity { run: Run { node: 2, incarnation: 1 }, is_settled: true, serves: true };
+        PeerIdentity { run: RunId { node: 2, incarnation: 1 }, is_settled: true, serves: true };
     let late_ms = 10 * STALL_MS;
     peers.on_hello(late_ms, first, Some(identity));
     assert_eq!(next_hello(&mut peers), None);
@@ -53,7 +56,7 @@ fn stall_repeats_handshake_with_all_nodes() {
     assert!(peers.mismatched_slots() == [("other".to_owned(), Some(0))]);
 }
 
-const PEER_RUN: Run = Run { node: 2, incarnation: 1 };
+const PEER_RUN: RunId = RunId { node: 2, incarnation: 1 };
 const ALL_SLOTS: SlotRange = SlotRange { first: 0, end: SLOTS as u16 };
 
 /// Replies `Done` to all core requests. Returns those requests and the other actions.
@@ -82,7 +85,7 @@ fn links_open_only_after_control_connection_is_drained() {
         Reply::Changes { items, digests: None, calls: Vec::new() }
     };
     peers.on_changes(0, Core(0), change(7));
-    peers.enable_links();
+    peers.enable_core_links();
     peers.on_changes(0, Core(0), change(8));
     peers.tick(0);
     let opens = |request: &&Request| matches!(request, Request::Link(LinkRequest::Open { .. }));
@@ -91,9 +94,9 @@ fn links_open_only_after_control_connection_is_drained() {
         is_relay: false,
     }));
     for (item, response) in [
-        (retained_end.to_item(0), Differences::default().encode()),
-        ((7, Bytes::from_static(b"\x01")), Differences::default().encode()),
-        (Control::CoreLinks.to_item(0), link::encode_cores(CoreMap { cores: 3 })),
+        (retained_end.to_item(0), SyncResponse::default().encode()),
+        ((7, Bytes::from_static(b"\x01")), SyncResponse::default().encode()),
+        (Control::CoreLinks.to_item(0), link::encode_core_count(CoreMap { cores: 3 })),
     ] {
         let (requests, actions) = execute(&mut peers);
         assert_eq!(requests.iter().filter(opens).count(), 0);
@@ -108,7 +111,7 @@ fn links_open_only_after_control_connection_is_drained() {
 fn links_are_revoked_before_departure_and_admitted_after_return() {
     let mut peers = Peers::new(ONE_CORE, 0, UNREACHABLE_RETENTION_MS);
     let announce = |peers: &mut Peers, connection| {
-        let from = Caller { run: PEER_RUN, address: "other".to_owned(), connection };
+        let from = MessageSource { run: PEER_RUN, address: "other".to_owned(), connection };
         peers.on_message(0, &from, 9, item::pack(&vec![Control::CoreLinks.to_item(0)]).into());
     };
     let is_rejected = |peers: &mut Peers| {

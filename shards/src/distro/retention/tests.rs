@@ -38,15 +38,17 @@ fn retention_time_depends_on_cause_and_visibility() {
                 let retained = Retained { cause, is_slow_sdk, reconnect_until_ms, elapsed_ms };
                 decide(retained, conditions(visibility))
             };
-            let Decision::Keep { until_ms } = at(0) else { panic!("{cause:?} expires at once") };
+            let ExpiryDecision::Keep { until_ms } = at(0) else {
+                panic!("{cause:?} expires at once")
+            };
             assert_eq!(until_ms / 1_000, seconds, "{cause:?}, {visibility:?}");
-            assert_eq!((at(until_ms - 1), at(until_ms)), (at(0), Decision::Expire));
+            assert_eq!((at(until_ms - 1), at(until_ms)), (at(0), ExpiryDecision::Expire));
         }
     }
 }
 
 #[test]
-fn grace_period_after_an_outage_does_not_cover_clients_that_their_node_has_dropped() {
+fn outage_grace_period_does_not_delay_handover_or_repair_expiry() {
     let recovering = Conditions { is_synced: true, ..conditions(Visibility::Isolated) };
     for (cause, until_ms) in [
         (Cause::Repair, 3_000),
@@ -54,7 +56,7 @@ fn grace_period_after_an_outage_does_not_cover_clients_that_their_node_has_dropp
         (Cause::Redirect { grace_ms: 30_000 }, u64::MAX),
         (Cause::Departure, u64::MAX),
     ] {
-        assert_eq!(decide(Retained::new(cause, 0), recovering), Decision::Keep { until_ms });
+        assert_eq!(decide(Retained::new(cause, 0), recovering), ExpiryDecision::Keep { until_ms });
     }
 }
 
@@ -100,7 +102,7 @@ fn departed_node_publications_expire_in_stages() {
 }
 
 #[test]
-fn returning_clients_extend_the_retention() {
+fn reconnecting_clients_extend_the_retention() {
     let first = |guarded, outstanding: fn(u32) -> u32| {
         purge_schedule(Departure::NODE, Visibility::Complete, guarded, outstanding)
             [guarded as usize]
@@ -113,11 +115,11 @@ fn returning_clients_extend_the_retention() {
 
 #[test]
 fn a_relayed_departure_keeps_its_deadline() {
-    let relayed = Departure::relayed(Departure::NODE.expiry(170_000));
+    let relayed = Departure::from_relayed(Departure::NODE.export_schedule(170_000));
     let due = |elapsed_ms| relayed.due_sweep(elapsed_ms, conditions(Visibility::Incomplete));
     assert_eq!((due(179_999), due(180_000)), (None, Some(PurgeScope::All)));
 
     let mut returning = Departure::NODE;
     returning.on_swept(0, PurgeScope::Moved, 0, 500);
-    assert!(Departure::relayed(returning.expiry(10_000)).awaits_clients());
+    assert!(Departure::from_relayed(returning.export_schedule(10_000)).awaits_clients());
 }

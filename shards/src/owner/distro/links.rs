@@ -1,7 +1,7 @@
 //! Sends and applies service changes over a core's [links](crate::distro::link) to other nodes.
 
 use crate::distro::link::{LinkReply, LinkRequest};
-use crate::distro::message::{self, Differences};
+use crate::distro::message::{self, SyncResponse};
 use crate::distro::{Digests, Reply};
 use crate::key::{Core, Home};
 use crate::message::CoreReply;
@@ -25,7 +25,7 @@ impl Distro {
         request: LinkRequest,
     ) -> Option<LinkReply> {
         let links = &mut self.links;
-        links.check_stall(cx.env.stalled_ms);
+        links.close_if_stalled(cx.env.stalled_ms);
         match request {
             LinkRequest::Enable => self.uses_links = true,
             LinkRequest::Open { link, slots, is_synced } => {
@@ -33,11 +33,11 @@ impl Distro {
                 return Some(LinkReply::Opened { link });
             }
             LinkRequest::Next { link, response } => {
-                links.wait(link, response, task);
+                links.wait_for_message(link, response, task);
                 return None;
             }
             LinkRequest::Close { link } => links.close(link, false),
-            LinkRequest::Stop => links.stop(),
+            LinkRequest::Stop => links.begin_shutdown(),
             LinkRequest::Admit { peer, connection, slots } => {
                 links.admit(peer, connection, slots);
                 return Some(LinkReply::Admitted { connection });
@@ -47,7 +47,7 @@ impl Distro {
                 return Some(response.map_or(LinkReply::Closed, LinkReply::Send));
             }
             LinkRequest::End { connection } => links.close_incoming(connection),
-            LinkRequest::Revoke { peer } => links.revoke(peer),
+            LinkRequest::Revoke { peer } => links.revoke_peer(peer),
         }
         Some(LinkReply::Done)
     }
@@ -62,7 +62,7 @@ impl Distro {
         connection: u64,
         message: Bytes,
     ) -> Option<Bytes> {
-        let (peer, slots) = self.links.admitted(connection)?;
+        let (peer, slots) = self.links.admitted_peer(connection)?;
         let (items, digests) = message::decode(message)?;
         let is_complete =
             |range: &Digests| (range.first, range.digests.len()) == (slots.first, slots.count());
@@ -73,16 +73,16 @@ impl Distro {
         apply_items(cx, heartbeats, retention, peer, &items);
         let distro = cx.services.exchange_mut()?;
         self.links.on_received(connection, &items);
-        let Some(digests) = digests else { return Some(Differences::default().encode()) };
+        let Some(digests) = digests else { return Some(SyncResponse::default().encode()) };
         let differ = distro.mismatched_slots(peer, &digests);
-        self.links.on_verified(connection, differ.clone());
-        Some(Differences { has_compared: true, slots: differ }.encode())
+        self.links.on_digests_compared(connection, differ.clone());
+        Some(SyncResponse { has_compared: true, slots: differ }.encode())
     }
 
     /// Queues changes and repairs on the links, and hands messages to the waiting link tasks.
     pub(super) fn drain_links(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
         let Some(exchange) = cx.services.exchange_mut() else { return };
-        self.links.check_stall(cx.env.stalled_ms);
+        self.links.close_if_stalled(cx.env.stalled_ms);
         if self.links.take_digest_request() {
             exchange.request_comparison();
         }
@@ -98,7 +98,7 @@ impl Distro {
             && let Reply::Slots { items, next } =
                 full_slots_page(cx.env.core, cx.services, slots, after)
         {
-            self.links.queue_page(cx.now.tick_ms, link, &items, next);
+            self.links.queue_repair_page(cx.now.tick_ms, link, &items, next);
         }
         self.links.take_replies(|(from, waiter), reply| {
             let result = CallResult::Distro(Box::new(Reply::Link(reply)));

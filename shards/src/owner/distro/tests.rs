@@ -361,7 +361,7 @@ fn node_after_handover(clients: usize, timeout_ms: u64) -> OwnerState {
         assert_eq!(local.execute(now(0), register), CallResult::Done);
     }
     apply(&mut remote, changes(&mut local));
-    apply(&mut remote, (vec![(service(1).slot() as u16, item::full_slot(0).into())], None));
+    apply(&mut remote, (vec![(service(1).slot() as u16, item::encode_full_slot(0).into())], None));
     remote
 }
 

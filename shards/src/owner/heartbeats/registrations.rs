@@ -27,7 +27,7 @@ fn registrations<'a>(
         move |(_, client, publication)| {
             let registration = Registration::from_client(client);
             let host = registration
-                .is_none_or(|registration| registration.may_match(address))
+                .is_none_or(|registration| registration.may_match_address(address))
                 .then(|| publication.hosts().first());
             host.flatten()
                 .filter(|host| host.is_at(ip, port))
@@ -82,7 +82,8 @@ impl Heartbeats {
         let node = cx.env.members.as_ref().map_or(0, |members| members.local);
         let service = cx.services.service(key);
         let is_free = |registration: &Registration| {
-            service.is_none_or(|service| service.publishers.get(registration.client()).is_none())
+            service
+                .is_none_or(|service| service.publishers.get(registration.client_key()).is_none())
         };
         let mut all = (at_ms..).map(|at_ms| Registration::new(at_ms, ip, port, node));
         all.find(is_free).expect("more times than instances")
@@ -219,7 +220,7 @@ impl Heartbeats {
             self.tombstones.insert(cx.now.tick_ms, (key, ip, port), end);
         }
         if let Some(id) = cx.services.find(key) {
-            self.remove_earlier(cx, id, (ip, port), end.next());
+            self.remove_earlier(cx, id, (ip, port), end.successor());
         }
     }
 

@@ -39,7 +39,7 @@ impl World {
             voters: &voters,
             retention_ms: UNREACHABLE_RETENTION_MS,
         };
-        let assessment = node.assessment.next(node.tick_ms(now_ms), &inputs);
+        let assessment = node.assessment.reassess(node.tick_ms(now_ms), &inputs);
         if assessment.visibility != node.assessment.visibility {
             self.log(|_| format!("node {host} assesses {assessment:?}"));
         }

@@ -2,7 +2,7 @@
 //! and losses, and is unordered relative to other links and to the control connection.
 
 use crate::distro::Request;
-use crate::distro::item::Run;
+use crate::distro::item::RunId;
 use crate::distro::link::{LinkReply, LinkRequest, SlotRange};
 use crate::key::Core;
 use crate::sim::cluster::events::{Event, NodeRun};
@@ -17,7 +17,7 @@ pub struct Connection {
     number: u64,
     link: u32,
     slots: SlotRange,
-    run: Run,
+    run: RunId,
     from: NodeRun,
     to: NodeRun,
 }
@@ -46,7 +46,7 @@ impl World {
         &mut self,
         host: usize,
         link: u32,
-        to: (&str, Run),
+        to: (&str, RunId),
         slots: SlotRange,
     ) {
         let other = (0..self.hosts.len()).find(|other| Host::address(*other) == to.0);
@@ -123,11 +123,11 @@ impl World {
             }
             Packet::Ended => Some(LinkRequest::End { connection: number }),
             Packet::Accepted => {
-                node.peers.on_connect(tick_ms, link, true);
+                node.peers.on_link_connected(tick_ms, link, true);
                 Some(LinkRequest::Next { link, response: None })
             }
             Packet::Rejected => {
-                node.peers.on_connect(tick_ms, link, false);
+                node.peers.on_link_connected(tick_ms, link, false);
                 None
             }
             Packet::Response(response) => {

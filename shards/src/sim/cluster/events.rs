@@ -1,5 +1,5 @@
-use crate::distro::item::Run;
-use crate::distro::peers::{Caller, PeerIdentity};
+use crate::distro::item::RunId;
+use crate::distro::peers::{MessageSource, PeerIdentity};
 use crate::key::Core;
 use crate::message::call::Call;
 use crate::sim::client::ServerMessage;
@@ -46,7 +46,7 @@ pub enum Event {
     },
     MessageArrival {
         at: NodeRun,
-        from: Caller,
+        from: MessageSource,
         call: u64,
         request: PeerRequest,
     },
@@ -58,7 +58,7 @@ pub enum Event {
     },
     PeerDisconnected {
         at: NodeRun,
-        run: Run,
+        run: RunId,
         connection: u64,
     },
     /// The response to a call to another node arrives.

@@ -1,6 +1,6 @@
 //! A host: the state that survives a restart of its node.
 
-use crate::distro::item::{Items, Run};
+use crate::distro::item::{Items, RunId};
 use crate::settings::PlantedBug;
 use crate::sim::cluster::node::Node;
 use crate::sim::random::Random;
@@ -39,7 +39,7 @@ impl Host {
 
     /// Starts a node. `incarnation` must be unique to this start.
     pub fn start(&mut self, incarnation: u64, now_ms: u64, bug: Option<PlantedBug>) -> &mut Node {
-        let run = Run { node: self.id, incarnation };
+        let run = RunId { node: self.id, incarnation };
         let node = Node::new(run, self.cores, now_ms, self.ahead_ms, self.revision, bug);
         self.node.insert(node)
     }

@@ -1,7 +1,7 @@
 //! One incarnation of a simulated node: its cores, their queues, and its side of the links.
 
 use crate::distro::assessment::Assessment;
-use crate::distro::item::{Items, Run};
+use crate::distro::item::{Items, RunId};
 use crate::distro::peers::Peers;
 use crate::distro::retention::Departure;
 use crate::distro::{PurgeScope, Reply, Request};
@@ -66,7 +66,7 @@ pub struct FileTask {
 }
 
 pub struct Node {
-    pub run: Run,
+    pub run: RunId,
     began_ms: u64,
     pub ahead_ms: u64,
     pub map: CoreMap,
@@ -90,7 +90,7 @@ pub struct Node {
 impl Node {
     /// Creates a node. `revision` is the highest one that its last run may have served.
     pub fn new(
-        run: Run,
+        run: RunId,
         cores: u16,
         began_ms: u64,
         ahead_ms: u64,
@@ -167,7 +167,8 @@ impl Node {
                 task.steps.push_back((core, Request::Departed { peer, is_departed: true }));
             }
             for items in pages {
-                for (core, items, _) in crate::distro::message::split(self.map, items, None) {
+                for (core, items, _) in crate::distro::message::split_by_core(self.map, items, None)
+                {
                     task.steps.push_back((core, Request::Apply { peer, items, digests: None }));
                 }
             }

@@ -208,7 +208,7 @@ impl World {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.node(host).filter(|node| node.is_serving()) else { return };
         node.phase = Phase::Stopping;
-        node.peers.stop();
+        node.peers.begin_shutdown();
         for core in (0..node.map.cores).map(Core) {
             node.enqueue(core, Input::Stopping, now_ms);
         }

@@ -3,7 +3,7 @@
 use crate::distro::control::Control;
 use crate::distro::item::{self, ReplicatedChange};
 use crate::distro::message;
-use crate::distro::peers::{Caller, PeerIdentity};
+use crate::distro::peers::{MessageSource, PeerIdentity};
 use crate::naming::host::Host;
 use crate::sim::cluster::events::{AwaitedResponse, Event, NodeRun, PeerRequest, Reply};
 use crate::sim::cluster::host::Host as SimHost;
@@ -46,7 +46,7 @@ impl World {
         let link = &mut self.links[host][to];
         let connection = link.connect(incarnation, &mut self.connections);
         let (at, address) = (NodeRun { host: to, incarnation }, SimHost::address(host));
-        let from = Caller { run, address, connection };
+        let from = MessageSource { run, address, connection };
         match link.send(now_ms, delay_ms, is_lost, &mut self.random) {
             SendOutcome::Arrives { at_ms } => {
                 self.clock.at(at_ms, Event::MessageArrival { at, from, call, request });
@@ -74,7 +74,7 @@ impl World {
     pub(super) fn on_peer_request(
         &mut self,
         at: NodeRun,
-        from: &Caller,
+        from: &MessageSource,
         call: u64,
         request: PeerRequest,
     ) {
@@ -168,7 +168,7 @@ pub(super) fn describe(message: &Bytes) -> String {
 }
 
 fn describe_change(item: &[u8]) -> String {
-    match item::read(item) {
+    match item::decode(item) {
         Ok(ReplicatedChange::Put { service, publication, .. }) => {
             let address = |host: &Host| format!("{}:{}:{}", host.ip(), host.port(), host.cluster());
             let hosts: Vec<String> = publication.hosts().iter().map(address).collect();

@@ -313,7 +313,7 @@ impl World {
         let tick_ms = node.tick_ms(now_ms);
         match (node.requesters.remove(&ticket), result) {
             (Some(Requester::HttpClient(client, number)), CallResult::Heartbeat { .. })
-                if node.assessment.hides_heartbeats() =>
+                if node.assessment.quorum_may_miss_heartbeats() =>
             {
                 self.on_http_result(
                     client,
@@ -444,7 +444,7 @@ impl World {
         let applied_ms = self.faults.links_from_ms.saturating_add(host as u64 * VERSION_LAG_MS);
         let Some(node) = self.hosts[host].node.as_mut() else { return };
         if self.clock.now_ms >= applied_ms && !std::mem::replace(&mut node.uses_links, true) {
-            node.peers.enable_links();
+            node.peers.enable_core_links();
             self.summary.switches += u64::from(node.is_serving());
         }
     }

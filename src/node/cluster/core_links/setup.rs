@@ -6,7 +6,7 @@ use crate::cluster::links::{Links, Service};
 use crate::cluster::stream::{DetachedStream, Stream};
 use crate::cluster::wire::{Reader, send};
 use bytes::Bytes;
-use nacre_shards::distro::item::Run;
+use nacre_shards::distro::item::RunId;
 use nacre_shards::distro::link::SlotRange;
 use nacre_storage::raft::network::PeerChannel;
 
@@ -20,7 +20,7 @@ const LINK_CALL_ID: u32 = 1;
 pub(in crate::cluster) async fn connect(
     links: &Links,
     address: &str,
-    run: Run,
+    run: RunId,
     slots: SlotRange,
 ) -> Result<DetachedStream, LinkError> {
     // Use the bulk channel: closing a `Changes` connection would signal this node's departure.

@@ -193,7 +193,7 @@ fn moving_instance_stays_listed() {
     heartbeat(&mut nodes[1], 1_000);
     let moved = changes(&mut nodes[1], 1_000);
     apply(&mut nodes[0], 1_001, 2, &moved);
-    let nothing = (service().slot() as u16, item::full_slot(0).into());
+    let nothing = (service().slot() as u16, item::encode_full_slot(0).into());
     apply(&mut nodes[2], 1_002, 1, &vec![nothing]);
     assert_eq!(labels(&nodes[2]), ["first"]);
     let mut unreported = three_nodes();
@@ -201,7 +201,7 @@ fn moving_instance_stays_listed() {
     nodes[2].tick(now(1_003 + HANDOVER_MS));
     assert_eq!(labels(&nodes[2]), ["first"], "the second node owns the instance");
 
-    let nothing = (service().slot() as u16, item::full_slot(0).into());
+    let nothing = (service().slot() as u16, item::encode_full_slot(0).into());
     apply(&mut unreported[2], 1_002, 1, &vec![nothing]);
     unreported[2].tick(now(1_001 + HANDOVER_MS));
     assert_eq!(labels(&unreported[2]), ["first"]);
