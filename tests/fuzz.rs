@@ -8,7 +8,7 @@ use nacre_shards::distro::control::Control;
 use nacre_shards::distro::item::{self, Origin, RunId};
 use nacre_shards::distro::message::{self, SyncResponse};
 use nacre_shards::durable::Record;
-use nacre_shards::durable::admission::Admission;
+use nacre_shards::durable::admission::AdmissionControl;
 use nacre_shards::durable::state::ReplicatedState;
 use nacre_shards::health::policy::Network;
 use nacre_shards::health::probe::Probe;
@@ -125,9 +125,9 @@ fn fuzz_commands_and_records() {
     fuzz(commands(), &BINARY_TOKENS, |command| {
         STATES.with_borrow_mut(|[state, loaded]| {
             let mut records = Vec::new();
-            let _ = Admission::default().admit(state.tables(), command);
+            let _ = AdmissionControl::default().admit(state.tables(), command);
             state.apply(0, command, &mut records);
-            state.publish();
+            state.publish_tables();
             for record in records.into_iter().filter(|record| record.value.is_some()) {
                 let value = record.value.clone().unwrap();
                 let mixed = [&value[..value.len() / 2], command].concat();

@@ -3,7 +3,7 @@
 use nacre_shards::auth::api_token::USER_PREFIX;
 use nacre_shards::durable::identity::change::{IdentityChange, ValidationError};
 
-/// Runs [`IdentityChange::check`], with a more specific error for control characters.
+/// Runs [`IdentityChange::validate`], with a more specific error for control characters.
 pub fn check(change: &IdentityChange<'_>) -> Result<(), ValidationError> {
     let names = match *change {
         IdentityChange::CreateUser { name, .. } if name.starts_with(USER_PREFIX) => {
@@ -19,11 +19,11 @@ pub fn check(change: &IdentityChange<'_>) -> Result<(), ValidationError> {
         | IdentityChange::RemovePermission { role, resource, .. } => {
             [("role", role), ("resource", resource)]
         }
-        IdentityChange::FirstAdministrator { .. } | IdentityChange::OfferKey { .. } => {
-            return change.check();
+        IdentityChange::CreateFirstAdmin { .. } | IdentityChange::InitKey { .. } => {
+            return change.validate();
         }
     };
-    change.check().map_err(|error| {
+    change.validate().map_err(|error| {
         match names.iter().find(|(_, name)| name.contains(char::is_control)) {
             Some((field, _)) => {
                 format!("{field} is illegal, it contains a control character").into()

@@ -170,7 +170,7 @@ impl Database {
     }
 
     fn publish(&self) {
-        let changes = self.state.borrow_mut().publish();
+        let changes = self.state.borrow_mut().publish_tables();
         (self.on_changes)(changes);
     }
 

@@ -221,7 +221,7 @@ impl Worker {
             let mut sink = |rows| self.reports.send(Report::Rows(rows));
             match self.watcher.verify(session, verification, now(), &mut sink) {
                 Ok(true) => {
-                    let (ticket, reply) = (*ticket, StateReply::Current);
+                    let (ticket, reply) = (*ticket, StateReply::UpToDate);
                     self.reports.send(Report::QueryReply { ticket, reply });
                     self.syncs.remove(index);
                 }

@@ -198,7 +198,7 @@ async fn try_store_key(replica: &ReplicaHandle, policy: &Policy) -> bool {
         let key = policy.keys.key_to_propose();
         // The first key that any node stores wins. `is_available` detects a rejected write.
         let _ = group
-            .propose_and_wait(Command::Identity(IdentityChange::OfferKey { key: &key }).encode())
+            .propose_and_wait(Command::Identity(IdentityChange::InitKey { key: &key }).encode())
             .await;
     }
     is_available()

@@ -8,7 +8,7 @@ use nacre_runtime::engine::event_fd;
 use nacre_runtime::executor;
 use nacre_shards::durable::answer::{CommandReply, CommitError};
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::kinds::{ALL, Descriptor};
+use nacre_shards::durable::kinds::{ALL, KindDescriptor};
 use nacre_shards::durable::version;
 use nacre_storage::raft::from_backup::{self, RestoreMeta};
 use nacre_storage::raft::messages::{Request, Response};
@@ -49,7 +49,7 @@ impl Node {
         self.group.with_machine(|replica| (replica.state().dump(), replica.state().revision()))
     }
 
-    async fn put_examples(&self, kind: &Descriptor) -> Vec<CommandReply> {
+    async fn put_examples(&self, kind: &KindDescriptor) -> Vec<CommandReply> {
         let mut replies = Vec::new();
         for command in (kind.examples)() {
             replies.push(self.replica.put(command).await.unwrap());
@@ -84,7 +84,7 @@ impl Node {
     }
 }
 
-async fn check_recovery(kind: &Descriptor, root: &Path) {
+async fn check_recovery(kind: &KindDescriptor, root: &Path) {
     let name = kind.name;
     let node = Node::open(&root.join("original")).await;
     let empty = node.dump();
@@ -124,7 +124,7 @@ async fn check_recovery(kind: &Descriptor, root: &Path) {
 
 /// Checks that nothing is committed or stored that cluster version `oldest` does not support, and
 /// that the rejected commands are accepted once the version may rise.
-async fn check_mixed_versions(kind: &Descriptor, root: &Path, oldest: u16) {
+async fn check_mixed_versions(kind: &KindDescriptor, root: &Path, oldest: u16) {
     let name = kind.name;
     let node = Node::open(&root.join(format!("version-{oldest}"))).await;
     node.group.set_max_version(oldest);

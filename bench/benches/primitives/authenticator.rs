@@ -45,7 +45,7 @@ fn create_users(tables: Arc<Tables>) -> Vec<String> {
     let mut change = |change: IdentityChange<'_>| {
         state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
     };
-    change(IdentityChange::OfferKey { key: &KEY });
+    change(IdentityChange::InitKey { key: &KEY });
     let signer = Signer::new(&KEY).expect("the key is long enough");
     let tokens = (0..USERS).map(|number| {
         let (user, role) = (format!("user-{number}"), format!("role-{number}"));
@@ -61,7 +61,7 @@ fn create_users(tables: Arc<Tables>) -> Vec<String> {
         signer.issue(&(&*user).into(), 1_060)
     });
     let tokens = tokens.collect();
-    state.publish();
+    state.publish_tables();
     tokens
 }
 

@@ -70,7 +70,7 @@ fn main() {
     let before = live_bytes();
     let tables = Arc::new(Tables::default());
     let mut state = ReplicatedState::new(tables.clone());
-    state.loaded();
+    state.finish_loading();
     tables.set_ready();
     let mut records = Vec::new();
     let mut content = 0;
@@ -80,10 +80,10 @@ fn main() {
         black_box(state.apply(at as u64, &command, &mut records));
         records.clear();
         if at % BATCH == 0 {
-            black_box(state.publish());
+            black_box(state.publish_tables());
         }
     }
-    state.publish();
+    state.publish_tables();
     drop(std::mem::take(&mut records));
     let bytes = live_bytes() - before;
     let ratio = bytes as f64 / content as f64;
@@ -100,7 +100,7 @@ fn main() {
         let commands = if (at / BATCH).is_multiple_of(2) { &commands } else { &others };
         black_box(state.apply(at as u64, &commands[at % BATCH], &mut records));
         if at % BATCH == BATCH - 1 {
-            black_box(state.publish());
+            black_box(state.publish_tables());
             records.clear();
         }
     });

@@ -16,7 +16,7 @@ use crate::durable::changes::{contents, store};
 use crate::durable::command::{Command, Publish, Remove};
 use crate::durable::footprint::{self, OBJECT_BYTES};
 use crate::durable::identity::change::IdentityChange;
-use crate::durable::naming::{EditDraft, InstanceRefs, NamingChange, ServiceRef};
+use crate::durable::naming::{InstanceRefs, NamingChange, OverrideEdit, ServiceRef};
 use crate::durable::services;
 use crate::key::{ConfigName, ServiceKey};
 use crate::naming::host::Host;
@@ -37,7 +37,7 @@ const RELEASE_RESERVE_BYTES: u64 = 4 << 20;
 
 /// Tracks the memory and quota reserved by this node's admitted commands that are still in flight.
 #[derive(Debug, Default)]
-pub struct Admission {
+pub struct AdmissionControl {
     by_namespace: BTreeMap<Box<str>, Amount>,
     total: Amount,
     temporary_bytes: u64,
@@ -60,7 +60,7 @@ enum Impact<'a> {
     Essential,
 }
 
-impl Admission {
+impl AdmissionControl {
     /// Checks a command and reserves the memory and quota that it needs. If the command must not be
     /// proposed, the error is the result to return to its client.
     pub fn admit(
@@ -88,7 +88,7 @@ impl Admission {
                         self.check_capacity(tables, publish, growth, pending).map_err(Ok)?;
                     }
                     // The tables may be stale, so MD5 conflicts are left for the store to report.
-                    Command::Batch(batch) if check_bases(tables, batch).is_ok() => {
+                    Command::Batch(batch) if check_base_md5s(tables, batch).is_ok() => {
                         let counts = self.config_counts(tables, namespace, pending);
                         let added = growth.configs as isize;
                         batch.check_capacity(&tables.capacities(), counts, added).map_err(Ok)?;
@@ -120,17 +120,17 @@ impl Admission {
             temporary_bytes,
         };
         self.temporary_bytes = all_temporary;
-        self.add(&reservation.namespace, reservation.growth);
+        self.add_pending(&reservation.namespace, reservation.growth);
         Ok(reservation)
     }
 
     /// Releases a reservation. Call it once the tables include the command's effect.
     pub fn release(&mut self, reservation: Reservation) {
         self.temporary_bytes -= reservation.temporary_bytes;
-        self.add(&reservation.namespace, -reservation.growth);
+        self.add_pending(&reservation.namespace, -reservation.growth);
     }
 
-    fn add(&mut self, namespace: &str, change: Amount) {
+    fn add_pending(&mut self, namespace: &str, change: Amount) {
         self.total = self.total + change;
         let pending = self.by_namespace.remove(namespace).unwrap_or_default() + change;
         if pending != Amount::default() {
@@ -152,7 +152,7 @@ impl Admission {
             return Ok(());
         }
         let counts = is_new.then(|| self.config_counts(tables, publish.name.namespace, pending));
-        capacity::check(&tables.capacities(), publish, counts)
+        capacity::check_quotas(&tables.capacities(), publish, counts)
     }
 
     /// Counts the configs that exist or have been admitted, including gray-only ones.
@@ -167,16 +167,16 @@ impl Admission {
 /// Checks an encoded batch against the readers' tables, without proposing it. Fails with the
 /// rejection or commit error that proposing it would produce.
 pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<CommandReply, CommitError>> {
-    Admission::default().admit(tables, encoded)?;
+    AdmissionControl::default().admit(tables, encoded)?;
     let Ok(Command::Batch(batch)) = Command::decode(encoded) else {
         return Err(Ok(super::kind::unhandled_reply()));
     };
     batch.commands().try_for_each(|write| tables.changes().check_write(&write)).map_err(Ok)?;
-    check_bases(tables, &batch).map_err(Ok)
+    check_base_md5s(tables, &batch).map_err(Ok)
 }
 
-fn check_bases(tables: &Tables, batch: &Batch<'_>) -> Result<(), CommandReply> {
-    batch.check_bases(&|name: ConfigName<'_>| Some(tables.get(name)?.formal.as_ref()?.md5))
+fn check_base_md5s(tables: &Tables, batch: &Batch<'_>) -> Result<(), CommandReply> {
+    batch.check_base_md5s(&|name: ConfigName<'_>| Some(tables.get(name)?.formal.as_ref()?.md5))
 }
 
 fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
@@ -357,7 +357,7 @@ fn naming_impact<'a>(tables: &Tables, change: &NamingChange<'a>) -> Impact<'a> {
 fn override_growth(
     key: &ServiceKey,
     entry: Option<&replicated::Entry>,
-    edit: &EditDraft<'_>,
+    edit: &OverrideEdit<'_>,
     instances: InstanceRefs<'_>,
 ) -> Amount {
     let metadata = edit.metadata.and_then(parse_json_object);

@@ -10,7 +10,7 @@ use crate::durable::{Table, record, version};
 use bytes::Bytes;
 use nacre_proto::code::Code;
 
-pub fn create_command(name: &str, token: &ApiToken) -> Bytes {
+pub fn encode_create(name: &str, token: &ApiToken) -> Bytes {
     let mut writer = Writer::default();
     token.write(&mut writer);
     Command::CreateToken { name, token: &writer.finish() }.encode()
@@ -70,7 +70,7 @@ impl ResourceKind for TokenState {
         });
         self.is_dirty = true;
         cx.revision += 1;
-        cx.done()
+        cx.done_reply()
     }
 
     fn load(
@@ -90,7 +90,7 @@ impl ResourceKind for TokenState {
         self.is_dirty |= !std::mem::take(&mut self.tokens).is_empty();
     }
 
-    fn publish(&mut self, cx: &mut ApplyContext) {
+    fn publish_tables(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.is_dirty) {
             cx.tables.identities().set_api_tokens(self.tokens.clone());
         }
@@ -101,7 +101,7 @@ impl ResourceKind for TokenState {
         let (role, created_by) = ("deploy".to_owned(), "admin".to_owned());
         let token = ApiToken { role, hash: [7; 32], created_by, created_ms: 1, expires_ms: 2 };
         let revoke = Command::RevokeToken { name: "old" }.encode();
-        vec![create_command("ci", &token), create_command("old", &token), revoke]
+        vec![encode_create("ci", &token), encode_create("old", &token), revoke]
     }
 
     #[cfg(any(test, feature = "sim"))]

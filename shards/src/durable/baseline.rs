@@ -27,7 +27,7 @@ pub struct Baseline {
 pub type NamespaceBaselines = BTreeMap<ConfigKey, Arc<[Baseline]>>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Sources {
+pub struct SourceState {
     pub baselines: Arc<NamespaceBaselines>,
     pub applies: Arc<NamespaceApplies>,
 }
@@ -55,7 +55,7 @@ impl Baselines {
     }
 
     /// Sets a source's baseline, or removes it if `md5` is `None`. `claims` makes it the owner.
-    pub fn record(
+    pub fn set_baseline(
         &mut self,
         name: ConfigName<'_>,
         source: &str,
@@ -89,7 +89,7 @@ impl Baselines {
             true => record::delete(Table::Baseline, record::config_key(name)),
             false => record::put(Table::Baseline, record::config_key(name), writer),
         });
-        self.store(key, all, cx);
+        self.replace_entry(key, all, cx);
     }
 
     pub fn load(
@@ -104,11 +104,11 @@ impl Baselines {
             let (source, md5) = (reader.text()?.into(), Md5(reader.array()?));
             all.push(Baseline { source, md5, is_owner: reader.u8()? != 0 });
         }
-        self.store(ConfigKey::from_valid(name), all, cx);
+        self.replace_entry(ConfigKey::from_valid(name), all, cx);
         Ok(())
     }
 
-    fn store(&mut self, key: ConfigKey, new: Vec<Baseline>, cx: &mut ApplyContext) {
+    fn replace_entry(&mut self, key: ConfigKey, new: Vec<Baseline>, cx: &mut ApplyContext) {
         let name = key.name();
         let amount =
             |all: &[Baseline]| all.iter().map(|it| footprint(name, &it.source)).sum::<Amount>();
@@ -129,9 +129,9 @@ impl Baselines {
 
 /// The `config apply` logs by namespace. Copied on write and stored like [`Baselines`].
 #[derive(Debug, Default)]
-pub(super) struct Applies(BTreeMap<Box<str>, Arc<NamespaceApplies>>);
+pub(super) struct ApplyLogs(BTreeMap<Box<str>, Arc<NamespaceApplies>>);
 
-impl Applies {
+impl ApplyLogs {
     pub fn in_namespace(&self, namespace: &str) -> Arc<NamespaceApplies> {
         self.0.get(namespace).cloned().unwrap_or_default()
     }
@@ -141,7 +141,7 @@ impl Applies {
     }
 
     /// Rejects an apply if the source has applied different files since the client read the log.
-    pub fn check(
+    pub fn check_no_newer_apply(
         &self,
         namespace: &str,
         source: &str,
@@ -155,7 +155,7 @@ impl Applies {
         Err(CommandReply::rejected(Code::ResourceConflict, text))
     }
 
-    pub fn record(
+    pub fn append(
         &mut self,
         namespace: &str,
         source: &str,
@@ -170,7 +170,7 @@ impl Applies {
         log.iter().for_each(|apply| apply.write(&mut writer));
         let key = record::config_key(ConfigName { data_id: "", group: source, namespace });
         cx.records.push(record::put(Table::Baseline, key, writer));
-        self.store(namespace, source, log, cx);
+        self.replace_log(namespace, source, log, cx);
     }
 
     /// Whether a [`Table::Baseline`] key belongs to an apply log, which has an empty data ID.
@@ -190,11 +190,11 @@ impl Applies {
         while !reader.rest().is_empty() {
             log.push(ApplyLogEntry::read(&mut reader)?.to_stored());
         }
-        self.store(namespace, source, log, cx);
+        self.replace_log(namespace, source, log, cx);
         Ok(())
     }
 
-    fn store(
+    fn replace_log(
         &mut self,
         namespace: &str,
         source: &str,

@@ -118,7 +118,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Checks that each config still has its item's base MD5. `current` looks up a config's MD5.
-    pub(super) fn check_bases(
+    pub(super) fn check_base_md5s(
         &self,
         current: &dyn Fn(ConfigName<'_>) -> Option<Md5>,
     ) -> Result<(), CommandReply> {
@@ -161,7 +161,7 @@ impl<'a> Batch<'a> {
         };
         for item in self.items() {
             let Operation::Publish(publish) = &item.operation else { continue };
-            capacity::check(capacities, publish, item.base.is_none().then_some(others))?;
+            capacity::check_quotas(capacities, publish, item.base.is_none().then_some(others))?;
         }
         Ok(())
     }
@@ -191,17 +191,17 @@ pub struct BatchBuilder(Writer);
 
 impl BatchBuilder {
     /// Adds the encoded command of a single publish or deletion.
-    pub fn write(&mut self, base: Option<Md5>, command: &[u8]) {
-        self.begin(base, WRITE);
+    pub fn add_write(&mut self, base: Option<Md5>, command: &[u8]) {
+        self.write_item_header(base, WRITE);
         self.0.bytes(command);
     }
 
-    pub fn keep(&mut self, base: Option<Md5>, name: ConfigName<'_>, claims: bool) {
-        self.begin(base, if claims { CLAIM } else { KEEP });
+    pub fn add_unchanged(&mut self, base: Option<Md5>, name: ConfigName<'_>, claims: bool) {
+        self.write_item_header(base, if claims { CLAIM } else { KEEP });
         command::write_name(name, &mut self.0);
     }
 
-    fn begin(&mut self, base: Option<Md5>, kind: u8) {
+    fn write_item_header(&mut self, base: Option<Md5>, kind: u8) {
         self.0.u8(base.is_some().into());
         self.0.raw(base.as_ref().map_or(&[], |md5| &md5.0));
         self.0.u8(kind);

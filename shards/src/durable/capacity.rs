@@ -18,7 +18,7 @@ pub(super) struct ConfigCounts {
 
 /// Checks a publish in Nacos' order: the cluster's count, the size, the namespace's count. `counts`
 /// is `None` if the config exists.
-pub(super) fn check(
+pub(super) fn check_quotas(
     capacities: &Capacities,
     publish: &Publish<'_>,
     counts: Option<ConfigCounts>,
@@ -82,6 +82,6 @@ impl Capacities {
         writer.u64(capacity.modified_ms);
         cx.records.push(record::put(Table::Capacity, key.finish().into(), writer));
         self.set(draft.scope, draft.id.into(), Some(capacity));
-        cx.done()
+        cx.done_reply()
     }
 }

@@ -182,7 +182,7 @@ impl<'a> Command<'a> {
         bytes.starts_with(&[VERSION, opcode::RAISE_VERSION])
     }
 
-    pub fn is_change(bytes: &[u8]) -> bool {
+    pub fn is_change_request(bytes: &[u8]) -> bool {
         bytes.starts_with(&[VERSION, opcode::CHANGE])
     }
 

@@ -12,7 +12,7 @@ use crate::config::entry::{self, Entry};
 use crate::config::rules::Limits;
 use crate::config::table::{Tables, TablesWriter};
 use crate::durable::answer::CommandReply;
-use crate::durable::baseline::{Applies, Baselines};
+use crate::durable::baseline::{ApplyLogs, Baselines};
 use crate::durable::capacity::Capacities;
 use crate::durable::changes::store::ChangeStore;
 use crate::durable::command::{Command, Publish, opcode};
@@ -104,7 +104,7 @@ pub(super) struct Configs {
     pub counts: NamespaceCounts,
     pub history: History,
     pub baselines: Baselines,
-    pub applies: Applies,
+    pub applies: ApplyLogs,
     pub changes: ChangeStore,
     pub capacities: Capacities,
     pub capacities_published: bool,
@@ -173,7 +173,7 @@ impl ResourceKind for Configs {
             Command::Change(change) => self.apply_change(change, cx),
             Command::SweepHistory { before_ms } => {
                 self.history.sweep(*before_ms, &mut cx.records);
-                cx.done()
+                cx.done_reply()
             }
             Command::SetCapacity(draft) => {
                 self.capacities_published = false;
@@ -229,7 +229,7 @@ impl ResourceKind for Configs {
                 self.capacities.load(key, value)?;
                 self.capacities_published = false;
             }
-            Table::Baseline if Applies::is_log_key(key) => self.applies.load(key, value, cx)?,
+            Table::Baseline if ApplyLogs::is_log_key(key) => self.applies.load(key, value, cx)?,
             Table::Baseline => self.baselines.load(key, value, cx)?,
             Table::Change => self.changes.load(key, value, cx)?,
             // The contents of history rows are not kept in memory.
@@ -238,7 +238,7 @@ impl ResourceKind for Configs {
         Ok(())
     }
 
-    fn loaded(&mut self, cx: &ApplyContext) {
+    fn finish_loading(&mut self, cx: &ApplyContext) {
         let mut rows = std::mem::take(&mut self.unsorted);
         rows.sort_unstable_by_key(|row| row.0);
         self.history.set_usage_accounting(cx.tables.budget().usage());
@@ -248,7 +248,7 @@ impl ResourceKind for Configs {
         let preloaded = std::mem::take(&mut self.preload.dirty);
         if cx.tables.is_ready() && cx.scope == StateScope::All {
             self.dirty.extend(preloaded);
-            self.mark_differences(&cx.tables);
+            self.mark_changed_configs_dirty(&cx.tables);
         }
     }
 
@@ -263,10 +263,10 @@ impl ResourceKind for Configs {
         self.unsorted.clear();
     }
 
-    fn publish(&mut self, cx: &mut ApplyContext) {
-        self.private.publish(&cx.tables);
+    fn publish_tables(&mut self, cx: &mut ApplyContext) {
+        self.private.publish_tables(&cx.tables);
         self.entries.flush_to(&cx.tables);
-        self.changes.publish(&cx.tables);
+        self.changes.publish_tables(&cx.tables);
         if !std::mem::replace(&mut self.capacities_published, true) {
             cx.tables.set_capacities(self.capacities.clone());
         }
@@ -350,11 +350,11 @@ impl Configs {
             None => Entry { key, formal: None, grays: [].into() },
         };
         change(&mut entry);
-        self.store(entry, cx);
+        self.store_entry(entry, cx);
     }
 
     /// Replaces a config, or removes it if it has no variant.
-    fn store(&mut self, entry: Entry, cx: &mut ApplyContext) {
+    fn store_entry(&mut self, entry: Entry, cx: &mut ApplyContext) {
         let name = entry.key.name();
         let is_empty = entry.formal.is_none() && entry.grays.is_empty();
         // With an external database, configs in the log are not served.
@@ -367,7 +367,7 @@ impl Configs {
         if is_empty { self.entries.remove(name) } else { self.entries.insert(Arc::new(entry)) }
     }
 
-    fn mark_differences(&mut self, tables: &Tables) {
+    fn mark_changed_configs_dirty(&mut self, tables: &Tables) {
         for slot in 0..SLOTS {
             for old in tables.slot(slot).entries() {
                 let notifies = self.entries.get(old.key.name()).is_none_or(|new| **new != **old);

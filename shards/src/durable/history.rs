@@ -180,16 +180,16 @@ impl History {
     }
 
     pub fn row_count(&self, key: &ConfigKey) -> u32 {
-        self.find(key).map_or(0, |config| self.chains[config].rows)
+        self.find_chain(key).map_or(0, |config| self.chains[config].rows)
     }
 
-    fn find(&self, key: &ConfigKey) -> Option<u32> {
+    fn find_chain(&self, key: &ConfigKey) -> Option<u32> {
         self.by_key.find(key, |at| self.chains[at].key == *key)
     }
 
     /// Numbers of one config's rows, oldest first.
     pub fn row_numbers(&self, key: &ConfigKey) -> Vec<u64> {
-        let Some(config) = self.find(key) else { return Vec::new() };
+        let Some(config) = self.find_chain(key) else { return Vec::new() };
         let chain = &self.chains[config];
         let mut position = chain.first;
         let mut numbers = Vec::with_capacity(chain.rows as usize);
@@ -204,7 +204,7 @@ impl History {
     /// Returns the numbers of a namespace's newest matching rows below `before`, newest first, and
     /// the cursor for the next call (`None` once all rows were searched). `filter` also receives
     /// whether the row is its config's newest.
-    pub fn recent(
+    pub fn recent_rows(
         &self,
         namespace: &str,
         (before, size): (u64, usize),
@@ -234,9 +234,9 @@ impl History {
 
     /// Adds a row, which must be the newest. Returns the chain number of its config, valid until a
     /// row is removed.
-    pub fn add(&mut self, number: u64, at_ms: u64, weight: RowSize, key: &ConfigKey) -> u32 {
+    pub fn add(&mut self, number: u64, at_ms: u64, size: RowSize, key: &ConfigKey) -> u32 {
         let position = self.base + self.items.len() as u64;
-        let config = match self.find(key) {
+        let config = match self.find_chain(key) {
             Some(config) => {
                 let chain = &mut self.chains[config];
                 let last = std::mem::replace(&mut chain.last, position);
@@ -254,12 +254,12 @@ impl History {
         let added = footprint(key, self.chains[config].rows == 1);
         self.ledger.add(key.name().namespace, added);
         self.index_bytes += added.history_bytes;
-        self.bytes += u64::from(weight.bytes());
+        self.bytes += u64::from(size.bytes());
         self.items.push_back(IndexEntry {
             number,
             at_ms,
             next: position,
-            size: Some(weight),
+            size: Some(size),
             config,
         });
         config
@@ -284,7 +284,7 @@ impl History {
     }
 
     pub fn remove_all(&mut self, key: &ConfigKey, records: &mut Vec<Record>) {
-        while let Some(config) = self.find(key) {
+        while let Some(config) = self.find_chain(key) {
             self.drop_oldest_of_config(config, records);
         }
     }
@@ -319,9 +319,9 @@ impl History {
         let chain = &mut self.chains[config];
         let item = &mut self.items[(chain.first - self.base) as usize];
         let key = record::history_key(item.number);
-        if let Some(weight) = item.size.take() {
-            self.bytes -= u64::from(weight.bytes());
-            if weight.has_own_record() {
+        if let Some(size) = item.size.take() {
+            self.bytes -= u64::from(size.bytes());
+            if size.has_own_record() {
                 records.push(record::delete(Table::HistoryRow, key.clone()));
             }
         }

@@ -57,14 +57,14 @@ impl ResourceKind for IdentityState {
 
     /// Nacos' schema has no table for the signing key of tokens.
     fn is_in_database(command: &Command<'_>) -> bool {
-        !matches!(command, Command::Identity(IdentityChange::OfferKey { .. }))
+        !matches!(command, Command::Identity(IdentityChange::InitKey { .. }))
     }
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Command::Identity(change) = command else { return kind::unhandled_reply() };
         let records = &mut cx.records;
         let result = match *change {
-            IdentityChange::FirstAdministrator { hash } => self.create_first_admin(hash.0, records),
+            IdentityChange::CreateFirstAdmin { hash } => self.create_first_admin(hash.0, records),
             IdentityChange::CreateUser { name, hash } => self.create_user(name, hash.0, records),
             IdentityChange::SetPassword { name, hash } => self.set_password(name, hash.0, records),
             IdentityChange::DeleteUser { name } => self.delete_user(name, records),
@@ -77,16 +77,16 @@ impl ResourceKind for IdentityState {
                 self.remove_permission(role, resource, action, records);
                 Ok(())
             }
-            IdentityChange::OfferKey { key } => {
+            IdentityChange::InitKey { key } => {
                 self.store_key_if_absent(key, records);
                 Ok(())
             }
         };
         match result {
-            Ok(()) if cx.records.is_empty() => cx.done(),
+            Ok(()) if cx.records.is_empty() => cx.done_reply(),
             Ok(()) => {
                 cx.revision += 1;
-                cx.done()
+                cx.done_reply()
             }
             Err(rejection) => rejection,
         }
@@ -128,7 +128,7 @@ impl ResourceKind for IdentityState {
         *self = Self { is_dirty: true, ..Self::default() };
     }
 
-    fn publish(&mut self, cx: &mut ApplyContext) {
+    fn publish_tables(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.is_dirty) {
             cx.tables.identities().store(&self.working);
         }
@@ -138,7 +138,7 @@ impl ResourceKind for IdentityState {
     fn examples() -> Vec<Bytes> {
         let hash = crate::auth::identities::Secret("hash");
         let changes = [
-            IdentityChange::FirstAdministrator { hash },
+            IdentityChange::CreateFirstAdmin { hash },
             IdentityChange::CreateUser { name: "bob", hash },
             IdentityChange::AddRole { role: "reader", user: "bob" },
             IdentityChange::AddPermission {
@@ -146,7 +146,7 @@ impl ResourceKind for IdentityState {
                 resource: "dev:*:*",
                 action: PermissionAction::Read,
             },
-            IdentityChange::OfferKey { key: &[7; 32] },
+            IdentityChange::InitKey { key: &[7; 32] },
         ];
         changes.map(|change| Command::Identity(change).encode()).into()
     }
@@ -198,7 +198,7 @@ impl IdentityState {
         self.working.permissions.insert(role.into(), Arc::new(rows));
     }
 
-    fn user(&self, name: &str) -> Option<User> {
+    fn cloned_user(&self, name: &str) -> Option<User> {
         self.working.users.get(name).map(|user| (**user).clone())
     }
 }
@@ -237,7 +237,7 @@ impl IdentityState {
             return Err(CommandReply::rejected(Code::Conflict, "have admin user cannot use it."));
         }
         // A user with this name may exist. It keeps its roles, and gets the new password and role.
-        let roles = self.user(FIRST_ADMINISTRATOR).map(|user| user.roles);
+        let roles = self.cloned_user(FIRST_ADMINISTRATOR).map(|user| user.roles);
         let mut user = User { hash: hash.into(), roles: roles.unwrap_or_default() };
         add_sorted(&mut user.roles, ROLE_ADMIN);
         self.put_user(FIRST_ADMINISTRATOR, user, records);
@@ -267,7 +267,7 @@ impl IdentityState {
         hash: &str,
         records: &mut Vec<Record>,
     ) -> Result<(), CommandReply> {
-        let Some(user) = self.user(name) else {
+        let Some(user) = self.cloned_user(name) else {
             return Err(invalid_reply(format!("user {name} not exist!")));
         };
         self.put_user(name, User { hash: hash.into(), ..user }, records);
@@ -292,7 +292,7 @@ impl IdentityState {
         name: &str,
         records: &mut Vec<Record>,
     ) -> Result<(), CommandReply> {
-        let Some(mut user) = self.user(name) else {
+        let Some(mut user) = self.cloned_user(name) else {
             return Err(invalid_reply(format!("user '{name}' not found!")));
         };
         if role == ROLE_ADMIN {
@@ -332,7 +332,7 @@ impl IdentityState {
             }
         };
         for name in names {
-            let Some(mut user) = self.user(&name) else { continue };
+            let Some(mut user) = self.cloned_user(&name) else { continue };
             user.roles.retain(|other| **other != *role);
             self.put_user(&name, user, records);
         }

@@ -45,13 +45,13 @@ pub(super) trait ResourceKind: Default {
     ) -> Result<(), DecodeError>;
 
     /// Called after the last record is loaded, before [`Self::publish_tables`].
-    fn loaded(&mut self, _: &ApplyContext) {}
+    fn finish_loading(&mut self, _: &ApplyContext) {}
 
     /// Clears the working copy. Readers keep the old data until [`Self::publish_tables`].
     fn clear(&mut self);
 
     /// Makes all changes since the last call visible to readers.
-    fn publish(&mut self, cx: &mut ApplyContext);
+    fn publish_tables(&mut self, cx: &mut ApplyContext);
 
     /// Encoded commands that succeed in this order on an empty state. They must use every opcode
     /// and leave a record in every table.
@@ -98,7 +98,7 @@ pub(super) struct ApplyContext {
 }
 
 impl ApplyContext {
-    pub fn done(&self) -> CommandReply {
+    pub fn done_reply(&self) -> CommandReply {
         CommandReply::Done { revision: self.revision }
     }
 }

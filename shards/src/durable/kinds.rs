@@ -11,7 +11,7 @@ use crate::durable::{
 
 #[cfg(any(test, feature = "sim"))]
 #[derive(Debug, Clone, Copy)]
-pub struct Descriptor {
+pub struct KindDescriptor {
     pub name: &'static str,
     pub tables: &'static [Table],
     pub opcodes: &'static [u8],
@@ -29,7 +29,7 @@ macro_rules! kinds {
         }
 
         #[cfg(any(test, feature = "sim"))]
-        pub const ALL: &[Descriptor] = &[$(Descriptor {
+        pub const ALL: &[KindDescriptor] = &[$(KindDescriptor {
             name: stringify!($name),
             tables: <$kind>::TABLES,
             opcodes: <$kind>::OPCODES,
@@ -59,17 +59,17 @@ macro_rules! kinds {
                 Err("no resource kind owns this table")
             }
 
-            pub fn loaded(&mut self, cx: &ApplyContext) {
-                $(self.$name.loaded(cx);)+
+            pub fn finish_loading(&mut self, cx: &ApplyContext) {
+                $(self.$name.finish_loading(cx);)+
             }
 
             pub fn clear(&mut self) {
                 $(self.$name.clear();)+
             }
 
-            pub fn publish(&mut self, cx: &mut ApplyContext) {
+            pub fn publish_tables(&mut self, cx: &mut ApplyContext) {
                 $(if cx.scope.includes::<$kind>() {
-                    self.$name.publish(cx);
+                    self.$name.publish_tables(cx);
                 })+
             }
 

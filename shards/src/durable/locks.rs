@@ -18,7 +18,7 @@ use crate::durable::record::{put, read_value, value};
 use crate::durable::{Record, Table};
 use bytes::Bytes;
 use change::{Acquire, LockOperation, LockOutcome, LockTarget};
-use claim::{Api, Claim, LockKey, LockType, Session};
+use claim::{Claim, LockApi, LockKey, LockType, Session};
 use table::{ClaimSelector, LockTable};
 
 /// How long a free lock is reserved for a waiting Nacos client. Java's `LockService` polls every 2
@@ -88,12 +88,12 @@ impl Transaction<'_> {
             }
             LockOperation::Release { target, token, api } => self.release(target, token, api),
             LockOperation::CancelWait { target } => {
-                self.remove(&target.key(), ClaimSelector::Waiter { owner: target.owner })
+                self.remove_claim(&target.key(), ClaimSelector::Waiter { owner: target.owner })
             }
             LockOperation::EndSession { session } => self.end_session(session),
             LockOperation::Expire { version } => {
                 match self.locks.table.key_by_version(version).cloned() {
-                    Some(key) => self.remove(&key, ClaimSelector::Version(version)),
+                    Some(key) => self.remove_claim(&key, ClaimSelector::Version(version)),
                     None => LockOutcome::NotFound,
                 }
             }
@@ -122,9 +122,9 @@ impl Transaction<'_> {
             }
             _ => {}
         }
-        let queued = self.take(&key, ClaimSelector::Waiter { owner });
+        let queued = self.take_claim(&key, ClaimSelector::Waiter { owner });
         let (number, since_ms) =
-            queued.map_or_else(|| (self.next_number(), self.at_ms), |it| (it.number, it.since_ms));
+            queued.map_or_else(|| (self.next_counter(), self.at_ms), |it| (it.number, it.since_ms));
         let claim = Claim {
             owner: owner.into(),
             address: acquire.address.into(),
@@ -141,7 +141,7 @@ impl Transaction<'_> {
         };
         match is_next {
             true => self.grant(&key, claim),
-            false => LockOutcome::Queued { position: self.put(&key, claim) as u32 },
+            false => LockOutcome::Queued { position: self.put_claim(&key, claim) as u32 },
         }
     }
 
@@ -157,9 +157,9 @@ impl Transaction<'_> {
         let (is_duplicate, session) = match acquire.api {
             // Detach the lock from its session: the client may have received the response of either
             // duplicate call, so cancelling one of them must not release the lock.
-            Api::Typed => (true, Session::NONE),
+            LockApi::Typed => (true, Session::NONE),
             // A waiter that lost its connection before the response may not know it is the holder.
-            Api::Nacos => {
+            LockApi::Nacos => {
                 let has_reconnected = holder.session != acquire.session;
                 (acquire.is_retry && !is_queued && has_reconnected, acquire.session)
             }
@@ -167,20 +167,20 @@ impl Transaction<'_> {
         if !is_duplicate && key.lock_type != LockType::Reentrant {
             return None;
         }
-        let holder = self.take(key, ClaimSelector::Holder)?;
+        let holder = self.take_claim(key, ClaimSelector::Holder)?;
         let hold_count = holder.hold_count.saturating_add((!is_duplicate).into());
         Some(self.store_holder(key, Claim { session, hold_count, ..holder }, acquire.lease_ms))
     }
 
-    fn release(&mut self, target: LockTarget<'_>, token: u64, api: Api) -> LockOutcome {
+    fn release(&mut self, target: LockTarget<'_>, token: u64, api: LockApi) -> LockOutcome {
         let key = target.key();
         let Some(holder) = self.take_holder(&key, target.owner, token) else {
-            if api == Api::Typed && token == 0 {
-                self.remove(&key, ClaimSelector::Waiter { owner: target.owner });
+            if api == LockApi::Typed && token == 0 {
+                self.remove_claim(&key, ClaimSelector::Waiter { owner: target.owner });
             }
             return LockOutcome::NotFound;
         };
-        let hold_count = if api == Api::Nacos { holder.hold_count - 1 } else { 0 };
+        let hold_count = if api == LockApi::Nacos { holder.hold_count - 1 } else { 0 };
         if hold_count > 0 {
             // Keep the claim's version, so that the lease does not restart.
             self.locks.table.put(&key, Claim { hold_count, ..holder }, self.records);
@@ -194,7 +194,7 @@ impl Transaction<'_> {
         let mut keys = Vec::new();
         for version in self.locks.table.session_versions(session) {
             if let Some(key) = self.locks.table.key_by_version(version).cloned() {
-                self.take(&key, ClaimSelector::Version(version));
+                self.take_claim(&key, ClaimSelector::Version(version));
                 keys.push(key);
             }
         }
@@ -202,8 +202,8 @@ impl Transaction<'_> {
         if keys.is_empty() { LockOutcome::NotFound } else { LockOutcome::Removed }
     }
 
-    fn remove(&mut self, key: &LockKey, select: ClaimSelector<'_>) -> LockOutcome {
-        if self.take(key, select).is_none() {
+    fn remove_claim(&mut self, key: &LockKey, select: ClaimSelector<'_>) -> LockOutcome {
+        if self.take_claim(key, select).is_none() {
             return LockOutcome::NotFound;
         }
         self.pass_to_first_waiter(key);
@@ -216,13 +216,13 @@ impl Transaction<'_> {
         if free.and_then(|lock| lock.waiters.front()).is_none_or(|first| first.is_offered) {
             return;
         }
-        let Some(first) = self.take(key, ClaimSelector::FirstWaiter) else { return };
+        let Some(first) = self.take_claim(key, ClaimSelector::FirstWaiter) else { return };
         let session = first.session;
         let event = match first.api {
-            Api::Typed => LockEvent::Granted { session, outcome: self.grant(key, first) },
-            Api::Nacos => {
+            LockApi::Typed => LockEvent::Granted { session, outcome: self.grant(key, first) },
+            LockApi::Nacos => {
                 let owner = first.owner.clone();
-                self.put(
+                self.put_claim(
                     key,
                     Claim { is_offered: true, timeout_ms: WAITER_RESERVATION_MS, ..first },
                 );
@@ -237,7 +237,7 @@ impl Transaction<'_> {
         // The clock is a lower bound for tokens, because restoring a backup rewinds the counter.
         let floor = self.at_ms.min(TOKEN_CLOCK_MS_MAX) * 1_000;
         self.locks.header.counter = self.locks.header.counter.max(floor);
-        let (number, since_ms) = (self.next_number(), self.at_ms);
+        let (number, since_ms) = (self.next_counter(), self.at_ms);
         self.store_holder(
             key,
             Claim { number, since_ms, hold_count: 1, is_offered: false, ..waiter },
@@ -252,27 +252,27 @@ impl Transaction<'_> {
         let header = &mut self.locks.header;
         header.longest_lease_ms = header.longest_lease_ms.max(lease_ms);
         let (token, hold_count) = (holder.number, holder.hold_count);
-        self.put(key, Claim { lease_ms, timeout_ms: lease_ms, ..holder });
+        self.put_claim(key, Claim { lease_ms, timeout_ms: lease_ms, ..holder });
         LockOutcome::Held { token, hold_count, lease_ms }
     }
 
     fn take_holder(&mut self, key: &LockKey, owner: &str, token: u64) -> Option<Claim> {
         let holder = self.locks.table.holder(key)?;
         let is_match = *holder.owner == *owner && (token == 0 || token == holder.number);
-        is_match.then(|| self.take(key, ClaimSelector::Holder))?
+        is_match.then(|| self.take_claim(key, ClaimSelector::Holder))?
     }
 
-    fn take(&mut self, key: &LockKey, select: ClaimSelector<'_>) -> Option<Claim> {
+    fn take_claim(&mut self, key: &LockKey, select: ClaimSelector<'_>) -> Option<Claim> {
         self.locks.table.take(key, select, self.records)
     }
 
     /// Stores a claim under a new version, which restarts its timeout.
-    fn put(&mut self, key: &LockKey, claim: Claim) -> usize {
-        let claim = Claim { version: self.next_number(), renewed_ms: self.at_ms, ..claim };
+    fn put_claim(&mut self, key: &LockKey, claim: Claim) -> usize {
+        let claim = Claim { version: self.next_counter(), renewed_ms: self.at_ms, ..claim };
         self.locks.table.put(key, claim, self.records)
     }
 
-    fn next_number(&mut self) -> u64 {
+    fn next_counter(&mut self) -> u64 {
         self.locks.header.counter += 1;
         self.locks.header.counter
     }
@@ -338,7 +338,7 @@ impl ResourceKind for Locks {
     }
 
     /// Publishes only the token counter; locks are read on the Raft core alone.
-    fn publish(&mut self, cx: &mut ApplyContext) {
+    fn publish_tables(&mut self, cx: &mut ApplyContext) {
         self.events.clear();
         cx.tables.set_lock_counter(self.header.counter);
     }

@@ -85,7 +85,7 @@ impl Namespaces {
             modified_ms: draft.at_ms,
         };
         self.0.insert(draft.id.into(), namespace);
-        cx.done()
+        cx.done_reply()
     }
 
     /// Deletes a namespace but keeps its data, as Nacos does. Succeeds if it does not exist.
@@ -95,7 +95,7 @@ impl Namespaces {
             let key = Bytes::copy_from_slice(id.as_bytes());
             cx.records.push(record::delete(Table::Namespace, key));
         }
-        cx.done()
+        cx.done_reply()
     }
 }
 
@@ -140,7 +140,7 @@ impl ResourceKind for Namespaces {
     }
 
     /// Nothing to publish: other cores read namespaces by querying the Raft core.
-    fn publish(&mut self, _: &mut ApplyContext) {}
+    fn publish_tables(&mut self, _: &mut ApplyContext) {}
 
     #[cfg(any(test, feature = "sim"))]
     fn examples() -> Vec<Bytes> {

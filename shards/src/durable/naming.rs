@@ -25,7 +25,7 @@ pub enum NamingChange<'a> {
     /// Creates a service explicitly, if its settings are still at `if_revision` (0: no settings).
     Create {
         service: ServiceRef<'a>,
-        seen: u64,
+        if_revision: u64,
         ephemeral: bool,
         settings: SettingsDraft<'a>,
     },
@@ -36,7 +36,7 @@ pub enum NamingChange<'a> {
     /// Removes a service's settings, if they are still at `if_revision` and it has no instances.
     Remove {
         service: ServiceRef<'a>,
-        seen: u64,
+        if_revision: u64,
     },
     /// Sets the health checks and metadata of one cluster.
     SetCluster {
@@ -46,7 +46,7 @@ pub enum NamingChange<'a> {
     /// Sets administrators' overrides for instances: weight, enabled and metadata.
     Edit {
         service: ServiceRef<'a>,
-        edit: EditDraft<'a>,
+        edit: OverrideEdit<'a>,
         instances: InstanceRefs<'a>,
     },
     /// Removes the overrides that are still at the expected revision.
@@ -100,7 +100,7 @@ pub enum EditMode {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct EditDraft<'a> {
+pub struct OverrideEdit<'a> {
     pub mode: EditMode,
     /// The bits of an `f64`.
     pub weight_bits: Option<u64>,
@@ -363,7 +363,7 @@ pub(crate) fn read_override_values<'a>(
     Ok((weight, enabled, metadata))
 }
 
-impl<'a> EditDraft<'a> {
+impl<'a> OverrideEdit<'a> {
     fn write(&self, writer: &mut Writer) {
         writer.u8(self.mode as u8);
         write_override_values(self.weight_bits, self.enabled, self.metadata, writer);
@@ -377,7 +377,7 @@ impl<'a> EditDraft<'a> {
 }
 
 impl<'a> NamingChange<'a> {
-    const fn kind(&self) -> u8 {
+    const fn type_tag(&self) -> u8 {
         match self {
             NamingChange::Register { .. } => 1,
             NamingChange::Deregister { .. } => 2,
@@ -392,7 +392,7 @@ impl<'a> NamingChange<'a> {
     }
 
     pub(crate) fn write(&self, writer: &mut Writer) {
-        writer.u8(self.kind());
+        writer.u8(self.type_tag());
         match self {
             NamingChange::Register { service, instance } => {
                 service.write(writer);
@@ -403,9 +403,9 @@ impl<'a> NamingChange<'a> {
                 write_address(ip, *port, writer);
             }
             NamingChange::SetHealth { changes } => writer.bytes(changes.0),
-            NamingChange::Create { service, seen, ephemeral, settings } => {
+            NamingChange::Create { service, if_revision, ephemeral, settings } => {
                 service.write(writer);
-                writer.u64(*seen);
+                writer.u64(*if_revision);
                 writer.u8(u8::from(*ephemeral));
                 settings.write(writer);
             }
@@ -413,9 +413,9 @@ impl<'a> NamingChange<'a> {
                 service.write(writer);
                 settings.write(writer);
             }
-            NamingChange::Remove { service, seen } => {
+            NamingChange::Remove { service, if_revision } => {
                 service.write(writer);
-                writer.u64(*seen);
+                writer.u64(*if_revision);
             }
             NamingChange::SetCluster { service, cluster } => {
                 service.write(writer);
@@ -455,15 +455,15 @@ impl<'a> NamingChange<'a> {
             }
             4 => NamingChange::Create {
                 service,
-                seen: reader.u64()?,
+                if_revision: reader.u64()?,
                 ephemeral: read_bool(reader)?,
                 settings: SettingsDraft::read(reader)?,
             },
             5 => NamingChange::Update { service, settings: SettingsDraft::read(reader)? },
-            6 => NamingChange::Remove { service, seen: reader.u64()? },
+            6 => NamingChange::Remove { service, if_revision: reader.u64()? },
             7 => NamingChange::SetCluster { service, cluster: ClusterDraft::read(reader)? },
             8 => {
-                let edit = EditDraft::read(reader)?;
+                let edit = OverrideEdit::read(reader)?;
                 let instances = InstanceRefs(read_list(reader, InstanceRef::read)?);
                 NamingChange::Edit { service, edit, instances }
             }

@@ -54,7 +54,7 @@ impl PrivateIndex {
     }
 
     /// Must be called before the configs are published, so that a private config is never exposed.
-    pub fn publish(&mut self, tables: &Tables) {
+    pub fn publish_tables(&mut self, tables: &Tables) {
         if self.changed.is_empty() {
             return;
         }

@@ -7,7 +7,7 @@ use crate::config::details::PackedDetails;
 use crate::config::entry::{Entry, Variant};
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
-use crate::durable::baseline::{BaselinesUnsupported, Sources};
+use crate::durable::baseline::{BaselinesUnsupported, SourceState};
 use crate::durable::capacity::Capacity;
 use crate::durable::command::Scope;
 use crate::durable::history::{ContentLocation, Operation};
@@ -89,9 +89,9 @@ pub enum StateReply {
     /// Sorted by ID with `public` first, each with its number of formal (non-gray) configs.
     Namespaces(Vec<(Box<str>, Namespace, usize)>),
     Capacity(Option<Capacity>),
-    Baselines(Result<Sources, BaselinesUnsupported>),
+    Baselines(Result<SourceState, BaselinesUnsupported>),
     /// The response to [`StateQuery::ReadIndex`] and [`StateQuery::SyncConfigs`].
-    Current,
+    UpToDate,
     /// The memory budget is too low to load the row's content.
     NoMemory,
     Failed(String),
@@ -188,7 +188,7 @@ impl HistoryRow {
     }
 
     /// Returns the variant of `entry` that has this row's content.
-    pub fn variant_in<'a>(&self, entry: &'a Entry) -> Option<&'a Variant> {
+    pub fn matching_variant<'a>(&self, entry: &'a Entry) -> Option<&'a Variant> {
         let variant = match &self.gray {
             None => entry.formal.as_ref(),
             Some(gray) => entry.gray(&gray.name).map(|gray| &gray.variant),
@@ -241,7 +241,8 @@ impl ReplicatedState {
                     self.kinds.configs.entries.get(key.name()).is_none_or(|e| e.formal.is_none())
                 };
                 let filter = |key: &_, is_newest| !deleted || is_newest && is_deleted(key);
-                let (numbers, next) = self.history().recent(namespace, (*before, *size), filter);
+                let (numbers, next) =
+                    self.history().recent_rows(namespace, (*before, *size), filter);
                 let rest = next.map_or(OlderRows::None, OlderRows::Before);
                 Lookup::Rows(RowsToRead { total: numbers.len(), numbers, entry: None, rest })
             }
@@ -254,7 +255,7 @@ impl ReplicatedState {
             StateQuery::Previous { key, .. } => self.row_lookup(key, newest_first(key)),
             // The replica has already waited to catch up before it passes these queries on.
             StateQuery::ReadIndex | StateQuery::SyncConfigs(_) => {
-                Lookup::StateReply(StateReply::Current)
+                Lookup::StateReply(StateReply::UpToDate)
             }
             StateQuery::Namespaces => {
                 Lookup::StateReply(StateReply::Namespaces(self.all_namespaces()))
@@ -262,7 +263,7 @@ impl ReplicatedState {
             StateQuery::Baselines { namespace } => {
                 let baselines = self.kinds.configs.baselines.in_namespace(namespace);
                 let applies = self.kinds.configs.applies.in_namespace(namespace);
-                Lookup::StateReply(StateReply::Baselines(Ok(Sources { baselines, applies })))
+                Lookup::StateReply(StateReply::Baselines(Ok(SourceState { baselines, applies })))
             }
             StateQuery::Capacity { scope, id } => {
                 Lookup::StateReply(StateReply::Capacity(self.capacities().get(*scope, id).copied()))
@@ -360,7 +361,7 @@ mod tests {
             fixture.publish(name, "1");
         }
         let history = fixture.state.history();
-        let recent = |before| history.recent("public", (before, 2), |_, _| true);
+        let recent = |before| history.recent_rows("public", (before, 2), |_, _| true);
         assert_eq!((recent(u64::MAX), recent(2)), ((vec![3, 2], Some(2)), (vec![1], None)));
         assert_eq!(history.sweep_cutoff_ms(10_000), None);
         assert!(history.sweep_cutoff_ms(100) > history.oldest_ms());
@@ -423,8 +424,8 @@ mod tests {
         assert_eq!((gray.content.as_deref(), plain.gray.is_none()), (None, true));
         assert_eq!((plain.location, plain.is_same_variant(gray)), (ContentLocation::After, false));
         let entry = state.kinds.configs.entries.get(key().name()).unwrap();
-        assert_eq!(plain.variant_in(entry).map(Variant::content).as_deref(), Some("one"));
-        assert_eq!(gray.variant_in(entry).map(Variant::content).as_deref(), Some("two"));
+        assert_eq!(plain.matching_variant(entry).map(Variant::content).as_deref(), Some("one"));
+        assert_eq!(gray.matching_variant(entry).map(Variant::content).as_deref(), Some("two"));
         assert!(
             HistoryRow::read(1, b"\x01", true).is_err()
                 && HistoryRow::read_content(b"\x02x").is_err()

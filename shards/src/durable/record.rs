@@ -106,7 +106,7 @@ fn read_draft<'a>(reader: &mut Reader<'a>) -> Result<VariantParams<'a>, DecodeEr
     Ok(VariantParams { content: reader.text()?, ..header })
 }
 
-pub fn config(name: ConfigName<'_>, draft: &VariantParams<'_>) -> Record {
+pub fn config_record(name: ConfigName<'_>, draft: &VariantParams<'_>) -> Record {
     let mut writer = value(draft.content.len() + draft.details.schema.len() + 128);
     write_draft(draft, &mut writer);
     put(Table::Config, config_key(name), writer)
@@ -146,7 +146,7 @@ pub fn read_history_key(key: &[u8]) -> Result<u64, DecodeError> {
 
 /// Encodes a history row. Returns its record, its content record unless the content is stored
 /// elsewhere, and their total size.
-pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, RowSize) {
+pub fn history_records(number: u64, row: &Row<'_>) -> (Record, Option<Record>, RowSize) {
     let draft = &row.draft;
     let mut writer = Writer::with_capacity(draft.details.schema.len() + row.comment.len() + 256);
     writer.u8(if row.comment.is_empty() { HISTORY_VERSION } else { COMMENTED_HISTORY_VERSION });
@@ -183,8 +183,8 @@ pub fn history(number: u64, row: &Row<'_>) -> (Record, Option<Record>, RowSize) 
     }
     let content_bytes = content_record.as_ref().map(|_| draft.content.len());
     let row = put(Table::History, key, writer);
-    let weight = row_size(row.value.as_deref().unwrap_or_default(), content_bytes);
-    (row, content_record, weight)
+    let size = row_size(row.value.as_deref().unwrap_or_default(), content_bytes);
+    (row, content_record, size)
 }
 
 fn row_size(row: &[u8], content_bytes: Option<usize>) -> RowSize {

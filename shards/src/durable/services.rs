@@ -16,8 +16,8 @@ use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::naming::{
-    ClusterDraft, EditDraft, EditMode, EncodedInstance, HealthChanges, InstanceRef, InstanceRefs,
-    NamingChange, ServiceRef, SettingsDraft,
+    ClusterDraft, EditMode, EncodedInstance, HealthChanges, InstanceRef, InstanceRefs,
+    NamingChange, OverrideEdit, ServiceRef, SettingsDraft,
 };
 use crate::durable::{Table, footprint};
 use crate::key::{SLOTS, ServiceKey};
@@ -60,10 +60,10 @@ pub const OVERRIDE_KEYS_MAX: usize = 1_024;
 pub(super) struct Services {
     slots: Box<[Vec<Arc<Entry>>]>,
     /// Services changed since the last [`Services::publish_tables`].
-    drafts: BTreeMap<ServiceKey, Draft>,
+    drafts: BTreeMap<ServiceKey, ServiceDraft>,
     unpublished_slots: BTreeSet<u32>,
     /// Slots whose changes were published, and whose owner cores must be notified.
-    touched_slots: BTreeSet<u32>,
+    changed_slots: BTreeSet<u32>,
     instances: usize,
     explicit_count: usize,
     overrides: usize,
@@ -75,7 +75,7 @@ impl Default for Services {
             slots: (0..SLOTS).map(|_| Vec::new()).collect(),
             drafts: BTreeMap::new(),
             unpublished_slots: BTreeSet::new(),
-            touched_slots: BTreeSet::new(),
+            changed_slots: BTreeSet::new(),
             instances: 0,
             explicit_count: 0,
             overrides: 0,
@@ -84,13 +84,13 @@ impl Default for Services {
 }
 
 #[derive(Debug, Default)]
-struct Draft {
+struct ServiceDraft {
     explicit: Option<Arc<ExplicitSettings>>,
     instances: Vec<Arc<PersistentInstance>>,
     overrides: Vec<Arc<Override>>,
 }
 
-impl Draft {
+impl ServiceDraft {
     fn from_entry(entry: &Entry) -> Self {
         Self {
             explicit: entry.explicit.clone(),
@@ -99,7 +99,7 @@ impl Draft {
         }
     }
 
-    fn finish(self, key: ServiceKey) -> Entry {
+    fn into_entry(self, key: ServiceKey) -> Entry {
         Entry {
             key,
             explicit: self.explicit,
@@ -108,7 +108,7 @@ impl Draft {
         }
     }
 
-    fn find(&self, ip: &str, port: i32) -> Option<usize> {
+    fn find_instance(&self, ip: &str, port: i32) -> Option<usize> {
         replicated::find_instance(&self.instances, ip, port).ok()
     }
 
@@ -131,22 +131,23 @@ impl Draft {
 }
 
 impl Services {
-    fn draft(&mut self, key: &ServiceKey) -> &mut Draft {
+    fn draft_mut(&mut self, key: &ServiceKey) -> &mut ServiceDraft {
         if !self.drafts.contains_key(key) {
             let slot = &self.slots[key.slot() as usize];
-            let existing = shared::find_entry(slot, key).map(|at| Draft::from_entry(&slot[at]));
+            let existing =
+                shared::find_entry(slot, key).map(|at| ServiceDraft::from_entry(&slot[at]));
             self.drafts.insert(key.clone(), existing.unwrap_or_default());
         }
         self.drafts.get_mut(key).expect("inserted above")
     }
 
-    pub fn take_touched_slots(&mut self) -> Arc<[u32]> {
-        std::mem::take(&mut self.touched_slots).into_iter().collect()
+    pub fn take_changed_slots(&mut self) -> Arc<[u32]> {
+        std::mem::take(&mut self.changed_slots).into_iter().collect()
     }
 
     fn load_instance(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
         let (service, instance) = record::read_instance(key, value)?;
-        let draft = self.draft(&service);
+        let draft = self.draft_mut(&service);
         match replicated::find_instance(&draft.instances, instance.host.ip(), instance.host.port())
         {
             Ok(_) => return Err("a duplicate instance"),
@@ -158,15 +159,15 @@ impl Services {
 
     fn load_metadata(&mut self, key: &[u8], value: &[u8]) -> Result<(), DecodeError> {
         match record::read_metadata(key, value)? {
-            record::Metadata::Service(service, explicit) => {
-                let draft = self.draft(&service);
+            record::MetadataRecord::Service(service, explicit) => {
+                let draft = self.draft_mut(&service);
                 if draft.explicit.replace(Arc::new(explicit)).is_some() {
                     return Err("a duplicate service");
                 }
                 self.explicit_count += 1;
             }
-            record::Metadata::Instance(service, instance_override) => {
-                let draft = self.draft(&service);
+            record::MetadataRecord::Instance(service, instance_override) => {
+                let draft = self.draft_mut(&service);
                 let Override { ip, port, cluster, .. } = &instance_override;
                 match replicated::find_override(&draft.overrides, ip, *port, cluster) {
                     Ok(_) => return Err("a duplicate override"),
@@ -195,19 +196,21 @@ impl ResourceKind for Services {
             NamingChange::Register { service, instance } => self.register(service, instance, cx),
             NamingChange::Deregister { service, ip, port } => {
                 self.deregister(service, ip, port, cx);
-                cx.done()
+                cx.done_reply()
             }
             NamingChange::SetHealth { changes } => {
                 self.set_health(changes, cx);
-                cx.done()
+                cx.done_reply()
             }
-            NamingChange::Create { service, seen, ephemeral, settings } => {
-                self.create_service(service, seen, ephemeral, &settings, cx)
+            NamingChange::Create { service, if_revision, ephemeral, settings } => {
+                self.create_service(service, if_revision, ephemeral, &settings, cx)
             }
             NamingChange::Update { service, settings } => {
                 self.update_service(service, &settings, cx)
             }
-            NamingChange::Remove { service, seen } => self.remove_service(service, seen, cx),
+            NamingChange::Remove { service, if_revision } => {
+                self.remove_service(service, if_revision, cx)
+            }
             NamingChange::SetCluster { service, cluster } => {
                 self.set_cluster(service, &cluster, cx)
             }
@@ -216,7 +219,7 @@ impl ResourceKind for Services {
             }
             NamingChange::RemoveOverrides { service, instances } => {
                 self.remove_overrides(service, instances, cx);
-                cx.done()
+                cx.done_reply()
             }
         }
     }
@@ -245,11 +248,11 @@ impl ResourceKind for Services {
         (self.instances, self.explicit_count, self.overrides) = (0, 0, 0);
     }
 
-    fn publish(&mut self, cx: &mut ApplyContext) {
+    fn publish_tables(&mut self, cx: &mut ApplyContext) {
         for (key, draft) in std::mem::take(&mut self.drafts) {
             let slot = key.slot();
             let entries = &mut self.slots[slot as usize];
-            let entry = draft.finish(key);
+            let entry = draft.into_entry(key);
             let found = shared::find_entry(entries, &entry.key);
             let old = found.map(|at| footprint::service(&entries[at])).unwrap_or_default();
             cx.ledger.add(entry.key.namespace(), footprint::service(&entry) - old);
@@ -270,7 +273,7 @@ impl ResourceKind for Services {
             (*slot, ServiceSlot { entries })
         };
         cx.tables.services().store_slots(self.unpublished_slots.iter().map(table));
-        self.touched_slots.append(&mut self.unpublished_slots);
+        self.changed_slots.append(&mut self.unpublished_slots);
     }
 
     #[cfg(any(test, feature = "sim"))]
@@ -297,7 +300,7 @@ impl Services {
         };
         let key = service.key();
         let instances = self.instances;
-        let draft = self.draft(&key);
+        let draft = self.draft_mut(&key);
         if draft.explicit.as_ref().is_some_and(|explicit| explicit.ephemeral) {
             let text = format!(
                 "Current service {} is ephemeral service, can't register persistent instance.",
@@ -309,7 +312,7 @@ impl Services {
         match at {
             Ok(at) if draft.instances[at].host == host => {
                 draft.instances[at].renewal.set(cx.index);
-                return cx.done();
+                return cx.done_reply();
             }
             Ok(_) => {}
             Err(_) if draft.instances.len() >= INSTANCES_PER_SERVICE_MAX => {
@@ -327,7 +330,7 @@ impl Services {
         }
         cx.revision += 1;
         let stored = Arc::new(PersistentInstance::new(cx.revision, host));
-        cx.records.push(record::instance(&key, &stored));
+        cx.records.push(record::instance_record(&key, &stored));
         match at {
             Ok(at) => draft.instances[at] = stored,
             Err(at) => {
@@ -335,14 +338,14 @@ impl Services {
                 self.instances += 1;
             }
         }
-        cx.done()
+        cx.done_reply()
     }
 
     /// Removes a persistent instance by address, in any cluster. Does nothing if it does not exist.
     fn deregister(&mut self, service: ServiceRef<'_>, ip: &str, port: i32, cx: &mut ApplyContext) {
         let key = service.key();
-        let draft = self.draft(&key);
-        let Some(at) = draft.find(ip, port) else { return };
+        let draft = self.draft_mut(&key);
+        let Some(at) = draft.find_instance(ip, port) else { return };
         draft.instances.remove(at);
         self.instances -= 1;
         cx.revision += 1;
@@ -354,15 +357,15 @@ impl Services {
         let mut has_changed = false;
         for change in changes.iter() {
             let key = change.service.key();
-            let draft = self.draft(&key);
-            let Some(at) = draft.find(change.ip, change.port) else { continue };
+            let draft = self.draft_mut(&key);
+            let Some(at) = draft.find_instance(change.ip, change.port) else { continue };
             let stored = &draft.instances[at];
             if stored.revision != change.revision || stored.host.healthy() == change.healthy {
                 continue;
             }
             let mut stored = (**stored).clone();
             stored.host.set_healthy(change.healthy);
-            cx.records.push(record::instance(&key, &stored));
+            cx.records.push(record::instance_record(&key, &stored));
             draft.instances[at] = Arc::new(stored);
             has_changed = true;
         }
@@ -372,15 +375,15 @@ impl Services {
     fn create_service(
         &mut self,
         service: ServiceRef<'_>,
-        seen: u64,
+        if_revision: u64,
         ephemeral: bool,
         new: &SettingsDraft<'_>,
         cx: &mut ApplyContext,
     ) -> CommandReply {
         let key = service.key();
-        let draft = self.draft(&key);
+        let draft = self.draft_mut(&key);
         let current = draft.explicit.as_ref().map_or(0, |explicit| explicit.revision);
-        if current != seen || !draft.instances.is_empty() {
+        if current != if_revision || !draft.instances.is_empty() {
             let text = format!("specified service already exists, serviceName: {}", key.grouped());
             return CommandReply::rejected(Code::ServiceAlreadyExist, text);
         }
@@ -396,7 +399,7 @@ impl Services {
         cx: &mut ApplyContext,
     ) -> CommandReply {
         let key = service.key();
-        let explicit = self.draft(&key).settings_or_default();
+        let explicit = self.draft_mut(&key).settings_or_default();
         self.put_settings(&key, ExplicitSettings { settings: to_settings(new), ..explicit }, cx)
     }
 
@@ -407,7 +410,7 @@ impl Services {
         cx: &mut ApplyContext,
     ) -> CommandReply {
         let key = service.key();
-        let explicit = self.draft(&key).settings_or_default();
+        let explicit = self.draft_mut(&key).settings_or_default();
         let mut clusters = explicit.clusters.to_vec();
         let new = Arc::new(to_cluster(cluster));
         let find = |other: &Arc<Cluster>| (*other.name).cmp(cluster.name);
@@ -431,7 +434,7 @@ impl Services {
         cx: &mut ApplyContext,
     ) -> CommandReply {
         let total = self.explicit_count;
-        let draft = self.draft(key);
+        let draft = self.draft_mut(key);
         let is_new = draft.explicit.is_none();
         if is_new && total >= EXPLICIT_SERVICES_MAX {
             return over_limit_reply(format!(
@@ -443,18 +446,18 @@ impl Services {
         cx.records.push(record::service(key, &explicit));
         draft.explicit = Some(Arc::new(explicit));
         self.explicit_count += usize::from(is_new);
-        cx.done()
+        cx.done_reply()
     }
 
     /// Removes a service's explicit settings. Succeeds if the service does not exist.
     fn remove_service(
         &mut self,
         service: ServiceRef<'_>,
-        seen: u64,
+        if_revision: u64,
         cx: &mut ApplyContext,
     ) -> CommandReply {
         let key = service.key();
-        let draft = self.draft(&key);
+        let draft = self.draft_mut(&key);
         if !draft.instances.is_empty() {
             let text = format!(
                 "Service {} is not empty, can't be delete. Please unregister instance first",
@@ -462,8 +465,8 @@ impl Services {
             );
             return CommandReply::rejected(Code::ServiceDeleteFailure, text);
         }
-        let Some(current) = &draft.explicit else { return cx.done() };
-        if current.revision != seen {
+        let Some(current) = &draft.explicit else { return cx.done_reply() };
+        if current.revision != if_revision {
             let text = format!("Service {} was modified concurrently", key.grouped());
             return CommandReply::rejected(Code::ServiceDeleteFailure, text);
         }
@@ -471,13 +474,13 @@ impl Services {
         self.explicit_count -= 1;
         cx.revision += 1;
         cx.records.push(record::delete_service(&key));
-        cx.done()
+        cx.done_reply()
     }
 
     fn edit_instances(
         &mut self,
         service: ServiceRef<'_>,
-        edit: &EditDraft<'_>,
+        edit: &OverrideEdit<'_>,
         instances: InstanceRefs<'_>,
         cx: &mut ApplyContext,
     ) -> CommandReply {
@@ -490,8 +493,8 @@ impl Services {
         };
         let key = service.key();
         let (revision, total) = (cx.revision + 1, self.overrides);
-        let draft = self.draft(&key);
-        let find = |draft: &Draft, instance: &InstanceRef<'_>| {
+        let draft = self.draft_mut(&key);
+        let find = |draft: &ServiceDraft, instance: &InstanceRef<'_>| {
             replicated::find_override(
                 &draft.overrides,
                 instance.ip,
@@ -518,7 +521,7 @@ impl Services {
             ));
         }
         for (instance, edited) in all {
-            cx.records.push(record::instance_metadata(&key, &edited));
+            cx.records.push(record::override_record(&key, &edited));
             match find(draft, &instance) {
                 Ok(at) => draft.overrides[at] = Arc::new(edited),
                 Err(at) => draft.overrides.insert(at, Arc::new(edited)),
@@ -527,7 +530,7 @@ impl Services {
         }
         let new_count = draft.overrides.len();
         self.overrides = total + new_count - old_count;
-        cx.done()
+        cx.done_reply()
     }
 
     fn remove_overrides(
@@ -538,12 +541,12 @@ impl Services {
     ) {
         let key = service.key();
         let mut has_changed = false;
-        for InstanceRef { ip, port, cluster, revision: seen } in instances.iter() {
-            let draft = self.draft(&key);
+        for InstanceRef { ip, port, cluster, revision: if_revision } in instances.iter() {
+            let draft = self.draft_mut(&key);
             let Ok(at) = replicated::find_override(&draft.overrides, ip, port, cluster) else {
                 continue;
             };
-            if draft.overrides[at].revision != seen {
+            if draft.overrides[at].revision != if_revision {
                 continue;
             }
             let removed = draft.overrides.remove(at);
@@ -572,7 +575,7 @@ fn to_settings(draft: &SettingsDraft<'_>) -> ServiceSettings {
 pub(super) fn apply_edit(
     before: Option<&Override>,
     instance: &InstanceRef<'_>,
-    edit: &EditDraft<'_>,
+    edit: &OverrideEdit<'_>,
     metadata: Option<&Pairs<'_>>,
     revision: u64,
 ) -> Override {

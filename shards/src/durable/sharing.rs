@@ -45,7 +45,7 @@ fn replace_record<T: Clone>(
 }
 
 impl SharingState {
-    fn store(&mut self, edit: &Edit) {
+    fn apply_edit(&mut self, edit: &Edit) {
         let Rules { exports, sharing_links: links, .. } = &mut self.rules;
         match edit {
             Edit::PutExport { export } => {
@@ -92,8 +92,8 @@ impl ResourceKind for SharingState {
             edit.write(&mut value);
             record::put(Table::Sharing, key.finish().into(), value)
         });
-        self.store(&edit);
-        cx.done()
+        self.apply_edit(&edit);
+        cx.done_reply()
     }
 
     fn load(
@@ -103,7 +103,7 @@ impl ResourceKind for SharingState {
         value: &[u8],
         _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
-        self.store(&decode(record::read_value(value)?.rest())?);
+        self.apply_edit(&decode(record::read_value(value)?.rest())?);
         Ok(())
     }
 
@@ -113,7 +113,7 @@ impl ResourceKind for SharingState {
     }
 
     /// Publishes the rules, unless an external database holds the namespaces that they refer to.
-    fn publish(&mut self, cx: &mut ApplyContext) {
+    fn publish_tables(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.is_dirty) && cx.scope == StateScope::All {
             let rules = Arc::new(self.rules.with_next_epoch(&cx.tables.sharing().rules()));
             cx.tables.sharing().update(|sharing| sharing.rules = rules.clone());

@@ -80,8 +80,8 @@ impl ReplicatedState {
         }
         match (self.kinds.apply(command, &mut self.cx), command) {
             (CommandReply::Done { .. }, Command::Identity(_) | Command::RevokeToken { .. }) => {
-                self.kinds.configs.remove_approver(command, &mut self.cx);
-                self.cx.done()
+                self.kinds.configs.void_revoked_approvals(command, &mut self.cx);
+                self.cx.done_reply()
             }
             (reply, _) => reply,
         }
@@ -89,8 +89,8 @@ impl ReplicatedState {
 
     /// Makes applied changes visible to readers, and returns those that every core must be notified
     /// of. Call after each batch of entries, before sending their replies.
-    pub fn publish(&mut self) -> Arc<[ConfigChange]> {
-        self.kinds.publish(&mut self.cx);
+    pub fn publish_tables(&mut self) -> Arc<[ConfigChange]> {
+        self.kinds.publish_tables(&mut self.cx);
         self.cx.ledger.flush();
         self.kinds.configs.take_changes(self.cx.scope)
     }
@@ -107,8 +107,8 @@ impl ReplicatedState {
 
     /// Takes the slots with changed services, whose owner cores must be notified. Call after
     /// [`Self::publish_tables`] or [`Self::finish_loading`].
-    pub fn take_touched_slots(&mut self) -> Arc<[u32]> {
-        self.kinds.services.take_touched_slots()
+    pub fn take_changed_slots(&mut self) -> Arc<[u32]> {
+        self.kinds.services.take_changed_slots()
     }
 
     /// Starts the next preload pass. Preloading replaces configs one by one when memory may not
@@ -119,10 +119,10 @@ impl ReplicatedState {
     }
 
     /// Replaces a visible config variant with the snapshot's record, which frees the old content.
-    pub fn preload(&mut self, record: &Record) -> Result<(), RecordError> {
+    pub fn preload_record(&mut self, record: &Record) -> Result<(), RecordError> {
         let Record { table, key, value } = record;
         let value = value.as_deref().unwrap_or_default();
-        let result = self.kinds.configs.preload(*table, (key, value), &self.cx.tables);
+        let result = self.kinds.configs.preload_record(*table, (key, value), &self.cx.tables);
         result.map_err(|reason| RecordError { table: *table, reason })
     }
 
@@ -152,9 +152,9 @@ impl ReplicatedState {
     /// Finishes loading and publishes the state; call after the last [`ReplicatedState::load`]. At
     /// the first start, readers see it only once the log has been replayed ([`Tables::set_ready`]).
     /// Returns the changes that every core must be notified of, which are none at the first start.
-    pub fn loaded(&mut self) -> Arc<[ConfigChange]> {
-        self.kinds.loaded(&self.cx);
-        self.publish()
+    pub fn finish_loading(&mut self) -> Arc<[ConfigChange]> {
+        self.kinds.finish_loading(&self.cx);
+        self.publish_tables()
     }
 
     pub fn tables(&self) -> &Arc<Tables> {

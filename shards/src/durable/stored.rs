@@ -272,7 +272,7 @@ impl ScratchState {
         if row.content.is_none() {
             let entry = self.0.kinds.configs.entries.get(row.key.name());
             row.content =
-                entry.and_then(|entry| Some(row.variant_in(entry)?.content().into_owned()));
+                entry.and_then(|entry| Some(row.matching_variant(entry)?.content().into_owned()));
         }
     }
 

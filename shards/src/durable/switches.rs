@@ -20,7 +20,7 @@ pub(super) struct SwitchState {
 }
 
 impl SwitchState {
-    fn read_record(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
+    fn load_record(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
         let mut reader = read_value(bytes)?;
         let mut values = SwitchValues::default();
         for _ in 0..reader.u64()? {
@@ -32,7 +32,7 @@ impl SwitchState {
         Ok(())
     }
 
-    fn record(&self) -> Record {
+    fn to_record(&self) -> Record {
         let mut writer = value(64);
         writer.u64(self.values.iter().count() as u64);
         for (entry, value) in self.values.iter() {
@@ -56,8 +56,8 @@ impl ResourceKind for SwitchState {
         }
         self.dirty = true;
         cx.revision += 1;
-        cx.records.push(self.record());
-        cx.done()
+        cx.records.push(self.to_record());
+        cx.done_reply()
     }
 
     fn load(
@@ -70,14 +70,14 @@ impl ResourceKind for SwitchState {
         if key != KEY {
             return Err("unknown global record");
         }
-        self.read_record(value)
+        self.load_record(value)
     }
 
     fn clear(&mut self) {
         *self = Self { dirty: true, ..Self::default() };
     }
 
-    fn publish(&mut self, cx: &mut ApplyContext) {
+    fn publish_tables(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.dirty) {
             cx.tables.switches().store_replicated(&self.values);
         }
@@ -119,10 +119,10 @@ mod tests {
     #[test]
     fn switch_is_visible_after_publish_and_loads_from_its_record() {
         let (mut one, tables) = empty_state();
-        let (answer, _) = set_switch(&mut one, "healthCheckTimes", "9");
-        assert_eq!(answer, CommandReply::Done { revision: 1 });
+        let (reply, _) = set_switch(&mut one, "healthCheckTimes", "9");
+        assert_eq!(reply, CommandReply::Done { revision: 1 });
         assert_eq!(tables.switches().load().check_times, 3);
-        one.publish();
+        one.publish_tables();
         assert_eq!(tables.switches().load().check_times, 9);
         let (_, records) = set_switch(&mut one, "pushEnabled", "false");
         assert_eq!(records.len(), 2, "the switches and the revision");
@@ -130,12 +130,12 @@ mod tests {
         for record in records {
             two.load(record).unwrap();
         }
-        two.loaded();
+        two.finish_loading();
         let now = tables.switches().load();
         assert_eq!((now.check_times, now.push_enabled, two.revision()), (9, false, 2));
         drop(now);
         two.clear();
-        two.publish();
+        two.publish_tables();
         assert_eq!(tables.switches().load().check_times, 3);
     }
 
@@ -143,8 +143,8 @@ mod tests {
     fn rejected_switch_changes_nothing() {
         let (mut state, _) = empty_state();
         for (entry, value) in [("no such entry", "1"), ("pushCacheMillis", "1")] {
-            let (answer, records) = set_switch(&mut state, entry, value);
-            assert!(matches!(answer, CommandReply::Rejected(_)) && records.is_empty(), "{entry}");
+            let (reply, records) = set_switch(&mut state, entry, value);
+            assert!(matches!(reply, CommandReply::Rejected(_)) && records.is_empty(), "{entry}");
         }
         assert_eq!(state.revision(), 0);
     }
@@ -165,7 +165,7 @@ mod tests {
         }
         for cut in 0..13 {
             assert!(
-                SwitchState::default().read_record(&b"\x01\x01\x05check\x05false"[..cut]).is_err()
+                SwitchState::default().load_record(&b"\x01\x01\x05check\x05false"[..cut]).is_err()
             );
         }
     }

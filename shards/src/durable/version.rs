@@ -87,9 +87,9 @@ impl ResourceKind for ClusterVersion {
                 let mut writer = value(3);
                 writer.u64(version.into());
                 cx.records.push(put(Table::Cluster, Bytes::from_static(KEY), writer));
-                cx.done()
+                cx.done_reply()
             }
-            Command::RaiseVersion { .. } | Command::CheckState => cx.done(),
+            Command::RaiseVersion { .. } | Command::CheckState => cx.done_reply(),
             _ => kind::unhandled_reply(),
         }
     }
@@ -110,7 +110,7 @@ impl ResourceKind for ClusterVersion {
     }
 
     /// Does nothing: only the Raft core reads the version.
-    fn publish(&mut self, _: &mut ApplyContext) {}
+    fn publish_tables(&mut self, _: &mut ApplyContext) {}
 
     #[cfg(any(test, feature = "sim"))]
     fn examples() -> Vec<Bytes> {

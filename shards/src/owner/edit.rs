@@ -1,7 +1,7 @@
 //! Builds the Raft commands for administrators' edits of instances (`naming.md` 3.4, 11).
 
 use crate::durable::naming::{
-    EditDraft, EditMode, HealthChange, HealthChanges, InstanceRef, InstanceRefs, NamingChange,
+    EditMode, HealthChange, HealthChanges, InstanceRef, InstanceRefs, NamingChange, OverrideEdit,
     ServiceRef,
 };
 use crate::key::ServiceKey;
@@ -125,7 +125,7 @@ fn edit_command(
     mode: EditMode,
 ) -> CallResult {
     let metadata = edit.metadata.as_ref().map(pairs_to_json);
-    let draft = EditDraft {
+    let draft = OverrideEdit {
         mode,
         weight_bits: edit.weight.map(f64::to_bits),
         enabled: edit.enabled,

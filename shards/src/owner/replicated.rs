@@ -241,7 +241,7 @@ impl ReplicatedView {
             };
             let remove = NamingChange::Remove {
                 service: ServiceRef::from_key(&key),
-                seen: explicit.revision,
+                if_revision: explicit.revision,
             };
             proposals.propose(remove);
             self.expired.push_back((cx.now.tick_ms, id));

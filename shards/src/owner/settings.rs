@@ -57,7 +57,7 @@ pub(super) fn api_create(
     let explicit = explicit_revision(services, key);
     Ok(approved_result(NamingChange::Create {
         service: ServiceRef::from_key(key),
-        seen: explicit.unwrap_or(0),
+        if_revision: explicit.unwrap_or(0),
         ephemeral: !persistent,
         settings: settings_draft(settings),
     }))
@@ -84,7 +84,7 @@ pub(super) fn api_delete(services: &mut ServiceTable, now: Now, key: &ServiceKey
     if let Some(seen) = explicit_revision(services, key) {
         return Ok(approved_result(NamingChange::Remove {
             service: ServiceRef::from_key(key),
-            seen,
+            if_revision: seen,
         }));
     }
     services.remove_from_lists(now, id);

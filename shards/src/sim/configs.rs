@@ -95,8 +95,8 @@ impl SimulatedLog {
             replies.push(Input::Proposed { to: from, waiter, purpose, outcome });
         }
         self.commits += 1;
-        let changes = self.state.publish();
-        let slots = self.state.take_touched_slots();
+        let changes = self.state.publish_tables();
+        let slots = self.state.take_changed_slots();
         std::iter::once(Input::Applied { changes, slots }).chain(replies).collect()
     }
 
@@ -108,12 +108,12 @@ impl SimulatedLog {
             let (table, key, value) = (*table, key.clone(), Some(value.clone()));
             self.state.load(Record { table, key, value }).map_err(|error| error.to_string())?;
         }
-        let changes = self.state.loaded();
+        let changes = self.state.finish_loading();
         self.tables.set_ready();
         if was_ready && !changes.is_empty() {
             return Err(format!("the loaded state differs from the applied one: {changes:?}"));
         }
-        Ok((changes, self.state.take_touched_slots()))
+        Ok((changes, self.state.take_changed_slots()))
     }
 
     fn write(&mut self, Record { table, key, value }: Record) {

@@ -101,7 +101,7 @@ fn add_item(
             if !matches!(Command::decode(&command), Ok(Command::Publish(it)) if it.gray.is_none()) {
                 return Err(CallError::invalid("a batch cannot publish a gray release"));
             }
-            builder.write(base, &command);
+            builder.add_write(base, &command);
         }
         BatchAction::Delete => {
             let request = ConfigRemoveRequest {
@@ -110,10 +110,10 @@ fn add_item(
                 tenant: request.tenant.clone(),
                 tag: None,
             };
-            builder.write(base, &config::removal_command(&request, rules, caller)?);
+            builder.add_write(base, &config::removal_command(&request, rules, caller)?);
         }
-        BatchAction::Keep => builder.keep(base, name, false),
-        BatchAction::Claim => builder.keep(base, name, true),
+        BatchAction::Keep => builder.add_unchanged(base, name, false),
+        BatchAction::Claim => builder.add_unchanged(base, name, true),
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use super::{Api, CallError};
 use crate::changes::propose;
 use nacre_shards::auth::api_token::{self, ApiToken};
 use nacre_shards::auth::identities::ROLE_ADMIN;
-use nacre_shards::durable::api_tokens::create_command;
+use nacre_shards::durable::api_tokens::encode_create;
 use nacre_shards::durable::command::Command;
 use serde_json::{Value, json};
 
@@ -76,7 +76,7 @@ async fn create(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
         created_ms: now.unix_ms,
         expires_ms: now.unix_ms + ttl_s as u64 * 1_000,
     };
-    propose(&api.shard_client, &api.metrics.0, create_command(name, &token)).await?;
+    propose(&api.shard_client, &api.metrics.0, encode_create(name, &token)).await?;
     let mut json = to_json(name, &token);
     json["token"] = text.into();
     Ok(json)

@@ -82,7 +82,7 @@ async fn create_ldap_user(api: &Api, user: &str) {
     // No password matches this hash. It is random so that a deleted user's tokens stay revoked.
     let placeholder = format!("!{:032x}", rand::random::<u128>());
     let change = IdentityChange::CreateUser { name: user, hash: Secret(&placeholder) };
-    if change.check().is_ok() {
+    if change.validate().is_ok() {
         // Errors are ignored: the user has no permissions yet, and the next login tries again.
         let _ = propose(api, change).await;
     }
@@ -114,7 +114,7 @@ pub(super) async fn create_first_administrator(api: &Api, input: &Input<'_>) -> 
                     administrator, send the one-time token or run `nacre user admin`";
         return Err(CallError::new(ErrorKind::from_http_status(403), Code::AccessDenied, text));
     }
-    match propose(api, IdentityChange::FirstAdministrator { hash: Secret(&hash) }).await {
+    match propose(api, IdentityChange::CreateFirstAdmin { hash: Secret(&hash) }).await {
         Ok(()) => {
             let body = json!({ "username": FIRST_ADMINISTRATOR, "password": chosen });
             Ok(response::versioned_json(input.version, body.to_string().into()))

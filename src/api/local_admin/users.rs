@@ -44,7 +44,7 @@ pub async fn apply_change<E: Display>(
         UserChange::Admin { hash } => {
             let hash = Secret(&hash.0);
             (
-                IdentityChange::FirstAdministrator { hash },
+                IdentityChange::CreateFirstAdmin { hash },
                 (FIRST_ADMINISTRATOR, "created as administrator"),
             )
         }
@@ -104,7 +104,7 @@ fn rejection_error(
 
 fn validate_change(change: &IdentityChange<'_>) -> Result<(), CommandError> {
     identity_names::check(change).map_err(CommandError::rejected)?;
-    let (IdentityChange::FirstAdministrator { hash }
+    let (IdentityChange::CreateFirstAdmin { hash }
     | IdentityChange::CreateUser { hash, .. }
     | IdentityChange::SetPassword { hash, .. }) = change
     else {

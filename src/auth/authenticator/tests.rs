@@ -36,15 +36,15 @@ fn fixture_with_oidc(oidc: Option<Arc<Oidc>>) -> Fixture {
         action: permission,
     };
     for change in [
-        IdentityChange::OfferKey { key: &[7; 64] },
-        IdentityChange::FirstAdministrator { hash },
+        IdentityChange::InitKey { key: &[7; 64] },
+        IdentityChange::CreateFirstAdmin { hash },
         IdentityChange::CreateUser { name: "bob", hash },
         IdentityChange::AddRole { role: "dev", user: "bob" },
         dev(PermissionAction::Read),
     ] {
         state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
     }
-    state.publish();
+    state.publish_tables();
     tables.set_ready();
     let policy = Policy { clients: true, admin: true, token_ttl_s: 60, oidc, ..Policy::default() };
     let (job_sender, inbox) = worker::password_queue();
@@ -57,7 +57,7 @@ fn fixture_with_oidc(oidc: Option<Arc<Oidc>>) -> Fixture {
 impl Fixture {
     fn apply_change(&mut self, change: IdentityChange<'_>) {
         self.state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
-        self.state.publish();
+        self.state.publish_tables();
     }
 
     fn issue_token(&self, user: &str) -> String {

@@ -195,7 +195,7 @@ fn describe_identity(change: IdentityChange<'_>) -> Option<ChangeDescription> {
     let user = |operation, name| (operation, format!("user/{name}"), String::new());
     let role = |operation, name, detail| (operation, format!("role/{name}"), detail);
     Some(match change {
-        IdentityChange::FirstAdministrator { .. } => user("user.create_admin", FIRST_ADMINISTRATOR),
+        IdentityChange::CreateFirstAdmin { .. } => user("user.create_admin", FIRST_ADMINISTRATOR),
         IdentityChange::CreateUser { name, .. } => user("user.create", name),
         IdentityChange::SetPassword { name, .. } => user("user.set_password", name),
         IdentityChange::DeleteUser { name } => user("user.delete", name),
@@ -214,7 +214,7 @@ fn describe_identity(change: IdentityChange<'_>) -> Option<ChangeDescription> {
             name,
             format!("action={} resource={resource}", actions.text()),
         ),
-        IdentityChange::OfferKey { .. } => return None,
+        IdentityChange::InitKey { .. } => return None,
     })
 }
 

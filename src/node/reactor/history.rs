@@ -69,7 +69,8 @@ async fn row_with_content(
             }
             SuccessorRow::Row(next) => read_content(group, &next).await?,
             SuccessorRow::None => {
-                let current = selection.entry.as_ref().and_then(|entry| row.variant_in(entry));
+                let current =
+                    selection.entry.as_ref().and_then(|entry| row.matching_variant(entry));
                 current
                     .map(|it| copy_within_budget(it.escaped.len(), || it.content().into_owned()))
                     .transpose()?

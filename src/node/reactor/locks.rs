@@ -19,7 +19,7 @@ use nacre_shards::durable::command::Command;
 use nacre_shards::durable::locks::change::{
     Acquire, LockChange, LockOperation, LockOutcome, LockTarget,
 };
-use nacre_shards::durable::locks::claim::{Api, Claim, Lock, LockKey, Session};
+use nacre_shards::durable::locks::claim::{Claim, Lock, LockApi, LockKey, Session};
 use nacre_shards::durable::locks::{LockEvent, Locks};
 use nacre_shards::limits::{
     LOCK_CLAIMS_MAX, LOCK_NAME_BYTES_MAX, LOCK_OWNER_BYTES_MAX, LOCK_WAITERS_MAX,
@@ -335,7 +335,7 @@ fn to_lock_operation<'a>(
     let owner = predecessor.map_or(&request.owner, |holder| &holder.owner);
     let target = LockTarget { lock_type: request.key.lock_type, name: &request.key.name, owner };
     let token_or = |token| predecessor.map_or(token, |holder| holder.number);
-    let api = if request.connection.is_some() { Api::Nacos } else { Api::Typed };
+    let api = if request.connection.is_some() { LockApi::Nacos } else { LockApi::Typed };
     match request.action {
         LockAction::Acquire { lease_ms, wait_ms, is_retry } => LockOperation::Acquire(Acquire {
             target,
@@ -343,7 +343,7 @@ fn to_lock_operation<'a>(
             api,
             session,
             lease_ms,
-            queue_ms: if api == Api::Typed && wait_ms > 0 { QUEUE_MS } else { wait_ms },
+            queue_ms: if api == LockApi::Typed && wait_ms > 0 { QUEUE_MS } else { wait_ms },
             is_retry,
             cluster,
             claims_max: LOCK_CLAIMS_MAX,

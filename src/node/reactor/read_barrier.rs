@@ -144,7 +144,7 @@ impl BarrierInner {
             let call = Call::ReadState(Box::new(StateQuery::ReadIndex));
             let result = self.shard_client.call(call).await;
             let is_confirmed =
-                matches!(result, CallResult::StateReply(reply) if *reply == StateReply::Current);
+                matches!(result, CallResult::StateReply(reply) if *reply == StateReply::UpToDate);
             if !is_confirmed {
                 // Fail the queued reads too: clients would give up before a second timeout.
                 reads.append(&mut self.queue.take());
@@ -192,7 +192,7 @@ mod tests {
             let round = next_round_ticket(&shard_client).await;
             let later: Vec<_> = (0..READS_WAITING_MAX).map(|_| read()).collect();
             assert_eq!(read().await.unwrap(), Err(ReadError::QueueFull));
-            shard_client.complete(round, CallResult::StateReply(Box::new(StateReply::Current)));
+            shard_client.complete(round, CallResult::StateReply(Box::new(StateReply::UpToDate)));
             assert_eq!(first.await.unwrap(), Ok(()));
             let round = next_round_ticket(&shard_client).await;
             shard_client.complete(round, CallResult::Rejected(ReadError::Unconfirmed.into()));

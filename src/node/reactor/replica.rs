@@ -18,7 +18,7 @@ use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::Record;
-use nacre_shards::durable::admission::Admission;
+use nacre_shards::durable::admission::AdmissionControl;
 use nacre_shards::durable::answer::CommandReply as Decision;
 use nacre_shards::durable::answer::{self, CommitError};
 use nacre_shards::durable::baseline::BaselinesUnsupported;
@@ -132,9 +132,9 @@ impl Machine for Replica {
     fn publish_applied(&mut self) {
         let removals = self.state.take_removals();
         let lock_events = self.state.take_lock_events();
-        let changes = self.state.publish();
+        let changes = self.state.publish_tables();
         self.publish_locks(lock_events);
-        self.outbox.put_changes(changes, removals, self.state.take_touched_slots());
+        self.outbox.put_changes(changes, removals, self.state.take_changed_slots());
         self.version.set(self.state.cluster_version());
         self.share_signing_key();
     }
@@ -144,7 +144,7 @@ impl Machine for Replica {
     }
 
     fn preload(&mut self, record: Record) -> Result<(), MachineError> {
-        Ok(self.state.preload(&record)?)
+        Ok(self.state.preload_record(&record)?)
     }
 
     fn clear(&mut self) {
@@ -156,9 +156,9 @@ impl Machine for Replica {
     }
 
     fn finish_load(&mut self) {
-        let changes = self.state.loaded();
+        let changes = self.state.finish_loading();
         self.publish_locks(Vec::new());
-        self.outbox.put_changes(changes, Vec::new(), self.state.take_touched_slots());
+        self.outbox.put_changes(changes, Vec::new(), self.state.take_changed_slots());
         self.version.set(self.state.cluster_version());
         self.share_signing_key();
     }
@@ -197,7 +197,7 @@ pub struct ReplicaHandle {
     group: RefCell<Option<Group<Replica>>>,
     database: RefCell<Option<Rc<Database>>>,
     proposals: Rc<Cell<usize>>,
-    admission: Rc<RefCell<Admission>>,
+    admission: Rc<RefCell<AdmissionControl>>,
     /// Number of queries that wait for the disk.
     state_reads: Rc<Cell<usize>>,
     /// Receives the config changes that this node has accepted.
@@ -369,7 +369,7 @@ impl ReplicaHandle {
             respond(outcome);
         };
         if let Some(database) = self.database_for(&command) {
-            if Command::is_change(&command) {
+            if Command::is_change_request(&command) {
                 let (code, text) = (Code::ApiFunctionDisabled, CHANGES_UNSUPPORTED.into());
                 return respond(Ok(Decision::Rejected(answer::CommandRejection { code, text })));
             }
@@ -446,7 +446,7 @@ impl ReplicaHandle {
             return executor::spawn(async move {
                 respond(match group {
                     Some(group) if group.wait_for_read_index().await => {
-                        CallResult::StateReply(Box::new(StateReply::Current))
+                        CallResult::StateReply(Box::new(StateReply::UpToDate))
                     }
                     _ => CallResult::Rejected(ReadError::Unconfirmed.into()),
                 });

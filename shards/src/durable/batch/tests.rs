@@ -20,7 +20,7 @@ fn config_name(data_id: &str) -> ConfigName<'_> {
 }
 
 /// Encodes a single publish, or a deletion if `content` is empty.
-fn single_write(data_id: &str, content: &str) -> Bytes {
+fn encode_write(data_id: &str, content: &str) -> Bytes {
     let (at_ms, limits, name) = (1, LIMITS, config_name(data_id));
     if content.is_empty() {
         let remove = Remove { at_ms, limits, name, gray: "", source_user: "", source_ip: "" };
@@ -48,8 +48,8 @@ fn encode_batch(source: &str, items: &[[&str; 3]]) -> Bytes {
     for [data_id, base, content] in items {
         let base = (!base.is_empty()).then(|| Md5::digest(base));
         match *content {
-            "keep" => builder.keep(base, config_name(data_id), false),
-            _ => builder.write(base, &single_write(data_id, content)),
+            "keep" => builder.add_unchanged(base, config_name(data_id), false),
+            _ => builder.add_write(base, &encode_write(data_id, content)),
         }
     }
     builder.finish("n", source, None)
@@ -58,13 +58,13 @@ fn encode_batch(source: &str, items: &[[&str; 3]]) -> Bytes {
 fn apply(state: &mut ReplicatedState, command: &[u8]) -> Result<Vec<Record>, Code> {
     let mut records = Vec::new();
     let reply = state.apply(1, command, &mut records);
-    let changes = state.publish();
+    let changes = state.publish_tables();
     let CommandReply::Rejected(rejection) = reply else { return Ok(records) };
     assert!(records.is_empty() && changes.is_empty(), "{rejection:?}");
     Err(rejection.code)
 }
 
-fn baselines(state: &ReplicatedState) -> Vec<(String, Md5, bool)> {
+fn query_baselines(state: &ReplicatedState) -> Vec<(String, Md5, bool)> {
     let query = StateQuery::Baselines { namespace: "n".into() };
     let Lookup::StateReply(StateReply::Baselines(Ok(all))) = state.lookup(&query) else { panic!() };
     let all = all.baselines.values().flat_map(|all| all.iter());
@@ -72,7 +72,7 @@ fn baselines(state: &ReplicatedState) -> Vec<(String, Md5, bool)> {
 }
 
 #[test]
-fn a_batch_has_the_effect_of_its_single_writes() {
+fn batch_produces_the_same_records_as_separate_writes() {
     let [mut batched, mut singly] = [(); 2].map(|()| ReplicatedState::new(Arc::default()));
     let rounds = [
         [["a", "", "1"], ["b", "", "1"], ["c", "", ""]],
@@ -85,10 +85,10 @@ fn a_batch_has_the_effect_of_its_single_writes() {
     for items in rounds {
         let records = apply(&mut batched, &encode_batch("", &items)).unwrap();
         let each =
-            items.iter().flat_map(|it| apply(&mut singly, &single_write(it[0], it[2])).unwrap());
+            items.iter().flat_map(|it| apply(&mut singly, &encode_write(it[0], it[2])).unwrap());
         assert_eq!(without_revision(records), without_revision(each.collect()));
     }
-    assert_eq!((batched.revision(), baselines(&batched)), (5, vec![]));
+    assert_eq!((batched.revision(), query_baselines(&batched)), (5, vec![]));
 }
 
 #[test]
@@ -123,41 +123,41 @@ fn one_failed_check_rejects_the_whole_batch() {
 }
 
 #[test]
-fn baselines_outlive_other_writes_and_are_limited() {
+fn baselines_survive_other_writes_and_are_capped_per_config() {
     let mut state = ReplicatedState::new(Arc::default());
     let baseline =
         |source: &str, content, is_owner| (source.to_owned(), Md5::digest(content), is_owner);
     apply(&mut state, &encode_batch("s", &[["a", "", "1"]])).unwrap();
-    apply(&mut state, &single_write("a", "")).unwrap();
-    apply(&mut state, &single_write("a", "2")).unwrap();
-    assert_eq!(baselines(&state), [baseline("s", "1", true)]);
+    apply(&mut state, &encode_write("a", "")).unwrap();
+    apply(&mut state, &encode_write("a", "2")).unwrap();
+    assert_eq!(query_baselines(&state), [baseline("s", "1", true)]);
     apply(&mut state, &encode_batch("t", &[["a", "2", "3"]])).unwrap();
-    assert_eq!(baselines(&state), [baseline("s", "1", false), baseline("t", "3", true)]);
+    assert_eq!(query_baselines(&state), [baseline("s", "1", false), baseline("t", "3", true)]);
     let others: Vec<_> = (0..BASELINES_PER_CONFIG_MAX).map(|it| it.to_string()).collect();
     for source in &others {
         apply(&mut state, &encode_batch(source, &[["a", "3", "keep"]])).unwrap();
     }
     let mut expected = vec![baseline("t", "3", true)];
     expected.extend(others[1..].iter().map(|source| baseline(source, "3", false)));
-    assert_eq!(baselines(&state), expected);
+    assert_eq!(query_baselines(&state), expected);
 
     apply(&mut state, &encode_batch("t", &[["a", "3", ""]])).unwrap();
     for source in &others {
         apply(&mut state, &encode_batch(source, &[["a", "", "keep"]])).unwrap();
     }
-    assert_eq!(baselines(&state), []);
+    assert_eq!(query_baselines(&state), []);
     assert_eq!(state.tables().budget().usage().get("n").stored_bytes, 0);
 }
 
 #[test]
-fn encodings_match_released_format() {
-    let (md5, remove) = (Md5::digest("1").0, single_write("b", ""));
+fn batch_and_baseline_encodings_are_stable() {
+    let (md5, remove) = (Md5::digest("1").0, encode_write("b", ""));
     let items =
         [&[1][..], &md5, b"\x02\x01a\x01g\x01n", &[0, 1, remove.len() as u8], &remove].concat();
     let fixture = [&b"\x01\x09\x01n\x01s"[..], &[items.len() as u8], &items].concat();
     assert_eq!(encode_batch("s", &[["a", "1", "keep"], ["b", "", ""]]), fixture);
     let mut state = ReplicatedState::new(Arc::default());
-    apply(&mut state, &single_write("a", "1")).unwrap();
+    apply(&mut state, &encode_write("a", "1")).unwrap();
     let [record] = &apply(&mut state, &fixture).unwrap()[..] else { panic!() };
     assert_eq!((record.table as u8, &record.key[..]), (13, &b"\x01a\x01g\x01n"[..]));
     assert_eq!(record.value.as_deref(), Some(&[&b"\x01\x01s"[..], &md5, &[0]].concat()[..]));
@@ -165,10 +165,10 @@ fn encodings_match_released_format() {
 }
 
 #[test]
-fn apply_log_is_conditional_bounded_and_persisted() {
+fn apply_log_rejects_stale_applies_and_is_capped_and_persisted() {
     let logged = |number, group, files: &str| {
         let mut builder = BatchBuilder::default();
-        builder.keep(None, config_name("a"), false);
+        builder.add_unchanged(None, config_name("a"), false);
         builder.finish(
             "n",
             "s",
@@ -204,12 +204,12 @@ fn apply_log_is_conditional_bounded_and_persisted() {
 #[test]
 fn batch_with_other_namespace_or_non_write_item_fails_to_decode() {
     for (namespace, command) in [
-        ("other", single_write("a", "1")),
+        ("other", encode_write("a", "1")),
         ("n", encode_batch("", &[])),
         ("n", Command::CheckState.encode()),
     ] {
         let mut builder = BatchBuilder::default();
-        builder.write(None, &command);
+        builder.add_write(None, &command);
         assert!(Command::decode(&builder.finish(namespace, "", None)).is_err());
     }
 }

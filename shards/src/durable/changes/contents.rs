@@ -95,7 +95,7 @@ pub(super) fn undo_batch(batch: &Batch<'_>, bases: &[Option<&Variant>]) -> Bytes
                     .encode()
             }
         };
-        builder.write(md5, &command);
+        builder.add_write(md5, &command);
     }
     // Copy the buffer to drop its spare capacity.
     Bytes::copy_from_slice(&builder.finish(batch.namespace, "", None))
@@ -113,7 +113,7 @@ pub(super) fn merge_attributes(stored: &mut StoredChange, bases: &[Option<&Varia
         {
             draft.details = draft.details.merge(original.details, current.details());
         }
-        builder.write(item.base, &command.encode());
+        builder.add_write(item.base, &command.encode());
     }
     let merged = builder.finish(batch.namespace, batch.source, None);
     stored.undo = undo_batch(&batch, bases);
@@ -139,7 +139,7 @@ pub fn completion_batch(stored: &StoredChange, at_ms: u64) -> Bytes {
             }
             Operation::Keep { .. } => continue,
         };
-        builder.write(item.base, &command);
+        builder.add_write(item.base, &command);
     }
     builder.finish(&change.namespace, decode(&stored.batch).map_or("", |it| it.source), None)
 }

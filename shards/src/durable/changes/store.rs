@@ -18,7 +18,7 @@ use std::sync::Arc;
 encoded! {
     /// The parts of a change, stored separately so that a transition does not rewrite the contents.
     #[derive(Copy)]
-    pub enum Part {
+    pub enum ChangePart {
         Change = 1,
         Batch = 2,
         Undo = 3,
@@ -29,7 +29,7 @@ encoded! {
     pub enum RecordKey {
         LastId = 1,
         Policies { namespace: String } = 2,
-        Change { namespace: String, id: u64, part: Part } = 3,
+        Change { namespace: String, id: u64, part: ChangePart } = 3,
     }
 }
 
@@ -100,18 +100,18 @@ impl ChangeStore {
                 cx.records.push(RecordKey::LastId.put(&|writer| writer.u64(id)));
             }
             let key = |part| RecordKey::Change { namespace: namespace.to_owned(), id, part };
-            cx.records.push(key(Part::Change).put(&|writer| stored.change.write(writer)));
+            cx.records.push(key(ChangePart::Change).put(&|writer| stored.change.write(writer)));
             let old = self.table.get(namespace, id);
             if old.is_none_or(|old| old.batch != stored.batch || old.undo != stored.undo) {
-                cx.records.push(key(Part::Batch).put(&|writer| writer.bytes(&stored.batch)));
-                cx.records.push(key(Part::Undo).put(&|writer| writer.bytes(&stored.undo)));
+                cx.records.push(key(ChangePart::Batch).put(&|writer| writer.bytes(&stored.batch)));
+                cx.records.push(key(ChangePart::Undo).put(&|writer| writer.bytes(&stored.undo)));
             }
             self.replace(namespace, id, Some(stored), cx);
         }
     }
 
     pub fn remove(&mut self, namespace: &str, id: u64, cx: &mut ApplyContext) {
-        for part in [Part::Change, Part::Batch, Part::Undo] {
+        for part in [ChangePart::Change, ChangePart::Batch, ChangePart::Undo] {
             let key = RecordKey::Change { namespace: namespace.to_owned(), id, part };
             cx.records.push(key.delete());
         }
@@ -187,9 +187,9 @@ impl ChangeStore {
                     false => Bytes::copy_from_slice(new),
                 };
                 match part {
-                    Part::Change => stored.change = Field::read(&mut value)?,
-                    Part::Batch => stored.batch = share(&visible.batch, value.bytes()?),
-                    Part::Undo => stored.undo = share(&visible.undo, value.bytes()?),
+                    ChangePart::Change => stored.change = Field::read(&mut value)?,
+                    ChangePart::Batch => stored.batch = share(&visible.batch, value.bytes()?),
+                    ChangePart::Undo => stored.undo = share(&visible.undo, value.bytes()?),
                 }
                 self.replace(&namespace, id, Some(stored), cx);
             }
@@ -197,7 +197,7 @@ impl ChangeStore {
         value.finish()
     }
 
-    pub fn publish(&mut self, tables: &Tables) {
+    pub fn publish_tables(&mut self, tables: &Tables) {
         if !std::mem::replace(&mut self.is_published, true) {
             tables.set_changes(self.table.clone());
         }

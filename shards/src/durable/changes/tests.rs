@@ -18,8 +18,8 @@ use nacre_proto::code::Code;
 use std::collections::BTreeMap;
 
 fn start_rollout(replicas: &mut Replicas, data_id: &str) -> Result<Change, Code> {
-    let change = replicas.save("ann", None, &[(data_id, "1")], plan())?;
-    replicas.act("ann", &change, Publish).map(|()| replicas.change(change.id))
+    let change = replicas.save_draft("ann", None, &[(data_id, "1")], plan())?;
+    replicas.apply_action("ann", &change, Publish).map(|()| replicas.change(change.id))
 }
 
 #[test]
@@ -28,53 +28,53 @@ fn every_covering_policy_must_be_satisfied() {
     let (approver_roles, bypass_roles) = (vec!["dba".into()], Vec::new());
     let policy = Policy { name: "database".into(), approver_roles, bypass_roles, ..policy(1) };
     replicas.request("admin", ChangeOperation::SetPolicy { policy }, &[]).unwrap();
-    let change = replicas.save("ann", None, &[("p", "1")], None).unwrap();
-    assert_eq!(replicas.act("oncall", &change, Bypass), Err(Code::AccessDenied));
+    let change = replicas.save_draft("ann", None, &[("p", "1")], None).unwrap();
+    assert_eq!(replicas.apply_action("oncall", &change, Bypass), Err(Code::AccessDenied));
     for approver in ["bo", "cy", "dba"] {
-        assert_eq!(replicas.act("ann", &change, Publish), Err(Code::AccessDenied));
-        replicas.act(approver, &change, Approve).unwrap();
+        assert_eq!(replicas.apply_action("ann", &change, Publish), Err(Code::AccessDenied));
+        replicas.apply_action(approver, &change, Approve).unwrap();
     }
-    replicas.act("ann", &change, Publish).unwrap();
+    replicas.apply_action("ann", &change, Publish).unwrap();
 }
 
 #[test]
 fn only_the_latest_change_is_reverted_without_approval() {
     let mut replicas = Replicas::new(&["p"], policy(1));
     let changes = ["1", "2", "1"].map(|content| {
-        let change = replicas.save("ann", None, &[("p", content)], None).unwrap();
-        replicas.act("oncall", &change, Bypass).map(|()| change).unwrap()
+        let change = replicas.save_draft("ann", None, &[("p", content)], None).unwrap();
+        replicas.apply_action("oncall", &change, Bypass).map(|()| change).unwrap()
     });
-    replicas.act("ann", &changes[0], Revert).unwrap();
+    replicas.apply_action("ann", &changes[0], Revert).unwrap();
     assert_eq!(replicas.change(4).state, ChangeState::Draft);
-    replicas.act("ann", &changes[2], Revert).unwrap();
-    assert_eq!(replicas.formal("p").unwrap(), "2");
-    assert_eq!(replicas.act("ann", &changes[2], Revert), Err(Code::ResourceConflict));
-    replicas.act("ann", &replicas.change(5), Revert).unwrap();
+    replicas.apply_action("ann", &changes[2], Revert).unwrap();
+    assert_eq!(replicas.formal_content("p").unwrap(), "2");
+    assert_eq!(replicas.apply_action("ann", &changes[2], Revert), Err(Code::ResourceConflict));
+    replicas.apply_action("ann", &replicas.change(5), Revert).unwrap();
     assert_eq!(replicas.change(6).state, ChangeState::Draft);
 }
 
 #[test]
 fn an_editors_token_and_a_deleted_user_do_not_count_as_approvers() {
     let mut replicas = Replicas::new(&["p"], policy(1));
-    let change = replicas.save("ann", None, &[("p", "1")], None).unwrap();
-    assert_eq!(replicas.act("api-token:ann", &change, Approve), Err(Code::AccessDenied));
+    let change = replicas.save_draft("ann", None, &[("p", "1")], None).unwrap();
+    assert_eq!(replicas.apply_action("api-token:ann", &change, Approve), Err(Code::AccessDenied));
     for removal in [
         IdentityChange::DeleteUser { name: "bo" },
         IdentityChange::RemoveRole { role: "bo", user: "" },
     ] {
-        replicas.act("bo", &change, Approve).unwrap();
+        replicas.apply_action("bo", &change, Approve).unwrap();
         replicas.apply(&Command::Identity(removal).encode()).unwrap();
-        assert_eq!(replicas.act("ann", &change, Publish), Err(Code::AccessDenied));
+        assert_eq!(replicas.apply_action("ann", &change, Publish), Err(Code::AccessDenied));
     }
 }
 
 #[test]
 fn a_publish_and_a_revert_keep_later_edits_of_attributes() {
     let mut replicas = Replicas::new(&["a"], policy(1));
-    let change = replicas.save("ann", None, &[("a", "1")], None).unwrap();
+    let change = replicas.save_draft("ann", None, &[("a", "1")], None).unwrap();
     for (content, action) in [("0", Publish), ("1", Revert)] {
-        replicas.write("bo", "a", content, &[("desc", action.name())]).unwrap();
-        replicas.act("ann", &change, action).unwrap();
+        replicas.write_config("bo", "a", content, &[("desc", action.name())]).unwrap();
+        replicas.apply_action("ann", &change, action).unwrap();
         let formal = replicas.states[0].tables().get(name("a")).unwrap().formal.clone().unwrap();
         assert!(formal.content() != content && formal.details().description == action.name());
     }
@@ -84,8 +84,8 @@ fn a_publish_and_a_revert_keep_later_edits_of_attributes() {
 fn a_large_withdrawn_draft_does_not_evict_completed_changes() {
     let (mut replicas, large) = (Replicas::new(&["other"], policy(1)), "x".repeat(1 << 20));
     for (content, action) in [("1", Publish), ("2", Publish), (&large, Withdraw), ("3", Publish)] {
-        let change = replicas.save("ann", None, &[("a", content)], None).unwrap();
-        replicas.act("ann", &change, action).unwrap();
+        let change = replicas.save_draft("ann", None, &[("a", content)], None).unwrap();
+        replicas.apply_action("ann", &change, action).unwrap();
     }
     assert!(replicas.changes().iter().map(|change| change.id).eq([1, 2, 4]));
 }
@@ -94,17 +94,17 @@ fn a_large_withdrawn_draft_does_not_evict_completed_changes() {
 fn republishing_the_old_content_ends_a_rollout() {
     let mut replicas = Replicas::new(&["a"], policy(1));
     start_rollout(&mut replicas, "a").unwrap();
-    replicas.write("bo", "a", "0", &[]).unwrap();
+    replicas.write_config("bo", "a", "0", &[]).unwrap();
     assert_eq!(replicas.change(1).state, ChangeState::RolledBack);
 }
 
 #[test]
-fn a_rollout_ranks_below_gray_releases_and_blocks_a_new_policy() {
+fn rollout_has_lower_priority_than_gray_release_and_blocks_new_policy() {
     let mut replicas = Replicas::new(&["a"], policy(1));
     let change = start_rollout(&mut replicas, "a").unwrap();
     let step = Step::StartStage { threshold: ALL_ADDRESSES, baseline: Baseline::default() };
-    replicas.step(&change, step).unwrap();
-    replicas.write("", "a", "beta", &[("betaIps", "10.0.0.1")]).unwrap();
+    replicas.apply_step(&change, step).unwrap();
+    replicas.write_config("", "a", "beta", &[("betaIps", "10.0.0.1")]).unwrap();
     assert_eq!(
         ["10.0.0.1", "10.0.0.2"].map(|ip| replicas.served_content("a", ip).unwrap()),
         ["beta", "1"]
@@ -127,29 +127,29 @@ fn limits_reject_new_records_and_evict_closed_changes() {
         replicas.request("admin", ChangeOperation::SetPolicy { policy }, &[])
     });
     fills(ROLLOUTS_MAX, &mut |data_id| {
-        replicas.write("", &data_id, "0", &[])?;
+        replicas.write_config("", &data_id, "0", &[])?;
         start_rollout(&mut replicas, &data_id).map(drop)
     });
     let draft = replicas.changes().pop().unwrap();
-    fills(PARTICIPANTS_MAX, &mut |user| replicas.act(&user, &draft, Approve));
+    fills(PARTICIPANTS_MAX, &mut |user| replicas.apply_action(&user, &draft, Approve));
     fills(OPEN_MAX - ROLLOUTS_MAX - 1, &mut |it| {
-        replicas.save("", None, &[(&it, "2")], None).map(drop)
+        replicas.save_draft("", None, &[(&it, "2")], None).map(drop)
     });
     for action in [Pause, Resume].repeat(EVENTS_MAX) {
-        replicas.act("ann", &replicas.change(1), action).unwrap();
+        replicas.apply_action("ann", &replicas.change(1), action).unwrap();
     }
     assert_eq!(replicas.change(1).events.len(), EVENTS_MAX);
     for change in replicas.changes() {
         let action = if change.state.has_rollout() { Rollback } else { Withdraw };
-        replicas.act("ann", &change, action).unwrap();
+        replicas.apply_action("ann", &change, action).unwrap();
     }
-    let last = replicas.save("ann", None, &[("last", "1")], None).unwrap();
-    replicas.act("ann", &last, Publish).unwrap();
+    let last = replicas.save_draft("ann", None, &[("last", "1")], None).unwrap();
+    replicas.apply_action("ann", &last, Publish).unwrap();
     replicas.restart();
     assert_eq!((replicas.changes().len(), replicas.changes()[0].id), (CLOSED_MAX, 2));
     let (role, created_by) = Default::default();
     let token = ApiToken { role, hash: [1; 32], created_by, created_ms: 0, expires_ms: 1 };
-    fills(TOKENS_MAX, &mut |name| replicas.apply(&api_tokens::create_command(&name, &token)));
+    fills(TOKENS_MAX, &mut |name| replicas.apply(&api_tokens::encode_create(&name, &token)));
 }
 
 /// Whether a client listens, has the new content, and is listed as healthy.
@@ -181,7 +181,7 @@ fn first_step(is_node_down: bool, state: fn(u64, bool) -> ClientState) -> (u64, 
         observed.healthy = Some(healthy);
         match gate.next_step(&change, &observed, second * 1_000) {
             Some((step, _)) if second > 0 => return (second, step),
-            Some((step, _)) => replicas.step(&change, step).unwrap(),
+            Some((step, _)) => replicas.apply_step(&change, step).unwrap(),
             None => {}
         }
         change = replicas.change(1);

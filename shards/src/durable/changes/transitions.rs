@@ -35,7 +35,7 @@ impl Configs {
             }
             ChangeOperation::DeletePolicy { name } => transaction.set_policy(name, None),
             ChangeOperation::Save { replaces, digest, plan } => {
-                transaction.save(*replaces, *digest, plan, command.batch)
+                transaction.save_draft(*replaces, *digest, plan, command.batch)
             }
             ChangeOperation::Act { target, action, stage } => {
                 transaction.apply_action(*target, *action, *stage)
@@ -50,7 +50,7 @@ impl Configs {
         }
         self.changes.commit(modified, cx);
         self.changes.evict_closed(&request.namespace, request.closed_bytes_max, cx);
-        cx.done()
+        cx.done_reply()
     }
 }
 
@@ -170,7 +170,7 @@ impl<'a> Transaction<'a> {
         conflict(format!("{} differs from its base: merge the current content", item.label()))
     }
 
-    fn save(
+    fn save_draft(
         &mut self,
         replaces: Option<ChangeRef>,
         digest: Digest,
@@ -198,7 +198,7 @@ impl<'a> Transaction<'a> {
             return invalid("a rollout needs an item that modifies an existing config's content");
         }
         self.configs.check_batch(&batch)?;
-        let bases: Vec<_> = change.names().map(|name| self.configs.formal(name)).collect();
+        let bases: Vec<_> = change.names().map(|name| self.configs.formal_variant(name)).collect();
         let replaced = bases.iter().flatten().map(|it| it.escaped.len() + it.details().byte_len());
         check_limit(replaced.sum(), BATCH_BYTES_MAX, "bytes of replaced content per change")?;
         let undo = contents::undo_batch(&batch, &bases);
@@ -221,7 +221,7 @@ impl<'a> Transaction<'a> {
                 check_limit(change.approvals.len(), PARTICIPANTS_MAX, "approvals per change")?;
                 EventKind::Approved
             }
-            ChangeAction::Publish => return self.publish(stored),
+            ChangeAction::Publish => return self.publish_change(stored),
             ChangeAction::Bypass if comment.trim().is_empty() => {
                 return invalid("a bypass needs a comment with its reason");
             }
@@ -253,14 +253,14 @@ impl<'a> Transaction<'a> {
                 self.configs.put_rollout_variants(&stored, self.request.at_ms, self.cx);
             }
             EventKind::Completed | EventKind::RolledBack => {
-                self.configs.remove_variants(&stored.change, self.cx);
+                self.configs.remove_rollout_variants(&stored.change, self.cx);
             }
             _ => {}
         }
         self.modified.push(stored);
     }
 
-    fn publish(&mut self, stored: StoredChange) -> CheckResult {
+    fn publish_change(&mut self, stored: StoredChange) -> CheckResult {
         let rollouts: Vec<_> = self.changes().filter(|it| it.state.has_rollout()).collect();
         if let Some(other) = rollouts.iter().find(|other| other.overlaps(&stored.change)) {
             return conflict(format!("change {} is rolling out one of these configs", other.id));
@@ -277,7 +277,8 @@ impl<'a> Transaction<'a> {
     fn complete(&mut self, mut stored: StoredChange, reason: Reason) -> CheckResult {
         let ChangeRequest { at_ms, namespace, .. } = self.request;
         self.check_bases(&stored.change)?;
-        let bases: Vec<_> = stored.change.names().map(|name| self.configs.formal(name)).collect();
+        let bases: Vec<_> =
+            stored.change.names().map(|name| self.configs.formal_variant(name)).collect();
         contents::merge_attributes(&mut stored, &bases);
         let batch = contents::completion_batch(&stored, *at_ms);
         let reply = self.configs.apply_batch(&decode(&batch)?, self.cx);
@@ -285,7 +286,8 @@ impl<'a> Transaction<'a> {
             return Err(reply);
         }
         let (names, writer) = (stored.change.names().collect(), Some(stored.change.id));
-        self.modified.extend(self.configs.invalidate(namespace, &names, writer, *at_ms, self.cx));
+        self.modified
+            .extend(self.configs.invalidate_changes(namespace, &names, writer, *at_ms, self.cx));
         self.record_transition(stored, EventKind::Completed, reason);
         Ok(())
     }

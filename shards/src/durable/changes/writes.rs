@@ -119,14 +119,14 @@ impl Configs {
         if let rejection @ CommandReply::Rejected(_) = write(self, cx) {
             return rejection;
         }
-        let stale = self.invalidate(namespace, &names, None, at_ms, cx);
+        let stale = self.invalidate_changes(namespace, &names, None, at_ms, cx);
         self.changes.commit(stale, cx);
-        cx.done()
+        cx.done_reply()
     }
 
     /// After a write of `names`, ends their rollouts and revokes the approvals of drafts that were
     /// based on the old content. `writer` is the change that made the write.
-    pub(super) fn invalidate(
+    pub(super) fn invalidate_changes(
         &mut self,
         namespace: &str,
         names: &BTreeSet<ConfigName<'_>>,
@@ -158,14 +158,14 @@ impl Configs {
             };
             let cause = TransitionCause { at_ms, user: "", reason: Reason::BaseChanged, text };
             stored.change.transition(kind, cause);
-            self.remove_variants(&stored.change, cx);
+            self.remove_rollout_variants(&stored.change, cx);
             modified.push(stored);
         }
         modified
     }
 
     /// Revokes the approvals of each draft with an approver whose access `command` has removed.
-    pub(in crate::durable) fn remove_approver(
+    pub(in crate::durable) fn void_revoked_approvals(
         &mut self,
         command: &Command<'_>,
         cx: &mut ApplyContext,
@@ -192,13 +192,13 @@ impl Configs {
         self.changes.commit(voided.collect(), cx);
     }
 
-    pub(super) fn formal(&self, name: ConfigName<'_>) -> Option<&Variant> {
+    pub(super) fn formal_variant(&self, name: ConfigName<'_>) -> Option<&Variant> {
         self.entries.get(name)?.formal.as_ref()
     }
 
     /// The first item whose config has changed since the draft was saved.
     pub(super) fn stale_item<'c>(&self, change: &'c Change) -> Option<&'c ChangeItem> {
-        let md5 = |item| self.formal(change.config_name(item)).map(|formal| formal.md5);
+        let md5 = |item| self.formal_variant(change.config_name(item)).map(|formal| formal.md5);
         change.items.iter().find(|item| md5(item) != item.base)
     }
 
@@ -232,7 +232,7 @@ impl Configs {
         }
     }
 
-    pub(super) fn remove_variants(&mut self, change: &Change, cx: &mut ApplyContext) {
+    pub(super) fn remove_rollout_variants(&mut self, change: &Change, cx: &mut ApplyContext) {
         let variant = variant_name(change);
         for name in change.names() {
             let entry = self.entries.get(name).filter(|entry| entry.gray(&variant).is_some());

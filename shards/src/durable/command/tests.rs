@@ -3,7 +3,7 @@ use crate::auth::identities::{PermissionAction, Secret};
 use crate::config::gray::RuleKind;
 use crate::config::rules::DefaultQuotas;
 use crate::durable::naming::{
-    ClusterDraft, EditDraft, EditMode, EncodedInstance, HealthChanges, InstanceRefs, ServiceRef,
+    ClusterDraft, EditMode, EncodedInstance, HealthChanges, InstanceRefs, OverrideEdit, ServiceRef,
     SettingsDraft,
 };
 use proptest::collection::vec;
@@ -31,7 +31,7 @@ const CLUSTER: ClusterDraft<'static> = ClusterDraft {
     metadata: "{}",
 };
 
-const EDIT: EditDraft<'static> = EditDraft {
+const EDIT: OverrideEdit<'static> = OverrideEdit {
     mode: EditMode::Patch,
     weight_bits: Some(0x4000_0000_0000_0000),
     enabled: Some(false),
@@ -92,7 +92,7 @@ fn config_examples() -> Vec<Command<'static>> {
         Command::DeleteNamespace { id: "dev" },
         Command::SweepHistory { before_ms: 3 },
         Command::SetCapacity(CapacityDraft { at_ms: 4, scope: Scope::Group, id: "G", sizes }),
-        Command::Identity(IdentityChange::FirstAdministrator { hash: Secret("$2a$10$x") }),
+        Command::Identity(IdentityChange::CreateFirstAdmin { hash: Secret("$2a$10$x") }),
         Command::Identity(IdentityChange::CreateUser { name: "u", hash: Secret("$2a$10$x") }),
         Command::Identity(IdentityChange::SetPassword { name: "u", hash: Secret("$2a$10$x") }),
         Command::Identity(IdentityChange::DeleteUser { name: "u" }),
@@ -108,7 +108,7 @@ fn config_examples() -> Vec<Command<'static>> {
             resource: "dev:*:*",
             action: PermissionAction::Read,
         }),
-        Command::Identity(IdentityChange::OfferKey { key: &[1, 2, 3] }),
+        Command::Identity(IdentityChange::InitKey { key: &[1, 2, 3] }),
     ]
 }
 
@@ -128,12 +128,12 @@ fn naming_examples() -> Vec<Command<'static>> {
         }),
         Command::Naming(naming::NamingChange::Create {
             service: SERVICE,
-            seen: 5,
+            if_revision: 5,
             ephemeral: true,
             settings: SETTINGS,
         }),
         Command::Naming(naming::NamingChange::Update { service: SERVICE, settings: SETTINGS }),
-        Command::Naming(naming::NamingChange::Remove { service: SERVICE, seen: 300 }),
+        Command::Naming(naming::NamingChange::Remove { service: SERVICE, if_revision: 300 }),
         Command::Naming(naming::NamingChange::SetCluster { service: SERVICE, cluster: CLUSTER }),
         Command::Naming(naming::NamingChange::Edit {
             service: SERVICE,

@@ -54,11 +54,11 @@ impl Configs {
             None => self.publish_formal(publish, current, info, cx),
             Some(gray) => self.publish_gray(publish, gray, current, info, cx),
         }
-        cx.done()
+        cx.done_reply()
     }
 
     pub fn check_batch(&self, batch: &Batch<'_>) -> Result<(), CommandReply> {
-        batch.check_bases(&|name| Some(self.entries.get(name)?.formal.as_ref()?.md5))?;
+        batch.check_base_md5s(&|name| Some(self.entries.get(name)?.formal.as_ref()?.md5))?;
         let counts = ConfigCounts {
             total: self.counts.total,
             in_namespace: self.counts.get(batch.namespace),
@@ -73,8 +73,8 @@ impl Configs {
         cx: &mut ApplyContext,
     ) -> Result<(), CommandReply> {
         let Some(apply) = batch.apply else { return Ok(()) };
-        self.applies.check(batch.namespace, batch.source, apply)?;
-        self.applies.record(batch.namespace, batch.source, apply, cx);
+        self.applies.check_no_newer_apply(batch.namespace, batch.source, apply)?;
+        self.applies.append(batch.namespace, batch.source, apply, cx);
         Ok(())
     }
 
@@ -92,14 +92,14 @@ impl Configs {
                     (self.publish_config(&publish, cx), Some(publish.md5), true)
                 }
                 batch::Operation::Remove(remove) => (self.remove(&remove, cx), None, true),
-                batch::Operation::Keep { claims, .. } => (cx.done(), item.base, claims),
+                batch::Operation::Keep { claims, .. } => (cx.done_reply(), item.base, claims),
             };
             debug_assert!(matches!(reply, CommandReply::Done { .. }), "{reply:?}");
             if !batch.source.is_empty() {
-                self.baselines.record(item.name(), batch.source, md5, claims, cx);
+                self.baselines.set_baseline(item.name(), batch.source, md5, claims, cx);
             }
         }
-        cx.done()
+        cx.done_reply()
     }
 
     /// Runs the checks that depend on the replicated state: CAS, gray variant count and capacity.
@@ -122,7 +122,7 @@ impl Configs {
             let (total, in_namespace) =
                 (self.counts.total, self.counts.get(publish.name.namespace));
             let counts = formal.is_none().then_some(ConfigCounts { total, in_namespace });
-            return capacity::check(&self.capacities, publish, counts);
+            return capacity::check_quotas(&self.capacities, publish, counts);
         };
         let grays = entry.map_or(&[][..], Entry::gray_releases);
         let current = grays.iter().find(|gray| *gray.name == *draft.name);
@@ -162,11 +162,11 @@ impl Configs {
                     gray: None,
                     draft: VariantParams { id: 0, ..draft },
                 };
-                self.write_row(&row, &key, info.limits, cx);
+                self.write_history_row(&row, &key, info.limits, cx);
                 self.counts.increment(publish.name.namespace);
             }
         }
-        cx.records.push(record::config(publish.name, &draft));
+        cx.records.push(record::config_record(publish.name, &draft));
         let formal = Some(Variant::new(&draft, None));
         let grays = current.map_or_else(Default::default, |current| current.grays.clone());
         self.put(Entry { key, formal, grays }, old.is_some(), notifies, cx);
@@ -202,7 +202,7 @@ impl Configs {
                     gray: Some((gray.name, gray.rule)),
                     draft: VariantParams { id: 0, ..draft },
                 };
-                self.write_row(&row, &key, info.limits, cx);
+                self.write_history_row(&row, &key, info.limits, cx);
             }
         }
         cx.records.push(record::gray(publish.name, gray.name, gray.rule, &draft));
@@ -215,7 +215,7 @@ impl Configs {
 
     /// Removes a formal config or gray variant. Succeeds without a change if it does not exist.
     pub(super) fn remove(&mut self, remove: &Remove<'_>, cx: &mut ApplyContext) -> CommandReply {
-        let Some(current) = self.entries.get(remove.name).cloned() else { return cx.done() };
+        let Some(current) = self.entries.get(remove.name).cloned() else { return cx.done_reply() };
         let key = &current.key;
         let (mut formal, mut grays) = (current.formal.clone(), current.grays.to_vec());
         let info = WriteInfo {
@@ -227,7 +227,7 @@ impl Configs {
         };
         let mut removed = "";
         if remove.gray.trim().is_empty() {
-            let Some(old) = formal.take() else { return cx.done() };
+            let Some(old) = formal.take() else { return cx.done_reply() };
             cx.revision += 1;
             self.write_history(Operation::Delete, key, None, &old, info, cx);
             cx.records.push(record::delete(Table::Config, record::config_key(remove.name)));
@@ -237,7 +237,7 @@ impl Configs {
             let has_tag = |gray: &Gray| gray.name.strip_prefix(TAG_PREFIX) == Some(remove.gray);
             let exact = grays.iter().position(|gray| *gray.name == *remove.gray);
             let at = exact.or_else(|| grays.iter().position(has_tag));
-            let Some(at) = at else { return cx.done() };
+            let Some(at) = at else { return cx.done_reply() };
             removed = &current.grays[at].name;
             let old = grays.remove(at);
             cx.revision += 1;
@@ -253,7 +253,7 @@ impl Configs {
         }));
         let entry = Entry { key: key.clone(), formal, grays: grays.into() };
         self.put(entry, current.formal.is_some(), true, cx);
-        cx.done()
+        cx.done_reply()
     }
 
     /// Writes a history row with the content that an update or removal replaces.
@@ -284,10 +284,10 @@ impl Configs {
                 details: old.details(),
             },
         };
-        self.write_row(&row, key, info.limits, cx);
+        self.write_history_row(&row, key, info.limits, cx);
     }
 
-    fn write_row(
+    fn write_history_row(
         &mut self,
         row: &Row<'_>,
         key: &ConfigKey,
@@ -300,7 +300,7 @@ impl Configs {
             return self.history.remove_all(key, &mut cx.records);
         }
         let number = cx.revision;
-        let (record, content_record, weight) = record::history(number, row);
+        let (record, content_record, weight) = record::history_records(number, row);
         cx.records.push(record);
         cx.records.extend(content_record);
         self.history.set_usage_accounting(cx.tables.budget().usage());
@@ -317,7 +317,7 @@ impl Configs {
     /// `existed` is whether the formal config existed before the write.
     pub fn put(&mut self, entry: Entry, existed: bool, notifies: bool, cx: &mut ApplyContext) {
         self.dirty.push(DirtyConfig { key: entry.key.clone(), existed, notifies });
-        self.store(entry, cx);
+        self.store_entry(entry, cx);
     }
 }
 

@@ -57,10 +57,10 @@ pub fn commands() -> Vec<Bytes> {
         Command::Publish(Publish { is_author_verified: true, ..draft(8, NAME, None, "third") }),
     ];
     let mut batch = BatchBuilder::default();
-    batch.write(Some(Md5::digest("third")), &publish(9, NAME, None, "fourth").encode());
-    batch.keep(None, name, false);
+    batch.add_write(Some(Md5::digest("third")), &publish(9, NAME, None, "fourth").encode());
+    batch.add_unchanged(None, name, false);
     let mut items = BatchBuilder::default();
-    items.write(Some(Md5::digest("fourth")), &publish(10, NAME, None, "fifth").encode());
+    items.add_write(Some(Md5::digest("fourth")), &publish(10, NAME, None, "fifth").encode());
     let items = items.finish(NAME.namespace, "", None);
     commands
         .iter()

@@ -43,12 +43,12 @@ impl Configs {
                 (budget.used() > budget.state_limit() / 2).then_some(Pass::Shrink)
             }
             Some(Pass::Shrink) => {
-                self.remove_absent(tables);
+                self.remove_absent_variants(tables);
                 (!self.preload.deferred.is_empty()).then_some(Pass::Grow)
             }
             Some(Pass::Grow) => {
                 self.preload.deferred.clear();
-                self.remove_absent(tables);
+                self.remove_absent_variants(tables);
                 None
             }
         };
@@ -59,7 +59,7 @@ impl Configs {
     }
 
     /// Applies a config or gray record of the snapshot, if the config exists in the current state.
-    pub fn preload(
+    pub fn preload_record(
         &mut self,
         table: Table,
         (key, value): (&[u8], &[u8]),
@@ -85,13 +85,13 @@ impl Configs {
         if grows && self.preload.pass == Some(Pass::Shrink) {
             self.preload.deferred.insert(new.key);
         } else if new != *old {
-            self.replace(&old, new);
+            self.replace_preloaded(&old, new);
             self.entries.flush_to(tables);
         }
         Ok(())
     }
 
-    fn remove_absent(&mut self, tables: &Tables) {
+    fn remove_absent_variants(&mut self, tables: &Tables) {
         let entries: Vec<_> = self.entries.iter().cloned().collect();
         for old in entries {
             if self.preload.deferred.contains(&old.key) {
@@ -105,13 +105,13 @@ impl Configs {
                 grays: grays.cloned().collect(),
             };
             if new.formal.is_some() != old.formal.is_some() || new.grays.len() != old.grays.len() {
-                self.replace(&old, new);
+                self.replace_preloaded(&old, new);
             }
         }
         self.entries.flush_to(tables);
     }
 
-    fn replace(&mut self, old: &Entry, new: Entry) {
+    fn replace_preloaded(&mut self, old: &Entry, new: Entry) {
         let existed = old.formal.is_some();
         self.preload.dirty.push(DirtyConfig { key: old.key.clone(), existed, notifies: true });
         if new.formal.is_none() && new.grays.is_empty() {

@@ -12,7 +12,7 @@ fn key(number: u8) -> ConfigKey {
 struct Model(Vec<(u64, u64, u32, u8)>);
 
 impl Model {
-    fn drop_at(&mut self, at: usize) -> u64 {
+    fn remove_row(&mut self, at: usize) -> u64 {
         self.0.remove(at).0
     }
 
@@ -20,11 +20,11 @@ impl Model {
         let mut dropped = Vec::new();
         while self.0.iter().filter(|row| row.3 == config).count() > entries_max.max(1) as usize {
             let first = self.0.iter().position(|row| row.3 == config).unwrap();
-            dropped.push(self.drop_at(first));
+            dropped.push(self.remove_row(first));
         }
         while self.0.iter().map(|row| u64::from(row.2)).sum::<u64>() > bytes_max && self.0.len() > 1
         {
-            dropped.push(self.drop_at(0));
+            dropped.push(self.remove_row(0));
         }
         dropped
     }
@@ -33,7 +33,7 @@ impl Model {
         let mut dropped = Vec::new();
         while dropped.len() < SWEEP_ROWS_MAX && self.0.first().is_some_and(|row| row.1 < before_ms)
         {
-            dropped.push(self.drop_at(0));
+            dropped.push(self.remove_row(0));
         }
         dropped
     }
@@ -43,7 +43,7 @@ fn has_own_record(number: u64) -> bool {
     number % 3 == 1
 }
 
-fn deleted_rows(records: &[Record]) -> Vec<u64> {
+fn deleted_row_numbers(records: &[Record]) -> Vec<u64> {
     let number = |record: &Record| {
         assert_eq!(record.value, None);
         (record.table, record::read_history_key(&record.key).unwrap())
@@ -91,18 +91,18 @@ proptest! {
                     model.0.push((now, now, bytes, config));
                 }
                 Action::EnforceLimits { config, entries_max, bytes_max } => {
-                    if let Some(config) = history.find(&key(config)) {
+                    if let Some(config) = history.find_chain(&key(config)) {
                         history.enforce_limits(config, entries_max, bytes_max, &mut records);
                     } else {
                         continue;
                     }
                     let expected = model.enforce_limits(config, entries_max, bytes_max);
-                    prop_assert_eq!(deleted_rows(&records), expected);
+                    prop_assert_eq!(deleted_row_numbers(&records), expected);
                 }
                 Action::Sweep { back_ms } => {
                     let before_ms = now.saturating_sub(back_ms);
                     history.sweep(before_ms, &mut records);
-                    prop_assert_eq!(deleted_rows(&records), model.sweep(before_ms));
+                    prop_assert_eq!(deleted_row_numbers(&records), model.sweep(before_ms));
                 }
             }
             prop_assert_eq!(history.len(), model.0.len());

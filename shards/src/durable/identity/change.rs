@@ -13,11 +13,11 @@ pub const RESOURCE_UNITS_MAX: usize = 512;
 /// Maximum password length. Longer ones are rejected, because bcrypt would ignore the rest.
 pub const PASSWORD_BYTES_MAX: usize = 72;
 
-/// A change of users, roles or permissions. Call [`Self::validate`] before proposing it.
+/// A change of users, roles or permissions. Call [`Self::check_field`] before proposing it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IdentityChange<'a> {
     /// Creates the first administrator, unless there is one.
-    FirstAdministrator {
+    CreateFirstAdmin {
         hash: Secret<'a>,
     },
     CreateUser {
@@ -51,7 +51,7 @@ pub enum IdentityChange<'a> {
         action: PermissionAction,
     },
     /// Sets the key that signs tokens, unless one is stored already.
-    OfferKey {
+    InitKey {
         key: &'a [u8],
     },
 }
@@ -59,7 +59,7 @@ pub enum IdentityChange<'a> {
 /// Why a name or resource is invalid. The client receives it with status 400.
 pub type ValidationError = std::borrow::Cow<'static, str>;
 
-fn validate(text: &str, field: &'static str, units_max: usize) -> Result<(), ValidationError> {
+fn check_field(text: &str, field: &'static str, units_max: usize) -> Result<(), ValidationError> {
     if is_blank(text) {
         return Err(format!("{field} is blank").into());
     }
@@ -70,9 +70,9 @@ fn validate(text: &str, field: &'static str, units_max: usize) -> Result<(), Val
 }
 
 impl<'a> IdentityChange<'a> {
-    const fn kind(&self) -> u8 {
+    const fn type_tag(&self) -> u8 {
         match self {
-            IdentityChange::FirstAdministrator { .. } => 1,
+            IdentityChange::CreateFirstAdmin { .. } => 1,
             IdentityChange::CreateUser { .. } => 2,
             IdentityChange::SetPassword { .. } => 3,
             IdentityChange::DeleteUser { .. } => 4,
@@ -80,16 +80,16 @@ impl<'a> IdentityChange<'a> {
             IdentityChange::RemoveRole { .. } => 6,
             IdentityChange::AddPermission { .. } => 7,
             IdentityChange::RemovePermission { .. } => 8,
-            IdentityChange::OfferKey { .. } => 9,
+            IdentityChange::InitKey { .. } => 9,
         }
     }
 
     /// Runs the checks that need no state: blank strings, lengths and control characters.
-    pub fn check(&self) -> Result<(), ValidationError> {
-        let check_user = |name: &str| validate(name, "username", NAME_UNITS_MAX);
-        let check_role = |role: &str| validate(role, "role", NAME_UNITS_MAX);
+    pub fn validate(&self) -> Result<(), ValidationError> {
+        let check_user = |name: &str| check_field(name, "username", NAME_UNITS_MAX);
+        let check_role = |role: &str| check_field(role, "role", NAME_UNITS_MAX);
         match *self {
-            IdentityChange::FirstAdministrator { .. } | IdentityChange::OfferKey { .. } => Ok(()),
+            IdentityChange::CreateFirstAdmin { .. } | IdentityChange::InitKey { .. } => Ok(()),
             IdentityChange::CreateUser { name, .. }
             | IdentityChange::SetPassword { name, .. }
             | IdentityChange::DeleteUser { name } => check_user(name),
@@ -101,16 +101,15 @@ impl<'a> IdentityChange<'a> {
                 check_role(role).and_then(|()| check_user(name))
             }
             IdentityChange::AddPermission { role, resource, .. }
-            | IdentityChange::RemovePermission { role, resource, .. } => {
-                check_role(role).and_then(|()| validate(resource, "resource", RESOURCE_UNITS_MAX))
-            }
+            | IdentityChange::RemovePermission { role, resource, .. } => check_role(role)
+                .and_then(|()| check_field(resource, "resource", RESOURCE_UNITS_MAX)),
         }
     }
 
     pub(crate) fn write(&self, writer: &mut Writer) {
-        writer.u8(self.kind());
+        writer.u8(self.type_tag());
         match *self {
-            IdentityChange::FirstAdministrator { hash } => writer.text(hash.0),
+            IdentityChange::CreateFirstAdmin { hash } => writer.text(hash.0),
             IdentityChange::CreateUser { name, hash }
             | IdentityChange::SetPassword { name, hash } => {
                 writer.text(name);
@@ -127,14 +126,14 @@ impl<'a> IdentityChange<'a> {
                 writer.text(resource);
                 writer.u8(action as u8);
             }
-            IdentityChange::OfferKey { key } => writer.bytes(key),
+            IdentityChange::InitKey { key } => writer.bytes(key),
         }
     }
 
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let kind = reader.u8()?;
         Ok(match kind {
-            1 => IdentityChange::FirstAdministrator { hash: Secret(reader.text()?) },
+            1 => IdentityChange::CreateFirstAdmin { hash: Secret(reader.text()?) },
             2 => IdentityChange::CreateUser { name: reader.text()?, hash: Secret(reader.text()?) },
             3 => IdentityChange::SetPassword { name: reader.text()?, hash: Secret(reader.text()?) },
             4 => IdentityChange::DeleteUser { name: reader.text()? },
@@ -148,7 +147,7 @@ impl<'a> IdentityChange<'a> {
                     _ => IdentityChange::RemovePermission { role, resource, action },
                 }
             }
-            9 => IdentityChange::OfferKey { key: reader.bytes()? },
+            9 => IdentityChange::InitKey { key: reader.bytes()? },
             _ => return Err("unknown identity change type"),
         })
     }

@@ -25,7 +25,7 @@ impl Fixture {
                 _ => {}
             }
         }
-        self.state.publish();
+        self.state.publish_tables();
         reply
     }
 
@@ -53,7 +53,7 @@ impl Fixture {
 }
 
 const HASH: Secret<'static> = Secret("$2a$10$hash");
-const FIRST_ADMIN: IdentityChange<'static> = IdentityChange::FirstAdministrator { hash: HASH };
+const FIRST_ADMIN: IdentityChange<'static> = IdentityChange::CreateFirstAdmin { hash: HASH };
 const CREATE_BOB: IdentityChange<'static> = IdentityChange::CreateUser { name: "bob", hash: HASH };
 const ADD_ROLE: IdentityChange<'static> = IdentityChange::AddRole { role: "dev", user: "bob" };
 const ADD_PERMISSION: IdentityChange<'static> = IdentityChange::AddPermission {
@@ -166,8 +166,8 @@ fn role_and_permission_limits_are_enforced() {
 #[test]
 fn only_the_first_proposed_signing_key_is_stored() {
     let mut fixture = Fixture::new();
-    fixture.apply_ok(IdentityChange::OfferKey { key: b"first" });
-    fixture.apply_ok(IdentityChange::OfferKey { key: b"second" });
+    fixture.apply_ok(IdentityChange::InitKey { key: b"first" });
+    fixture.apply_ok(IdentityChange::InitKey { key: b"second" });
     let identities = fixture.state.tables().identities().load_full();
     assert_eq!(&*identities.signing_key().unwrap().0, b"first");
 }
@@ -180,7 +180,7 @@ fn identities_survive_restart() {
         CREATE_BOB,
         ADD_ROLE,
         ADD_PERMISSION,
-        IdentityChange::OfferKey { key: &[7; 32] },
+        IdentityChange::InitKey { key: &[7; 32] },
     ] {
         fixture.apply_ok(change);
     }
@@ -190,18 +190,18 @@ fn identities_survive_restart() {
             Record { table: Table::Identity, key: key.clone(), value: Some(value.clone()) };
         state.load(record).unwrap();
     }
-    state.loaded();
+    state.finish_loading();
     assert_eq!(state.identities(), fixture.state.identities());
     let identities = state.tables().identities().load_full();
     assert!(identities.user("bob").is_some() && identities.epoch() > 0);
     state.clear();
     assert!(state.tables().identities().load().user("bob").is_some(), "readers keep the old table");
-    state.loaded();
+    state.finish_loading();
     assert!(state.tables().identities().load().user("bob").is_none());
 }
 
 #[test]
-fn check_rejects_invalid_names_and_resources() {
+fn validation_rejects_invalid_names_and_resources() {
     let long = "x".repeat(TOO_LONG_NAME_UNITS);
     for (change, expected) in [
         (IdentityChange::CreateUser { name: " ", hash: HASH }, "username is blank"),
@@ -226,7 +226,7 @@ fn check_rejects_invalid_names_and_resources() {
             "resource is illegal",
         ),
     ] {
-        let error = change.check().unwrap_err();
+        let error = change.validate().unwrap_err();
         assert!(error.starts_with(expected), "{change:?}: {error}");
     }
     for change in [
@@ -236,7 +236,7 @@ fn check_rejects_invalid_names_and_resources() {
         ADD_PERMISSION,
         IdentityChange::RemoveRole { role: "r", user: "" },
     ] {
-        assert_eq!(change.check(), Ok(()));
+        assert_eq!(change.validate(), Ok(()));
     }
 }
 

@@ -7,11 +7,11 @@ use crate::durable::state::{ReplicatedState, StateScope};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-fn dump(state: &ReplicatedState, kind: &Descriptor) -> String {
+fn dump(state: &ReplicatedState, kind: &KindDescriptor) -> String {
     state.dump().into_iter().find(|(name, _)| *name == kind.name).unwrap().1
 }
 
-fn apply_examples(state: &mut ReplicatedState, kind: &Descriptor) -> Vec<Record> {
+fn apply_examples(state: &mut ReplicatedState, kind: &KindDescriptor) -> Vec<Record> {
     let mut records = Vec::new();
     for command in (kind.examples)() {
         let reply = state.apply(1, &command, &mut records);
@@ -73,16 +73,16 @@ fn every_kind_is_cleared_and_loads_its_records_in_any_order() {
         let mut state = ReplicatedState::new(Arc::default());
         let empty = dump(&state, kind);
         let mut records = apply_examples(&mut state, kind);
-        state.publish();
+        state.publish_tables();
         let expected = dump(&state, kind);
         assert_ne!(expected, empty, "{}", kind.name);
         for _ in 0..2 {
             state.clear();
-            state.loaded();
+            state.finish_loading();
             assert_eq!(dump(&state, kind), empty, "{}", kind.name);
             records.reverse();
             records.iter().for_each(|record| state.load(record.clone()).unwrap());
-            state.loaded();
+            state.finish_loading();
             assert_eq!(dump(&state, kind), expected, "{}", kind.name);
         }
     }
@@ -99,7 +99,7 @@ fn each_kind_is_published_from_either_the_log_or_the_database() {
         let reader = ReplicatedState::new(state.tables().clone());
         let empty = dump(&reader, kind);
         apply_examples(&mut state, kind);
-        assert_eq!(*state.publish(), []);
+        assert_eq!(*state.publish_tables(), []);
         assert_eq!(dump(&reader, kind), empty, "{}", kind.name);
     }
 }

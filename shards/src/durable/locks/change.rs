@@ -1,6 +1,6 @@
 //! Lock commands, their encoding and their outcomes.
 
-use super::claim::{Api, LockKey, LockType, Session};
+use super::claim::{LockApi, LockKey, LockType, Session};
 use crate::codec::{DecodeError, Reader, Writer};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum LockOperation<'a> {
     Release {
         target: LockTarget<'a>,
         token: u64,
-        api: Api,
+        api: LockApi,
     },
     CancelWait {
         target: LockTarget<'a>,
@@ -51,7 +51,7 @@ pub struct Acquire<'a> {
     pub target: LockTarget<'a>,
     /// The address of a Nacos client that sent no owner; otherwise empty.
     pub address: &'a str,
-    pub api: Api,
+    pub api: LockApi,
     pub session: Session,
     pub lease_ms: u32,
     /// How long the owner stays queued without another command. 0: it is not queued.
@@ -139,7 +139,7 @@ impl<'a> LockChange<'a> {
             3 => LockOperation::Release {
                 target: LockTarget::read(reader)?,
                 token: reader.u64()?,
-                api: Api::read(reader)?,
+                api: LockApi::read(reader)?,
             },
             4 => LockOperation::CancelWait { target: LockTarget::read(reader)? },
             5 => LockOperation::EndSession { session: Session::read(reader)? },
@@ -174,11 +174,11 @@ impl<'a> Acquire<'a> {
     /// Builds a command that only records that `cluster` has taken over restored locks. It
     /// refreshes a nonexistent claim (no lock has an empty name), so older server versions can
     /// apply it too.
-    pub const fn adoption(cluster: u64) -> Self {
+    pub const fn adopt_restored(cluster: u64) -> Self {
         Self {
             target: LockTarget { lock_type: LockType::Mutex, name: "", owner: "" },
             address: "",
-            api: Api::Typed,
+            api: LockApi::Typed,
             session: Session::NONE,
             lease_ms: 0,
             queue_ms: 0,
@@ -191,7 +191,7 @@ impl<'a> Acquire<'a> {
 
     /// Whether this acquisition only extends the timeout of an existing holder or waiter.
     pub(super) fn is_refresh(&self) -> bool {
-        self.api == Api::Typed && self.is_retry
+        self.api == LockApi::Typed && self.is_retry
     }
 
     fn write(&self, writer: &mut Writer) {
@@ -211,7 +211,7 @@ impl<'a> Acquire<'a> {
         Ok(Self {
             target: LockTarget::read(reader)?,
             address: reader.text()?,
-            api: Api::read(reader)?,
+            api: LockApi::read(reader)?,
             session: Session::read(reader)?,
             lease_ms: reader.u32()?,
             queue_ms: reader.u32()?,

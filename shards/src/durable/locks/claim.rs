@@ -41,7 +41,7 @@ pub struct LockKey {
 /// The API through which a lock is used. The discriminants are persisted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Api {
+pub enum LockApi {
     /// Nacos' protocol: acquisitions are counted. A free lock is reserved for the first waiter,
     /// which must then acquire it again.
     Nacos = 1,
@@ -49,7 +49,7 @@ pub enum Api {
     Typed = 2,
 }
 
-impl Api {
+impl LockApi {
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         match reader.u8()? {
             1 => Ok(Self::Nacos),
@@ -88,7 +88,7 @@ pub struct Claim {
     pub owner: Box<str>,
     /// The address of a Nacos client that sent no owner; otherwise empty.
     pub address: Box<str>,
-    pub api: Api,
+    pub api: LockApi,
     pub session: Session,
     /// The fencing token of a holder, or the queue order of a waiter.
     pub number: u64,

@@ -1,7 +1,7 @@
 //! Lock commands for the tests that cover all resource kinds.
 
 use super::change::{Acquire, LockChange, LockOperation, LockTarget};
-use super::claim::{Api, LockType, Session};
+use super::claim::{LockApi, LockType, Session};
 use crate::durable::command::Command;
 use bytes::Bytes;
 
@@ -14,7 +14,7 @@ pub const fn session(id: u64) -> Session {
 }
 
 /// Builds an acquisition that queues for the lock of [`target`].
-pub const fn acquire(owner: &str, api: Api, id: u64) -> Acquire<'_> {
+pub const fn acquire(owner: &str, api: LockApi, id: u64) -> Acquire<'_> {
     Acquire {
         target: target(owner),
         address: "",
@@ -36,11 +36,11 @@ pub fn encode(operation: LockOperation<'_>) -> Bytes {
 /// Uses every operation, and leaves a holder and a waiter.
 pub fn commands() -> Vec<Bytes> {
     let operations = [
-        LockOperation::Acquire(acquire("a", Api::Nacos, 1)),
-        LockOperation::Acquire(acquire("b", Api::Typed, 2)),
-        LockOperation::Acquire(Acquire { address: "::1", ..acquire("c", Api::Nacos, 3) }),
+        LockOperation::Acquire(acquire("a", LockApi::Nacos, 1)),
+        LockOperation::Acquire(acquire("b", LockApi::Typed, 2)),
+        LockOperation::Acquire(Acquire { address: "::1", ..acquire("c", LockApi::Nacos, 3) }),
         LockOperation::Renew { target: target("a"), token: 2, lease_ms: 120, session: session(4) },
-        LockOperation::Release { target: target("a"), token: 0, api: Api::Nacos },
+        LockOperation::Release { target: target("a"), token: 0, api: LockApi::Nacos },
         LockOperation::CancelWait { target: target("d") },
         LockOperation::EndSession { session: session(4) },
         LockOperation::Expire { version: 3 },

@@ -1,6 +1,6 @@
 //! The records in which holders and waiters are stored.
 
-use super::claim::{Api, Claim, LockKey, LockType, Session};
+use super::claim::{Claim, LockApi, LockKey, LockType, Session};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::durable::record::{read_value, value};
 use bytes::Bytes;
@@ -39,7 +39,7 @@ impl Claim {
         let claim = Self {
             owner: reader.text()?.into(),
             address: reader.text()?.into(),
-            api: Api::read(&mut reader)?,
+            api: LockApi::read(&mut reader)?,
             session: Session::read(&mut reader)?,
             number: reader.u64()?,
             hold_count: reader.u32()?,

@@ -38,7 +38,7 @@ impl Fixture {
     }
 
     fn release(&mut self, owner: &str) -> LockOutcome {
-        self.apply(LockOperation::Release { target: target(owner), token: 0, api: Api::Nacos })
+        self.apply(LockOperation::Release { target: target(owner), token: 0, api: LockApi::Nacos })
     }
 
     fn holder(&self) -> Option<&Claim> {
@@ -50,7 +50,7 @@ impl Fixture {
         for (key, value) in self.disk.clone().into_iter().rev() {
             state.load(Record { table: Table::Lock, key, value: Some(value) }).unwrap();
         }
-        state.loaded();
+        state.finish_loading();
         Self { state, disk: self.disk.clone() }
     }
 }
@@ -63,8 +63,8 @@ fn granted_token(outcome: LockOutcome) -> u64 {
 #[test]
 fn only_a_reentrant_lock_counts_acquisitions() {
     let mut locks = Fixture::new();
-    let token = granted_token(locks.acquire(acquire("a", Api::Nacos, 1)));
-    let again = locks.acquire(acquire("a", Api::Nacos, 1));
+    let token = granted_token(locks.acquire(acquire("a", LockApi::Nacos, 1)));
+    let again = locks.acquire(acquire("a", LockApi::Nacos, 1));
     assert_eq!(again, LockOutcome::Held { token, hold_count: 2, lease_ms: 100 });
     assert_eq!(locks.release("b"), LockOutcome::NotFound);
     assert_eq!(locks.release("a"), LockOutcome::Released { hold_count: 1 });
@@ -72,7 +72,7 @@ fn only_a_reentrant_lock_counts_acquisitions() {
     assert_eq!(locks.disk.len(), 1, "only the header is left");
     for lock_type in [LockType::Mutex, LockType::NonReentrant] {
         let target = LockTarget { lock_type, ..target("a") };
-        let once = Acquire { target, queue_ms: 0, ..acquire("a", Api::Nacos, 1) };
+        let once = Acquire { target, queue_ms: 0, ..acquire("a", LockApi::Nacos, 1) };
         assert!(matches!(locks.acquire(once), LockOutcome::Held { .. }));
         assert_eq!(locks.acquire(once), LockOutcome::Busy);
     }
@@ -82,7 +82,7 @@ fn only_a_reentrant_lock_counts_acquisitions() {
 fn free_lock_is_reserved_for_the_first_waiter_until_timeout() {
     let mut locks = Fixture::new();
     for (id, owner) in (1..).zip(["a", "b", "c"]) {
-        locks.acquire(acquire(owner, Api::Nacos, id));
+        locks.acquire(acquire(owner, LockApi::Nacos, id));
     }
     locks.release("a");
     let [LockEvent::Offered { version, .. }] = locks.state.take_lock_events()[..] else { panic!() };
@@ -90,19 +90,19 @@ fn free_lock_is_reserved_for_the_first_waiter_until_timeout() {
         locks.state.locks().table().timeouts_from(version).next(),
         Some((version, WAITER_RESERVATION_MS))
     );
-    assert_eq!(locks.acquire(acquire("c", Api::Nacos, 3)), LockOutcome::Queued { position: 1 });
+    assert_eq!(locks.acquire(acquire("c", LockApi::Nacos, 3)), LockOutcome::Queued { position: 1 });
     assert_eq!(
-        locks.acquire(Acquire { queue_ms: 0, ..acquire("d", Api::Typed, 4) }),
+        locks.acquire(Acquire { queue_ms: 0, ..acquire("d", LockApi::Typed, 4) }),
         LockOutcome::Busy
     );
     assert_eq!(locks.apply(LockOperation::Expire { version }), LockOutcome::Removed);
-    assert!(matches!(locks.acquire(acquire("c", Api::Nacos, 3)), LockOutcome::Held { .. }));
+    assert!(matches!(locks.acquire(acquire("c", LockApi::Nacos, 3)), LockOutcome::Held { .. }));
 }
 
 #[test]
 fn renewal_cancels_pending_expiry_and_never_shortens_lease() {
     let mut locks = Fixture::new();
-    let token = granted_token(locks.acquire(acquire("a", Api::Nacos, 1)));
+    let token = granted_token(locks.acquire(acquire("a", LockApi::Nacos, 1)));
     let version = locks.holder().unwrap().version;
     let renew = |token| LockOperation::Renew {
         target: target("a"),
@@ -129,8 +129,8 @@ fn renewal_cancels_pending_expiry_and_never_shortens_lease() {
 #[test]
 fn a_duplicate_acquisition_returns_the_same_grant() {
     let mut locks = Fixture::new();
-    let first = locks.acquire(acquire("a", Api::Typed, 1));
-    assert_eq!(locks.acquire(acquire("a", Api::Typed, 2)), first);
+    let first = locks.acquire(acquire("a", LockApi::Typed, 1));
+    assert_eq!(locks.acquire(acquire("a", LockApi::Typed, 2)), first);
     for id in [1, 2] {
         assert_eq!(
             locks.apply(LockOperation::EndSession { session: session(id) }),
@@ -138,9 +138,9 @@ fn a_duplicate_acquisition_returns_the_same_grant() {
         );
     }
     locks.release("a");
-    let refresh = Acquire { is_retry: true, ..acquire("a", Api::Typed, 1) };
+    let refresh = Acquire { is_retry: true, ..acquire("a", LockApi::Typed, 1) };
     assert_eq!(locks.acquire(refresh), LockOutcome::NotFound);
-    let retry = |id| Acquire { is_retry: true, ..acquire("b", Api::Nacos, id) };
+    let retry = |id| Acquire { is_retry: true, ..acquire("b", LockApi::Nacos, id) };
     let first = locks.acquire(retry(3));
     assert_eq!(locks.acquire(retry(4)), first);
 }
@@ -148,9 +148,9 @@ fn a_duplicate_acquisition_returns_the_same_grant() {
 #[test]
 fn adopting_restored_locks_changes_only_the_cluster_id() {
     let mut locks = Fixture::new();
-    locks.acquire(acquire("a", Api::Typed, 1));
+    locks.acquire(acquire("a", LockApi::Typed, 1));
     let (header, holder) = (locks.state.locks().header(), locks.holder().cloned());
-    assert_eq!(locks.acquire(Acquire::adoption(11)), LockOutcome::NotFound);
+    assert_eq!(locks.acquire(Acquire::adopt_restored(11)), LockOutcome::NotFound);
     let locks = locks.reload();
     assert_eq!(locks.state.locks().header(), LockHeader { cluster: 11, ..header });
     assert_eq!((locks.holder().cloned(), locks.state.locks().table().claim_count()), (holder, 1));
@@ -160,7 +160,7 @@ fn adopting_restored_locks_changes_only_the_cluster_id() {
 fn lock_limits_reject_only_new_claims() {
     let mut locks = Fixture::new();
     let limited =
-        |owner| Acquire { claims_max: 3, waiters_max: 1, ..acquire(owner, Api::Typed, 1) };
+        |owner| Acquire { claims_max: 3, waiters_max: 1, ..acquire(owner, LockApi::Typed, 1) };
     locks.acquire(limited("a"));
     locks.acquire(limited("b"));
     assert_eq!(locks.acquire(limited("c")), LockOutcome::TooManyWaiters);
@@ -174,7 +174,7 @@ fn lock_limits_reject_only_new_claims() {
 fn fencing_tokens_increase_even_if_the_clock_goes_back() {
     let mut locks = Fixture::new();
     let tokens = [2_000, 1_000, u64::MAX, 3_000].map(|at_ms| {
-        let operation = LockOperation::Acquire(acquire("a", Api::Nacos, 1));
+        let operation = LockOperation::Acquire(acquire("a", LockApi::Nacos, 1));
         let outcome = locks.apply_encoded(&Command::Lock(LockChange { at_ms, operation }).encode());
         locks.release("a");
         granted_token(outcome)
@@ -218,7 +218,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(16))]
 
     #[test]
-    fn grants_are_in_queue_order_with_increasing_tokens_across_restarts(
+    fn grants_are_fifo_with_increasing_tokens_across_restarts(
         steps in prop::collection::vec((0..7u8, 0..4usize, any::<bool>()), 1..80),
     ) {
         let (mut locks, mut last_token) = (Fixture::new(), 0);
@@ -226,7 +226,7 @@ proptest! {
             let (owner, id) = (["a", "b", "c", "d"][index], index as u64);
             let before = locks.state.locks().table().get(&target("").key()).cloned();
             let before = before.unwrap_or_default();
-            let api = if is_typed { Api::Typed } else { Api::Nacos };
+            let api = if is_typed { LockApi::Typed } else { LockApi::Nacos };
             let version = locks.state.locks().table().timeouts_from(0).nth(index);
             let is_acquire = step <= 2;
             locks.apply(match step {

@@ -49,7 +49,7 @@ impl Store {
     fn apply(&mut self, command: &[u8]) -> usize {
         let reply = self.state.apply(1, command, &mut self.records);
         assert!(matches!(reply, CommandReply::Done { .. }), "{reply:?}");
-        self.state.publish().len()
+        self.state.publish_tables().len()
     }
 
     fn put(&mut self, name: (&str, &str), content: &str, history_entries_max: u32) -> usize {
@@ -84,7 +84,7 @@ impl Store {
     }
 }
 
-fn record(scope: &str) -> Value {
+fn resource_record(scope: &str) -> Value {
     json!({
         "name": "a", "enabled": true, "owner": "alice", "scope": scope,
         "labels": {"latest": "1"}, "versions": [{"version": "1", "author": "alice"}],
@@ -120,7 +120,7 @@ fn history_is_omitted_only_from_the_required_cluster_version() {
 #[test]
 fn only_the_owner_reads_the_configs_of_a_private_resource() {
     let (mut store, both) = (Store::new(), ["alice", "bob"]);
-    store.put(RECORD, &record("PRIVATE").to_string(), 9);
+    store.put(RECORD, &resource_record("PRIVATE").to_string(), 9);
     assert_eq!([VERSION, MIRROR].map(|it| store.readers(it)), [["alice"]; 2]);
     assert_eq!(store.readers(("nacos-ai-prompt", "b.json")), both);
 
@@ -129,21 +129,21 @@ fn only_the_owner_reads_the_configs_of_a_private_resource() {
     let latest: BTreeMap<_, _> =
         store.records.iter().map(|it| ((it.table as u8, it.key.clone()), it.clone())).collect();
     latest.into_values().for_each(|record| store.state.load(record).unwrap());
-    store.state.loaded();
+    store.state.finish_loading();
     assert_eq!(store.readers(VERSION), ["alice"]);
 
-    let mut deleted = record("PRIVATE");
+    let mut deleted = resource_record("PRIVATE");
     deleted["pending"] = json!({"retired": [{"version": deleted["versions"][0]}]});
     (deleted["versions"], deleted["labels"]) = (json!([]), json!({}));
     store.put(RECORD, &deleted.to_string(), 9);
     assert_eq!((store.readers(VERSION), store.readers(MIRROR)), (vec!["alice"], both.to_vec()));
-    store.put(RECORD, &record("PUBLIC").to_string(), 9);
+    store.put(RECORD, &resource_record("PUBLIC").to_string(), 9);
     assert_eq!(store.readers(VERSION), both);
 }
 
 #[test]
 fn clearing_the_owner_keeps_the_record_size() {
-    let (mut store, content) = (Store::new(), record("PRIVATE").to_string());
+    let (mut store, content) = (Store::new(), resource_record("PRIVATE").to_string());
     store.put(RECORD, &content, 9);
     let tables = store.state.tables().clone();
     assert!(
@@ -154,7 +154,7 @@ fn clearing_the_owner_keeps_the_record_size() {
     assert!(store.readers(VERSION).is_empty() && records_owned_by(&tables, "alice").is_empty());
     let entry = tables.get_any(key(RECORD).name()).unwrap();
     let released = entry.formal.as_ref().unwrap().content();
-    let mut expected = record("PRIVATE");
+    let mut expected = resource_record("PRIVATE");
     expected["owner"] = "".into();
     assert_eq!((released.len(), released.parse().unwrap()), (content.len(), expected));
 }

@@ -3,7 +3,7 @@
 use crate::codec::Writer;
 use crate::durable::command::Command;
 use crate::durable::naming::{
-    ClusterDraft, EditDraft, EditMode, EncodedInstance, InstanceRef, InstanceRefs, NamingChange,
+    ClusterDraft, EditMode, EncodedInstance, InstanceRef, InstanceRefs, NamingChange, OverrideEdit,
     ServiceRef, SettingsDraft,
 };
 use crate::key::Core;
@@ -32,7 +32,7 @@ pub fn commands() -> Vec<Bytes> {
         checker: r#"{"type":"NONE"}"#,
         metadata: "{}",
     };
-    let edit = EditDraft {
+    let edit = OverrideEdit {
         mode: EditMode::Patch,
         weight_bits: None,
         enabled: Some(false),
@@ -42,7 +42,7 @@ pub fn commands() -> Vec<Bytes> {
         [InstanceRef { ip, port, cluster: "DEFAULT", revision: 0 }].into_iter(),
     );
     let changes = [
-        NamingChange::Create { service, seen: 0, ephemeral: false, settings },
+        NamingChange::Create { service, if_revision: 0, ephemeral: false, settings },
         NamingChange::Register { service, instance: EncodedInstance(&encoded) },
         NamingChange::SetCluster { service, cluster },
         NamingChange::Edit { service, edit, instances: InstanceRefs::new(&instances) },

@@ -25,7 +25,7 @@ fn instance_key(service: &ServiceKey, ip: &str, port: i32) -> Bytes {
     key.finish().into()
 }
 
-pub fn instance(service: &ServiceKey, stored: &PersistentInstance) -> Record {
+pub fn instance_record(service: &ServiceKey, stored: &PersistentInstance) -> Record {
     let mut writer = value(128);
     writer.u64(stored.revision);
     stored.host.encode(&mut writer);
@@ -99,7 +99,7 @@ fn override_key(service: &ServiceKey, value: &Override) -> Bytes {
     key.finish().into()
 }
 
-pub fn instance_metadata(service: &ServiceKey, over: &Override) -> Record {
+pub fn override_record(service: &ServiceKey, over: &Override) -> Record {
     let mut writer = value(128);
     writer.u64(over.revision);
     let metadata = pairs_to_json(&over.metadata);
@@ -113,12 +113,12 @@ pub fn delete_override(service: &ServiceKey, value: &Override) -> Record {
 }
 
 #[derive(Debug)]
-pub enum Metadata {
+pub enum MetadataRecord {
     Service(ServiceKey, ExplicitSettings),
     Instance(ServiceKey, Override),
 }
 
-pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> {
+pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<MetadataRecord, DecodeError> {
     let mut key = Reader::new(key);
     let kind = key.u8()?;
     let service = ServiceRef::read(&mut key)?.key();
@@ -127,7 +127,7 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> 
     let read = match kind {
         SERVICE_TAG => {
             let explicit = read_explicit_settings(revision, &mut value)?;
-            Metadata::Service(service, explicit)
+            MetadataRecord::Service(service, explicit)
         }
         INSTANCE_TAG => {
             let (ip, port, cluster) = (key.text()?, key.u32()? as i32, key.text()?);
@@ -147,7 +147,7 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<Metadata, DecodeError> 
                 enabled,
                 metadata: metadata.into_owned(),
             };
-            Metadata::Instance(service, over)
+            MetadataRecord::Instance(service, over)
         }
         _ => return Err("unknown metadata record type"),
     };

@@ -38,8 +38,8 @@ fn encode_host(ip: &str, port: i64, healthy: bool) -> Vec<u8> {
 impl Fixture {
     fn new() -> Self {
         let mut state = ReplicatedState::new(Arc::default());
-        state.loaded();
-        state.take_touched_slots();
+        state.finish_loading();
+        state.take_changed_slots();
         Self { state, disk: BTreeMap::new() }
     }
 
@@ -64,11 +64,11 @@ impl Fixture {
     }
 
     fn entry(&mut self) -> Option<Arc<Entry>> {
-        self.state.publish();
+        self.state.publish_tables();
         self.state.tables().services().get(&SERVICE.key())
     }
 
-    fn edit(&mut self, ip: &str, edit: EditDraft<'_>) -> CommandReply {
+    fn edit(&mut self, ip: &str, edit: OverrideEdit<'_>) -> CommandReply {
         let instance = InstanceRef { ip, port: 80, cluster: "DEFAULT", revision: 0 };
         let instances = InstanceRef::encode_list(std::iter::once(instance));
         self.apply_change(NamingChange::Edit {
@@ -78,8 +78,9 @@ impl Fixture {
         })
     }
 
-    fn set_health(&mut self, ip: &str, healthy: bool, seen: u64) -> CommandReply {
-        let change = HealthChange { service: SERVICE, ip, port: 80, healthy, revision: seen };
+    fn set_health(&mut self, ip: &str, healthy: bool, if_revision: u64) -> CommandReply {
+        let change =
+            HealthChange { service: SERVICE, ip, port: 80, healthy, revision: if_revision };
         let list = HealthChange::encode_list(std::iter::once(change));
         self.apply_change(NamingChange::SetHealth { changes: HealthChanges::new(&list) })
     }
@@ -90,7 +91,7 @@ impl Fixture {
             let (table, key, value) = (*table, key.clone(), Some(value.clone()));
             state.load(Record { table, key, value }).unwrap();
         }
-        state.loaded();
+        state.finish_loading();
         state
     }
 
@@ -107,9 +108,9 @@ fn rejection_code(reply: CommandReply) -> Code {
     }
 }
 
-fn patch(weight: Option<f64>, metadata: Option<&str>) -> EditDraft<'_> {
+fn patch(weight: Option<f64>, metadata: Option<&str>) -> OverrideEdit<'_> {
     let weight_bits = weight.map(f64::to_bits);
-    EditDraft { mode: EditMode::Patch, weight_bits, enabled: None, metadata }
+    OverrideEdit { mode: EditMode::Patch, weight_bits, enabled: None, metadata }
 }
 
 #[test]
@@ -127,10 +128,10 @@ fn batch_is_published_atomically_and_marks_its_slot() {
     let entry = fixture.entry().unwrap();
     let ips: Vec<_> = entry.instances.iter().map(|stored| stored.host.ip()).collect();
     assert_eq!(ips, ["10.0.0.1", "10.0.0.2"]);
-    assert_eq!(*fixture.state.take_touched_slots(), [SERVICE.key().slot()]);
+    assert_eq!(*fixture.state.take_changed_slots(), [SERVICE.key().slot()]);
     assert_eq!(fixture.state.tables().services().version(), 1);
-    fixture.state.publish();
-    assert_eq!((*fixture.state.take_touched_slots()).len(), 0);
+    fixture.state.publish_tables();
+    assert_eq!((*fixture.state.take_changed_slots()).len(), 0);
     let deregister = |ip| NamingChange::Deregister { service: SERVICE, ip, port: 80 };
     fixture.apply_change(deregister("10.0.0.1"));
     fixture.apply_change(deregister("10.0.0.1"));
@@ -167,9 +168,9 @@ fn health_change_applies_only_to_checked_registration() {
 #[test]
 fn service_create_and_remove_check_the_revision() {
     let mut fixture = Fixture::new();
-    let create = |seen, ephemeral| NamingChange::Create {
+    let create = |if_revision, ephemeral| NamingChange::Create {
         service: SERVICE,
-        seen,
+        if_revision,
         ephemeral,
         settings: SETTINGS,
     };
@@ -182,7 +183,7 @@ fn service_create_and_remove_check_the_revision() {
     );
     assert_eq!(fixture.apply_change(create(1, false)), CommandReply::Done { revision: 2 });
     fixture.register("10.0.0.1", true);
-    let remove = |seen| NamingChange::Remove { service: SERVICE, seen };
+    let remove = |if_revision| NamingChange::Remove { service: SERVICE, if_revision };
     assert_eq!(rejection_code(fixture.apply_change(remove(2))), Code::ServiceDeleteFailure);
     fixture.apply_change(NamingChange::Deregister { service: SERVICE, ip: "10.0.0.1", port: 80 });
     assert_eq!(
@@ -221,26 +222,26 @@ fn edit_modes_combine_with_existing_override() {
     let ip = "10.0.0.1";
     fixture.edit(ip, patch(Some(2.0), Some("{\"a\":\"1\"}")));
     fixture.edit(ip, patch(None, Some("{\"b\":\"2\"}")));
-    let merge = EditDraft { mode: EditMode::Merge, ..patch(None, Some("{\"c\":\"3\"}")) };
+    let merge = OverrideEdit { mode: EditMode::Merge, ..patch(None, Some("{\"c\":\"3\"}")) };
     fixture.edit(ip, merge);
     let current = |fixture: &mut Fixture| {
         let over = fixture.entry().unwrap().overrides[0].clone();
         (over.weight, over.enabled, replicated::pairs_to_json(&over.metadata))
     };
     assert_eq!(current(&mut fixture), (Some(2.0), None, "{\"b\":\"2\",\"c\":\"3\"}".into()));
-    let without = EditDraft { mode: EditMode::RemoveKeys, ..patch(None, Some("{\"b\":\"\"}")) };
+    let without = OverrideEdit { mode: EditMode::RemoveKeys, ..patch(None, Some("{\"b\":\"\"}")) };
     fixture.edit(ip, without);
     assert_eq!(current(&mut fixture), (Some(2.0), None, "{\"c\":\"3\"}".into()));
     let enabled = Some(false);
-    fixture.edit(ip, EditDraft { mode: EditMode::Replace, enabled, ..patch(None, None) });
+    fixture.edit(ip, OverrideEdit { mode: EditMode::Replace, enabled, ..patch(None, None) });
     assert_eq!(current(&mut fixture), (None, enabled, "{}".into()));
     assert_eq!(rejection_code(fixture.edit(ip, patch(None, Some("[]")))), Code::InvalidParam);
     let many: Vec<_> = (0..=OVERRIDE_KEYS_MAX).map(|key| format!("\"{key}\":\"\"")).collect();
     let many = format!("{{{}}}", many.join(","));
     assert_eq!(rejection_code(fixture.edit(ip, patch(None, Some(&many)))), Code::OverThreshold);
     let revision = fixture.entry().unwrap().overrides[0].revision;
-    for (seen, left) in [(revision - 1, 1), (revision, 0), (revision, 0)] {
-        let instance = InstanceRef { ip, port: 80, cluster: "DEFAULT", revision: seen };
+    for (if_revision, left) in [(revision - 1, 1), (revision, 0), (revision, 0)] {
+        let instance = InstanceRef { ip, port: 80, cluster: "DEFAULT", revision: if_revision };
         let instances = InstanceRef::encode_list(std::iter::once(instance));
         fixture.apply_change(NamingChange::RemoveOverrides {
             service: SERVICE,
@@ -269,7 +270,7 @@ fn instances_services_and_overrides_over_the_limit_are_rejected() {
 
 /// Loading the same records again must not count as a change: owner cores are not notified.
 #[test]
-fn reopened_store_has_the_same_state() {
+fn reloading_the_records_restores_the_same_state() {
     let mut fixture = Fixture::new();
     fixture.register("10.0.0.1", true);
     fixture.edit("10.0.0.1", patch(Some(2.0), None));
@@ -284,7 +285,7 @@ fn reopened_store_has_the_same_state() {
         let (table, key, value) = (*table, key.clone(), Some(value.clone()));
         fixture.state.load(Record { table, key, value }).unwrap();
     }
-    fixture.state.loaded();
+    fixture.state.finish_loading();
     assert_eq!(fixture.entry(), before);
     assert_eq!(fixture.state.service_counts(), (1, 0, 1));
     let twice = fixture.disk.iter().find(|((table, _), _)| *table == Table::Instance).unwrap();
@@ -316,14 +317,19 @@ fn arb_step() -> impl Strategy<Value = Step> {
     prop_oneof![
         (0u8..4, any::<bool>()).prop_map(|(ip, healthy)| Step::Register(ip, healthy)),
         (0u8..4).prop_map(Step::Deregister),
-        (0u8..4, any::<bool>(), 0u64..12).prop_map(|(ip, on, seen)| Step::Health(ip, on, seen)),
-        (0u64..12, any::<bool>()).prop_map(|(seen, ephemeral)| Step::Create(seen, ephemeral)),
+        (0u8..4, any::<bool>(), 0u64..12).prop_map(|(ip, on, if_revision)| Step::Health(
+            ip,
+            on,
+            if_revision
+        )),
+        (0u64..12, any::<bool>())
+            .prop_map(|(if_revision, ephemeral)| Step::Create(if_revision, ephemeral)),
         Just(Step::Update),
         (0u64..12).prop_map(Step::Remove),
         (0u8..3).prop_map(Step::Cluster),
         (0u8..4, mode, proptest::option::of(0u8..3))
             .prop_map(|(ip, mode, key)| Step::Edit(ip, mode, key)),
-        (0u8..4, 0u64..12).prop_map(|(ip, seen)| Step::RemoveOverride(ip, seen)),
+        (0u8..4, 0u64..12).prop_map(|(ip, if_revision)| Step::RemoveOverride(ip, if_revision)),
         Just(Step::Publish),
     ]
 }
@@ -336,17 +342,21 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
             let ip = ip(number);
             fixture.apply_change(NamingChange::Deregister { service: SERVICE, ip: &ip, port: 80 })
         }
-        Step::Health(number, healthy, seen) => fixture.set_health(&ip(number), healthy, seen),
-        Step::Create(seen, ephemeral) => fixture.apply_change(NamingChange::Create {
+        Step::Health(number, healthy, if_revision) => {
+            fixture.set_health(&ip(number), healthy, if_revision)
+        }
+        Step::Create(if_revision, ephemeral) => fixture.apply_change(NamingChange::Create {
             service: SERVICE,
-            seen,
+            if_revision,
             ephemeral,
             settings: SETTINGS,
         }),
         Step::Update => {
             fixture.apply_change(NamingChange::Update { service: SERVICE, settings: SETTINGS })
         }
-        Step::Remove(seen) => fixture.apply_change(NamingChange::Remove { service: SERVICE, seen }),
+        Step::Remove(if_revision) => {
+            fixture.apply_change(NamingChange::Remove { service: SERVICE, if_revision })
+        }
         Step::Cluster(number) => {
             let name = format!("c{number}");
             let cluster = ClusterDraft {
@@ -362,11 +372,12 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
             let metadata = key.map(|key| format!("{{\"k{key}\":\"{key}\"}}"));
             let enabled = key.map(|key| key == 0);
             let metadata = metadata.as_deref();
-            fixture.edit(&ip(number), EditDraft { mode, weight_bits: None, enabled, metadata })
+            fixture.edit(&ip(number), OverrideEdit { mode, weight_bits: None, enabled, metadata })
         }
-        Step::RemoveOverride(number, seen) => {
+        Step::RemoveOverride(number, if_revision) => {
             let ip = ip(number);
-            let instance = InstanceRef { ip: &ip, port: 80, cluster: "DEFAULT", revision: seen };
+            let instance =
+                InstanceRef { ip: &ip, port: 80, cluster: "DEFAULT", revision: if_revision };
             let instances = InstanceRef::encode_list(std::iter::once(instance));
             fixture.apply_change(NamingChange::RemoveOverrides {
                 service: SERVICE,
@@ -374,7 +385,7 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
             })
         }
         Step::Publish => {
-            fixture.state.publish();
+            fixture.state.publish_tables();
             CommandReply::Done { revision: fixture.state.revision() }
         }
     }
@@ -383,21 +394,21 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
 proptest! {
     /// The same commands give the same state, replies and records, despite batching and restarts.
     #[test]
-    fn state_is_identical_after_restart(
+    fn restart_preserves_state_and_replies(
         before in vec(arb_step(), 0..40),
         after in vec(arb_step(), 0..10),
     ) {
         let mut fixture = Fixture::new();
         before.iter().for_each(|step| _ = run_step(&mut fixture, step));
-        fixture.state.publish();
+        fixture.state.publish_tables();
         let mut other = Fixture { state: fixture.reload(), disk: fixture.disk.clone() };
         prop_assert_eq!(Fixture::all_entries(&fixture.state), Fixture::all_entries(&other.state));
         prop_assert_eq!(fixture.state.service_counts(), other.state.service_counts());
         for step in &after {
             prop_assert_eq!(run_step(&mut fixture, step), run_step(&mut other, step), "{:?}", step);
         }
-        fixture.state.publish();
-        other.state.publish();
+        fixture.state.publish_tables();
+        other.state.publish_tables();
         prop_assert_eq!(&fixture.disk, &other.disk);
         prop_assert_eq!(Fixture::all_entries(&fixture.state), Fixture::all_entries(&other.state));
         let entries = Fixture::all_entries(&fixture.state);

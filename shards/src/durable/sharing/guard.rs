@@ -34,7 +34,7 @@ fn check_limit(count: usize, max: usize, what: &str) -> CheckResult {
 
 /// Rejects an overlap of a link and an approval policy, unless the link explicitly bypasses
 /// approval. A source's changes would otherwise reach the linked names without approval.
-fn check_approval(link: &Link, policy: &Policy) -> CheckResult {
+fn check_overlap(link: &Link, policy: &Policy) -> CheckResult {
     let Header { name, kind, group, pattern, .. } = &link.header;
     let overlaps = overlap(group, &policy.group) && overlap(pattern, &policy.data_id);
     if *kind != Kind::Config || link.bypasses_approval || !overlaps {
@@ -61,16 +61,16 @@ impl SharingValidator<'_> {
             Command::Sharing { request } => {
                 self.check_edit(&decode(request).map_err(|_| kind::unhandled_reply())?)
             }
-            Command::DeleteNamespace { id } => self.check_deletion(id),
+            Command::DeleteNamespace { id } => self.check_namespace_deletion(id),
             Command::Change(change) => match change.request().operation {
                 ChangeOperation::SetPolicy { policy } => {
                     // A policy for a mistyped namespace ID would protect nothing. Configs can exist
                     // without a namespace record, so they count too.
                     if self.config_counts.get(change.namespace()) == 0 {
-                        self.check_namespace(change.namespace())?;
+                        self.check_namespace_exists(change.namespace())?;
                     }
                     let links = self.rules.links_of(change.namespace());
-                    links.iter().try_for_each(|link| check_approval(link, &policy))
+                    links.iter().try_for_each(|link| check_overlap(link, &policy))
                 }
                 _ => Ok(()),
             },
@@ -80,7 +80,7 @@ impl SharingValidator<'_> {
 
     /// Rejects deleting a namespace with exports or links: a new one with its ID would inherit
     /// them.
-    fn check_deletion(&self, id: &str) -> CheckResult {
+    fn check_namespace_deletion(&self, id: &str) -> CheckResult {
         if self.rules.links_of(id).is_empty() && self.rules.exports_of(id).is_empty() {
             return Ok(());
         }
@@ -117,7 +117,7 @@ impl SharingValidator<'_> {
             return reject(Code::ResourceConflict, text);
         }
         if old.is_none() {
-            self.check_namespace(namespace)?;
+            self.check_namespace_exists(namespace)?;
             check_limit(headers.len() + 1, PER_NAMESPACE_MAX, &format!("{side}s per namespace"))?;
             check_limit(total + 1, RECORDS_MAX, &format!("{side}s"))?;
         }
@@ -128,7 +128,7 @@ impl SharingValidator<'_> {
         }
     }
 
-    fn check_namespace(&self, id: &str) -> CheckResult {
+    fn check_namespace_exists(&self, id: &str) -> CheckResult {
         if id == PUBLIC || self.namespaces.get(id).is_some() {
             return Ok(());
         }
@@ -143,7 +143,7 @@ impl SharingValidator<'_> {
         let old = self.rules.exports_of(namespace).iter().find(|it| it.header.name == *name);
         // A consumer namespace that no longer exists must not prevent removing another consumer.
         let mut added = export.consumers.iter().filter(|it| old.is_none_or(|old| !old.allows(it)));
-        added.try_for_each(|consumer| self.check_namespace(consumer))?;
+        added.try_for_each(|consumer| self.check_namespace_exists(consumer))?;
         let total: usize = self.rules.exports().map(|export| export.consumers.len()).sum();
         let total = total + export.consumers.len() - old.map_or(0, |old| old.consumers.len());
         check_limit(total, ALL_CONSUMERS_MAX, "consumers of all exports")
@@ -161,7 +161,7 @@ impl SharingValidator<'_> {
         for source in
             link.sources.iter().filter(|source| !self.rules.is_exported_for_link(link, source))
         {
-            self.check_namespace(&source.namespace)?;
+            self.check_namespace_exists(&source.namespace)?;
             let (from, kind, group) = (&source.namespace, kind.name(), source.group_for(group));
             let text = format!(
                 "namespace {from} exports no {kind} that matches {group}/{pattern} to namespace \
@@ -169,7 +169,7 @@ impl SharingValidator<'_> {
             );
             reject(Code::ParameterValidateError, text)?;
         }
-        self.changes.policies(namespace).iter().try_for_each(|policy| check_approval(link, policy))
+        self.changes.policies(namespace).iter().try_for_each(|policy| check_overlap(link, policy))
     }
 }
 

@@ -124,7 +124,7 @@ fn a_conditional_edit_requires_the_current_revision() {
 }
 
 #[test]
-fn link_overlaps_a_policy_only_if_it_bypasses_approval() {
+fn link_may_overlap_a_policy_only_if_it_bypasses_approval() {
     let mut store = Store::new();
     store.set_policy("db*").unwrap();
     assert_eq!(store.link(config_link("l", "*.yaml")), Err(Code::ApprovalRequired));
@@ -162,7 +162,7 @@ fn ai_registry_names_are_never_shared() {
 }
 
 #[test]
-fn records_and_consumers_are_limited() {
+fn export_and_consumer_counts_are_limited() {
     let ids: Vec<_> = (0..=CONSUMERS_MAX).map(|at| format!("n{at:04}")).collect();
     let ids: Vec<_> = ids.iter().map(String::as_str).collect();
     let accepted = |per_namespace: usize, consumers: &[&str]| {

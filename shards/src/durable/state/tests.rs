@@ -27,7 +27,7 @@ struct Fixture {
 impl Fixture {
     fn new() -> Self {
         let mut state = ReplicatedState::new(Arc::default());
-        assert_eq!(*state.loaded(), []);
+        assert_eq!(*state.finish_loading(), []);
         state.tables().set_ready();
         Self { state, disk: BTreeMap::new(), now_ms: 1_000 }
     }
@@ -48,7 +48,7 @@ impl Fixture {
         reply
     }
 
-    fn draft<'a>(&mut self, data_id: &'a str, content: &'a str) -> Publish<'a> {
+    fn build_publish<'a>(&mut self, data_id: &'a str, content: &'a str) -> Publish<'a> {
         self.now_ms += 1;
         Publish {
             at_ms: self.now_ms,
@@ -64,15 +64,15 @@ impl Fixture {
         }
     }
 
-    fn publish(&mut self, data_id: &str, content: &str) -> CommandReply {
-        let draft = self.draft(data_id, content);
+    fn publish_config(&mut self, data_id: &str, content: &str) -> CommandReply {
+        let draft = self.build_publish(data_id, content);
         self.apply(Command::Publish(draft))
     }
 
     fn publish_tag(&mut self, data_id: &str, tag: &str, content: &str) -> CommandReply {
         let gray_name = format!("tag_{tag}");
         let rule = Rule { kind: RuleKind::Tag, expression: tag, priority: 1 };
-        let draft = self.draft(data_id, content);
+        let draft = self.build_publish(data_id, content);
         let gray = Some(GrayDraft { name: &gray_name, rule });
         self.apply(Command::Publish(Publish { gray, ..draft }))
     }
@@ -136,7 +136,7 @@ impl Fixture {
                     None => {
                         let entry =
                             self.state.kinds.configs.entries.get(target.key.name()).unwrap();
-                        target.variant_in(entry).unwrap().content().into_owned()
+                        target.matching_variant(entry).unwrap().content().into_owned()
                     }
                 }
             }
@@ -149,7 +149,7 @@ impl Fixture {
             let (table, key, value) = (*table, key.clone(), Some(value.clone()));
             state.load(Record { table, key, value }).unwrap();
         }
-        state.loaded();
+        state.finish_loading();
         state
     }
 }
@@ -173,19 +173,22 @@ fn expect_rejection(reply: CommandReply) -> (Code, String) {
 #[test]
 fn batch_is_published_atomically_with_one_change_per_config() {
     let mut fixture = Fixture::new();
-    assert_eq!(fixture.publish("a", "1"), CommandReply::Done { revision: 1 });
-    fixture.publish("a", "2");
-    fixture.publish("b", "1");
-    fixture.publish("c", "1");
+    assert_eq!(fixture.publish_config("a", "1"), CommandReply::Done { revision: 1 });
+    fixture.publish_config("a", "2");
+    fixture.publish_config("b", "1");
+    fixture.publish_config("c", "1");
     fixture.remove("c", "");
     assert_eq!(fixture.content("a"), None, "nothing is visible before publishing");
-    let changes = fixture.state.publish();
+    let changes = fixture.state.publish_tables();
     let added = Some(NameChange::Added);
     assert_eq!(summarize(&changes), [("a", true, added), ("b", true, added), ("c", true, None)]);
     assert_eq!((fixture.content("a").as_deref(), fixture.content("c")), (Some("2"), None));
     fixture.remove("a", "");
-    assert_eq!(summarize(&fixture.state.publish()), [("a", true, Some(NameChange::Deleted))]);
-    assert_eq!(summarize(&fixture.state.publish()), []);
+    assert_eq!(
+        summarize(&fixture.state.publish_tables()),
+        [("a", true, Some(NameChange::Deleted))]
+    );
+    assert_eq!(summarize(&fixture.state.publish_tables()), []);
     assert_eq!(fixture.state.tables().config_count(), 1);
 }
 
@@ -193,12 +196,12 @@ fn batch_is_published_atomically_with_one_change_per_config() {
 #[test]
 fn listeners_are_notified_only_of_content_changes() {
     let mut fixture = Fixture::new();
-    fixture.publish("a", "1");
-    fixture.state.publish();
-    let draft = fixture.draft("a", "1");
+    fixture.publish_config("a", "1");
+    fixture.state.publish_tables();
+    let draft = fixture.build_publish("a", "1");
     let details = Details { config_type: "yaml", ..draft.details };
     fixture.apply(Command::Publish(Publish { details, ..draft }));
-    assert_eq!(summarize(&fixture.state.publish()), []);
+    assert_eq!(summarize(&fixture.state.publish_tables()), []);
     let entry = fixture.state.tables().get(name("a")).unwrap();
     let formal = entry.formal.as_ref().unwrap();
     assert_eq!(formal.details().config_type, "yaml");
@@ -206,14 +209,14 @@ fn listeners_are_notified_only_of_content_changes() {
     assert_eq!(fixture.history_rows().len(), 2, "there is a history row anyway");
     // The rule of a gray variant counts as content.
     fixture.publish_tag("a", "t", "x");
-    assert_eq!(summarize(&fixture.state.publish()), [("a", true, None)]);
+    assert_eq!(summarize(&fixture.state.publish_tables()), [("a", true, None)]);
     fixture.publish_tag("a", "t", "x");
-    assert_eq!(summarize(&fixture.state.publish()), []);
-    let draft = fixture.draft("a", "x");
+    assert_eq!(summarize(&fixture.state.publish_tables()), []);
+    let draft = fixture.build_publish("a", "x");
     let rule = Rule { kind: RuleKind::Tag, expression: "other", priority: 1 };
     let gray = Some(GrayDraft { name: "tag_t", rule });
     fixture.apply(Command::Publish(Publish { gray, ..draft }));
-    assert_eq!(summarize(&fixture.state.publish()), [("a", true, None)]);
+    assert_eq!(summarize(&fixture.state.publish_tables()), [("a", true, None)]);
 }
 
 #[test]
@@ -221,7 +224,7 @@ fn cas_publish_with_stale_md5_is_rejected() {
     let mut fixture = Fixture::new();
     let hex = |content: &str| String::from_utf8(Md5::digest(content).hex_bytes().to_vec()).unwrap();
     let mut cas = |data_id: &str, md5: &str, content: &str| {
-        let draft = fixture.draft(data_id, content);
+        let draft = fixture.build_publish(data_id, content);
         fixture.apply(Command::Publish(Publish { cas_md5: md5, ..draft }))
     };
     assert!(
@@ -233,12 +236,12 @@ fn cas_publish_with_stale_md5_is_rejected() {
     assert_eq!(text, "Cas publish fail, server md5 may have changed.");
     assert_eq!(code, Code::ResourceConflict);
     assert!(matches!(cas("a", " ", "4"), CommandReply::Done { .. }), "a blank md5 is no condition");
-    fixture.state.publish();
+    fixture.state.publish_tables();
     assert_eq!(fixture.content("a").as_deref(), Some("4"));
     fixture.publish_tag("a", "t", "g1");
     let rule = Rule { kind: RuleKind::Tag, expression: "t", priority: 1 };
     let gray = Some(GrayDraft { name: "tag_t", rule });
-    let draft = fixture.draft("a", "g2");
+    let draft = fixture.build_publish("a", "g2");
     let stale = hex("4");
     let (_, text) = expect_rejection(fixture.apply(Command::Publish(Publish {
         gray,
@@ -254,7 +257,7 @@ fn cas_publish_with_stale_md5_is_rejected() {
 #[test]
 fn gray_variants_are_counted_and_outlive_the_formal_config() {
     let mut fixture = Fixture::new();
-    fixture.publish("a", "formal");
+    fixture.publish_config("a", "formal");
     fixture.publish_tag("a", "x", "gx");
     fixture.publish_tag("a", "y", "gy");
     let (code, text) = expect_rejection(fixture.publish_tag("a", "z", "gz"));
@@ -266,7 +269,7 @@ fn gray_variants_are_counted_and_outlive_the_formal_config() {
     );
     fixture.remove("a", "");
     assert_eq!(
-        summarize(&fixture.state.publish()),
+        summarize(&fixture.state.publish_tables()),
         [("a", true, None)],
         "created and removed in one batch"
     );
@@ -276,7 +279,7 @@ fn gray_variants_are_counted_and_outlive_the_formal_config() {
     for gray in ["y", "tag_x", "x"] {
         assert!(matches!(fixture.remove("a", gray), CommandReply::Done { .. }));
     }
-    fixture.state.publish();
+    fixture.state.publish_tables();
     assert_eq!(fixture.state.tables().get(name("a")), None);
     assert!(!fixture.disk.keys().any(|(table, _)| matches!(table, Table::Gray | Table::Config)));
 }
@@ -286,17 +289,17 @@ fn removing_absent_config_changes_nothing() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.remove("a", ""), CommandReply::Done { revision: 0 });
     assert_eq!(fixture.remove("a", "beta"), CommandReply::Done { revision: 0 });
-    assert_eq!((summarize(&fixture.state.publish()), fixture.disk.len()), (vec![], 0));
+    assert_eq!((summarize(&fixture.state.publish_tables()), fixture.disk.len()), (vec![], 0));
 }
 
 /// `config.md` 11: an insert row has the new content; update and delete rows have the old one.
 #[test]
 fn history_rows_record_inserted_or_replaced_content() {
     let mut fixture = Fixture::new();
-    fixture.publish("a", "one\n");
-    fixture.publish("a", "two");
+    fixture.publish_config("a", "one\n");
+    fixture.publish_config("a", "two");
     fixture.remove("a", "");
-    fixture.publish("a", "three");
+    fixture.publish_config("a", "three");
     fixture.publish_tag("a", "t", "gray");
     use Operation::{Delete, Insert, Update};
     let row = |operation, content: &str, id| (operation, content.to_owned(), id);
@@ -320,7 +323,7 @@ fn history_is_bounded_by_number_bytes_and_age() {
     let mut fixture = Fixture::new();
     let write = |fixture: &mut Fixture, entries_max, bytes_max| {
         let content = format!("{}", fixture.now_ms);
-        let draft = fixture.draft("a", &content);
+        let draft = fixture.build_publish("a", &content);
         let limits =
             Limits { history_entries_max: entries_max, history_bytes_max: bytes_max, ..LIMITS };
         fixture.apply(Command::Publish(Publish { limits, ..draft }));
@@ -342,7 +345,7 @@ fn capacity_is_enforced_when_quotas_are_set() {
     let mut fixture = Fixture::new();
     let quotas = DefaultQuotas { cluster: 4, namespace: 2, content_bytes: 10 };
     let mut publish = |namespace, data_id, content| {
-        let draft = fixture.draft(data_id, content);
+        let draft = fixture.build_publish(data_id, content);
         let name = ConfigName { data_id, group: "g", namespace };
         let limits = Limits { quotas: Some(quotas), ..LIMITS };
         fixture.apply(Command::Publish(Publish { name, limits, ..draft }))
@@ -369,7 +372,7 @@ fn capacity_is_enforced_when_quotas_are_set() {
     let draft = CapacityDraft { at_ms: 9, scope: Scope::Namespace, id: "public", sizes };
     fixture.apply(Command::SetCapacity(draft));
     fixture.remove("a", "");
-    let draft = fixture.draft("c", "12345678901");
+    let draft = fixture.build_publish("c", "12345678901");
     let limits = Limits { quotas: Some(quotas), ..LIMITS };
     let done = fixture.apply(Command::Publish(Publish { limits, ..draft }));
     assert!(matches!(done, CommandReply::Done { .. }), "{done:?}");
@@ -399,7 +402,7 @@ fn namespaces_are_created_updated_and_deleted() {
 #[test]
 fn malformed_command_is_rejected_and_changes_nothing() {
     let mut fixture = Fixture::new();
-    fixture.publish("a", "1");
+    fixture.publish_config("a", "1");
     let disk = fixture.disk.clone();
     for bytes in [&b""[..], b"\x01", b"\x02\x01", b"\x01\xff", b"\x01\x01garbage"] {
         assert_eq!(expect_rejection(fixture.apply_bytes(bytes)).0, Code::ServerError);
@@ -435,20 +438,20 @@ fn invalid_record_errors_name_table_and_reason() {
 #[test]
 fn reload_is_atomic_for_readers() {
     let mut fixture = Fixture::new();
-    fixture.publish("a", "1");
-    fixture.publish("b", "1");
-    fixture.state.publish();
+    fixture.publish_config("a", "1");
+    fixture.publish_config("b", "1");
+    fixture.state.publish_tables();
     let old = std::mem::take(&mut fixture.disk);
     let mut other = Fixture::new();
-    other.publish("b", "2");
-    other.publish("c", "1");
+    other.publish_config("b", "2");
+    other.publish_config("c", "1");
     fixture.state.clear();
     assert_eq!(fixture.content("a").as_deref(), Some("1"));
     for ((table, key), value) in other.disk {
         fixture.state.load(Record { table, key, value: Some(value) }).unwrap();
     }
     assert_eq!(fixture.content("a").as_deref(), Some("1"));
-    let changes = fixture.state.loaded();
+    let changes = fixture.state.finish_loading();
     assert_eq!(
         summarize(&changes),
         [
@@ -471,14 +474,14 @@ fn low_memory_preload_frees_before_allocating() {
     let mut other = Fixture::new();
     for (data_id, old, new) in [("deleted", "1", ""), ("grows", "1", "22"), ("shrinks", "11", "2")]
     {
-        fixture.publish(data_id, old);
+        fixture.publish_config(data_id, old);
         if !new.is_empty() {
-            other.publish(data_id, new);
+            other.publish_config(data_id, new);
         }
     }
     fixture.publish_tag("grows", "promoted", "22");
-    other.publish("new", "2");
-    fixture.state.publish();
+    other.publish_config("new", "2");
+    fixture.state.publish_tables();
     let records = || {
         let disk = other.disk.clone().into_iter();
         disk.map(|((table, key), value)| Record { table, key, value: Some(value) })
@@ -490,16 +493,16 @@ fn low_memory_preload_frees_before_allocating() {
         (contents.map(Option::unwrap_or_default).join("|"), has_gray)
     };
     assert!(fixture.state.next_preload_pass());
-    records().for_each(|record| fixture.state.preload(&record).unwrap());
+    records().for_each(|record| fixture.state.preload_record(&record).unwrap());
     assert!(fixture.state.next_preload_pass());
     assert_eq!(visible(&fixture), ("|1|2|".into(), true));
-    records().for_each(|record| fixture.state.preload(&record).unwrap());
+    records().for_each(|record| fixture.state.preload_record(&record).unwrap());
     assert!(!fixture.state.next_preload_pass());
     assert_eq!(visible(&fixture), ("|22|2|".into(), false));
     fixture.state.clear();
     records().for_each(|record| fixture.state.load(record).unwrap());
     assert_eq!(
-        summarize(&fixture.state.loaded()),
+        summarize(&fixture.state.finish_loading()),
         [
             ("deleted", true, Some(NameChange::Deleted)),
             ("grows", true, None),
@@ -542,7 +545,7 @@ fn run_action(fixture: &mut Fixture, action: &Action) -> Option<CommandReply> {
     Some(match action {
         Action::Publish(at, content, cas) => {
             let data_id = data_id(at);
-            let draft = fixture.draft(&data_id, content);
+            let draft = fixture.build_publish(&data_id, content);
             let cas_md5 = if *cas { "00000000000000000000000000000000" } else { "" };
             let limits = Limits { history_entries_max: 3, history_bytes_max: 900, ..LIMITS };
             fixture.apply(Command::Publish(Publish { cas_md5, limits, ..draft }))
@@ -565,7 +568,7 @@ fn run_action(fixture: &mut Fixture, action: &Action) -> Option<CommandReply> {
             fixture.apply(Command::SweepHistory { before_ms })
         }
         Action::PublishState => {
-            fixture.state.publish();
+            fixture.state.publish_tables();
             return None;
         }
         Action::Garbage(bytes) => fixture.apply_bytes(bytes),
@@ -594,8 +597,8 @@ proptest! {
             prop_assert_eq!(run_action(&mut one, act), run_action(&mut other, act));
             prop_assert_eq!(&one.disk, &other.disk);
         }
-        one.state.publish();
-        other.state.publish();
+        one.state.publish_tables();
+        other.state.publish_tables();
         assert_same_state(&one.state, &other.state);
         let mut restarted = one.reload();
         assert_same_state(&one.state, &restarted);

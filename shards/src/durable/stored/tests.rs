@@ -17,7 +17,7 @@ fn limits() -> Limits {
     Limits { grays_max: 10, history_entries_max: 10, history_bytes_max: 1 << 20, quotas: None }
 }
 
-fn publish(content: &str) -> Publish<'_> {
+fn build_publish(content: &str) -> Publish<'_> {
     Publish {
         at_ms: 7,
         limits: limits(),
@@ -51,7 +51,8 @@ fn evaluate(command: &Command<'_>, rows: Vec<StoredRow>) -> Evaluation {
 
 #[test]
 fn first_publish_adds_config_and_history_row() {
-    let Evaluation { reply, rows, history } = evaluate(&Command::Publish(publish("one")), vec![]);
+    let Evaluation { reply, rows, history } =
+        evaluate(&Command::Publish(build_publish("one")), vec![]);
     assert!(matches!(reply, CommandReply::Done { .. }));
     let [StoredRow::Config { key, formal: Some(formal), .. }] = &rows[..] else {
         panic!("{rows:?}")
@@ -66,7 +67,7 @@ fn first_publish_adds_config_and_history_row() {
 
 #[test]
 fn update_records_replaced_content_in_history() {
-    let evaluation = evaluate(&Command::Publish(publish("two")), vec![existing_row("one")]);
+    let evaluation = evaluate(&Command::Publish(build_publish("two")), vec![existing_row("one")]);
     let [StoredRow::Config { formal: Some(formal), .. }] = &evaluation.rows[..] else { panic!() };
     assert_eq!((&*formal.content(), formal.id), ("two", 5));
     let [row] = &evaluation.history[..] else { panic!("{:?}", evaluation.history) };
@@ -81,7 +82,7 @@ fn scratch_state_rejects_like_the_raft_log_and_keeps_no_state() {
     let mut scratch = ScratchState::default();
     let old = Md5::digest("zero").hex_bytes();
     let cas = std::str::from_utf8(&old).unwrap();
-    let command = Command::Publish(Publish { cas_md5: cas, ..publish("two") });
+    let command = Command::Publish(Publish { cas_md5: cas, ..build_publish("two") });
     let evaluation =
         scratch.evaluate(&command, vec![existing_row("one")], QuotaUsage::default()).unwrap();
     let CommandReply::Rejected(rejection) = &evaluation.reply else { panic!("{evaluation:?}") };
@@ -91,7 +92,7 @@ fn scratch_state_rejects_like_the_raft_log_and_keeps_no_state() {
     assert!(matches!(evaluation.reply, CommandReply::Done { .. }));
     let quotas = Some(DefaultQuotas { cluster: 3, namespace: 2, content_bytes: 9 });
     let limits = Limits { quotas, ..limits() };
-    let command = Command::Publish(Publish { limits, ..publish("two") });
+    let command = Command::Publish(Publish { limits, ..build_publish("two") });
     for (usage, code) in [
         (QuotaUsage { total: 3, in_namespace: 0 }, Some(Code::ClusterQuotaReached)),
         (QuotaUsage { total: 2, in_namespace: 2 }, Some(Code::TenantQuotaReached)),
@@ -109,7 +110,7 @@ fn scratch_state_rejects_like_the_raft_log_and_keeps_no_state() {
 fn gray_variant_is_added_and_removed_without_changing_formal_config() {
     let rule = Rule { kind: RuleKind::Beta, expression: "10.0.0.1", priority: 9 };
     let gray = Some(GrayDraft { name: "beta", rule });
-    let command = Command::Publish(Publish { gray, ..publish("new") });
+    let command = Command::Publish(Publish { gray, ..build_publish("new") });
     let evaluation = evaluate(&command, vec![existing_row("one")]);
     let [StoredRow::Config { grays, formal: Some(_), .. }] = &evaluation.rows[..] else {
         panic!("{evaluation:?}")
@@ -138,11 +139,10 @@ fn namespace_and_user_commands_need_only_their_own_rows() {
     let again = evaluate(&Command::CreateNamespace(draft), created.rows.clone());
     assert!(matches!(again.reply, CommandReply::Rejected(_)) && again.rows.is_empty());
     let hash = crate::auth::identities::Secret("h");
-    let first = evaluate(&Command::Identity(IdentityChange::FirstAdministrator { hash }), vec![]);
+    let first = evaluate(&Command::Identity(IdentityChange::CreateFirstAdmin { hash }), vec![]);
     let [StoredRow::User { name, user: Some(user) }] = &first.rows[..] else { panic!("{first:?}") };
     assert!(**name == *"nacos" && user.is_administrator());
-    let again =
-        evaluate(&Command::Identity(IdentityChange::FirstAdministrator { hash }), first.rows);
+    let again = evaluate(&Command::Identity(IdentityChange::CreateFirstAdmin { hash }), first.rows);
     assert!(matches!(again.reply, CommandReply::Rejected(_)));
 }
 
@@ -152,21 +152,21 @@ fn loaded_rows_are_visible_and_only_new_content_notifies() {
     let mut stored = ReplicatedState::with_scope(tables.clone(), StateScope::Database);
     let mut log = ReplicatedState::with_scope(tables.clone(), StateScope::Log);
     stored.load_row(existing_row("one"));
-    let changes = stored.publish();
+    let changes = stored.publish_tables();
     assert!(changes[0].notifies && changes[0].presence == Some(NameChange::Added), "{changes:?}");
     assert_eq!((tables.config_count(), tables.names().len()), (1, 1));
     stored.load_row(existing_row("one"));
-    assert!(stored.publish().is_empty());
+    assert!(stored.publish_tables().is_empty());
     stored.load_row(config_row(Some(variant("one", 6))));
-    assert!(stored.publish().is_empty(), "the same content");
+    assert!(stored.publish_tables().is_empty(), "the same content");
     assert_eq!(tables.get(NAME).unwrap().formal.as_ref().unwrap().id, 6);
     // The Raft log still has configs from before the database was used; they must stay hidden.
-    let old = Publish { name: ConfigName { data_id: "b", ..NAME }, ..publish("old") };
+    let old = Publish { name: ConfigName { data_id: "b", ..NAME }, ..build_publish("old") };
     log.apply(1, &Command::Publish(old).encode(), &mut Vec::new());
-    assert!(log.publish().is_empty());
+    assert!(log.publish_tables().is_empty());
     assert_eq!((tables.config_count(), tables.names().len()), (1, 1));
     stored.load_row(config_row(None));
-    assert_eq!(stored.publish()[0].presence, Some(NameChange::Deleted));
+    assert_eq!(stored.publish_tables()[0].presence, Some(NameChange::Deleted));
     assert_eq!((tables.config_count(), tables.get(NAME)), (0, None));
 }
 
@@ -174,13 +174,13 @@ fn loaded_rows_are_visible_and_only_new_content_notifies() {
 fn database_state_copies_the_signing_key_from_the_raft_log() {
     let tables = Arc::<Tables>::default();
     let mut log = ReplicatedState::with_scope(tables.clone(), StateScope::Log);
-    let offer = Command::Identity(IdentityChange::OfferKey { key: b"k" });
+    let offer = Command::Identity(IdentityChange::InitKey { key: b"k" });
     assert!(!offer.is_in_database());
     log.apply(1, &offer.encode(), &mut Vec::new());
-    log.publish();
+    log.publish_tables();
     assert!(tables.identities().load().signing_key().is_none());
     let mut stored = ReplicatedState::with_scope(tables.clone(), StateScope::Database);
     stored.copy_signing_key(log.identities());
-    stored.publish();
+    stored.publish_tables();
     assert!(tables.identities().load().signing_key().is_some());
 }

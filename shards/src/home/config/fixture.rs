@@ -36,7 +36,7 @@ impl ConfigFixture {
     }
 
     pub fn finish_replay(&mut self) {
-        self.state.loaded();
+        self.state.finish_loading();
         self.state.tables().set_ready();
     }
 
@@ -88,7 +88,7 @@ impl ConfigFixture {
             let outcome = Ok(self.state.apply(1, command, &mut Vec::new()));
             replies.push(CoreReply::Proposed { waiter: *waiter, purpose: *purpose, outcome });
         }
-        let changes = self.state.publish();
+        let changes = self.state.publish_tables();
         let mut all = self.bench.handle(Message::CoreReply {
             from: OWNER,
             core_reply: CoreReply::ConfigChangeNotice { changes },

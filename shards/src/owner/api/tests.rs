@@ -65,7 +65,7 @@ impl Fixture {
         let mut state = OwnerState::new(LOCAL_CORE, CoreMap { cores: 1 }, 7, rules);
         let tables = std::sync::Arc::new(Tables::default());
         let mut log = ReplicatedState::new(tables.clone());
-        log.loaded();
+        log.finish_loading();
         tables.set_ready();
         state.set_tables(tables);
         Self { state, log, now: Now { tick_ms: 1_000, unix_ms: 1_700_000_001_000 } }
@@ -91,7 +91,7 @@ impl Fixture {
 
     fn apply(&mut self, command: &[u8]) -> CallResult {
         let decision = self.log.apply(1, command, &mut Vec::new());
-        self.log.publish();
+        self.log.publish_tables();
         match decision {
             Decision::Done { .. } | Decision::Lock(_) => CallResult::Done,
             Decision::Rejected(rejection) => CallResult::Rejected(CallError::new(

@@ -461,7 +461,7 @@ fn subscriber_gets_a_revision_above_any_list_that_had_more_sources() {
     owner.set_tables(tables);
     let mut edit = |owner: &mut OwnerState, at_ms, edit| {
         state.apply(1, &command(None, edit), &mut Vec::new());
-        state.publish();
+        state.publish_tables();
         owner.catch_up(now(at_ms));
     };
     let header = |group| examples::header(Kind::Service, ["public", "rule", group, "*"]);

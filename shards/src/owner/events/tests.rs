@@ -53,7 +53,7 @@ impl Fixture {
             OwnerState::new(LOCAL_CORE, CoreMap { cores: 1 }, 7, NamingSettings::default());
         let tables = Arc::new(Tables::default());
         let mut log = ReplicatedState::new(tables.clone());
-        log.loaded();
+        log.finish_loading();
         tables.set_ready();
         owner.set_tables(tables);
         let now = Now { tick_ms: 1_000, unix_ms: 1_700_000_001_000 };
@@ -108,7 +108,7 @@ impl Fixture {
             self.log.apply(1, command, &mut Vec::new());
         }
         let removals = self.log.take_removals();
-        let changes = self.log.publish();
+        let changes = self.log.publish_tables();
         self.owner.catch_up(self.now);
         self.owner.services.events().record_configs(
             self.now,

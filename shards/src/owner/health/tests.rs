@@ -34,7 +34,7 @@ impl Fixture {
             OwnerState::new(LOCAL_CORE, CoreMap { cores: 1 }, 7, NamingSettings::default());
         let tables = Arc::new(Tables::default());
         let mut log = ReplicatedState::new(tables.clone());
-        log.loaded();
+        log.finish_loading();
         tables.set_ready();
         owner.set_tables(tables);
         owner.track_check_changes();
@@ -43,7 +43,7 @@ impl Fixture {
 
     fn apply(&mut self, command: &[u8]) {
         self.log.apply(1, command, &mut Vec::new());
-        self.log.publish();
+        self.log.publish_tables();
         self.owner.catch_up(self.now);
     }
 

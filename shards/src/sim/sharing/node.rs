@@ -60,7 +60,7 @@ impl Node {
             applied: VecDeque::new(),
             last_id: 0,
         };
-        node.state.loaded();
+        node.state.finish_loading();
         tables.set_ready();
         (0..map.cores).for_each(|core| node.handle(Core(core), Message::Started));
         node
@@ -101,7 +101,7 @@ impl Node {
 
     pub fn commit(&mut self, command: &[u8]) -> CommandReply {
         let reply = self.state.apply(1, command, &mut Vec::new());
-        let (changes, slots) = (self.state.publish(), self.state.take_touched_slots());
+        let (changes, slots) = (self.state.publish_tables(), self.state.take_changed_slots());
         self.applied.push_back(Message::Applied { changes, removals: Vec::new(), slots });
         reply
     }

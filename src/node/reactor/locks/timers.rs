@@ -60,7 +60,7 @@ mod tests {
     use super::*;
     use nacre_shards::durable::command::Command;
     use nacre_shards::durable::locks::change::{Acquire, LockChange, LockOperation, LockTarget};
-    use nacre_shards::durable::locks::claim::{Api, LockType, Session};
+    use nacre_shards::durable::locks::claim::{LockApi, LockType, Session};
     use nacre_shards::durable::state::ReplicatedState;
     use std::sync::Arc;
 
@@ -69,7 +69,7 @@ mod tests {
         let operation = LockOperation::Acquire(Acquire {
             target: LockTarget { lock_type: LockType::Mutex, name: "k", owner: "a" },
             address: "",
-            api: Api::Typed,
+            api: LockApi::Typed,
             session: Session::NONE,
             lease_ms: 2_000,
             queue_ms: 0,

@@ -60,7 +60,7 @@ impl Replicas {
     pub fn new(data_ids: &[&str], policy: Policy) -> Self {
         let states = [(); 2].map(|()| ReplicatedState::new(Arc::default()));
         let mut replicas = Self { states, records: BTreeMap::new() };
-        data_ids.iter().for_each(|data_id| replicas.write("", data_id, "0", &[]).unwrap());
+        data_ids.iter().for_each(|data_id| replicas.write_config("", data_id, "0", &[]).unwrap());
         replicas.request("admin", ChangeOperation::SetPolicy { policy }, &[]).unwrap();
         replicas
     }
@@ -68,7 +68,7 @@ impl Replicas {
     pub fn apply(&mut self, command: &[u8]) -> Outcome {
         let [first, second] = self.states.each_mut().map(|state| {
             let mut records = Vec::new();
-            (state.apply(1, command, &mut records), records, state.publish())
+            (state.apply(1, command, &mut records), records, state.publish_tables())
         });
         assert_eq!(first, second, "the replicas diverge");
         if let CommandReply::Rejected(rejection) = first.0 {
@@ -89,7 +89,7 @@ impl Replicas {
         for ((table, key), value) in self.records.clone() {
             self.states[1].load(Record { table, key, value: Some(value) }).unwrap();
         }
-        self.states[1].loaded();
+        self.states[1].finish_loading();
         let [first, second] = self.states.each_ref().map(|state| state.tables());
         assert_eq!(first.changes().namespaces, second.changes().namespaces);
         assert_eq!(first.budget().usage().get("n"), second.budget().usage().get("n"));
@@ -117,7 +117,7 @@ impl Replicas {
         config::publish(&request, None, self.states[0].tables(), &settings, caller).unwrap()
     }
 
-    pub fn write(
+    pub fn write_config(
         &mut self,
         user: &str,
         data_id: &str,
@@ -149,7 +149,7 @@ impl Replicas {
     }
 
     /// Saves a draft of (data ID, content) pairs, based on the current contents.
-    pub fn save(
+    pub fn save_draft(
         &mut self,
         user: &str,
         replaces: Option<&Change>,
@@ -158,8 +158,8 @@ impl Replicas {
     ) -> Result<Change, Code> {
         let mut builder = BatchBuilder::default();
         for (data_id, content) in items {
-            let base = self.formal(data_id).map(|content| Md5::digest(&content));
-            builder.write(base, &self.encode(user, data_id, content, &[]));
+            let base = self.formal_content(data_id).map(|content| Md5::digest(&content));
+            builder.add_write(base, &self.encode(user, data_id, content, &[]));
         }
         let batch = builder.finish("n", "", None);
         let digest = contents::digest(&batch, &plan);
@@ -168,7 +168,7 @@ impl Replicas {
         Ok(replaces.map_or_else(|| self.changes().pop().unwrap(), |it| self.change(it.id)))
     }
 
-    pub fn act(&mut self, user: &str, change: &Change, action: ChangeAction) -> Outcome {
+    pub fn apply_action(&mut self, user: &str, change: &Change, action: ChangeAction) -> Outcome {
         let target = ChangeRef { id: change.id, digest: change.digest };
         self.request(
             user,
@@ -177,7 +177,7 @@ impl Replicas {
         )
     }
 
-    pub fn step(&mut self, change: &Change, step: Step) -> Outcome {
+    pub fn apply_step(&mut self, change: &Change, step: Step) -> Outcome {
         self.request(
             "",
             ChangeOperation::Step { id: change.id, revision: change.revision(), step },
@@ -193,7 +193,7 @@ impl Replicas {
         self.states[1].tables().changes().get("n", id).unwrap().change.clone()
     }
 
-    pub fn formal(&self, data_id: &str) -> Option<String> {
+    pub fn formal_content(&self, data_id: &str) -> Option<String> {
         Some(self.states[1].tables().get(name(data_id))?.formal.as_ref()?.content().into_owned())
     }
 

@@ -49,13 +49,13 @@ impl Simulation {
         (!recent.is_empty()).then(|| self.random.pick(recent))
     }
 
-    fn save(&mut self, user: &'static str) {
+    fn save_random_draft(&mut self, user: &'static str) {
         let replaces = self.pick_change().filter(|_| self.random.percent(40));
         let data_ids = BTreeSet::from([(); 2].map(|()| self.random.pick(&CONFIGS)));
         let contents = [self.random_content(), self.random_content()];
         let items: Vec<_> = data_ids.into_iter().zip(contents.iter().map(|it| &**it)).collect();
         let plan = plan().filter(|_| self.random.percent(70));
-        if let Ok(change) = self.replicas.save(user, replaces.as_ref(), &items, plan) {
+        if let Ok(change) = self.replicas.save_draft(user, replaces.as_ref(), &items, plan) {
             let expected = self.expected.entry(change.id).or_default();
             expected.editors.insert(user);
             expected.approvers.clear();
@@ -63,11 +63,11 @@ impl Simulation {
         }
     }
 
-    fn write(&mut self, user: &str) {
+    fn write_random_config(&mut self, user: &str) {
         let (data_id, content) =
             (self.random.pick(&CONFIGS), self.random_content().replace("crash", ""));
         let is_written =
-            self.replicas.write(user, data_id, &content, &[("src_user", "robot")]).is_ok();
+            self.replicas.write_config(user, data_id, &content, &[("src_user", "robot")]).is_ok();
         assert_eq!(is_written, user == "robot" || data_id == "free", "C3, C7");
         if is_written {
             self.formal
@@ -81,7 +81,7 @@ impl Simulation {
         let rare = [Bypass, Withdraw, Pause, Advance, Rollback, Revert];
         let actions = if self.random.percent(20) { &rare[..] } else { &[Approve, Publish, Resume] };
         let (action, before) = (self.random.pick(actions), self.replicas.change(seen.id));
-        if self.replicas.act(user, &seen, action).is_err() {
+        if self.replicas.apply_action(user, &seen, action).is_err() {
             let is_valid = before.state.has_rollout() && seen.digest == before.digest;
             return assert!(action != Rollback || !is_valid || user.is_empty(), "C6");
         }
@@ -116,7 +116,7 @@ impl Simulation {
     }
 
     /// Simulates a gate check by the leader. A client exits if its staged content has "crash".
-    fn observe(&mut self, change: &Change) {
+    fn check_gate(&mut self, change: &Change) {
         let mut observed = Observation { healthy: Some(BTreeMap::new()), ..Default::default() };
         let (is_slow, mut has_crashed) = (self.random.percent(10), false);
         for ip in CLIENTS {
@@ -148,9 +148,9 @@ impl Simulation {
             expected.observations = 0;
         }
         assert!(step != Step::RollBack || has_crashed, "a good change was rolled back");
-        self.replicas.step(change, step.clone()).unwrap();
+        self.replicas.apply_step(change, step.clone()).unwrap();
         self.expect_writes(change.id);
-        assert!(self.replicas.step(change, step).is_err(), "C8: a step applies once");
+        assert!(self.replicas.apply_step(change, step).is_err(), "C8: a step applies once");
         self.outdated.push(change.clone());
     }
 
@@ -164,7 +164,7 @@ impl Simulation {
         }
         rollouts.retain(|change| change.state.has_rollout());
         for (data_id, formal) in &self.formal {
-            assert_eq!(md5(self.replicas.formal(data_id)), *formal, "C3, C4, C6");
+            assert_eq!(md5(self.replicas.formal_content(data_id)), *formal, "C3, C4, C6");
             let items = rollouts.iter().flat_map(|it| it.items.iter().map(move |item| (it, item)));
             let items: Vec<_> = items.filter(|(_, item)| item.data_id == *data_id).collect();
             assert!(items.len() <= 1 && items.iter().all(|it| it.1.base == *formal), "C7");
@@ -191,13 +191,13 @@ impl Simulation {
                 self.gates.clear();
                 self.expected.values_mut().for_each(|expected| expected.observations = 0);
             }
-            1..=3 => self.write(user),
-            4..=9 => self.save(user),
+            1..=3 => self.write_random_config(user),
+            4..=9 => self.save_random_draft(user),
             10..=59 => self.random_action(user),
             _ => {
                 self.now_ms += 1_000;
                 let all = self.replicas.changes();
-                all.iter().filter(|it| it.state.has_rollout()).for_each(|it| self.observe(it));
+                all.iter().filter(|it| it.state.has_rollout()).for_each(|it| self.check_gate(it));
             }
         }
         self.check_clients();

@@ -103,7 +103,7 @@ fn config_requests_are_rejected_until_log_is_replayed() {
         let [Effect::Reply { body, .. }] = &effects[..] else { panic!("{effects:?}") };
         assert_eq!((body.kind, body.error_code), ("ErrorResponse", 300), "{kind:?}");
     }
-    centre.state.loaded();
+    centre.state.finish_loading();
     let effects = centre.call(conn, Kind::ConfigQuery, "{}");
     assert_eq!(one_reply(&effects)["message"], "Server is starting,please try later.");
     centre.finish_replay();

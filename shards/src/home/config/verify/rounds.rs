@@ -147,7 +147,7 @@ impl ConfigListeners {
     pub(crate) fn on_round_result(&mut self, cx: &mut Context, result: &CallResult) {
         let verifier = &mut self.verifier;
         verifier.is_in_flight = false;
-        if !matches!(result, CallResult::StateReply(reply) if **reply == StateReply::Current) {
+        if !matches!(result, CallResult::StateReply(reply) if **reply == StateReply::UpToDate) {
             return self.mark_stalled(cx);
         }
         (verifier.confirmed_round, verifier.is_stalled) = (verifier.started_round, false);

@@ -68,7 +68,7 @@ fn poll(node: &mut ConfigFixture, hold_ms: Option<u32>, copies: &[(&str, &str)])
 fn end_round(node: &mut ConfigFixture, is_confirmed: bool) -> Vec<Effect> {
     assert!(node.bench.home.listeners.verifier.is_in_flight);
     let answer = match is_confirmed {
-        true => CallResult::StateReply(Box::new(StateReply::Current)),
+        true => CallResult::StateReply(Box::new(StateReply::UpToDate)),
         false => CallResult::Rejected(CallError::busy("no quorum")),
     };
     let waiter = Waiter::for_verification(node.bench.home.cx.env.home);

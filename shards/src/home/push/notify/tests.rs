@@ -208,7 +208,7 @@ fn sliced_fan_out_reaches_every_listener() {
     let changes = {
         let command = crate::durable::command::Command::DeleteNamespace { id: "none" };
         centre.state.apply(1, &command.encode(), &mut Vec::new());
-        centre.state.publish()
+        centre.state.publish_tables()
     };
     assert!(changes.is_empty());
     let key =

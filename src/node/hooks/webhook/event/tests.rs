@@ -98,9 +98,9 @@ fn removal_is_encoded_as_cloud_event() {
 fn batch_produces_one_event_per_write() {
     let name = ConfigName { data_id: "kept", ..NAME };
     let mut batch = nacre_shards::durable::batch::BatchBuilder::default();
-    batch.write(None, &publish_command("1"));
-    batch.keep(None, name, false);
-    batch.write(None, &publish_command("2"));
+    batch.add_write(None, &publish_command("1"));
+    batch.add_unchanged(None, name, false);
+    batch.add_write(None, &publish_command("2"));
     let (command, done) = (batch.finish(NAME.namespace, "", None), Decision::Done { revision: 7 });
     let write = WriteResult { command: &command, purpose: Purpose::Http, outcome: Ok(&done) };
     let events = from_write(&write, &settings_with_format(Format::CloudEvents));
