@@ -31,15 +31,15 @@ use crate::counts::Counters;
 use crate::durable::state::ConfigChange;
 use crate::home::config::ConfigListeners;
 use crate::home::config::client_metrics::ClientQueries;
-use crate::home::config::watch::Scans;
+use crate::home::config::watch::WatchScans;
 use crate::home::conns::connection::Stage as ConnectionStage;
-use crate::home::conns::storm::SetupRate;
+use crate::home::conns::storm::StormDetector;
 use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
 use crate::home::env::Env;
 use crate::home::fuzzy::{Configs, FuzzyWatches, Services};
 use crate::home::latency::PushLatency;
-use crate::home::push::id::Target;
+use crate::home::push::id::AckTarget;
 use crate::home::push::trace::Trace;
 use crate::home::push::watcher::Watchers;
 use crate::home::push::{Subscriptions, id};
@@ -67,7 +67,7 @@ pub struct HomeState {
     pub(crate) listeners: ConfigListeners,
     pub(crate) service_watches: FuzzyWatches<Services>,
     pub(crate) config_watches: FuzzyWatches<Configs>,
-    scans: Scans,
+    scans: WatchScans,
     client_queries: ClientQueries,
     ids: IdGenerator,
     pub(crate) hasher: RandomState,
@@ -77,16 +77,16 @@ impl HomeState {
     pub fn new(core: Core, map: CoreMap, settings: Settings, hasher: RandomState) -> Self {
         let limits = QueueLimits::for_cores(usize::from(map.cores));
         let limits = settings.queues.unwrap_or(limits);
-        let storm = SetupRate::new(settings.storm_arrivals);
-        let overtakes = settings.has_bug(PlantedBug::WaitingIsOvertaken);
+        let storm = StormDetector::new(settings.storm_arrivals);
+        let has_reordering_bug = settings.has_bug(PlantedBug::WaitingIsOvertaken);
         let env = Env {
             home: Home(core),
             map,
             settings,
             phase: Phase::Starting,
-            config_tables: Arc::default(),
+            tables: Arc::default(),
             wheel: Wheel::default(),
-            queues: CoreQueues::new(core, map, limits).with_reordering_bug(overtakes),
+            queues: CoreQueues::new(core, map, limits).with_reordering_bug(has_reordering_bug),
             counters: Counters::default(),
         };
         let conns = Connections::new(Home(core), storm, hasher.clone());
@@ -97,7 +97,7 @@ impl HomeState {
             listeners: ConfigListeners::new(hasher.clone()),
             service_watches: FuzzyWatches::new(hasher.clone()),
             config_watches: FuzzyWatches::new(hasher.clone()),
-            scans: Scans::default(),
+            scans: WatchScans::default(),
             client_queries: ClientQueries::default(),
             ids: IdGenerator::new(core),
             hasher,
@@ -115,7 +115,7 @@ impl HomeState {
             }
             Message::Stopping => {
                 self.stop();
-                self.listeners.complete_pending(&mut self.cx, turn);
+                self.listeners.respond_to_all_pending(&mut self.cx, turn);
             }
             Message::Connected { conn, peer, id_ms } => {
                 self.cx.conns.on_connected(&mut self.cx.env, conn, peer, id_ms, turn)
@@ -123,13 +123,14 @@ impl HomeState {
             Message::Aborted { conn } => {
                 self.cx.conns.end_lock_session(&mut self.cx.env, conn, false, turn)
             }
-            Message::Disconnected { conn } => self.disconnected(conn, turn),
+            Message::Disconnected { conn } => self.on_disconnected(conn, turn),
             Message::Setup { conn, client_ip, setup } => {
-                let result = self.cx.conns.set_up(&mut self.cx.env, conn, client_ip, &setup, turn);
+                let result =
+                    self.cx.conns.on_setup(&mut self.cx.env, conn, client_ip, &setup, turn);
                 self.close_on_error(result, turn);
             }
             Message::Call { conn, stream, app: _, tag, author, request } => {
-                self.call(Waiter { conn, stream }, tag, author.as_deref(), request, turn);
+                self.on_unary_call(Waiter { conn, stream }, tag, author.as_deref(), request, turn);
             }
             Message::Denied { conn, stream, kind, denial } => {
                 self.cx.conns.deny(&mut self.cx.env, Waiter { conn, stream }, kind, denial, turn);
@@ -145,7 +146,7 @@ impl HomeState {
             }
             Message::SetupNotRequired { conn } => self.cx.conns.allow_without_setup(conn),
             Message::ServerCheck { conn, stream } => {
-                self.cx.conns.server_check(&mut self.cx.env, Waiter { conn, stream }, turn);
+                self.cx.conns.on_server_check(&mut self.cx.env, Waiter { conn, stream }, turn);
             }
             Message::Ack { conn, request_id, accepted } => {
                 self.on_ack(conn, request_id, accepted, turn);
@@ -156,7 +157,7 @@ impl HomeState {
             }
             Message::Congested { conn, congested } => {
                 if self.cx.conns.set_congested(&mut self.cx.env, conn, congested, turn) {
-                    self.resume(conn.slot, turn.run_time_ms);
+                    self.resume_pushes(conn.slot, turn.run_time_ms);
                 }
             }
             Message::CoreReply { from, core_reply } => self.on_core_reply(from, core_reply, turn),
@@ -185,8 +186,10 @@ impl HomeState {
                 self.subscriptions.record_query(&mut self.cx, waiter.conn, &service, revision);
             }
             CoreReply::Rejected { waiter, kind, rejection, unpublished } => {
-                if let (Some(service), Some(links)) = (unpublished, self.cx.conns.links(waiter)) {
-                    links.published.undo_insert(&service);
+                if let (Some(service), Some(resources)) =
+                    (unpublished, self.cx.conns.resources_mut(waiter))
+                {
+                    resources.published.undo_insert(&service);
                 }
                 self.cx.conns.reject(&mut self.cx.env, waiter, kind, &rejection.into(), turn);
             }
@@ -211,12 +214,12 @@ impl HomeState {
             }
             CoreReply::Changed { service, view } => {
                 self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);
-                self.subscriptions.on_changed(&mut self.cx, &service, view, turn);
+                self.subscriptions.on_service_changed(&mut self.cx, &service, view, turn);
             }
             CoreReply::FuzzyWatched { waiter, watch, body, mut differences } => {
                 self.cx.conns.respond(waiter, body, turn);
                 let (cx, conn) = (&mut self.cx, waiter.conn);
-                fuzzy::visibility::filter_services(cx, conn, &watch, &mut differences);
+                fuzzy::visibility::remove_hidden_services(cx, conn, &watch, &mut differences);
                 let result =
                     self.service_watches.on_watch_reply(cx, conn, &watch, differences, turn);
                 self.close_on_error(result, turn);
@@ -228,9 +231,9 @@ impl HomeState {
                 self.cx.conns.on_proposed(&mut self.cx.env, waiter, purpose, &outcome, turn);
             }
             CoreReply::ConfigChangeNotice { changes } => {
-                self.permissions_changed();
+                self.recheck_permissions();
                 self.listeners.start_poll_receipts(&changes, turn);
-                self.configs_changed(&changes);
+                self.on_configs_changed(&changes);
             }
             CoreReply::ServicesChanged => unreachable!("handled by `Shard`"),
         }
@@ -312,7 +315,7 @@ impl HomeState {
             Timer::Fuzzy(slot) => self.service_watches.on_timer(cx, slot, tick),
             Timer::Listener(index) => {
                 let result =
-                    self.listeners.notifications_mut().on_subscription_timer(cx, index, tick, turn);
+                    self.listeners.subscriptions_mut().on_subscription_timer(cx, index, tick, turn);
                 self.close_on_error(result, turn);
             }
             Timer::Poll(index) => self.listeners.on_poll_timer(cx, index, tick, turn),
@@ -335,7 +338,7 @@ impl HomeState {
             Phase::Stopping => self.cx.conns.has_pending_resets(),
             _ => {
                 let configs = self.listeners.has_work() || self.config_watches.has_work();
-                let scans = !self.scans.is_empty() || self.cx.conns.is_sweeping();
+                let scans = !self.scans.is_empty() || self.cx.conns.is_checking_revocations();
                 configs || scans || self.naming_has_work()
             }
         }
@@ -363,16 +366,16 @@ impl HomeState {
         self.cx.conns.rewind_reset_cursor();
         self.subscriptions.stop();
         self.service_watches.stop();
-        self.listeners.notifications_mut().stop();
+        self.listeners.subscriptions_mut().stop();
         self.config_watches.stop();
         self.scans.clear();
     }
 
     /// Handles a closed transport: withdraws the connection's publications and subscriptions.
     /// During shutdown the server caused the disconnect, so service lists are left unchanged.
-    pub(crate) fn disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
+    pub(crate) fn on_disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
         self.cx.conns.on_transport_closed(&mut self.cx.env, conn, turn);
-        self.release(conn, turn);
+        self.release_connection(conn, turn);
         self.cx.conns.remove(conn);
     }
 
@@ -381,49 +384,55 @@ impl HomeState {
         if !self.cx.conns.begin_close(&mut self.cx.env, conn, reason, turn) {
             return;
         }
-        self.release(conn, turn);
+        self.release_connection(conn, turn);
         turn.effects.push(Effect::Close { conn, reason });
     }
 
     /// Withdraws the connection's publications and subscriptions; a redirected client's instances
     /// are retained instead. The connection record remains in state `Closing`.
-    fn release(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
-        let Some((links, is_redirected)) = self.cx.conns.detach(&mut self.cx.env, conn, turn)
+    fn release_connection(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
+        let Some((resources, is_redirected)) = self.cx.conns.detach(&mut self.cx.env, conn, turn)
         else {
             return;
         };
         self.subscriptions.unsubscribe_all(&mut self.cx, conn, &self.watchers, turn);
-        let Some(links) = links else { return };
-        self.listeners.notifications_mut().unlisten_all(links.listeners);
-        if let Some(fuzzy) = links.config_fuzzy {
+        let Some(resources) = resources else { return };
+        self.listeners.subscriptions_mut().unlisten_all(resources.listeners);
+        if let Some(fuzzy) = resources.config_fuzzy {
             self.config_watches.remove_connection(&mut self.cx, conn, *fuzzy, turn);
         }
-        self.cx.conns.withdraw_all(&mut self.cx.env, conn, links.published, is_redirected, turn);
-        if let Some(fuzzy) = links.service_fuzzy {
+        self.cx.conns.withdraw_all(
+            &mut self.cx.env,
+            conn,
+            resources.published,
+            is_redirected,
+            turn,
+        );
+        if let Some(fuzzy) = resources.service_fuzzy {
             self.service_watches.remove_connection(&mut self.cx, conn, *fuzzy, turn);
         }
     }
 
     /// Rechecks withheld pushes and hidden names if users, roles, permissions or scopes changed.
-    pub(crate) fn permissions_changed(&mut self) {
+    pub(crate) fn recheck_permissions(&mut self) {
         if !self.cx.conns.detect_permission_change(&mut self.cx.env) {
             return;
         }
         self.service_watches.recheck_visibility(&mut self.cx);
         self.config_watches.recheck_visibility(&mut self.cx);
         self.subscriptions.recheck_withheld();
-        self.listeners.notifications_mut().recheck_withheld();
+        self.listeners.subscriptions_mut().recheck_withheld();
     }
 
     /// Sends at most `pushes` pushes, of which large topics get at most half.
     fn send_pushes(&mut self, pushes: usize, turn: &mut Turn<'_>) {
         // Naming and config each get half of the budget, so that neither starves the other.
         let share = if self.naming_has_work() { pushes.div_ceil(2) } else { pushes };
-        let others_wait = self.config_watches.has_work();
-        let mut budget = self.listeners.notifications_mut().push_paced_and_ready(
+        let has_fuzzy_work = self.config_watches.has_work();
+        let mut budget = self.listeners.subscriptions_mut().push_paced_and_ready(
             &mut self.cx,
             share,
-            others_wait,
+            has_fuzzy_work,
             turn,
         );
         while let Err(close) =
@@ -432,10 +441,10 @@ impl HomeState {
             self.close(close, turn);
         }
         let left = pushes - share
-            + self.listeners.notifications_mut().push_topics(&mut self.cx, budget, turn);
-        let others_wait = self.service_watches.has_work();
+            + self.listeners.subscriptions_mut().push_topics(&mut self.cx, budget, turn);
+        let has_fuzzy_work = self.service_watches.has_work();
         let mut budget =
-            self.subscriptions.push_paced_and_ready(&mut self.cx, left, others_wait, turn);
+            self.subscriptions.push_paced_and_ready(&mut self.cx, left, has_fuzzy_work, turn);
         while let Err(close) =
             self.service_watches.send_due_messages(&mut self.cx, &mut budget.left, turn)
         {
@@ -445,25 +454,25 @@ impl HomeState {
     }
 
     /// Upper bound on the number of pending pushes. Stops counting above `limit`.
-    pub(crate) fn pushes_waiting(&self, limit: usize) -> usize {
-        let services = self.subscriptions.module_backlog(limit);
+    pub(crate) fn pending_push_count(&self, limit: usize) -> usize {
+        let services = self.subscriptions.count_pending_pushes(limit);
         if services > limit {
             services
         } else {
-            services + self.listeners.notifications().module_backlog(limit)
+            services + self.listeners.subscriptions().count_pending_pushes(limit)
         }
     }
 
     /// Queues the pushes that a connection missed while it was congested.
-    pub(crate) fn resume(&mut self, slot: u32, now_ms: u64) {
+    pub(crate) fn resume_pushes(&mut self, slot: u32, now_ms: u64) {
         self.subscriptions.resume_subscriptions(&mut self.cx, slot, now_ms);
-        self.listeners.notifications_mut().resume_subscriptions(&mut self.cx, slot, now_ms);
-        self.service_watches.resume(&mut self.cx, slot);
-        self.config_watches.resume(&mut self.cx, slot);
+        self.listeners.subscriptions_mut().resume_subscriptions(&mut self.cx, slot, now_ms);
+        self.service_watches.mark_ready(&mut self.cx, slot);
+        self.config_watches.mark_ready(&mut self.cx, slot);
     }
 
     /// Notifies listeners and fuzzy watches of config changes, which are already in the tables.
-    pub(crate) fn configs_changed(&mut self, changes: &[ConfigChange]) {
+    pub(crate) fn on_configs_changed(&mut self, changes: &[ConfigChange]) {
         if self.cx.env.phase == Phase::Stopping {
             return;
         }
@@ -473,7 +482,7 @@ impl HomeState {
             }
             if let Some(presence) = change.presence {
                 if presence == NameChange::Added {
-                    self.scans.add_to_scans(&change.key);
+                    self.scans.on_config_created(&change.key);
                 }
                 self.config_watches.on_name_changed(&mut self.cx, change.key.clone(), presence);
             }
@@ -495,7 +504,7 @@ impl HomeState {
         let (number, target) = id::parse(request_id);
         let cx = &mut self.cx;
         let result = match target {
-            Target::Connection => {
+            AckTarget::Connection => {
                 let result = cx.conns.on_ack(&mut cx.env, conn, number, accepted, turn);
                 if matches!(result, Ok(false)) {
                     // Request numbers are unique per connection, so at most one module matches.
@@ -504,12 +513,12 @@ impl HomeState {
                 }
                 result.map(drop)
             }
-            Target::Listener(index) => {
-                let listeners = self.listeners.notifications_mut();
-                listeners.push_acknowledged(cx, conn, index, number, accepted, turn)
+            AckTarget::Listener(index) => {
+                let listeners = self.listeners.subscriptions_mut();
+                listeners.on_push_ack(cx, conn, index, number, accepted, turn)
             }
-            Target::Subscription(index) => {
-                self.subscriptions.push_acknowledged(cx, conn, index, number, accepted, turn)
+            AckTarget::Subscription(index) => {
+                self.subscriptions.on_push_ack(cx, conn, index, number, accepted, turn)
             }
         };
         self.close_on_error(result, turn);

@@ -35,7 +35,7 @@ impl Connections {
         filter: &RowFilter,
     ) -> InspectionReply {
         let mut rows = Vec::new();
-        let end = self.table().slots();
+        let end = self.table().slot_count();
         let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
         let mut slot = from;
         while slot < last && rows.len() < filter.limit() {
@@ -50,11 +50,11 @@ impl Connections {
     }
 
     fn client_row(&self, connection: &Connection, run_time_ms: u64) -> ClientRow {
-        let profile = self.profile_of(connection);
+        let profile = self.try_profile(connection);
         let text = |part: fn(&ClientProfile) -> &Box<str>| {
             profile.map(|profile| part(profile).clone()).unwrap_or_default()
         };
-        let links = connection.links.as_deref();
+        let links = connection.resources.as_deref();
         ClientRow {
             id: connection.id(),
             ip: connection.client_ip_text(),
@@ -76,7 +76,7 @@ impl Connections {
         slot: u32,
         pushes: &TopicPushes,
     ) -> SubscriberTrace {
-        let profile = self.profile_of(connection);
+        let profile = self.try_profile(connection);
         SubscriberTrace {
             id: connection.id(),
             ip: connection.client_ip_text(),
@@ -95,7 +95,7 @@ impl Connections {
 impl Subscriptions<Services> {
     pub(crate) fn count_subscribers(&self, services: &[ServiceKey]) -> InspectionReply {
         let count = |key| {
-            let service = self.topic(key)?;
+            let service = self.find_topic(key)?;
             Some(self.topics()[service].subscribers.len() as u32)
         };
         InspectionReply::Numbers(services.iter().map(|key| count(key).unwrap_or(0)).collect())
@@ -105,10 +105,10 @@ impl Subscriptions<Services> {
 impl ConfigListeners {
     pub(crate) fn count_listeners(&self, configs: &[ConfigKey]) -> InspectionReply {
         let count = |key| {
-            let config = self.notifications().topic(key);
+            let config = self.subscriptions().find_topic(key);
             let listeners =
-                config.map(|config| self.notifications().topics()[config].subscribers.len());
-            (listeners.unwrap_or(0) + self.polls().count(key)) as u32
+                config.map(|config| self.subscriptions().topics()[config].subscribers.len());
+            (listeners.unwrap_or(0) + self.polls().poll_count(key)) as u32
         };
         InspectionReply::Numbers(configs.iter().map(count).collect())
     }
@@ -127,10 +127,12 @@ impl HomeState {
             Topic::Config(key) => self.hasher.hash_one(key),
         };
         let pushes = TopicPushes::new(self.cx.trace.events(hash));
-        let mut trace =
-            TopicTrace { overwritten: self.cx.trace.overwritten(hash), ..TopicTrace::default() };
+        let mut trace = TopicTrace {
+            overwritten: self.cx.trace.overwritten_count(hash),
+            ..TopicTrace::default()
+        };
         let indices: &[u32] = match topic {
-            Topic::Service(key) => match self.subscriptions.topic(key) {
+            Topic::Service(key) => match self.subscriptions.find_topic(key) {
                 Some(service) => {
                     let service = &self.subscriptions.topics()[service];
                     trace.revision = service.revision;
@@ -138,8 +140,8 @@ impl HomeState {
                 }
                 None => &[],
             },
-            Topic::Config(key) => match self.listeners.notifications().topic(key) {
-                Some(config) => &self.listeners.notifications().topics()[config].subscribers,
+            Topic::Config(key) => match self.listeners.subscriptions().find_topic(key) {
+                Some(config) => &self.listeners.subscriptions().topics()[config].subscribers,
                 None => &[],
             },
         };
@@ -156,7 +158,7 @@ impl HomeState {
         trace.next = (end < indices.len()).then_some(end as u32);
         if from == 0 {
             if let Topic::Config(key) = topic {
-                trace.polls = self.listeners.polls().count(key);
+                trace.polls = self.listeners.polls().poll_count(key);
             }
             trace.disconnected = pushes.for_disconnected_clients(|slot, id_ms| {
                 self.cx.conns.at(slot).is_some_and(|connection| connection.id_ms == id_ms)
@@ -172,7 +174,7 @@ impl HomeState {
     ) -> InspectionReply {
         InspectionReply::PollReceipts(self.listeners.polls().read_receipts(
             key,
-            &self.cx.env.config_tables,
+            &self.cx.env.tables,
             run_time_ms,
         ))
     }
@@ -184,12 +186,12 @@ impl HomeState {
         clock: UnixTimeConverter,
         pushes: &TopicPushes,
     ) -> Option<SubscriberTrace> {
-        let record = &self.listeners.notifications().records()[index];
+        let record = &self.listeners.subscriptions().records()[index];
         let client = self.cx.conns.listener_labels(self.cx.conns.at(record.conn)?);
-        let entry = self.cx.env.config_tables.for_client(key.name(), client.labels());
+        let entry = self.cx.env.tables.for_client(key.name(), client.labels());
         let served = entry.and_then(|entry| Some(entry.variant_for(client.labels())?.md5));
         let trace =
-            self.subscriber_trace::<Configs>(self.listeners.notifications(), index, clock, pushes)?;
+            self.subscriber_trace::<Configs>(self.listeners.subscriptions(), index, clock, pushes)?;
         Some(SubscriberTrace { md5: record.client.md5, served, ..trace })
     }
 

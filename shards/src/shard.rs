@@ -13,7 +13,7 @@ use crate::core_notifier::CoreNotifier;
 use crate::counts::ShardMetrics;
 use crate::home::HomeState;
 use crate::home::config::links::LinkNotifier;
-use crate::home::latency::Delivery;
+use crate::home::latency::AckedPush;
 use crate::home::turn::{Phase, Turn};
 use crate::inspect::{UnixTimeConverter, clients};
 use crate::key::{ConnKey, Core, CoreMap, Home, Owner};
@@ -97,7 +97,7 @@ impl Shard {
         for ledger in self.home.ledgers() {
             *ledger = Ledger::new(tables.budget().usage().clone());
         }
-        self.home.cx.env.config_tables = tables;
+        self.home.cx.env.tables = tables;
         self
     }
 
@@ -114,7 +114,7 @@ impl Shard {
     }
 
     /// Takes the push delivery that the last message acknowledged, if any.
-    pub fn take_delivery(&mut self) -> Option<Delivery> {
+    pub fn take_delivery(&mut self) -> Option<AckedPush> {
         self.home.cx.latency.delivery.take()
     }
 
@@ -128,14 +128,14 @@ impl Shard {
                 self.handle_request(now, from, core_request, effects);
             }
             Message::Applied { changes, removals, slots } => {
-                let tables = &self.home.cx.env.config_tables;
+                let tables = &self.home.cx.env.tables;
                 let epoch = tables.identities().load().epoch() + tables.sharing().rules().epoch();
                 self.notifier.queue_configs(&changes, epoch);
                 self.notifier.queue_services(self.home.cx.env.map, self.core, &slots);
                 self.owner.catch_up(now);
                 self.owner.events().record_configs(
                     now,
-                    &self.home.cx.env.config_tables,
+                    &self.home.cx.env.tables,
                     &changes,
                     &removals,
                 );
@@ -268,7 +268,7 @@ impl Shard {
     }
 
     pub fn has_more_pushes_than(&self, count: usize) -> bool {
-        self.home.pushes_waiting(count) > count
+        self.home.pending_push_count(count) > count
     }
 
     fn has_owner_output(&self) -> bool {
@@ -286,7 +286,7 @@ impl Shard {
     }
 
     pub fn function_mode(&self) -> FunctionMode {
-        self.home.cx.env.config_tables.modules().local()
+        self.home.cx.env.tables.modules().local()
     }
 
     pub fn peer_ip(&self, conn: ConnKey) -> Option<IpAddr> {
@@ -321,7 +321,7 @@ impl Shard {
         self.credit.replies.extend_from_slice(changes);
         self.credit.replies[local] = usize::MAX;
         self.credit.requests.clear();
-        self.credit.requests.extend(self.home.cx.env.queues.credit());
+        self.credit.requests.extend(self.home.cx.env.queues.free_capacity());
         self.credit.requests[local] = usize::MAX;
         let mut is_blocked = self.notifier.drain(&mut self.credit.replies, &mut self.owner_effects);
         for effect in &mut self.owner_effects {
@@ -414,7 +414,7 @@ fn execute_request(
             reply
         }
         CoreRequest::Reset { waiter, reset } => {
-            home.cx.conns.reset(&mut home.cx.env, &reset, turn);
+            home.cx.conns.redirect(&mut home.cx.env, &reset, turn);
             Some(CoreReply::ApiReply { waiter, result: CallResult::Done })
         }
         CoreRequest::Listeners { waiter, filter, from: start } => Some(CoreReply::ApiReply {
@@ -453,16 +453,16 @@ fn collect_metrics(home: &HomeState, owner: &OwnerState) -> ShardMetrics {
         subscriptions: home.subscriptions.records().len(),
         watched: home.subscriptions.topics().len(),
         patterns: home.service_watches.patterns().len(),
-        listeners: home.listeners.notifications().records().len(),
-        listened_configs: home.listeners.notifications().topics().len(),
+        listeners: home.listeners.subscriptions().records().len(),
+        listened_configs: home.listeners.subscriptions().topics().len(),
         polls: home.listeners.polls().len(),
         poll_receipts_evicted: home.listeners.polls().receipts.evicted,
         config_patterns: home.config_watches.patterns().len(),
-        notifications_waiting: home.listeners.notifications().queued(),
-        pushes_waiting: home.subscriptions.queued(),
+        notifications_waiting: home.listeners.subscriptions().queue_len(),
+        pushes_waiting: home.subscriptions.queue_len(),
         trace_lost: home.cx.trace.lost,
         requests_in_flight: home.cx.env.queues.in_flight(),
-        requests_queued: home.cx.env.queues.waiting(),
+        requests_queued: home.cx.env.queues.queue_len(),
         home: home.cx.env.counters,
         owner: owner.counts(),
         checks: owner.check_counters(),
@@ -527,7 +527,7 @@ fn inspect(
             home.subscriptions.inspect_subscriptions(&home.cx.conns, *conn, *from)
         }
         Inspection::Listened { conn, from } => {
-            home.listeners.notifications().inspect_listened_configs(&home.cx.conns, *conn, *from)
+            home.listeners.subscriptions().inspect_listened_configs(&home.cx.conns, *conn, *from)
         }
         Inspection::Publications { conn, services, at } => {
             owner.inspect_publications(*conn, services, *at)

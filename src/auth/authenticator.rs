@@ -273,7 +273,7 @@ impl Authenticator {
         claims: Option<&Claims>,
         all: &Identities,
     ) -> Option<Vec<Option<AuthzCheck>>> {
-        let mut resources = config_batch_listen::permissions(request);
+        let mut resources = config_batch_listen::required_permissions(request);
         if !resources.any(|(action, resource)| service.applies_to(action, &resource)) {
             return None;
         }
@@ -283,7 +283,7 @@ impl Authenticator {
                 |claims: &Claims| all.authorize(&claims.user, action, resource).is_ok();
             service.check_for(&caller, action, resource).filter(|_| claims.is_none_or(is_granted))
         };
-        let checks: Vec<_> = config_batch_listen::permissions(request)
+        let checks: Vec<_> = config_batch_listen::required_permissions(request)
             .map(|(action, resource)| check(action, &resource))
             .collect();
         checks.iter().any(Option::is_some).then_some(checks)

@@ -78,7 +78,8 @@ impl OwnerFixture {
             service_name: Some(self.names[at % SERVICES].as_str().into()),
             ..ServiceQueryRequest::default()
         };
-        let (service, filter) = service_query::check(&request, &self.rules).expect("a plain name");
+        let (service, filter) =
+            service_query::validate(&request, &self.rules).expect("a plain name");
         let (filter, purpose) = (Box::new(filter), QueryPurpose::Query);
         let core_request =
             CoreRequest::Query { waiter: client_waiter(at), service, filter, purpose };
@@ -92,7 +93,7 @@ impl OwnerFixture {
             ..SubscribeServiceRequest::default()
         };
         let (service, filter, _) =
-            subscribe_service::check(&request, &self.rules).expect("a plain name");
+            subscribe_service::check_request(&request, &self.rules).expect("a plain name");
         let core_request = CoreRequest::Subscribe {
             waiter: client_waiter(at),
             service,

@@ -79,7 +79,8 @@ impl OwnerFixture {
             service_name: Some(self.names[at % self.names.len()].as_str().into()),
             ..ServiceQueryRequest::default()
         };
-        let (service, filter) = service_query::check(&request, &self.rules).expect("a plain name");
+        let (service, filter) =
+            service_query::validate(&request, &self.rules).expect("a plain name");
         let filter = Box::new(filter);
         let purpose = QueryPurpose::Query;
         let core_request =
@@ -109,7 +110,7 @@ impl OwnerFixture {
             page_size: 10,
             hidden: None,
         };
-        let (call, write) = (Box::new(call), ResponseEncoder(service_list::response));
+        let (call, write) = (Box::new(call), ResponseEncoder(service_list::build_response));
         let core_request = CoreRequest::Read { waiter: client_waiter(1), call, write };
         black_box(self.state.handle(NOW, Core(0), core_request));
     }

@@ -62,8 +62,8 @@ impl HomeState {
                 self.cx.env.queues.send(raft_core, CoreRequest::ReadState { waiter, query }, turn);
                 return Ok(());
             }
-            Call::Lock(call) => return self.lock_api_call(waiter, call, turn),
-            Call::Config(call) => return self.config_api_call(ticket, call, turn),
+            Call::Lock(call) => return self.forward_lock_call(waiter, call, turn),
+            Call::Config(call) => return self.on_config_api_call(ticket, call, turn),
             Call::Watch { name, after } => {
                 let key =
                     validate::call::validated_key(&name, self.cx.env.settings.naming.param_check)?;
@@ -175,11 +175,11 @@ mod tests {
         Call::Delete { name: RawName { service, ..RawName::default() } }
     }
 
-    fn call(bench: &mut Fixture, ticket: u32, call: Call) -> Vec<Effect> {
-        bench.handle(Message::ApiCall { ticket, call })
+    fn call(fixture: &mut Fixture, ticket: u32, call: Call) -> Vec<Effect> {
+        fixture.handle(Message::ApiCall { ticket, call })
     }
 
-    fn rejection_of(effects: &[Effect]) -> (u32, ErrorKind) {
+    fn expect_rejection(effects: &[Effect]) -> (u32, ErrorKind) {
         match effects {
             [Effect::ApiReply { ticket, result: CallResult::Rejected(refused) }] => {
                 (*ticket, refused.reason)
@@ -189,54 +189,54 @@ mod tests {
     }
 
     #[test]
-    fn call_is_sent_to_owner_and_reply_returns_to_ticket() {
-        let mut bench = Fixture::new(Settings::default());
-        let effects = call(&mut bench, 7, delete_call());
+    fn api_call_is_sent_to_owner_and_reply_carries_its_ticket() {
+        let mut fixture = Fixture::new(Settings::default());
+        let effects = call(&mut fixture, 7, delete_call());
         let [Effect::CoreRequest { to, core_request: CoreRequest::ApiCall { waiter, .. } }] =
             &effects[..]
         else {
             panic!("{effects:?}")
         };
         assert_eq!(to.0, OWNER);
-        let effects =
-            bench.owner_reply(CoreReply::ApiReply { waiter: *waiter, result: CallResult::Done });
+        let effects = fixture
+            .deliver_reply(CoreReply::ApiReply { waiter: *waiter, result: CallResult::Done });
         assert_eq!(effects, [Effect::ApiReply { ticket: 7, result: CallResult::Done }]);
         // A `CoreReply::Response` can also be addressed to a ticket.
-        call(&mut bench, 9, delete_call());
+        call(&mut fixture, 9, delete_call());
         let waiter = Waiter::for_ticket(Home(Core(0)), 9);
         let effects =
-            bench.owner_reply(CoreReply::Response { waiter, body: response::naming::health() });
+            fixture.deliver_reply(CoreReply::Response { waiter, body: response::naming::health() });
         let answer = CallResult::Body(response::naming::health());
         assert_eq!(effects, [Effect::ApiReply { ticket: 9, result: answer }]);
     }
 
     #[test]
     fn rejected_call_gets_immediate_reply() {
-        let mut bench = Fixture::new(Settings::default());
+        let mut fixture = Fixture::new(Settings::default());
         let nameless = Call::Delete { name: RawName::default() };
-        assert_eq!(rejection_of(&call(&mut bench, 1, nameless)), (1, ErrorKind::Invalid));
+        assert_eq!(expect_rejection(&call(&mut fixture, 1, nameless)), (1, ErrorKind::Invalid));
         let mut starting = Fixture::starting(Settings::default());
-        assert_eq!(rejection_of(&call(&mut starting, 2, delete_call())), (2, ErrorKind::Busy));
+        assert_eq!(expect_rejection(&call(&mut starting, 2, delete_call())), (2, ErrorKind::Busy));
     }
 
     #[test]
     fn full_queue_rejects_calls_until_a_reply_arrives() {
         let limits = QueueLimits { requests_max: 4, requests_reserved: 1, changes_max: 1 };
         let settings = Settings { queues: Some(limits), ..Settings::default() };
-        let mut bench = Fixture::new(settings);
+        let mut fixture = Fixture::new(settings);
         for ticket in 0..3 {
             assert!(matches!(
-                call(&mut bench, ticket, delete_call())[..],
+                call(&mut fixture, ticket, delete_call())[..],
                 [Effect::CoreRequest { .. }]
             ));
         }
         for ticket in 3..6 {
-            assert!(call(&mut bench, ticket, delete_call()).is_empty(), "it is queued");
+            assert!(call(&mut fixture, ticket, delete_call()).is_empty(), "it is queued");
         }
-        assert_eq!(rejection_of(&call(&mut bench, 6, delete_call())), (6, ErrorKind::Busy));
-        assert_eq!(bench.home.cx.env.counters.rejections.queue_full, 1);
+        assert_eq!(expect_rejection(&call(&mut fixture, 6, delete_call())), (6, ErrorKind::Busy));
+        assert_eq!(fixture.home.cx.env.counters.rejections.queue_full, 1);
         let waiter = Waiter::for_ticket(Home(Core(0)), 0);
-        bench.owner_reply(CoreReply::ApiReply { waiter, result: CallResult::Done });
-        assert!(matches!(call(&mut bench, 7, delete_call())[..], [Effect::CoreRequest { .. }]));
+        fixture.deliver_reply(CoreReply::ApiReply { waiter, result: CallResult::Done });
+        assert!(matches!(call(&mut fixture, 7, delete_call())[..], [Effect::CoreRequest { .. }]));
     }
 }

@@ -23,7 +23,7 @@ use std::borrow::Cow;
 
 impl Connections {
     /// Responds to a `ServerCheckRequest`, which needs no setup and does not count as activity.
-    pub(crate) fn server_check(&mut self, env: &mut Env, waiter: Waiter, turn: &mut Turn<'_>) {
+    pub(crate) fn on_server_check(&mut self, env: &mut Env, waiter: Waiter, turn: &mut Turn<'_>) {
         let body = match self.get(waiter.conn) {
             None => return,
             Some(_) if env.phase == Phase::Starting => {
@@ -121,7 +121,7 @@ impl Connections {
 
 impl HomeState {
     /// Handles a unary call that has a handler, except `ServerCheckRequest`.
-    pub(crate) fn call(
+    pub(crate) fn on_unary_call(
         &mut self,
         waiter: Waiter,
         tag: Option<&str>,
@@ -152,7 +152,7 @@ impl HomeState {
         let kind = request.kind();
         // Until the log is replayed, "no such config" would be wrong, and clients would delete
         // their cached content.
-        if kind.module() == Module::Config && !self.cx.env.config_tables.is_ready() {
+        if kind.module() == Module::Config && !self.cx.env.tables.is_ready() {
             self.cx.env.counters.rejections.starting += 1;
             return self.cx.conns.respond(waiter, starting_error(), turn);
         }
@@ -167,7 +167,7 @@ impl HomeState {
     }
 
     /// Sends a read-only call to the core that has the data. `write` encodes the response.
-    pub(crate) fn read(
+    pub(crate) fn send_read_call(
         &mut self,
         waiter: Waiter,
         call: CheckedCall,

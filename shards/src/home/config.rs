@@ -44,11 +44,11 @@ impl ConfigListeners {
         }
     }
 
-    pub(crate) fn notifications(&self) -> &Subscriptions<Configs> {
+    pub(crate) fn subscriptions(&self) -> &Subscriptions<Configs> {
         &self.listeners
     }
 
-    pub(crate) fn notifications_mut(&mut self) -> &mut Subscriptions<Configs> {
+    pub(crate) fn subscriptions_mut(&mut self) -> &mut Subscriptions<Configs> {
         &mut self.listeners
     }
 
@@ -85,18 +85,18 @@ impl ConfigListeners {
     }
 
     pub(crate) fn notify_change(&mut self, cx: &mut Context, key: &ConfigKey) {
-        self.polls.config_changed(key);
-        self.listeners.advance(cx, key);
+        self.polls.on_config_changed(key);
+        self.listeners.on_config_changed(cx, key);
     }
 
     pub(crate) fn complete_polls(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
-        self.polls.complete_changed(&cx.env.config_tables, turn);
+        self.polls.complete_changed(&cx.env.tables, turn);
     }
 
     /// At shutdown, responds to all held polls and deferred listen requests.
-    pub(crate) fn complete_pending(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
-        self.polls.complete_all(&cx.env.config_tables, turn);
-        self.send_deferred_responses(cx, turn);
+    pub(crate) fn respond_to_all_pending(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
+        self.polls.complete_all(&cx.env.tables, turn);
+        self.flush_deferred_responses(cx, turn);
     }
 
     pub(crate) fn on_poll_timer(
@@ -106,17 +106,17 @@ impl ConfigListeners {
         tick: Tick,
         turn: &mut Turn<'_>,
     ) {
-        self.polls.on_timer(index, tick, &mut cx.env.wheel, &cx.env.config_tables, turn);
+        self.polls.on_timer(index, tick, &mut cx.env.wheel, &cx.env.tables, turn);
     }
 
     pub(crate) fn cancel_poll(&mut self, cx: &mut Context, ticket: u32) {
-        self.polls.cancel(ticket, &cx.env.config_tables);
+        self.polls.cancel(ticket, &cx.env.tables);
     }
 
     /// Starts counting, for each changed config, the long polls that receive the change.
     pub(crate) fn start_poll_receipts(&mut self, changes: &[ConfigChange], turn: &Turn<'_>) {
         for change in changes.iter().filter(|change| change.notifies) {
-            self.polls.receipts.begin(&change.key, turn);
+            self.polls.receipts.start_tracking(&change.key, turn);
         }
     }
 }

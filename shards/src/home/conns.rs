@@ -21,7 +21,7 @@ use crate::config::table::Tables;
 use crate::containers::intern::Interner;
 use crate::containers::slab::END;
 use crate::home::conns::connection::{Connection, ConnectionResources};
-use crate::home::conns::storm::SetupRate;
+use crate::home::conns::storm::StormDetector;
 use crate::home::conns::table::ConnectionTable;
 use crate::home::conns::users::ConnectionUsers;
 use crate::home::turn::Turn;
@@ -38,7 +38,7 @@ pub struct Connections {
     table: ConnectionTable,
     profiles: Interner<ClientProfile>,
     connection_users: ConnectionUsers,
-    setup_rate: SetupRate,
+    setup_rate: StormDetector,
     /// During shutdown, the first slot whose connection has not been sent a reset request.
     reset_cursor: u32,
     /// Until this process run time (ms), disconnects are attributed to a stall of this process.
@@ -52,7 +52,7 @@ pub struct Connections {
 pub(crate) struct Close(pub ConnKey, pub CloseReason);
 
 impl Connections {
-    pub(crate) fn new(home: Home, storm: SetupRate, hasher: RandomState) -> Self {
+    pub(crate) fn new(home: Home, storm: StormDetector, hasher: RandomState) -> Self {
         Self {
             table: ConnectionTable::new(home),
             profiles: Interner::new(hasher.clone()),
@@ -105,15 +105,15 @@ impl Connections {
         self.connection_users.may_read(connection, tables, resource)
     }
 
-    pub(crate) fn is_sweeping(&self) -> bool {
-        self.connection_users.is_sweeping()
+    pub(crate) fn is_checking_revocations(&self) -> bool {
+        self.connection_users.is_checking_revocations()
     }
 
     pub(crate) fn on_node_started(&mut self, now_ms: u64) {
         self.setup_rate.on_node_started(now_ms);
     }
 
-    pub(crate) fn is_storm(&mut self, now_ms: u64) -> bool {
+    pub(crate) fn is_reconnect_storm(&mut self, now_ms: u64) -> bool {
         self.setup_rate.is_storm(now_ms)
     }
 
@@ -126,7 +126,7 @@ impl Connections {
     }
 
     pub(crate) fn has_pending_resets(&self) -> bool {
-        self.reset_cursor < self.table.slots()
+        self.reset_cursor < self.table.slot_count()
     }
 
     /// Sends the response to a call, unless its connection is gone.
@@ -150,12 +150,12 @@ impl Connections {
         }
     }
 
-    pub(crate) fn profile_of(&self, connection: &Connection) -> Option<&ClientProfile> {
+    pub(crate) fn try_profile(&self, connection: &Connection) -> Option<&ClientProfile> {
         (connection.profile != END).then(|| self.profiles.get(connection.profile))
     }
 
-    pub(crate) fn links(&mut self, waiter: Waiter) -> Option<&mut ConnectionResources> {
-        self.table.get_mut(waiter.conn)?.links.as_deref_mut()
+    pub(crate) fn resources_mut(&mut self, waiter: Waiter) -> Option<&mut ConnectionResources> {
+        self.table.get_mut(waiter.conn)?.resources.as_deref_mut()
     }
 
     /// Returns true if the connection has a user, whose permissions restrict its pushes.

@@ -15,7 +15,7 @@ pub struct Env {
     pub(crate) settings: Settings,
     pub(crate) phase: Phase,
     /// The replicated state that every core reads and the Raft core writes.
-    pub(crate) config_tables: Arc<Tables>,
+    pub(crate) tables: Arc<Tables>,
     pub(crate) wheel: Wheel,
     pub(crate) queues: CoreQueues,
     pub(crate) counters: Counters,

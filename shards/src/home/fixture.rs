@@ -30,9 +30,9 @@ pub struct Fixture {
 impl Fixture {
     /// Creates a core that has finished starting.
     pub fn new(settings: Settings) -> Self {
-        let mut bench = Self::starting(settings);
-        assert_eq!(bench.handle(Message::Started), []);
-        bench
+        let mut core = Self::starting(settings);
+        assert_eq!(core.handle(Message::Started), []);
+        core
     }
 
     pub fn starting(settings: Settings) -> Self {
@@ -86,7 +86,7 @@ impl Fixture {
         self.handle(Message::Setup { conn, client_ip: "192.0.2.2", setup })
     }
 
-    pub fn client(&mut self, slot: u32) -> ConnKey {
+    pub fn connect_client(&mut self, slot: u32) -> ConnKey {
         let conn = self.connect(slot);
         assert_eq!(self.set_up(conn, "naming", false), []);
         conn
@@ -109,7 +109,7 @@ impl Fixture {
         self.handle(Message::Ack { conn, request_id, accepted })
     }
 
-    pub fn owner_reply(&mut self, core_reply: CoreReply) -> Vec<Effect> {
+    pub fn deliver_reply(&mut self, core_reply: CoreReply) -> Vec<Effect> {
         self.handle(Message::CoreReply { from: OWNER, core_reply })
     }
 
@@ -122,7 +122,7 @@ impl Fixture {
         let waiter = Waiter { conn, stream: 9 };
         let (service, filter) = (key.clone(), Box::new(Filter::all()));
         let view = view(key, revision);
-        self.owner_reply(CoreReply::Subscribed {
+        self.deliver_reply(CoreReply::Subscribed {
             waiter,
             service,
             filter,
@@ -132,21 +132,21 @@ impl Fixture {
     }
 
     pub fn notify_change(&mut self, key: &ServiceKey, revision: u64) -> Vec<Effect> {
-        self.owner_reply(CoreReply::Changed { service: key.clone(), view: view(key, revision) })
+        self.deliver_reply(CoreReply::Changed { service: key.clone(), view: view(key, revision) })
     }
 
     /// Connects a naming client that subscribes, receives revision 1 and acks the first push.
-    pub fn subscriber(&mut self, slot: u32, service: &ServiceKey) -> ConnKey {
-        let conn = self.client(slot);
+    pub fn connect_subscriber(&mut self, slot: u32, service: &ServiceKey) -> ConnKey {
+        let conn = self.connect_client(slot);
         self.subscribe(conn, service, true);
         only_reply(&self.confirm_subscribe(conn, service, 1));
-        let id = pushes(&self.first_push(conn, service))[0].0;
+        let id = pushes(&self.send_first_push(conn, service))[0].0;
         assert_eq!(self.ack(conn, id, true), []);
         conn
     }
 
     /// Triggers the first push after a subscription, skipping its usual delay.
-    pub fn first_push(&mut self, conn: ConnKey, service: &ServiceKey) -> Vec<Effect> {
+    pub fn send_first_push(&mut self, conn: ConnKey, service: &ServiceKey) -> Vec<Effect> {
         let subscriptions = &mut self.home.subscriptions;
         let index = subscriptions.find(conn.slot, service).expect("it subscribed");
         let subscription = subscriptions.record_mut(index);

@@ -21,7 +21,7 @@ use crate::home::conns::connection::ConnectionResources;
 use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
 use crate::home::fuzzy::delivery::{ConnWatches, FuzzyTiming, PatternWatch, Payload};
-use crate::home::fuzzy::patterns::Patterns;
+use crate::home::fuzzy::patterns::WatchedPatterns;
 use crate::home::fuzzy::visibility::may_disclose;
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
@@ -47,7 +47,7 @@ pub trait FuzzyModule {
     const KIND: ResourceKind;
 
     fn timing(settings: &Settings) -> FuzzyTiming;
-    fn watches(links: &mut ConnectionResources) -> &mut Option<Box<ConnWatches<Self::Name>>>;
+    fn watches(resources: &mut ConnectionResources) -> &mut Option<Box<ConnWatches<Self::Name>>>;
     fn timer(slot: u32) -> Timer;
     /// Called when the server has ended a watch, to release state on other cores.
     fn on_watch_ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>);
@@ -85,8 +85,8 @@ impl FuzzyModule for Services {
         }
     }
 
-    fn watches(links: &mut ConnectionResources) -> &mut Option<Box<ConnWatches<ServiceKey>>> {
-        &mut links.service_fuzzy
+    fn watches(resources: &mut ConnectionResources) -> &mut Option<Box<ConnWatches<ServiceKey>>> {
+        &mut resources.service_fuzzy
     }
 
     fn timer(slot: u32) -> Timer {
@@ -97,7 +97,7 @@ impl FuzzyModule for Services {
         let Some(parsed) = Pattern::parse(&pattern) else { return };
         let directory = cx.env.map.directory(parsed.namespace());
         let waiter = Waiter::without_response(conn);
-        cx.env.queues.send_or_queue(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
+        cx.env.queues.send_mandatory(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
     }
 
     fn may_be_hidden(cx: &Context, slot: u32, service: &ServiceKey) -> bool {
@@ -106,7 +106,7 @@ impl FuzzyModule for Services {
 
     fn is_visible(cx: &Context, slot: u32, service: &ServiceKey) -> bool {
         !Self::may_be_hidden(cx, slot, service)
-            || cx.conns.may_read(cx.conns.at(slot), &cx.env.config_tables, &for_service(service))
+            || cx.conns.may_read(cx.conns.at(slot), &cx.env.tables, &for_service(service))
     }
 
     fn sync_message(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
@@ -119,22 +119,22 @@ impl FuzzyModule for Services {
 }
 
 pub struct FuzzyWatches<M: FuzzyModule> {
-    patterns: Patterns<M::Name>,
+    patterns: WatchedPatterns<M::Name>,
 }
 
 pub(crate) fn watches_mut<M: FuzzyModule>(
     conns: &mut Connections,
     slot: u32,
 ) -> Option<&mut ConnWatches<M::Name>> {
-    M::watches(conns.at_mut(slot)?.links.as_mut()?).as_deref_mut()
+    M::watches(conns.at_mut(slot)?.resources.as_mut()?).as_deref_mut()
 }
 
 impl<M: FuzzyModule> FuzzyWatches<M> {
     pub(crate) fn new(hasher: RandomState) -> Self {
-        Self { patterns: Patterns::new(hasher) }
+        Self { patterns: WatchedPatterns::new(hasher) }
     }
 
-    pub(crate) fn patterns(&self) -> &Patterns<M::Name> {
+    pub(crate) fn patterns(&self) -> &WatchedPatterns<M::Name> {
         &self.patterns
     }
 
@@ -154,16 +154,16 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         pattern: &str,
     ) -> Result<(), GrpcRejection> {
         let connection = cx.conns.get_mut(conn).expect("looked at by the caller");
-        let links = connection.links.get_or_insert_default();
-        let fuzzy = M::watches(links).get_or_insert_default();
-        if fuzzy.position(pattern).is_some() {
+        let resources = connection.resources.get_or_insert_default();
+        let fuzzy = M::watches(resources).get_or_insert_default();
+        if fuzzy.watch_index(pattern).is_some() {
             return Ok(());
         }
         if fuzzy.watches.len() >= FUZZY_WATCHES_PER_CONNECTION_MAX {
             cx.env.counters.rejections.fuzzy_watches += 1;
             return Err(over_limit_rejection("Too many fuzzy watches on this connection."));
         }
-        cx.env.config_tables.budget().admit_watches(0, 1)?;
+        cx.env.tables.budget().admit_watches(0, 1)?;
         fuzzy.watches.push(PatternWatch { pattern: pattern.into(), active: false });
         Ok(())
     }
@@ -171,8 +171,8 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     /// Removes a watch, if there is one, with its pending messages.
     pub(crate) fn unwatch(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return };
-        let Some(at) = fuzzy.position(pattern) else { return };
-        let is_active = fuzzy.remove(at);
+        let Some(at) = fuzzy.watch_index(pattern) else { return };
+        let is_active = fuzzy.remove_watch(at);
         if is_active {
             self.patterns.remove_watcher(pattern, conn.slot);
         }
@@ -210,7 +210,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
         let timing = M::timing(&cx.env.settings);
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return Ok(()) };
-        if fuzzy.position(&watch.pattern).is_none() {
+        if fuzzy.watch_index(&watch.pattern).is_none() {
             return Ok(());
         }
         fuzzy.queue_sync(watch, differences, &timing, turn.run_time_ms);
@@ -223,7 +223,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     /// Activates a watch: names that are added or removed from now on are sent.
     pub(crate) fn activate(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return };
-        if let Some(at) = fuzzy.position(pattern)
+        if let Some(at) = fuzzy.watch_index(pattern)
             && !std::mem::replace(&mut fuzzy.watches[at].active, true)
         {
             self.patterns.add_watcher(pattern, conn.slot);
@@ -231,7 +231,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     }
 
     /// Resends each pending name change with the state that `current` returns for it.
-    pub(crate) fn refresh(
+    pub(crate) fn resend_pending_changes(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
@@ -239,7 +239,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         turn: &mut Turn<'_>,
     ) {
         if let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) {
-            fuzzy.refresh(current, turn.run_time_ms);
+            fuzzy.resync(current, turn.run_time_ms);
         }
     }
 
@@ -269,7 +269,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             }
         }
         while *left > 0
-            && let Some(slot) = self.patterns.next_ready()
+            && let Some(slot) = self.patterns.pop_ready()
         {
             if let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) {
                 fuzzy.queued = false;
@@ -295,8 +295,9 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         if connection.congested {
             return Ok(());
         }
-        let mut requests = connection.requests;
-        let Some(fuzzy) = connection.links.as_mut().and_then(|links| M::watches(links).as_mut())
+        let mut requests = connection.requests_sent;
+        let Some(fuzzy) =
+            connection.resources.as_mut().and_then(|resources| M::watches(resources).as_mut())
         else {
             return Ok(());
         };
@@ -325,7 +326,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             };
             turn.effects.push(Effect::Push { conn, body });
         }
-        connection.requests = requests;
+        connection.requests_sent = requests;
         if is_exhausted {
             return Err(Close(conn, CloseReason::TooSlow));
         }
@@ -338,18 +339,18 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         if fuzzy.timer == tick {
             fuzzy.timer = NO_TICK;
-            self.resume(cx, slot);
+            self.mark_ready(cx, slot);
         }
     }
 
     /// Queues a connection, so that [`Self::send_due_messages`] sends its due messages.
-    pub(crate) fn resume(&mut self, cx: &mut Context, slot: u32) {
+    pub(crate) fn mark_ready(&mut self, cx: &mut Context, slot: u32) {
         if cx.env.phase == Phase::Stopping {
             return;
         }
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         if !std::mem::replace(&mut fuzzy.queued, true) {
-            self.patterns.schedule(slot);
+            self.patterns.push_ready(slot);
         }
     }
 
@@ -373,7 +374,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         let Some(due) = fuzzy.next_due_ms() else { return };
         if due <= now_ms {
-            return self.resume(cx, slot);
+            return self.mark_ready(cx, slot);
         }
         let timer = fuzzy.timer;
         if !cx.env.wheel.expires_by(timer, due) {
@@ -400,10 +401,11 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         turn: &mut Turn<'_>,
     ) {
         let Some(connection) = cx.conns.get_mut(conn) else { return };
-        if connection.user == END && cx.env.config_tables.sharing().version() == 0 {
+        if connection.user == END && cx.env.tables.sharing().version() == 0 {
             return;
         }
-        let Some(fuzzy) = connection.links.as_mut().and_then(|links| M::watches(links).as_ref())
+        let Some(fuzzy) =
+            connection.resources.as_mut().and_then(|resources| M::watches(resources).as_ref())
         else {
             return;
         };

@@ -8,12 +8,12 @@ use crate::key::splitmix64;
 use crate::limits::CHANGE_TIMES_MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Delivery {
+pub struct AckedPush {
     pub module: Module,
     changed_us: Option<u32>,
 }
 
-impl Delivery {
+impl AckedPush {
     /// The time since this core learned of the change; `None` if it was evicted from the table.
     /// `now_us` uses the clock of [`Shard::set_loop_start_us`](crate::shard::Shard::set_loop_start_us).
     pub fn latency_us(self, now_us: u64) -> Option<u64> {
@@ -32,14 +32,15 @@ pub(crate) struct PushLatency {
     /// Start time of the current event loop iteration. Wraps around.
     pub turn_us: u32,
     /// The latest acknowledgement, until the event loop takes it for the metrics.
-    pub delivery: Option<Delivery>,
+    pub delivery: Option<AckedPush>,
     /// The direct-mapped table of change times; allocated on the first change.
     times: Vec<ChangeTime>,
 }
 
 impl PushLatency {
     pub fn record_ack(&mut self, module: Module, topic: u64, revision: u64) {
-        self.delivery = Some(Delivery { module, changed_us: self.get(topic, revision) });
+        self.delivery =
+            Some(AckedPush { module, changed_us: self.change_time_us(topic, revision) });
     }
 
     /// Records the time of a topic's new revision. `topic` is the topic's hash.
@@ -51,7 +52,7 @@ impl PushLatency {
         self.times[index] = ChangeTime { tag, at_us: self.turn_us };
     }
 
-    fn get(&self, topic: u64, revision: u64) -> Option<u32> {
+    fn change_time_us(&self, topic: u64, revision: u64) -> Option<u32> {
         let (index, tag) = index_and_tag(topic, revision);
         self.times.get(index).filter(|time| time.tag == tag).map(|time| time.at_us)
     }
@@ -75,14 +76,14 @@ mod tests {
             latency.record_change(7, revision.into());
         }
         let kept: Vec<_> =
-            revisions.filter_map(|at| Some((at, latency.get(7, at.into())?))).collect();
+            revisions.filter_map(|at| Some((at, latency.change_time_us(7, at.into())?))).collect();
         assert!((CHANGE_TIMES_MAX / 2..=CHANGE_TIMES_MAX).contains(&kept.len()));
         assert!(kept.iter().all(|(revision, at_us)| revision == at_us));
     }
 
     #[test]
     fn latency_survives_clock_wraparound() {
-        let delivery = Delivery { module: Module::Naming, changed_us: Some(u32::MAX - 9) };
+        let delivery = AckedPush { module: Module::Naming, changed_us: Some(u32::MAX - 9) };
         assert_eq!(delivery.latency_us((1 << 32) + 5), Some(15));
     }
 }

@@ -25,7 +25,7 @@ use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::{SubscribedTopic, Subscription};
-use crate::home::push::window::Window;
+use crate::home::push::window::PushWindow;
 use std::collections::VecDeque;
 
 /// This core's subscriptions to the topics (services or configs) of one module.
@@ -39,7 +39,7 @@ pub struct Subscriptions<M: PushModule> {
     /// Round-robin queue of topics whose subscribers are being notified. May contain stale indexes.
     fan_out_queue: VecDeque<u32>,
     /// Queues and paces topics with large payloads, which bypass `ready` and `fan_out_queue`.
-    window: Window,
+    window: PushWindow,
     ledger: Ledger,
     filters: M::Filters,
     /// Bytes of push bodies built for a single subscriber in this event-loop iteration.

@@ -25,7 +25,7 @@ pub struct CoreQueues {
     core: Core,
     limits: QueueLimits,
     in_flight: Vec<u32>,
-    waiting: Vec<VecDeque<QueuedRequest>>,
+    queue_len: Vec<VecDeque<QueuedRequest>>,
     queued: usize,
     /// For each destination core, the number of queued requests that are optional.
     optional: Vec<u32>,
@@ -46,7 +46,7 @@ impl CoreQueues {
             core,
             limits,
             in_flight: vec![0; cores],
-            waiting: (0..cores).map(|_| VecDeque::new()).collect(),
+            queue_len: (0..cores).map(|_| VecDeque::new()).collect(),
             queued: 0,
             optional: vec![0; cores],
             has_reordering_bug: false,
@@ -65,17 +65,17 @@ impl CoreQueues {
             return true;
         }
         self.flush_queue(usize::from(to.0.0), turn);
-        (self.optional[usize::from(to.0.0)] as usize) < self.optional_max()
+        (self.optional[usize::from(to.0.0)] as usize) < self.optional_requests_max()
     }
 
-    fn optional_max(&self) -> usize {
+    fn optional_requests_max(&self) -> usize {
         self.limits.requests_max - self.limits.requests_reserved
     }
 
     /// Sends or queues an optional request. [`CoreQueues::has_capacity`] must have returned true.
     pub fn send(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
         let at = usize::from(to.0.0);
-        let is_ready = |queues: &Self| queues.waiting[at].is_empty() && queues.can_send(at, true);
+        let is_ready = |queues: &Self| queues.queue_len[at].is_empty() && queues.can_send(at, true);
         if to.0 == self.core
             || is_ready(self)
             || (self.has_reordering_bug && self.can_send(at, false))
@@ -84,7 +84,7 @@ impl CoreQueues {
         }
         self.optional[at] += 1;
         self.queued += 1;
-        self.waiting[at].push_back(QueuedRequest { core_request, is_optional: true });
+        self.queue_len[at].push_back(QueuedRequest { core_request, is_optional: true });
     }
 
     fn send_now(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
@@ -96,13 +96,13 @@ impl CoreQueues {
         turn.effects.push(Effect::CoreRequest { to, core_request });
     }
 
-    pub fn send_or_queue(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
+    pub fn send_mandatory(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
         let at = usize::from(to.0.0);
         if to.0 != self.core {
             self.flush_queue(at, turn);
-            if !self.waiting[at].is_empty() || !self.can_send(at, false) {
+            if !self.queue_len[at].is_empty() || !self.can_send(at, false) {
                 self.queued += 1;
-                self.waiting[at].push_back(QueuedRequest { core_request, is_optional: false });
+                self.queue_len[at].push_back(QueuedRequest { core_request, is_optional: false });
                 return;
             }
         }
@@ -125,24 +125,24 @@ impl CoreQueues {
     }
 
     /// Returns, for each core, the number of further requests that it accepts now.
-    pub fn credit(&self) -> impl Iterator<Item = usize> {
+    pub fn free_capacity(&self) -> impl Iterator<Item = usize> {
         let limit = self.limits.requests_max;
         let credit = move |(in_flight, waiting): (&u32, &VecDeque<QueuedRequest>)| {
             limit.saturating_sub(*in_flight as usize + waiting.len())
         };
-        self.in_flight.iter().zip(&self.waiting).map(credit)
+        self.in_flight.iter().zip(&self.queue_len).map(credit)
     }
 
     pub fn flush(&mut self, turn: &mut Turn<'_>) {
         if self.queued == 0 {
             return;
         }
-        for at in 0..self.waiting.len() {
+        for at in 0..self.queue_len.len() {
             self.flush_queue(at, turn);
         }
     }
 
-    pub fn waiting(&self) -> usize {
+    pub fn queue_len(&self) -> usize {
         self.queued
     }
 
@@ -151,22 +151,23 @@ impl CoreQueues {
     }
 
     fn can_send(&self, at: usize, is_optional: bool) -> bool {
-        let limit = if is_optional { self.optional_max() } else { self.limits.requests_max };
+        let limit =
+            if is_optional { self.optional_requests_max() } else { self.limits.requests_max };
         (self.in_flight[at] as usize) < limit
     }
 
     fn flush_queue(&mut self, at: usize, turn: &mut Turn<'_>) {
-        while let Some(next) = self.waiting[at].front()
+        while let Some(next) = self.queue_len[at].front()
             && self.can_send(at, next.is_optional)
         {
             let QueuedRequest { core_request, is_optional } =
-                self.waiting[at].pop_front().expect("checked above");
+                self.queue_len[at].pop_front().expect("checked above");
             self.queued -= 1;
             self.optional[at] -= u32::from(is_optional);
             self.send_now(Owner(Core(at as u16)), core_request, turn);
         }
-        if self.waiting[at].is_empty() && self.waiting[at].capacity() > IDLE_CAPACITY_MAX {
-            self.waiting[at] = VecDeque::new();
+        if self.queue_len[at].is_empty() && self.queue_len[at].capacity() > IDLE_CAPACITY_MAX {
+            self.queue_len[at] = VecDeque::new();
         }
     }
 }

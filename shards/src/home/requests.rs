@@ -3,7 +3,7 @@
 //!
 //! To add a request, write its fields (`proto/src/naming.rs`, `proto/src/config.rs`), its row in
 //! `proto/src/request.rs`, its file here, and its line in `handler`. It can use every read call of
-//! the HTTP API through `HomeState::read`.
+//! the HTTP API through `HomeState::send_read_call`.
 //!
 //! An expected failure uses the request's own response type, since SDKs retry a call that returns
 //! `ErrorResponse` (`grpc-protocol.md` 15).

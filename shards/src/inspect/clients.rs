@@ -42,7 +42,7 @@ impl Connections {
             },
             None => (None, INSPECTION_VISITS_MAX),
         };
-        let end = self.table().slots();
+        let end = self.table().slot_count();
         let last = from.saturating_add(visit_count as u32).min(end);
         let (mut rows, mut slot) = (Vec::new(), from);
         while slot < last && rows.len() < INSPECTION_ROWS_MAX {
@@ -68,7 +68,7 @@ impl Connections {
         slot: u32,
         connection: &Connection,
     ) -> Option<ConnectionRow> {
-        let profile = self.profile_of(connection)?;
+        let profile = self.try_profile(connection)?;
         Some(ConnectionRow {
             conn: self.table().key_of(slot, connection),
             id: connection.id(),
@@ -102,7 +102,7 @@ impl Connections {
     }
 
     pub(crate) fn inspect_published_services(&self, conn: ConnKey, from: u32) -> InspectionReply {
-        let links = self.get(conn).and_then(|connection| connection.links.as_deref());
+        let links = self.get(conn).and_then(|connection| connection.resources.as_deref());
         let Some(links) = links else {
             return InspectionReply::Published { services: Vec::new(), next: None };
         };
@@ -140,7 +140,7 @@ impl Subscriptions<Services> {
     fn subscriber_row(&self, conns: &Connections, index: u32) -> Option<SubscriberRow> {
         let record = self.records().get(index)?;
         let connection = conns.at(record.conn)?;
-        let profile = conns.profile_of(connection)?;
+        let profile = conns.try_profile(connection)?;
         let filter = self.filters().get(record.client);
         let app = if &*profile.app == "-" { UNKNOWN_APP.into() } else { profile.app.clone() };
         Some(SubscriberRow {
@@ -161,7 +161,7 @@ impl Subscriptions<Services> {
 
     fn subscription_slot_range(&self, filter: &ServiceFilter) -> (u32, u32) {
         match filter {
-            ServiceFilter::One(key) => self.topic(key).map_or((0, 0), |at| (at, at + 1)),
+            ServiceFilter::One(key) => self.find_topic(key).map_or((0, 0), |at| (at, at + 1)),
             ServiceFilter::Like { .. } => (0, self.topics().index_bound()),
         }
     }
@@ -175,7 +175,7 @@ impl Subscriptions<Configs> {
         from: Option<u32>,
     ) -> InspectionReply {
         let mut rows = Vec::new();
-        let links = conns.get(conn).and_then(|connection| connection.links.as_deref());
+        let links = conns.get(conn).and_then(|connection| connection.resources.as_deref());
         let mut index = from.unwrap_or(links.map_or(END, |links| links.listeners.first));
         while index != END && rows.len() < INSPECTION_ROWS_MAX {
             // Since the last query, another client may have reused the listener's record.

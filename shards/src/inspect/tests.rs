@@ -39,10 +39,10 @@ fn topic_trace(bench: &Fixture, topic: &Topic) -> TopicTrace {
 }
 
 fn connect_subscriber(bench: &mut Fixture, slot: u32, key: &ServiceKey) -> ConnKey {
-    let conn = bench.client(slot);
+    let conn = bench.connect_client(slot);
     bench.subscribe(conn, key, true);
     bench.confirm_subscribe(conn, key, 5);
-    let id = push_ids(&bench.first_push(conn, key))[0];
+    let id = push_ids(&bench.send_first_push(conn, key))[0];
     bench.now_ms += 3;
     bench.ack(conn, id, true);
     conn
@@ -123,12 +123,12 @@ fn listener_trace_shows_reported_md5() {
     let mut bench = Fixture::new(Settings::default());
     let key = ConfigKey::from_valid(ConfigName { data_id: "d", group: "G", namespace: "public" });
     let topic = Topic::Config(key.clone());
-    let conn = bench.client(1);
+    let conn = bench.connect_client(1);
     let md5 = Some(Md5::digest("x"));
     bench.home.listeners.listen(&mut bench.home.cx, conn, &key, Listener::new(md5, false), true);
     let change =
         crate::durable::state::ConfigChange { key: key.clone(), notifies: true, presence: None };
-    bench.home.configs_changed(&[change]);
+    bench.home.on_configs_changed(&[change]);
     let ids = push_ids(&bench.drain());
     bench.now_ms += 7;
     bench.ack(conn, ids[0], true);
@@ -149,7 +149,7 @@ fn client_list_is_paginated_and_filtered() {
     let mut bench = Fixture::new(Settings::default());
     let key = other_core_service("s");
     for slot in 0..INSPECTION_ROWS_MAX as u32 + 10 {
-        let conn = bench.client(slot * 3);
+        let conn = bench.connect_client(slot * 3);
         if slot < 2 {
             bench.subscribe(conn, &key, true);
         }
@@ -177,7 +177,7 @@ fn client_list_is_paginated_and_filtered() {
     let reply = bench.home.cx.conns.inspect_clients(bench.now_ms, 0, &unmatched);
     assert!(matches!(reply, InspectionReply::Clients { rows, .. } if rows.is_empty()));
     let congested = RowFilter { congested: true, ..filter };
-    let conn = bench.client(20_000);
+    let conn = bench.connect_client(20_000);
     bench.handle(Message::Congested { conn, congested: true });
     for (slot, found) in [(20_000, 1), (0, 0)] {
         let reply = bench.home.cx.conns.inspect_clients(bench.now_ms, slot, &congested);
@@ -413,7 +413,7 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
 fn connection_is_found_only_by_its_full_id() {
     let mut bench = Fixture::new(Settings::default());
     let key = other_core_service("s");
-    let conn = bench.client(5_000);
+    let conn = bench.connect_client(5_000);
     bench.subscribe(conn, &key, true);
     bench.connect(5_001);
     let now = Now { tick_ms: bench.now_ms, unix_ms: 1_700_000_000_000 };

@@ -9,9 +9,9 @@ use nacre_proto::naming::ServiceQueryRequest;
 use nacre_proto::request::Request;
 
 #[test]
-fn node_connection_and_body_checks_run_in_order() {
-    let mut bench = Fixture::starting(Settings::default());
-    let conn = bench.connect(1);
+fn call_checks_startup_then_registration_then_body() {
+    let mut core = Fixture::starting(Settings::default());
+    let conn = core.connect(1);
     let malformed = || Message::Call {
         conn,
         stream: 3,
@@ -23,47 +23,47 @@ fn node_connection_and_body_checks_run_in_order() {
     let null =
         || Message::Call { conn, stream: 3, app: None, author: None, tag: None, request: Ok(None) };
     let starting = "\"errorCode\":300,\"message\":\"Server is starting,please try later.\"";
-    let (kind, text, _) = only_reply(&bench.handle(malformed()));
+    let (kind, text, _) = only_reply(&core.handle(malformed()));
     assert!(kind == "ErrorResponse" && text.contains(starting), "{text}");
-    let (kind, text, _) = only_reply(&bench.handle(Message::ServerCheck { conn, stream: 1 }));
+    let (kind, text, _) = only_reply(&core.handle(Message::ServerCheck { conn, stream: 1 }));
     assert!(kind == "ErrorResponse" && text.contains(starting), "{text}");
 
-    bench.handle(Message::Started);
-    let (kind, text, _) = only_reply(&bench.handle(Message::ServerCheck { conn, stream: 1 }));
+    core.handle(Message::Started);
+    let (kind, text, _) = only_reply(&core.handle(Message::ServerCheck { conn, stream: 1 }));
     assert!(kind == "ServerCheckResponse" && text.contains("42_10.0.0.7_5000"), "{text}");
-    let (_, text, _) = only_reply(&bench.handle(malformed()));
+    let (_, text, _) = only_reply(&core.handle(malformed()));
     assert!(text.contains("\"errorCode\":301,\"message\":\"Connection is unregistered.\""));
 
-    bench.set_up(conn, "naming", false);
-    let (_, text, _) = only_reply(&bench.handle(malformed()));
+    core.set_up(conn, "naming", false);
+    let (_, text, _) = only_reply(&core.handle(malformed()));
     assert!(text.contains("\"errorCode\":502,\"message\":\"bad\""), "{text}");
-    let (_, text, _) = only_reply(&bench.handle(null()));
+    let (_, text, _) = only_reply(&core.handle(null()));
     assert!(text.contains("\"errorCode\":502,\"message\":\"Invalid request\""), "{text}");
-    let (kind, text, delay) = only_reply(&bench.call(conn, 3, Request::HealthCheck));
+    let (kind, text, delay) = only_reply(&core.call(conn, 3, Request::HealthCheck));
     assert_eq!((kind, delay), ("HealthCheckResponse", 0));
     assert!(text.contains("\"resultCode\":200"));
-    let rejections = bench.home.cx.env.counters.rejections;
+    let rejections = core.home.cx.env.counters.rejections;
     assert_eq!((rejections.starting, rejections.unregistered, rejections.malformed), (2, 1, 2));
 }
 
 #[test]
 fn calls_of_closed_connection_are_dropped() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
-    bench.handle(Message::Disconnected { conn });
-    assert_eq!(bench.call(conn, 3, Request::HealthCheck), []);
-    assert_eq!(bench.handle(Message::ServerCheck { conn, stream: 1 }), []);
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_client(1);
+    core.handle(Message::Disconnected { conn });
+    assert_eq!(core.call(conn, 3, Request::HealthCheck), []);
+    assert_eq!(core.handle(Message::ServerCheck { conn, stream: 1 }), []);
 }
 
 #[test]
-fn only_naming_clients_publish_and_subscribe() {
+fn only_naming_clients_may_register_and_subscribe() {
     for (module, allowed) in [("naming", true), ("ai", true), ("config", false), ("", false)] {
-        let mut bench = Fixture::new(Settings::default());
-        let conn = bench.connect(1);
-        bench.set_up(conn, module, false);
+        let mut core = Fixture::new(Settings::default());
+        let conn = core.connect(1);
+        core.set_up(conn, module, false);
         for request in [register(&service(0), "registerInstance"), subscribe(&service(0), true, "")]
         {
-            let effects = bench.call(conn, 3, request);
+            let effects = core.call(conn, 3, request);
             if allowed {
                 assert_eq!(requests(&effects).len(), 1, "{module}");
                 continue;
@@ -79,20 +79,20 @@ fn only_naming_clients_publish_and_subscribe() {
 
 #[test]
 fn requests_are_routed_to_owner_and_responses_return() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_client(1);
     let waiter = Waiter { conn, stream: 7 };
-    let effects = bench.register(conn, &service(0), "registerInstance");
+    let effects = core.register(conn, &service(0), "registerInstance");
     let [CoreRequest::Publish { waiter: sent_waiter, service: key, .. }] = requests(&effects)[..]
     else {
         panic!()
     };
     assert_eq!((sent_waiter, key), (&waiter, &service(0)));
-    let effects = bench
-        .owner_reply(CoreReply::Response { waiter, body: response::naming::register_response() });
+    let effects = core
+        .deliver_reply(CoreReply::Response { waiter, body: response::naming::register_response() });
     assert_eq!(only_reply(&effects).0, "InstanceResponse");
 
-    let effects = bench.register(conn, &service(0), "deregisterInstance");
+    let effects = core.register(conn, &service(0), "deregisterInstance");
     let [CoreRequest::Withdraw { waiter: sent_waiter, .. }] = requests(&effects)[..] else {
         panic!()
     };
@@ -102,7 +102,7 @@ fn requests_are_routed_to_owner_and_responses_return() {
         service_name: Some(service(0).service().to_owned().into()),
         ..Default::default()
     };
-    let effects = bench.call(conn, 7, Request::ServiceQuery(query));
+    let effects = core.call(conn, 7, Request::ServiceQuery(query));
     let [CoreRequest::Query { purpose, service: key, .. }] = requests(&effects)[..] else {
         panic!()
     };
@@ -111,49 +111,49 @@ fn requests_are_routed_to_owner_and_responses_return() {
 
 #[test]
 fn validation_errors_are_typed_responses() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_client(1);
     let service = crate::key::ServiceKey::from_valid("public", "bad group!", "s");
-    let (kind, text, delay) = only_reply(&bench.register(conn, &service, "registerInstance"));
+    let (kind, text, delay) = only_reply(&core.register(conn, &service, "registerInstance"));
     assert_eq!((kind, delay), ("InstanceResponse", 0));
     assert!(text.contains("Param check invalid"), "{text}");
-    assert_eq!(bench.home.cx.env.counters.rejections.invalid, 1);
+    assert_eq!(core.home.cx.env.counters.rejections.invalid, 1);
 }
 
 #[test]
 fn full_queue_rejects_with_delay_until_a_reply_arrives() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_client(1);
     let limits = QueueLimits::for_cores(2);
     let share = limits.requests_max - limits.requests_reserved;
     for n in 0..2 * share {
-        let effects = bench.register(conn, &service(0), "registerInstance");
+        let effects = core.register(conn, &service(0), "registerInstance");
         assert_eq!(requests(&effects).len(), usize::from(n < share), "the second half is queued");
     }
-    let (kind, text, delay) = only_reply(&bench.register(conn, &service(1), "registerInstance"));
+    let (kind, text, delay) = only_reply(&core.register(conn, &service(1), "registerInstance"));
     assert_eq!((kind, delay), ("InstanceResponse", 1_000));
     assert!(text.contains("\"errorCode\":503"), "{text}");
-    let (kind, _, _) = only_reply(&bench.subscribe(conn, &service(1), true));
+    let (kind, _, _) = only_reply(&core.subscribe(conn, &service(1), true));
     assert_eq!(kind, "SubscribeServiceResponse");
-    assert_eq!(bench.home.subscriptions.records().len(), 0, "refused before anything was recorded");
-    assert_eq!(bench.home.cx.env.counters.rejections.queue_full, 2);
+    assert_eq!(core.home.subscriptions.records().len(), 0, "refused before anything was recorded");
+    assert_eq!(core.home.cx.env.counters.rejections.queue_full, 2);
 
-    let effects = bench.handle(Message::Disconnected { conn });
+    let effects = core.handle(Message::Disconnected { conn });
     assert_eq!(requests(&effects).len(), 0, "the withdraw waits behind the publishes");
-    let gone = Waiter::without_response(conn_key(1));
-    let answer =
-        || CoreReply::Response { waiter: gone, body: response::naming::register_response() };
+    let closed = Waiter::without_response(conn_key(1));
+    let reply =
+        || CoreReply::Response { waiter: closed, body: response::naming::register_response() };
     let mut sent = Vec::new();
     for _ in 0..2 * share {
-        bench.owner_reply(answer());
-        sent.extend(bench.drain());
+        core.deliver_reply(reply());
+        sent.extend(core.drain());
     }
-    let withdraw = CoreRequest::Withdraw { waiter: gone, service: service(0) };
+    let withdraw = CoreRequest::Withdraw { waiter: closed, service: service(0) };
     assert_eq!(requests(&sent).len(), share + 1);
     assert_eq!(requests(&sent).last(), Some(&&withdraw), "a withdraw is never refused");
 
-    let conn = bench.client(2);
-    bench.owner_reply(answer());
-    let effects = bench.register(conn, &service(1), "registerInstance");
+    let conn = core.connect_client(2);
+    core.deliver_reply(reply());
+    let effects = core.register(conn, &service(1), "registerInstance");
     assert!(matches!(effects[..], [Effect::CoreRequest { .. }]));
 }

@@ -27,14 +27,14 @@ fn caller<'a>(source: &'a WriteSource, turn: &Turn<'_>) -> Caller<'a> {
 }
 
 impl HomeState {
-    pub(crate) fn config_api_call(
+    pub(crate) fn on_config_api_call(
         &mut self,
         ticket: u32,
         call: Call,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         let env = &mut self.cx.env;
-        let (tables, rules) = (&env.config_tables, &env.settings.config);
+        let (tables, rules) = (&env.tables, &env.settings.config);
         match call {
             Call::Publish { request, source } => {
                 self.propose_publish(ticket, &request, None, &source, turn)
@@ -82,7 +82,7 @@ impl HomeState {
                 let draft = CapacityDraft { at_ms: turn.now.unix_ms, scope, id: &id, sizes };
                 self.propose_for_api_call(ticket, Command::SetCapacity(draft).encode(), turn)
             }
-            Call::Poll(poll) => self.listeners.poll(&mut self.cx, ticket, *poll, turn),
+            Call::Poll(poll) => self.listeners.on_long_poll(&mut self.cx, ticket, *poll, turn),
             Call::CancelPoll => {
                 self.listeners.cancel_poll(&mut self.cx, ticket);
                 Ok(())
@@ -109,7 +109,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         let caller = caller(source, turn);
-        let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
+        let (tables, rules) = (&self.cx.env.tables, &self.cx.env.settings.config);
         let command = validate::config::publish(request, gray, tables, rules, caller)?;
         self.cx.env.counters.configs.publishes += 1;
         self.propose_with_purpose(source.purpose, ticket, command, turn)
@@ -123,7 +123,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         let caller = caller(source, turn);
-        let (tables, rules) = (&self.cx.env.config_tables, &self.cx.env.settings.config);
+        let (tables, rules) = (&self.cx.env.tables, &self.cx.env.settings.config);
         validate::read::check_ready(tables)?;
         let command = validate::batch::build_command(batch, tables, rules, caller)?;
         if batch.dry_run {
@@ -176,7 +176,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         if purpose == Purpose::HttpBulk {
-            validate::config::check_bulk_command(&command, &self.cx.env.config_tables)?;
+            validate::config::check_bulk_command(&command, &self.cx.env.tables)?;
         }
         let raft_core = self.cx.env.map.raft_core();
         if !self.cx.env.queues.has_capacity(raft_core, turn) {
@@ -202,17 +202,17 @@ impl ConfigListeners {
         let ip = |conn| cx.conns.at(conn).map(Connection::client_ip_text).unwrap_or_default();
         let end = match filter {
             ListenerFilter::Config(key) => {
-                let config = self.listeners.topic(key).map(|at| &self.listeners.topics()[at]);
+                let config = self.listeners.find_topic(key).map(|at| &self.listeners.topics()[at]);
                 let all = config.map_or(&[][..], |config| &config.subscribers);
-                let step = all.iter().take(last as usize).skip(from as usize);
-                let step = step.map(|index| &records[*index]);
-                found.extend(step.map(|it| (ip(it.conn), md5_text(&it.client))));
+                let page = all.iter().take(last as usize).skip(from as usize);
+                let page = page.map(|index| &records[*index]);
+                found.extend(page.map(|it| (ip(it.conn), md5_text(&it.client))));
                 all.len() as u32
             }
             ListenerFilter::Client(address) => {
-                let step =
+                let page =
                     (from..last.min(records.index_bound())).filter_map(|index| records.get(index));
-                found.extend(step.filter(|it| *ip(it.conn) == **address).map(|it| {
+                found.extend(page.filter(|it| *ip(it.conn) == **address).map(|it| {
                     (group_key(&self.listeners.topics()[it.topic].key), md5_text(&it.client))
                 }));
                 records.index_bound()

@@ -92,8 +92,8 @@ impl Connections {
 
     /// The labels with which a connection's listen requests are evaluated.
     pub(crate) fn listener_labels<'a>(&'a self, connection: &'a Connection) -> ClientLabels<'a> {
-        let tag = connection.links.as_ref().and_then(|links| links.listen_tag.as_deref());
-        let profile = self.profile_of(connection);
+        let tag = connection.resources.as_ref().and_then(|it| it.listen_tag.as_deref());
+        let profile = self.try_profile(connection);
         ClientLabels { client_ip: connection.client_ip_text(), tag, profile }
     }
 

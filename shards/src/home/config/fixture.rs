@@ -16,23 +16,23 @@ use serde_json::Value;
 use std::sync::Arc;
 
 pub struct ConfigFixture {
-    pub bench: Fixture,
+    pub core: Fixture,
     pub state: ReplicatedState,
 }
 
 impl ConfigFixture {
     /// Creates a node that has replayed its (empty) log.
     pub fn new(settings: Settings) -> Self {
-        let mut centre = Self::starting(settings);
-        centre.finish_replay();
-        centre
+        let mut node = Self::starting(settings);
+        node.finish_replay();
+        node
     }
 
     pub fn starting(settings: Settings) -> Self {
         let tables = Arc::new(Tables::default());
-        let mut bench = Fixture::new(settings);
-        bench.home.cx.env.config_tables = tables.clone();
-        Self { bench, state: ReplicatedState::new(tables) }
+        let mut core = Fixture::new(settings);
+        core.home.cx.env.tables = tables.clone();
+        Self { core, state: ReplicatedState::new(tables) }
     }
 
     pub fn finish_replay(&mut self) {
@@ -40,20 +40,20 @@ impl ConfigFixture {
         self.state.tables().set_ready();
     }
 
-    pub fn client(&mut self, slot: u32) -> ConnKey {
-        self.client_with(slot, "192.0.2.2", &[])
+    pub fn connect_client(&mut self, slot: u32) -> ConnKey {
+        self.connect_client_with(slot, "192.0.2.2", &[])
     }
 
-    pub fn client_with(
+    pub fn connect_client_with(
         &mut self,
         slot: u32,
         client_ip: &str,
         labels: &[(&'static str, &'static str)],
     ) -> ConnKey {
-        let conn = self.bench.connect(slot);
+        let conn = self.core.connect(slot);
         let mut setup = setup("sdk", "config", false);
         setup.labels.0.extend(labels.iter().map(|(key, value)| ((*key).into(), (*value).into())));
-        assert_eq!(self.bench.handle(Message::Setup { conn, client_ip, setup }), []);
+        assert_eq!(self.core.handle(Message::Setup { conn, client_ip, setup }), []);
         conn
     }
 
@@ -69,17 +69,17 @@ impl ConfigFixture {
         json: &str,
     ) -> Vec<Effect> {
         let request = Ok(Request::parse(kind, json.as_bytes()).unwrap());
-        self.bench.handle(Message::Call { conn, stream: 5, app: None, author: None, tag, request })
+        self.core.handle(Message::Call { conn, stream: 5, app: None, author: None, tag, request })
     }
 
     /// Sends a request that must have exactly one response, and returns it.
     pub fn request(&mut self, conn: ConnKey, kind: Kind, json: &str) -> Value {
-        one_reply(&self.call(conn, kind, json))
+        single_reply_json(&self.call(conn, kind, json))
     }
 
     /// Applies the proposals among the effects, and delivers the changes and replies to core 0.
     /// Returns the resulting effects.
-    pub fn execute(&mut self, effects: &[Effect]) -> Vec<Effect> {
+    pub fn apply_proposals(&mut self, effects: &[Effect]) -> Vec<Effect> {
         let mut replies = Vec::new();
         for core_request in requests(effects) {
             let CoreRequest::Propose { waiter, purpose, command } = core_request else {
@@ -89,14 +89,14 @@ impl ConfigFixture {
             replies.push(CoreReply::Proposed { waiter: *waiter, purpose: *purpose, outcome });
         }
         let changes = self.state.publish_tables();
-        let mut all = self.bench.handle(Message::CoreReply {
+        let mut all = self.core.handle(Message::CoreReply {
             from: OWNER,
             core_reply: CoreReply::ConfigChangeNotice { changes },
         });
         for core_reply in replies {
-            all.extend(self.bench.owner_reply(core_reply));
+            all.extend(self.core.deliver_reply(core_reply));
         }
-        all.extend(self.bench.drain());
+        all.extend(self.core.drain());
         all
     }
 
@@ -109,25 +109,25 @@ impl ConfigFixture {
         let json = format!(
             r#"{{"dataId":"{data_id}","group":"g","content":"{content}","additionMap":{{{members}}}}}"#
         );
-        self.propose(Kind::ConfigPublish, &json)
+        self.commit_request(Kind::ConfigPublish, &json)
     }
 
     pub fn publish_in(&mut self, group: &str, data_id: &str, content: &str) -> Vec<Effect> {
         let json = format!(r#"{{"dataId":"{data_id}","group":"{group}","content":"{content}"}}"#);
-        self.propose(Kind::ConfigPublish, &json)
+        self.commit_request(Kind::ConfigPublish, &json)
     }
 
     pub fn remove(&mut self, data_id: &str) -> Vec<Effect> {
         let json = format!(r#"{{"dataId":"{data_id}","group":"g"}}"#);
-        self.propose(Kind::ConfigRemove, &json)
+        self.commit_request(Kind::ConfigRemove, &json)
     }
 
-    fn propose(&mut self, kind: Kind, json: &str) -> Vec<Effect> {
+    fn commit_request(&mut self, kind: Kind, json: &str) -> Vec<Effect> {
         use crate::time::Now;
         use crate::validate::config::Caller;
         let now = Now { tick_ms: 1, unix_ms: 1_795_264_950_755 };
         let caller = Caller { client_ip: "192.0.2.9", user: "", now };
-        let rules = &self.bench.home.cx.env.settings.config;
+        let rules = &self.core.home.cx.env.settings.config;
         let command = match Request::parse(kind, json.as_bytes()).unwrap().unwrap() {
             Request::ConfigPublish(request) => {
                 validate::config::publish(&request, None, self.state.tables(), rules, caller)
@@ -139,7 +139,7 @@ impl ConfigFixture {
         };
         let reply = self.state.apply(1, &command.unwrap(), &mut Vec::new());
         assert!(matches!(reply, CommandReply::Done { .. }), "{reply:?}");
-        self.execute(&[])
+        self.apply_proposals(&[])
     }
 
     pub fn listen(&mut self, conn: ConnKey, data_id: &str, tenant: &str, md5: &str) -> Value {
@@ -155,7 +155,7 @@ fn body_json(body: &Body) -> Value {
     serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
-pub fn one_reply(effects: &[Effect]) -> Value {
+pub fn single_reply_json(effects: &[Effect]) -> Value {
     let mut replies = effects.iter().filter_map(|effect| match effect {
         Effect::Reply { body, .. } => Some(body_json(body)),
         _ => None,

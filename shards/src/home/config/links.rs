@@ -19,7 +19,7 @@ use std::sync::Arc;
 const NAMES_PER_TURN: usize = 2_048;
 
 #[derive(Debug)]
-enum Job {
+enum NotifyJob {
     Source(ConfigKey),
     /// Switches to the current sharing rules. Queued at most once.
     Rules,
@@ -37,7 +37,7 @@ pub(crate) struct LinkNotifier {
     /// The sharing rules as of the last [`NotifyJob::Rules`].
     rules: Arc<Rules>,
     has_queued_rules: bool,
-    jobs: VecDeque<Job>,
+    jobs: VecDeque<NotifyJob>,
     /// The source configs that have a queued job, each with whether it was created or deleted.
     sources: BTreeMap<ConfigKey, bool>,
 }
@@ -54,7 +54,7 @@ impl LinkNotifier {
         home: &mut HomeState,
         mut changes: Arc<[ConfigChange]>,
     ) -> Arc<[ConfigChange]> {
-        let tables = &home.cx.env.config_tables;
+        let tables = &home.cx.env.tables;
         if tables.sharing().version() == 0 {
             return changes;
         }
@@ -63,18 +63,18 @@ impl LinkNotifier {
             let name = change.key.parts();
             if [&current, &self.rules].iter().any(|it| it.is_exported(Kind::Config, name)) {
                 *self.sources.entry(change.key.clone()).or_insert_with(|| {
-                    self.jobs.push_back(Job::Source(change.key.clone()));
+                    self.jobs.push_back(NotifyJob::Source(change.key.clone()));
                     false
                 }) |= change.presence.is_some();
             }
         }
         if current.epoch() != self.rules.epoch() && !self.has_queued_rules {
             self.has_queued_rules = true;
-            self.jobs.push_back(Job::Rules);
+            self.jobs.push_back(NotifyJob::Rules);
         }
         for at in 0..changes.len() {
             let ConfigChange { key, presence, .. } = &changes[at];
-            let served = || home.cx.env.config_tables.for_default_client(key.name());
+            let served = || home.cx.env.tables.for_default_client(key.name());
             if *presence == Some(NameChange::Deleted) && served().is_some_and(|it| it.key != *key) {
                 Arc::make_mut(&mut changes)[at].presence = Some(NameChange::Added);
                 record_watched_names(home, &changes[at..=at]);
@@ -84,31 +84,31 @@ impl LinkNotifier {
     }
 
     pub fn run_next_jobs(&mut self, home: &mut HomeState, turn: &Turn<'_>) {
-        let (tables, mut visits) = (home.cx.env.config_tables.clone(), 0);
+        let (tables, mut visits) = (home.cx.env.tables.clone(), 0);
         while visits < NAMES_PER_TURN
             && let Some(job) = self.jobs.pop_front()
         {
-            visits += if matches!(job, Job::Source(_)) { 8 } else { NAMES_PER_TURN / 2 };
+            visits += if matches!(job, NotifyJob::Source(_)) { 8 } else { NAMES_PER_TURN / 2 };
             let mut changes = match job {
-                Job::Source(key) => self.source_changes(&tables, &key),
-                Job::Rules => {
+                NotifyJob::Source(key) => self.changes_from_source(&tables, &key),
+                NotifyJob::Rules => {
                     self.adopt_rules(home);
                     continue;
                 }
-                Job::Listeners { previous_epoch, next } => {
+                NotifyJob::Listeners { previous_epoch, next } => {
                     self.configs_with_changed_sources(home, previous_epoch, next)
                 }
-                Job::Watches(namespace) => self.watched_names(home, &namespace),
+                NotifyJob::Watches(namespace) => self.watched_name_changes(home, &namespace),
             };
             record_watched_names(home, &changes);
             visits += changes.len();
-            home.configs_changed(&changes);
-            changes.retain(|change| home.listeners.polls.count(&change.key) > 0);
+            home.on_configs_changed(&changes);
+            changes.retain(|change| home.listeners.polls.poll_count(&change.key) > 0);
             home.listeners.start_poll_receipts(&changes, turn);
         }
     }
 
-    fn source_changes(&mut self, tables: &Tables, source: &ConfigKey) -> Vec<ConfigChange> {
+    fn changes_from_source(&mut self, tables: &Tables, source: &ConfigKey) -> Vec<ConfigChange> {
         let exists = tables.has_formal(source.name());
         let presence = if exists { NameChange::Added } else { NameChange::Deleted };
         let presence = (self.sources.remove(source) == Some(true)).then_some(presence);
@@ -119,8 +119,8 @@ impl LinkNotifier {
         tables.names_resolving_to(&self.rules, source.name()).into_iter().map(change).collect()
     }
 
-    fn watched_names(&self, home: &HomeState, namespace: &str) -> Vec<ConfigChange> {
-        let tables = &home.cx.env.config_tables;
+    fn watched_name_changes(&self, home: &HomeState, namespace: &str) -> Vec<ConfigChange> {
+        let tables = &home.cx.env.tables;
         let current = tables
             .linked_configs(&self.rules, namespace)
             .into_iter()
@@ -135,16 +135,16 @@ impl LinkNotifier {
     }
 
     fn adopt_rules(&mut self, home: &HomeState) {
-        let current = home.cx.env.config_tables.sharing().rules();
+        let current = home.cx.env.tables.sharing().rules();
         let previous = std::mem::replace(&mut self.rules, current);
         self.has_queued_rules = false;
         let watched: BTreeSet<_> = home.config_watches.patterns().namespaces().collect();
         for namespace in watched {
             if self.rules.config_sources_changed_since(namespace, previous.epoch()) {
-                self.jobs.push_front(Job::Watches(namespace.to_owned()));
+                self.jobs.push_front(NotifyJob::Watches(namespace.to_owned()));
             }
         }
-        self.jobs.push_front(Job::Listeners { previous_epoch: previous.epoch(), next: 0 });
+        self.jobs.push_front(NotifyJob::Listeners { previous_epoch: previous.epoch(), next: 0 });
     }
 
     fn configs_with_changed_sources(
@@ -153,11 +153,11 @@ impl LinkNotifier {
         previous_epoch: u64,
         from: u32,
     ) -> Vec<ConfigChange> {
-        let (topics, polls) = (home.listeners.notifications().topics(), &home.listeners.polls);
+        let (topics, polls) = (home.listeners.subscriptions().topics(), &home.listeners.polls);
         let end = topics.index_bound().max(polls.config_index_end());
         let next = end.min(from + NAMES_PER_TURN as u32);
         if next < end {
-            self.jobs.push_front(Job::Listeners { previous_epoch, next });
+            self.jobs.push_front(NotifyJob::Listeners { previous_epoch, next });
         }
         (from..next)
             .flat_map(|at| [topics.get(at).map(|topic| &topic.key), polls.config_at(at)])
@@ -165,7 +165,7 @@ impl LinkNotifier {
             .filter(|key| {
                 self.rules.config_sources_changed_since(key.name().namespace, previous_epoch)
             })
-            .filter(|key| !home.cx.env.config_tables.has_formal(key.name()))
+            .filter(|key| !home.cx.env.tables.has_formal(key.name()))
             .map(|key| ConfigChange { key: key.clone(), notifies: true, presence: None })
             .collect()
     }

@@ -22,7 +22,7 @@ use crate::message::config::{ChangedConfig, Poll, PollItem};
 use crate::message::inspection::PollReceipt;
 use crate::wheel::{NO_TICK, Tick};
 use ahash::RandomState;
-use receipts::{PollEvent, Receipts};
+use receipts::{PollEvent, PollReceipts};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ struct HeldPoll {
     client_ip: Box<str>,
     tag: Option<Box<str>>,
     ticket: u32,
-    first_link: u32,
+    first_entry: u32,
     /// End of the hold time, in ms. Wraps around.
     deadline: u32,
     /// Tick of the poll's current entry in the timer wheel.
@@ -48,7 +48,7 @@ impl HeldPoll {
 
 /// One config of a held poll, with the MD5 of the client's copy.
 #[derive(Debug)]
-struct PollLink {
+struct PollEntry {
     md5: Option<Md5>,
     poll: u32,
     config: u32,
@@ -63,12 +63,12 @@ struct PollLink {
 }
 
 const _: () = assert!(Slab::<HeldPoll>::ENTRY_BYTES <= 64, "15,000 of them a core");
-const _: () = assert!(Slab::<PollLink>::ENTRY_BYTES <= 48, "a million of them a core");
+const _: () = assert!(Slab::<PollEntry>::ENTRY_BYTES <= 48, "a million of them a core");
 
 #[derive(Debug)]
 struct PolledConfig {
     key: ConfigKey,
-    links: Vec<u32>,
+    entries: Vec<u32>,
     /// True while the config is in [`Polls::check_queue`].
     is_queued: bool,
     /// True if the config changed again while its polls were being checked.
@@ -80,13 +80,13 @@ struct PolledConfig {
 #[derive(Debug)]
 pub struct Polls {
     held: Slab<HeldPoll>,
-    links: Slab<PollLink>,
+    entries: Slab<PollEntry>,
     configs: Slab<PolledConfig>,
     by_key: RecordIndex,
     by_ticket: RecordIndex,
     /// Configs whose polls are being checked, round-robin. May contain indexes of removed configs.
     check_queue: VecDeque<u32>,
-    pub(crate) receipts: Receipts,
+    pub(crate) receipts: PollReceipts,
     pub(crate) ledger: Ledger,
 }
 
@@ -94,11 +94,11 @@ impl Polls {
     pub fn new(hasher: RandomState) -> Self {
         Self {
             held: Slab::default(),
-            links: Slab::default(),
+            entries: Slab::default(),
             configs: Slab::default(),
             by_key: RecordIndex::new(hasher.clone()),
             by_ticket: RecordIndex::new(hasher.clone()),
-            receipts: Receipts::new(hasher),
+            receipts: PollReceipts::new(hasher),
             check_queue: VecDeque::new(),
             ledger: Ledger::default(),
         }
@@ -117,7 +117,7 @@ impl Polls {
     }
 
     fn has_capacity(&self, keys: usize) -> bool {
-        self.held.len() < POLLS_PER_CORE_MAX && self.links.len() + keys <= POLL_KEYS_PER_CORE_MAX
+        self.held.len() < POLLS_PER_CORE_MAX && self.entries.len() + keys <= POLL_KEYS_PER_CORE_MAX
     }
 
     /// Stores a poll that waits for changes, and returns its index.
@@ -127,7 +127,7 @@ impl Polls {
             client_ip,
             tag,
             ticket,
-            first_link: END,
+            first_entry: END,
             deadline: deadline as u32,
             timer: NO_TICK,
             is_urgent: false,
@@ -137,12 +137,12 @@ impl Polls {
         for PollItem { key, md5, with_tenant } in items {
             self.ledger.add(key.name().namespace, Amount::watches(1));
             let config = self.config_or_insert(key);
-            let links = &mut self.configs[config].links;
+            let links = &mut self.configs[config].entries;
             let position = links.len() as u32;
-            let next = self.held[poll].first_link;
+            let next = self.held[poll].first_entry;
             let md5 = Md5::parse(&md5);
             let (is_unverified, was_current) = (false, true);
-            let link = PollLink {
+            let link = PollEntry {
                 md5,
                 poll,
                 config,
@@ -152,9 +152,9 @@ impl Polls {
                 is_unverified,
                 was_current,
             };
-            let link_index = self.links.insert(link);
+            let link_index = self.entries.insert(link);
             links.push(link_index);
-            self.held[poll].first_link = link_index;
+            self.held[poll].first_entry = link_index;
         }
         poll
     }
@@ -167,12 +167,12 @@ impl Polls {
         if let Some(config) = self.find_config(&key) {
             return config;
         }
-        let (links, fanning, again, cursor) = (Vec::new(), false, false, 0);
+        let (links, is_queued, needs_recheck, cursor) = (Vec::new(), false, false, 0);
         let config = self.configs.insert(PolledConfig {
             key,
-            links,
-            is_queued: fanning,
-            needs_recheck: again,
+            entries: links,
+            is_queued,
+            needs_recheck,
             cursor,
         });
         self.by_key.insert(&self.configs[config].key, config);
@@ -183,8 +183,8 @@ impl Polls {
     fn remove_poll(&mut self, poll: u32, is_completed: bool, tables: &Tables) -> Option<u32> {
         let held = self.held.remove(poll)?;
         self.by_ticket.remove(&held.ticket, poll);
-        let mut next = held.first_link;
-        while let Some(link) = self.links.remove(next) {
+        let mut next = held.first_entry;
+        while let Some(link) = self.entries.remove(next) {
             next = link.next;
             let polled = &mut self.configs[link.config];
             let event = match is_completed {
@@ -193,11 +193,11 @@ impl Polls {
             };
             self.receipts.record(tables, (&polled.key, link.md5), held.labels(), event);
             self.ledger.add(polled.key.name().namespace, Amount::watches(-1));
-            polled.links.swap_remove(link.position as usize);
-            if let Some(moved) = polled.links.get(link.position as usize) {
-                self.links[*moved].position = link.position;
+            polled.entries.swap_remove(link.position as usize);
+            if let Some(moved) = polled.entries.get(link.position as usize) {
+                self.entries[*moved].position = link.position;
             }
-            if polled.links.is_empty() {
+            if polled.entries.is_empty() {
                 let polled = self.configs.remove(link.config).expect("looked at above");
                 self.by_key.remove(&polled.key, link.config);
             }
@@ -214,14 +214,14 @@ impl Polls {
     }
 
     /// Schedules a check of the polls of a changed config. The tables already have the new state.
-    pub(crate) fn config_changed(&mut self, key: &ConfigKey) {
+    pub(crate) fn on_config_changed(&mut self, key: &ConfigKey) {
         let Some(config) = self.find_config(key) else { return };
         let polled = &mut self.configs[config];
         // The polls that were already checked for the previous change must be checked again.
         if std::mem::replace(&mut polled.is_queued, true) {
             polled.needs_recheck = true;
         } else {
-            polled.cursor = polled.links.len() as u32;
+            polled.cursor = polled.entries.len() as u32;
             self.check_queue.push_back(config);
         }
     }
@@ -235,8 +235,8 @@ impl Polls {
         self.configs.get(index).map(|config| &config.key)
     }
 
-    pub(crate) fn count(&self, key: &ConfigKey) -> usize {
-        self.find_config(key).map_or(0, |config| self.configs[config].links.len())
+    pub(crate) fn poll_count(&self, key: &ConfigKey) -> usize {
+        self.find_config(key).map_or(0, |config| self.configs[config].entries.len())
     }
 
     /// Counts, per recent change of a config, the clients that were notified and polled again.
@@ -247,8 +247,8 @@ impl Polls {
         run_time_ms: u64,
     ) -> Vec<PollReceipt> {
         let indexes =
-            self.find_config(key).into_iter().flat_map(|config| &self.configs[config].links);
-        let links = indexes.map(|index| &self.links[*index]);
+            self.find_config(key).into_iter().flat_map(|config| &self.configs[config].entries);
+        let links = indexes.map(|index| &self.entries[*index]);
         let held = links.map(|link| (self.held[link.poll].labels(), link.md5));
         self.receipts.read(tables, key, run_time_ms, held)
     }
@@ -256,8 +256,8 @@ impl Polls {
     /// Calls `visit` with the client address and MD5 of each poll that waits for the config.
     pub(crate) fn for_each_poller(&self, key: &ConfigKey, mut visit: impl FnMut(&str, String)) {
         let Some(config) = self.find_config(key) else { return };
-        for link in &self.configs[config].links {
-            let link = &self.links[*link];
+        for link in &self.configs[config].entries {
+            let link = &self.entries[*link];
             visit(&self.held[link.poll].client_ip, to_hex_or_empty(link.md5));
         }
     }
@@ -269,8 +269,8 @@ impl Polls {
         mut visit: impl FnMut(&ConfigKey, String),
     ) {
         for (_, held) in self.held.iter().filter(|(_, held)| *held.client_ip == *client_ip) {
-            let mut next = held.first_link;
-            while let Some(link) = self.links.get(next) {
+            let mut next = held.first_entry;
+            while let Some(link) = self.entries.get(next) {
                 next = link.next;
                 visit(&self.configs[link.config].key, to_hex_or_empty(link.md5));
             }
@@ -278,26 +278,26 @@ impl Polls {
     }
 
     /// The config's next poll entry to check; `None` once all have been checked.
-    fn next_link(&mut self, config: u32) -> Option<u32> {
+    fn next_entry_to_check(&mut self, config: u32) -> Option<u32> {
         let polled = self.configs.get_mut(config)?;
         if !polled.is_queued {
             return None;
         }
-        polled.cursor = polled.cursor.min(polled.links.len() as u32);
+        polled.cursor = polled.cursor.min(polled.entries.len() as u32);
         if polled.cursor == 0 {
             polled.is_queued = std::mem::take(&mut polled.needs_recheck);
             if !polled.is_queued {
                 return None;
             }
-            polled.cursor = polled.links.len() as u32;
+            polled.cursor = polled.entries.len() as u32;
         }
         polled.cursor -= 1;
-        Some(polled.links[polled.cursor as usize])
+        Some(polled.entries[polled.cursor as usize])
     }
 
     /// Returns the changed config if the variant served to the client differs from its copy.
-    fn change_for(&self, link: u32, candidates: &[Arc<Entry>]) -> Option<ChangedConfig> {
-        let link = &self.links[link];
+    fn detect_change(&self, link: u32, candidates: &[Arc<Entry>]) -> Option<ChangedConfig> {
+        let link = &self.entries[link];
         let labels = self.held[link.poll].labels();
         let served = candidates.iter().find_map(|entry| Some(entry.variant_for(labels)?.md5));
         let key = self.configs[link.config].key.clone();

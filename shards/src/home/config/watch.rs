@@ -18,14 +18,14 @@ use std::collections::{BTreeSet, VecDeque};
 
 /// Scans of the config tables in progress. They advance round-robin, one slice at a time.
 #[derive(Debug, Default)]
-pub(crate) struct Scans {
-    queue: VecDeque<Scan>,
+pub(crate) struct WatchScans {
+    queue: VecDeque<WatchScan>,
     /// The config names that watchers may have received only through a sharing link. They are
     /// rechecked when the sharing rules change.
     pub(super) linked: BTreeSet<ConfigKey>,
 }
 
-impl Scans {
+impl WatchScans {
     pub(crate) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }
@@ -36,7 +36,7 @@ impl Scans {
 }
 
 #[derive(Debug)]
-pub struct Scan {
+pub struct WatchScan {
     waiter: Waiter,
     watch: Box<Watch>,
     pattern: Pattern,
@@ -52,7 +52,7 @@ pub struct Scan {
     hidden: Vec<ConfigKey>,
 }
 
-impl Scan {
+impl WatchScan {
     fn step(&mut self, tables: &Tables, max: usize, is_visible: impl Fn(&ConfigKey) -> bool) {
         let (rules, namespace) = (tables.sharing().rules(), self.pattern.namespace());
         if rules.config_sources_changed_since(
@@ -86,7 +86,7 @@ impl Scan {
     }
 }
 
-fn exists(tables: &Tables, key: &ConfigKey) -> bool {
+fn config_exists(tables: &Tables, key: &ConfigKey) -> bool {
     tables.for_default_client(key.name()).is_some()
 }
 

@@ -14,7 +14,7 @@ pub const SERVER_ABILITIES: &[(&str, bool)] = &[
 
 const AI_ABILITIES: [&str; 4] = ["mcp", "agent", "agentCardV1", "mcpDraftRelease"];
 
-pub fn abilities(has_ai: bool) -> Vec<(&'static str, bool)> {
+pub fn server_abilities(has_ai: bool) -> Vec<(&'static str, bool)> {
     let mut abilities = SERVER_ABILITIES.to_vec();
     if has_ai {
         abilities.retain(|(name, _)| !AI_ABILITIES.contains(name));

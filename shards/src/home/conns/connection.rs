@@ -42,19 +42,19 @@ pub struct Connection {
     pub id_ms: u64,
     /// Time of the last activity (`grpc-protocol.md` 8), or the accept time before the setup.
     pub last_active_ms: u64,
-    pub requests: u64,
+    pub requests_sent: u64,
     /// The peer's address. IPv4 is stored as IPv4-mapped IPv6.
     peer_ip: Ipv6Addr,
     /// Publications, listeners and watches; allocated on first use.
-    pub links: Option<Box<ConnectionResources>>,
+    pub resources: Option<Box<ConnectionResources>>,
     /// `clientIp` from the setup request, if it differs from the peer's address.
     pub client_ip: Option<Box<str>>,
     /// When the connection was accepted, in milliseconds. Wraps around.
     pub accepted_ms: u32,
     /// Deadline for [`Connection::expected`], in milliseconds. Wraps around.
-    pub waiting_until: u32,
+    pub expected_by: u32,
     /// Low bits of the number of the request whose response is expected.
-    pub waiting_number: u32,
+    pub expected_number: u32,
     /// When the client stopped reading, if [`Connection::congested`]. Wraps around.
     pub congested_since: u32,
     pub generation: u32,
@@ -69,7 +69,7 @@ pub struct Connection {
     pub timer: Tick,
     peer_port: u16,
     pub stage: Stage,
-    pub waiting: ExpectedResponse,
+    pub expected: ExpectedResponse,
     /// The client's unread output exceeds the limit, so nothing is pushed.
     pub congested: bool,
     /// True if the `module` label of the setup identifies a naming client.
@@ -97,7 +97,7 @@ pub struct ConnectionResources {
 
 impl Connection {
     pub fn is_redirected(&self) -> bool {
-        matches!(self.waiting, ExpectedResponse::Reset | ExpectedResponse::OptionalReset)
+        matches!(self.expected, ExpectedResponse::Reset | ExpectedResponse::OptionalReset)
     }
 
     pub fn new(key: ConnKey, peer: SocketAddr, id_ms: u64, now_ms: u64) -> Self {
@@ -109,12 +109,12 @@ impl Connection {
             id_ms,
             accepted_ms: now_ms as u32,
             last_active_ms: now_ms,
-            requests: 0,
+            requests_sent: 0,
             peer_ip,
-            links: None,
+            resources: None,
             client_ip: None,
-            waiting_until: 0,
-            waiting_number: 0,
+            expected_by: 0,
+            expected_number: 0,
             congested_since: 0,
             generation: key.generation,
             profile: END,
@@ -124,7 +124,7 @@ impl Connection {
             timer: NO_TICK,
             peer_port: peer.port(),
             stage: Stage::Accepted,
-            waiting: ExpectedResponse::Nothing,
+            expected: ExpectedResponse::Nothing,
             congested: false,
             is_naming: false,
             is_rejected: false,
@@ -160,8 +160,8 @@ impl Connection {
     }
 
     pub fn next_request_number(&mut self) -> u64 {
-        self.requests += 1;
-        self.requests
+        self.requests_sent += 1;
+        self.requests_sent
     }
 }
 

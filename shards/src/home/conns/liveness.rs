@@ -26,12 +26,13 @@ const DEADLINE_STEP_MS: u64 = 256;
 impl Connection {
     /// Returns true if the client would lose its instances or locks if the connection closed.
     fn loses_state_on_close(&self) -> bool {
-        self.is_naming || self.links.as_ref().is_some_and(|links| links.first_lock_token.is_some())
+        self.is_naming
+            || self.resources.as_ref().is_some_and(|resources| resources.first_lock_token.is_some())
     }
 
-    fn deadline(&self, settings: &Settings, now_ms: u64) -> Option<u64> {
-        let waiting_until = expand_deadline(self.waiting_until, now_ms);
-        let alive = match (self.stage, self.waiting) {
+    fn next_deadline(&self, settings: &Settings, now_ms: u64) -> Option<u64> {
+        let expected_by = expand_deadline(self.expected_by, now_ms);
+        let liveness_deadline = match (self.stage, self.expected) {
             (Stage::Closing, _) => return None,
             // HTTP/2 keep-alive detects dead connections.
             (Stage::WithoutSetup, _) => None,
@@ -39,12 +40,12 @@ impl Connection {
             (Stage::Registered, ExpectedResponse::Nothing) => {
                 Some(self.last_active_ms + u64::from(settings.idle_ms))
             }
-            (Stage::Registered, _) => Some(waiting_until),
+            (Stage::Registered, _) => Some(expected_by),
         };
         let congested = u64::from(settings.congested_ms);
-        let reading =
+        let read_deadline =
             self.congested.then(|| expand_deadline(self.congested_since, now_ms) + congested);
-        [alive, reading].into_iter().flatten().min()
+        [liveness_deadline, read_deadline].into_iter().flatten().min()
     }
 }
 
@@ -67,11 +68,11 @@ impl ConnectionTable {
         is_eligible: impl Fn(&Connection) -> bool,
     ) -> Vec<ConnKey> {
         let mut found = Vec::new();
-        for _ in 0..self.slots() {
+        for _ in 0..self.slot_count() {
             if found.len() >= count.min(INSPECTION_ROWS_MAX) {
                 break;
             }
-            let slot = *cursor % self.slots();
+            let slot = *cursor % self.slot_count();
             *cursor = slot + 1;
             let conn = self.key_at(slot);
             let is_client = |it: &Connection| it.stage == Stage::Registered && is_eligible(it);
@@ -84,7 +85,7 @@ impl ConnectionTable {
 impl Connections {
     pub(crate) fn arm_connection_timer(&mut self, env: &mut Env, slot: u32, now_ms: u64) {
         let Some(connection) = self.table.at(slot) else { return };
-        let Some(deadline) = connection.deadline(&env.settings, now_ms) else { return };
+        let Some(deadline) = connection.next_deadline(&env.settings, now_ms) else { return };
         let deadline = deadline.next_multiple_of(DEADLINE_STEP_MS);
         if !env.wheel.expires_by(connection.timer, deadline) {
             let tick = env.wheel.insert(deadline, Timer::Connection(slot));
@@ -108,7 +109,7 @@ impl Connections {
         connection.timer = NO_TICK;
         let connection = self.table.at(slot).expect("looked at above");
         let conn = self.table.key_of(slot, connection);
-        match connection.deadline(&env.settings, now_ms) {
+        match connection.next_deadline(&env.settings, now_ms) {
             None => {}
             Some(deadline) if deadline > now_ms => self.arm_connection_timer(env, slot, now_ms),
             Some(_) => self.on_deadline(env, conn, turn)?,
@@ -125,11 +126,11 @@ impl Connections {
         let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.get_mut(conn) else { return Ok(()) };
         let congested_ms = u64::from(env.settings.congested_ms);
-        let reason = match (connection.stage, connection.waiting) {
+        let reason = match (connection.stage, connection.expected) {
             (Stage::Accepted, _) => CloseReason::NeverSetUp,
             (_, ExpectedResponse::Reset) => env.phase.reset_reason(),
             (_, ExpectedResponse::Detection)
-                if expand_deadline(connection.waiting_until, now_ms) <= now_ms =>
+                if expand_deadline(connection.expected_by, now_ms) <= now_ms =>
             {
                 CloseReason::Ejected
             }
@@ -139,7 +140,7 @@ impl Connections {
                 CloseReason::TooSlow
             }
             (_, ExpectedResponse::OptionalReset) => {
-                connection.waiting = ExpectedResponse::Nothing;
+                connection.expected = ExpectedResponse::Nothing;
                 self.arm_connection_timer(env, conn.slot, now_ms);
                 return Ok(());
             }
@@ -157,9 +158,9 @@ impl Connections {
         let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.get_mut(conn) else { return };
         let number = connection.next_request_number();
-        connection.waiting = ExpectedResponse::Detection;
-        connection.waiting_number = number as u32;
-        connection.waiting_until = (now_ms as u32).wrapping_add(env.settings.detection_ms);
+        connection.expected = ExpectedResponse::Detection;
+        connection.expected_number = number as u32;
+        connection.expected_by = (now_ms as u32).wrapping_add(env.settings.detection_ms);
         env.counters.detections += 1;
         if !connection.congested {
             let body = response::naming::client_detection_push(id::for_connection(number));
@@ -178,10 +179,10 @@ impl Connections {
         turn: &mut Turn<'_>,
     ) -> Result<bool, Close> {
         let Some(connection) = self.table.get_mut(conn) else { return Ok(false) };
-        if connection.waiting_number != number as u32 {
+        if connection.expected_number != number as u32 {
             return Ok(false);
         }
-        match connection.waiting {
+        match connection.expected {
             ExpectedResponse::Nothing => return Ok(false),
             ExpectedResponse::OptionalReset => {}
             // The Java SDK acks before it reconnects, and treats a close in between as a failure.
@@ -191,8 +192,8 @@ impl Connections {
                     && connection.loses_state_on_close()
                     && !env.settings.has_bug(PlantedBug::RedirectClosesEarly) =>
             {
-                connection.waiting_number = connection.next_request_number() as u32;
-                connection.waiting_until =
+                connection.expected_number = connection.next_request_number() as u32;
+                connection.expected_by =
                     (turn.run_time_ms as u32).wrapping_add(REDIRECT_TIMEOUT_MS);
             }
             ExpectedResponse::Reset => return Err(Close(conn, env.phase.reset_reason())),
@@ -229,22 +230,22 @@ impl Connections {
         left: &mut usize,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
-        while *left > 0 && self.reset_cursor < self.table.slots() {
+        while *left > 0 && self.reset_cursor < self.table.slot_count() {
             let slot = self.reset_cursor;
             self.reset_cursor += 1;
             if let Some(conn) = self.table.key_at(slot) {
                 *left -= 1;
-                self.send_reset(env, conn, turn)?;
+                self.reset_or_close(env, conn, turn)?;
             }
         }
         Ok(())
     }
 
-    pub(crate) fn reset(&mut self, env: &mut Env, reset: &Redirect, turn: &mut Turn<'_>) {
+    pub(crate) fn redirect(&mut self, env: &mut Env, reset: &Redirect, turn: &mut Turn<'_>) {
         let registered = |connection: &Connection| connection.stage == Stage::Registered;
         let is_subscriber = |it: &Connection| {
             it.subscriptions.count > 0
-                || it.links.as_ref().is_some_and(|links| links.service_fuzzy.is_some())
+                || it.resources.as_ref().is_some_and(|resources| resources.service_fuzzy.is_some())
         };
         // Lock clients are not rebalanced. They are only redirected away from a node that cannot
         // write (a reset without a target), because they cannot renew their locks there.
@@ -279,18 +280,18 @@ impl Connections {
         turn: &mut Turn<'_>,
     ) {
         let is_free =
-            |it: &&mut Connection| it.waiting == ExpectedResponse::Nothing && !it.congested;
+            |it: &&mut Connection| it.expected == ExpectedResponse::Nothing && !it.congested;
         let Some(connection) = self.table.get_mut(conn).filter(is_free) else { return };
         let number = connection.next_request_number();
-        connection.waiting = ExpectedResponse::OptionalReset;
-        connection.waiting_number = number as u32;
-        connection.waiting_until = (turn.run_time_ms as u32).wrapping_add(OPTIONAL_REDIRECT_MS);
+        connection.expected = ExpectedResponse::OptionalReset;
+        connection.expected_number = number as u32;
+        connection.expected_by = (turn.run_time_ms as u32).wrapping_add(OPTIONAL_REDIRECT_MS);
         push_reset(conn, number, to, turn);
         self.arm_connection_timer(env, conn.slot, turn.run_time_ms);
     }
 
     /// Redirects a registered client; closes a connection without a completed setup.
-    pub(crate) fn send_reset(
+    pub(crate) fn reset_or_close(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
@@ -313,21 +314,21 @@ impl Connections {
     ) {
         let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.get_mut(conn) else { return };
-        if connection.stage != Stage::Registered || connection.waiting == ExpectedResponse::Reset {
+        if connection.stage != Stage::Registered || connection.expected == ExpectedResponse::Reset {
             return;
         }
         let number = connection.next_request_number();
-        connection.waiting = ExpectedResponse::Reset;
-        connection.waiting_number = number as u32;
-        let moves = env.settings.has_peers && connection.loses_state_on_close();
-        let timeout_ms = if moves { REDIRECT_TIMEOUT_MS } else { env.settings.stop_ms };
-        connection.waiting_until = (now_ms as u32).wrapping_add(timeout_ms);
+        connection.expected = ExpectedResponse::Reset;
+        connection.expected_number = number as u32;
+        let needs_handover = env.settings.has_peers && connection.loses_state_on_close();
+        let timeout_ms = if needs_handover { REDIRECT_TIMEOUT_MS } else { env.settings.stop_ms };
+        connection.expected_by = (now_ms as u32).wrapping_add(timeout_ms);
         // A stopping node notifies its peers of its shutdown instead, which covers all clients.
-        let links = connection.links.as_deref().filter(|_| env.phase != Phase::Stopping);
-        for service in links.into_iter().flat_map(|links| links.published.iter()) {
+        let resources = connection.resources.as_deref().filter(|_| env.phase != Phase::Stopping);
+        for service in resources.into_iter().flat_map(|resources| resources.published.iter()) {
             let reason = RetainReason::Redirected;
             let request = CoreRequest::Retain { conn, service: service.clone(), reason };
-            env.queues.send_or_queue(env.map.owner(service), request, turn);
+            env.queues.send_mandatory(env.map.owner(service), request, turn);
         }
         if !connection.congested {
             push_reset(conn, number, to, turn);

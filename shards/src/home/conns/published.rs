@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn indexed_set_has_no_duplicates() {
+    fn published_services_have_no_duplicates_with_hash_index() {
         let hasher = RandomState::with_seed(1);
         let key = |n: usize| ServiceKey::from_valid("public", "G", &format!("s{n}"));
         let mut published = PublishedServices::default();

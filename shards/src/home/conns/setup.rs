@@ -1,7 +1,7 @@
 //! Connection setup and teardown (`grpc-protocol.md` 6.2, 6.4).
 
 use crate::containers::slab::END;
-use crate::home::conns::ability::abilities;
+use crate::home::conns::ability::server_abilities;
 use crate::home::conns::connection::{Connection, ConnectionResources, ExpectedResponse, Stage};
 use crate::home::conns::published::PublishedServices;
 use crate::home::conns::{Close, Connections};
@@ -29,8 +29,8 @@ pub(super) struct Withdrawal {
 impl Connection {
     pub fn record_activity(&mut self, now_ms: u64) {
         self.last_active_ms = now_ms;
-        if self.waiting == ExpectedResponse::Detection {
-            self.waiting = ExpectedResponse::Nothing;
+        if self.expected == ExpectedResponse::Detection {
+            self.expected = ExpectedResponse::Nothing;
         }
     }
 }
@@ -45,7 +45,7 @@ impl Connections {
         turn: &mut Turn<'_>,
     ) {
         let mut connection = Connection::new(conn, peer, id_ms, turn.run_time_ms);
-        connection.sharing_epoch = env.config_tables.sharing().epoch();
+        connection.sharing_epoch = env.tables.sharing().epoch();
         self.table.insert(conn, connection);
         self.arm_connection_timer(env, conn.slot, turn.run_time_ms);
     }
@@ -59,7 +59,7 @@ impl Connections {
     }
 
     /// Handles the stream's first message. A repeated setup is acknowledged but changes nothing.
-    pub(crate) fn set_up(
+    pub(crate) fn on_setup(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
@@ -85,8 +85,8 @@ impl Connections {
                     || client_ip.parse() == Ok(connection.peer_ip());
                 connection.client_ip = (!is_redundant).then(|| client_ip.into());
                 if profile.module == Module::Lock {
-                    let first = NonZeroU64::MIN.saturating_add(env.config_tables.lock_counter());
-                    connection.links.get_or_insert_default().first_lock_token = Some(first);
+                    let first = NonZeroU64::MIN.saturating_add(env.tables.lock_counter());
+                    connection.resources.get_or_insert_default().first_lock_token = Some(first);
                 }
                 env.counters.modules[module_index(profile.module)] += 1;
                 connection.profile = self.profiles.intern(profile);
@@ -94,7 +94,7 @@ impl Connections {
             }
         }
         if setup.ability_table.is_some() {
-            let body = response::naming::setup_ack_push(&abilities(env.settings.has_ai));
+            let body = response::naming::setup_ack_push(&server_abilities(env.settings.has_ai));
             turn.effects.push(Effect::Push { conn, body });
         }
         if env.phase == Phase::Stopping {
@@ -116,7 +116,7 @@ impl Connections {
     ) {
         if env.phase != Phase::Stopping {
             let services = published.into_list().into_iter();
-            self.withdraw_slice(env, Withdrawal { conn, services, is_redirected }, turn);
+            self.withdraw_batch(env, Withdrawal { conn, services, is_redirected }, turn);
         }
     }
 
@@ -126,11 +126,11 @@ impl Connections {
 
     pub(crate) fn continue_withdrawals(&mut self, env: &mut Env, turn: &mut Turn<'_>) {
         if let Some(withdrawal) = self.withdrawals.pop_front() {
-            self.withdraw_slice(env, withdrawal, turn);
+            self.withdraw_batch(env, withdrawal, turn);
         }
     }
 
-    fn withdraw_slice(&mut self, env: &mut Env, mut rest: Withdrawal, turn: &mut Turn<'_>) {
+    fn withdraw_batch(&mut self, env: &mut Env, mut rest: Withdrawal, turn: &mut Turn<'_>) {
         let Withdrawal { conn, is_redirected, .. } = rest;
         let waiter = Waiter::without_response(conn);
         for service in rest.services.by_ref().take(WITHDRAWALS_PER_TURN_MAX) {
@@ -144,7 +144,7 @@ impl Connections {
                 true => CoreRequest::Retain { conn, service, reason: RetainReason::Disconnected },
                 false => CoreRequest::Withdraw { waiter, service },
             };
-            env.queues.send_or_queue(owner, request, turn);
+            env.queues.send_mandatory(owner, request, turn);
         }
         if !rest.services.as_slice().is_empty() {
             self.withdrawals.push_back(rest);
@@ -205,17 +205,17 @@ impl Connections {
         connection.stage = Stage::Closing;
         let profile = std::mem::replace(&mut connection.profile, END);
         let user = std::mem::replace(&mut connection.user, END);
-        let links = connection.links.take();
-        let is_stall_victim =
+        let resources = connection.resources.take();
+        let is_caused_by_stall =
             env.settings.has_peers && turn.run_time_ms < self.stall_window_until_ms;
-        let is_redirected = (connection.is_redirected() || is_stall_victim)
+        let is_redirected = (connection.is_redirected() || is_caused_by_stall)
             && !env.settings.has_bug(PlantedBug::RedirectWithdraws);
         if profile != END {
             env.counters.modules[module_index(self.profiles.get(profile).module)] -= 1;
             self.profiles.release(profile);
         }
-        self.connection_users.release(user);
-        Some((links, is_redirected))
+        self.connection_users.release_user(user);
+        Some((resources, is_redirected))
     }
 }
 

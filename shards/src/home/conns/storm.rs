@@ -10,7 +10,7 @@
 use crate::limits::{STORM_AFTER_START_MS, STORM_WINDOW_MS, STORM_WINDOWS};
 
 #[derive(Debug)]
-pub(crate) struct SetupRate {
+pub(crate) struct StormDetector {
     /// Minimum setups for a window to count as busy. Tests use 0 for a permanent storm.
     setups_min: u64,
     /// Time after which new connections are no longer counted as reconnects.
@@ -20,15 +20,9 @@ pub(crate) struct SetupRate {
     busy_windows: u64,
 }
 
-impl SetupRate {
-    pub fn new(arrivals_min: u64) -> Self {
-        Self {
-            setups_min: arrivals_min,
-            detect_until_ms: 0,
-            window_start_ms: 0,
-            setups: 0,
-            busy_windows: 0,
-        }
+impl StormDetector {
+    pub fn new(setups_min: u64) -> Self {
+        Self { setups_min, detect_until_ms: 0, window_start_ms: 0, setups: 0, busy_windows: 0 }
     }
 
     /// Starts the period after startup in which a storm can be detected.
@@ -37,19 +31,19 @@ impl SetupRate {
     }
 
     pub fn record_setup(&mut self, now_ms: u64) {
-        self.close_window(now_ms);
+        self.advance_window(now_ms);
         self.setups += 1;
     }
 
     pub fn is_storm(&mut self, now_ms: u64) -> bool {
-        self.close_window(now_ms);
+        self.advance_window(now_ms);
         let is_storm = now_ms < self.detect_until_ms && self.busy_windows >= STORM_WINDOWS;
         is_storm || self.setups_min == 0
     }
 
     /// Ends the current window if it has expired. Every setup calls this, so if a window stayed
     /// open for twice its length, a whole window had no setups and the storm is over.
-    fn close_window(&mut self, now_ms: u64) {
+    fn advance_window(&mut self, now_ms: u64) {
         let elapsed_ms = now_ms.saturating_sub(self.window_start_ms);
         if elapsed_ms < STORM_WINDOW_MS {
             return;
@@ -68,14 +62,14 @@ mod tests {
     const THRESHOLD: u64 = 125;
     const START_MS: u64 = 1_000_000;
 
-    fn started_detector() -> SetupRate {
-        let mut storm = SetupRate::new(THRESHOLD);
+    fn started_detector() -> StormDetector {
+        let mut storm = StormDetector::new(THRESHOLD);
         storm.on_node_started(START_MS);
         storm
     }
 
     /// Simulates `windows` windows with `arrivals` setups each. Returns how many were in a storm.
-    fn run_windows(storm: &mut SetupRate, from_ms: u64, windows: u64, arrivals: u64) -> u64 {
+    fn run_windows(storm: &mut StormDetector, from_ms: u64, windows: u64, arrivals: u64) -> u64 {
         let mut storm_windows = 0;
         for window in 0..windows {
             let now_ms = from_ms + window * STORM_WINDOW_MS;

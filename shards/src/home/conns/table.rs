@@ -36,7 +36,7 @@ impl ConnectionTable {
     }
 
     /// One more than the highest slot ever used, rounded up to a page.
-    pub fn slots(&self) -> u32 {
+    pub fn slot_count(&self) -> u32 {
         (self.pages.len() * PAGE_SLOTS) as u32
     }
 

@@ -41,7 +41,7 @@ impl ConnectionUsers {
         }
     }
 
-    pub fn release(&mut self, user: u32) {
+    pub fn release_user(&mut self, user: u32) {
         if user != END {
             self.users.release(user);
         }

@@ -33,7 +33,7 @@ pub struct FuzzyTiming {
 #[derive(Debug)]
 pub struct ConnWatches<N> {
     pub(super) watches: Vec<PatternWatch>,
-    pub(super) deliveries: Vec<Delivery<N>>,
+    pub(super) deliveries: Vec<PendingMessage<N>>,
     /// Names that the client has and this node lacks. Their deletion is withheld until this node
     /// has verified that its configs are current.
     unverified: Vec<N>,
@@ -70,7 +70,7 @@ pub(super) struct PatternWatch {
 }
 
 #[derive(Debug)]
-pub(super) struct Delivery<N> {
+pub(super) struct PendingMessage<N> {
     pub payload: Payload<N>,
     /// The time to send the message or, once sent, its ack deadline.
     pub due_ms: u64,
@@ -94,7 +94,7 @@ pub(super) struct SyncBatch<N> {
     current: usize,
 }
 
-impl<N> Delivery<N> {
+impl<N> PendingMessage<N> {
     fn new(payload: Payload<N>, due_ms: u64) -> Self {
         Self { payload, due_ms, number: None, failures: 0 }
     }
@@ -120,14 +120,14 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         self.watches.iter().map(|watch| &*watch.pattern)
     }
 
-    pub(super) fn position(&self, pattern: &str) -> Option<usize> {
+    pub(super) fn watch_index(&self, pattern: &str) -> Option<usize> {
         self.watches.iter().position(|watch| *watch.pattern == *pattern)
     }
 
     /// Removes a watch, its batches, and the pending changes that no other watch of the connection
     /// matches. Later changes of those names are not sent, so retrying them could leave the client
     /// with an outdated state. Returns true if the watch was active.
-    pub(super) fn remove(&mut self, at: usize) -> bool {
+    pub(super) fn remove_watch(&mut self, at: usize) -> bool {
         let removed = self.watches.swap_remove(at);
         let remaining: Vec<_> = self
             .watches
@@ -152,7 +152,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         now: u64,
     ) {
         let kind = if watch.initializing { SyncKind::Init } else { SyncKind::Diff };
-        let outdated = |delivery: &Delivery<N>| {
+        let outdated = |delivery: &PendingMessage<N>| {
             delivery.is_batch(kind, &watch.pattern)
                 || watch.initializing && delivery.is_batch(SyncKind::Finish, &watch.pattern)
         };
@@ -182,7 +182,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         due_ms: u64,
     ) {
         let sync = SyncBatch { kind, pattern: pattern.into(), contexts, total, current };
-        self.deliveries.push(Delivery::new(Payload::Sync(Box::new(sync)), due_ms));
+        self.deliveries.push(PendingMessage::new(Payload::Sync(Box::new(sync)), due_ms));
     }
 
     fn queue_finish(&mut self, pattern: &str, timing: &FuzzyTiming, due_ms: u64) {
@@ -214,7 +214,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         }
         if !is_queued {
             let payload = Payload::Change { name: name.clone(), change };
-            self.deliveries.push(Delivery::new(payload, now));
+            self.deliveries.push(PendingMessage::new(payload, now));
         }
     }
 
@@ -239,7 +239,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
 
     /// Updates all pending changes to the current state and sends them again, after the response to
     /// a watch request. `current` returns `None` for names that the watch does not match.
-    pub(super) fn refresh(&mut self, current: impl Fn(&N) -> Option<NameChange>, now: u64) {
+    pub(super) fn resync(&mut self, current: impl Fn(&N) -> Option<NameChange>, now: u64) {
         for delivery in &mut self.deliveries {
             if let Payload::Change { name, change } = &mut delivery.payload
                 && let Some(current) = current(name)
@@ -252,7 +252,8 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
 
     /// Handles an ack. Queues the final message after the last batch of an initial sync.
     pub(super) fn on_ack(&mut self, number: u64, accepted: bool, timing: &FuzzyTiming, now: u64) {
-        let is_acknowledged = |it: &Delivery<N>| it.number.is_some_and(|sent| sent.get() == number);
+        let is_acknowledged =
+            |it: &PendingMessage<N>| it.number.is_some_and(|sent| sent.get() == number);
         let Some(at) = self.deliveries.iter().position(is_acknowledged) else { return };
         if !accepted {
             let delivery = &mut self.deliveries[at];

@@ -9,7 +9,7 @@ use ahash::RandomState;
 use std::collections::{HashMap, VecDeque};
 
 #[derive(Debug)]
-pub struct Patterns<N> {
+pub struct WatchedPatterns<N> {
     records: Slab<WatchedPattern>,
     by_text: HashMap<Box<str>, u32, RandomState>,
     /// Added and removed names whose watchers were not all notified yet.
@@ -36,7 +36,7 @@ struct NameFanOut {
     needs_rerun: bool,
 }
 
-impl<N: MatchableName> Patterns<N> {
+impl<N: MatchableName> WatchedPatterns<N> {
     pub fn new(hasher: RandomState) -> Self {
         Self {
             records: Slab::default(),
@@ -69,7 +69,7 @@ impl<N: MatchableName> Patterns<N> {
         self.records.iter().map(|(_, record)| record.pattern.namespace())
     }
 
-    pub fn watchers(&self) -> Vec<u32> {
+    pub fn watcher_slots(&self) -> Vec<u32> {
         self.records.iter().flat_map(|(_, record)| &record.watchers).copied().collect()
     }
 
@@ -159,11 +159,11 @@ impl<N: MatchableName> Patterns<N> {
         None
     }
 
-    pub fn schedule(&mut self, slot: u32) {
+    pub fn push_ready(&mut self, slot: u32) {
         self.ready.push_back(slot);
     }
 
-    pub fn next_ready(&mut self) -> Option<u32> {
+    pub fn pop_ready(&mut self) -> Option<u32> {
         self.ready.pop_front()
     }
 }

@@ -27,7 +27,7 @@ fn namespace() -> &'static str {
 }
 
 fn send_watch_request(
-    bench: &mut Fixture,
+    core: &mut Fixture,
     conn: ConnKey,
     kind: &str,
     initializing: bool,
@@ -38,18 +38,18 @@ fn send_watch_request(
         initializing,
         ..Default::default()
     };
-    bench.call(conn, 5, Request::NamingFuzzyWatch(request))
+    core.call(conn, 5, Request::NamingFuzzyWatch(request))
 }
 
-fn directory_reply(
-    bench: &mut Fixture,
+fn send_directory_reply(
+    core: &mut Fixture,
     conn: ConnKey,
     initializing: bool,
     differences: Vec<(ServiceKey, NameChange)>,
 ) -> Vec<Effect> {
     let watch = Watch { pattern: pattern().into(), known: Vec::new(), initializing };
     let (waiter, watch) = (Waiter { conn, stream: 5 }, Box::new(watch));
-    bench.owner_reply(CoreReply::FuzzyWatched {
+    core.deliver_reply(CoreReply::FuzzyWatched {
         waiter,
         watch,
         body: response::naming::fuzzy_watch_ok(),
@@ -57,16 +57,16 @@ fn directory_reply(
     })
 }
 
-fn connect_watcher(bench: &mut Fixture, slot: u32) -> ConnKey {
-    let conn = bench.client(slot);
+fn connect_watcher(core: &mut Fixture, slot: u32) -> ConnKey {
+    let conn = core.connect_client(slot);
     assert!(matches!(
-        requests(&send_watch_request(bench, conn, "WATCH", true))[..],
+        requests(&send_watch_request(core, conn, "WATCH", true))[..],
         [CoreRequest::Watch { .. }]
     ));
-    directory_reply(bench, conn, true, Vec::new());
-    let finish = pushes(&bench.advance(1_100));
+    send_directory_reply(core, conn, true, Vec::new());
+    let finish = pushes(&core.advance(1_100));
     assert_eq!(finish.len(), 1);
-    bench.ack(conn, finish[0].0, true);
+    core.ack(conn, finish[0].0, true);
     conn
 }
 
@@ -80,13 +80,13 @@ fn push_bodies(effects: &[Effect]) -> Vec<String> {
 
 #[test]
 fn initial_sync_sends_batches_and_a_finish_message() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
-    send_watch_request(&mut bench, conn, "WATCH", true);
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_client(1);
+    send_watch_request(&mut core, conn, "WATCH", true);
     let all = (0..23).map(|n| (service_key(n), NameChange::Added)).collect();
-    only_reply(&directory_reply(&mut bench, conn, true, all));
-    assert_eq!(bench.advance(980), []);
-    let batches = bench.advance(40);
+    only_reply(&send_directory_reply(&mut core, conn, true, all));
+    assert_eq!(core.advance(980), []);
+    let batches = core.advance(40);
     assert_eq!(batches.len(), 3);
     for (n, text) in push_bodies(&batches).iter().enumerate() {
         assert!(text.contains("FUZZY_WATCH_INIT_NOTIFY"), "{text}");
@@ -94,149 +94,158 @@ fn initial_sync_sends_batches_and_a_finish_message() {
         assert_eq!(text.matches("serviceKey").count(), [10, 10, 3][n]);
     }
     let ids: Vec<_> = pushes(&batches).iter().map(|push| push.0).collect();
-    bench.ack(conn, ids[2], true);
-    bench.ack(conn, ids[0], true);
-    assert_eq!(bench.advance(1_000), []);
-    bench.ack(conn, ids[1], true);
-    assert_eq!(bench.advance(480), []);
-    let finish = bench.advance(40);
+    core.ack(conn, ids[2], true);
+    core.ack(conn, ids[0], true);
+    assert_eq!(core.advance(1_000), []);
+    core.ack(conn, ids[1], true);
+    assert_eq!(core.advance(480), []);
+    let finish = core.advance(40);
     let [text] = &push_bodies(&finish)[..] else { panic!("{finish:?}") };
     assert!(text.contains("FINISH_FUZZY_WATCH_INIT_NOTIFY"), "{text}");
     assert!(text.contains("\"contexts\":[]"), "{text}");
-    bench.ack(conn, pushes(&finish)[0].0, true);
-    assert_eq!(bench.advance(10_000), []);
+    core.ack(conn, pushes(&finish)[0].0, true);
+    assert_eq!(core.advance(10_000), []);
 }
 
 #[test]
 fn empty_sync_is_sent_only_for_initial_watch() {
     for (initializing, expected) in [(true, 1), (false, 0)] {
-        let mut bench = Fixture::new(Settings::default());
-        let conn = bench.client(1);
-        send_watch_request(&mut bench, conn, "WATCH", initializing);
-        directory_reply(&mut bench, conn, initializing, Vec::new());
-        assert_eq!(bench.advance(1_100).len(), expected);
+        let mut core = Fixture::new(Settings::default());
+        let conn = core.connect_client(1);
+        send_watch_request(&mut core, conn, "WATCH", initializing);
+        send_directory_reply(&mut core, conn, initializing, Vec::new());
+        assert_eq!(core.advance(1_100).len(), expected);
     }
 }
 
 #[test]
-fn a_batch_is_repeated_until_it_is_acknowledged() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
-    send_watch_request(&mut bench, conn, "WATCH", false);
-    directory_reply(&mut bench, conn, false, vec![(service_key(0), NameChange::Added)]);
-    let first = bench.advance(1_050);
+fn sync_batch_is_resent_until_acknowledged() {
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_client(1);
+    send_watch_request(&mut core, conn, "WATCH", false);
+    send_directory_reply(&mut core, conn, false, vec![(service_key(0), NameChange::Added)]);
+    let first = core.advance(1_050);
     assert!(push_bodies(&first)[0].contains("FUZZY_WATCH_DIFF_SYNC_NOTIFY"));
-    assert_eq!(bench.advance(4_900), []);
-    let second = bench.advance(200);
+    assert_eq!(core.advance(4_900), []);
+    let second = core.advance(200);
     assert_eq!(second.len(), 1);
-    bench.ack(conn, pushes(&first)[0].0, true);
-    bench.ack(conn, pushes(&second)[0].0, false);
-    let third = bench.advance(150);
+    core.ack(conn, pushes(&first)[0].0, true);
+    core.ack(conn, pushes(&second)[0].0, false);
+    let third = core.advance(150);
     assert_eq!(third.len(), 1, "retried soon after a negative ack");
-    bench.ack(conn, pushes(&third)[0].0, true);
-    assert_eq!(bench.advance(9_000), []);
+    core.ack(conn, pushes(&third)[0].0, true);
+    assert_eq!(core.advance(9_000), []);
 }
 
 #[test]
 fn added_and_deleted_names_are_pushed_once() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = connect_watcher(&mut bench, 1);
+    let mut core = Fixture::new(Settings::default());
+    let conn = connect_watcher(&mut core, 1);
     let change = NameChange::Added;
-    bench.owner_reply(CoreReply::NameChanged { service: service_key(3), change });
+    core.deliver_reply(CoreReply::NameChanged { service: service_key(3), change });
     let other = ServiceKey::from_valid(namespace(), "DEFAULT_GROUP", "billing");
-    bench.owner_reply(CoreReply::NameChanged { service: other, change });
-    let pushed = bench.drain();
+    core.deliver_reply(CoreReply::NameChanged { service: other, change });
+    let pushed = core.drain();
     let [text] = &push_bodies(&pushed)[..] else { panic!("{pushed:?}") };
     assert!(text.contains("FUZZY_WATCH_RESOURCE_CHANGED"), "{text}");
     assert!(text.contains("order-3") && text.contains("ADD_SERVICE"), "{text}");
 
     let change = NameChange::Deleted;
-    bench.owner_reply(CoreReply::NameChanged { service: service_key(3), change });
-    let newer = bench.drain();
+    core.deliver_reply(CoreReply::NameChanged { service: service_key(3), change });
+    let newer = core.drain();
     assert!(push_bodies(&newer)[0].contains("DELETE_SERVICE"), "does not wait for the first ack");
-    bench.ack(conn, pushes(&pushed)[0].0, true);
-    assert_eq!(bench.advance(4_900), []);
-    assert_eq!(bench.advance(200).len(), 1, "the ack was for the earlier message");
+    core.ack(conn, pushes(&pushed)[0].0, true);
+    assert_eq!(core.advance(4_900), []);
+    assert_eq!(core.advance(200).len(), 1, "the ack was for the earlier message");
 }
 
 #[test]
 fn pending_batch_reflects_later_changes() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
-    send_watch_request(&mut bench, conn, "WATCH", true);
-    directory_reply(&mut bench, conn, true, vec![(service_key(0), NameChange::Added)]);
-    bench.owner_reply(CoreReply::NameChanged {
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_client(1);
+    send_watch_request(&mut core, conn, "WATCH", true);
+    send_directory_reply(&mut core, conn, true, vec![(service_key(0), NameChange::Added)]);
+    core.deliver_reply(CoreReply::NameChanged {
         service: service_key(0),
         change: NameChange::Deleted,
     });
-    assert!(push_bodies(&bench.drain())[0].contains("DELETE_SERVICE"));
-    let batch = bench.advance(1_050);
+    assert!(push_bodies(&core.drain())[0].contains("DELETE_SERVICE"));
+    let batch = core.advance(1_050);
     assert!(push_bodies(&batch)[0].contains("DELETE_SERVICE"), "{batch:?}");
     let _ = conn;
 }
 
 #[test]
 fn cancel_and_disconnect_end_the_watch() {
-    let mut bench = Fixture::new(Settings::default());
-    let first = connect_watcher(&mut bench, 1);
-    let second = connect_watcher(&mut bench, 2);
-    let effects = send_watch_request(&mut bench, first, "CANCEL_WATCH", false);
+    let mut core = Fixture::new(Settings::default());
+    let first = connect_watcher(&mut core, 1);
+    let second = connect_watcher(&mut core, 2);
+    let effects = send_watch_request(&mut core, first, "CANCEL_WATCH", false);
     let [CoreRequest::Unwatch { waiter, .. }] = requests(&effects)[..] else {
         panic!("{effects:?}")
     };
     assert_eq!(waiter.stream, 5);
-    let effects = bench.handle(Message::Disconnected { conn: second });
+    let effects = core.handle(Message::Disconnected { conn: second });
     let [CoreRequest::Unwatch { waiter, .. }] = requests(&effects)[..] else {
         panic!("{effects:?}")
     };
     assert_eq!(waiter.stream, 0);
-    assert!(bench.home.service_watches.patterns().is_empty());
-    bench
-        .owner_reply(CoreReply::NameChanged { service: service_key(0), change: NameChange::Added });
-    assert_eq!(bench.drain(), []);
+    assert!(core.home.service_watches.patterns().is_empty());
+    core.deliver_reply(CoreReply::NameChanged {
+        service: service_key(0),
+        change: NameChange::Added,
+    });
+    assert_eq!(core.drain(), []);
 }
 
 #[test]
-fn cancel_before_the_reply_takes_effect() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
-    send_watch_request(&mut bench, conn, "WATCH", true);
-    send_watch_request(&mut bench, conn, "CANCEL_WATCH", true);
-    only_reply(&directory_reply(&mut bench, conn, true, vec![(service_key(0), NameChange::Added)]));
-    assert_eq!(bench.advance(3_000), []);
-    assert!(bench.home.service_watches.patterns().is_empty());
+fn watch_cancelled_before_its_reply_sends_no_sync() {
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_client(1);
+    send_watch_request(&mut core, conn, "WATCH", true);
+    send_watch_request(&mut core, conn, "CANCEL_WATCH", true);
+    only_reply(&send_directory_reply(
+        &mut core,
+        conn,
+        true,
+        vec![(service_key(0), NameChange::Added)],
+    ));
+    assert_eq!(core.advance(3_000), []);
+    assert!(core.home.service_watches.patterns().is_empty());
 }
 
 #[test]
 fn congested_watcher_is_closed_at_the_backlog_limit() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = connect_watcher(&mut bench, 1);
-    bench.handle(Message::Congested { conn, congested: true });
+    let mut core = Fixture::new(Settings::default());
+    let conn = connect_watcher(&mut core, 1);
+    core.handle(Message::Congested { conn, congested: true });
     let bound = crate::limits::FUZZY_DELIVERIES_PER_CONNECTION_MAX;
     for n in 0..bound {
-        bench.owner_reply(CoreReply::NameChanged {
+        core.deliver_reply(CoreReply::NameChanged {
             service: service_key(n),
             change: NameChange::Added,
         });
-        assert_eq!(bench.drain(), []);
+        assert_eq!(core.drain(), []);
     }
-    bench.owner_reply(CoreReply::NameChanged {
+    core.deliver_reply(CoreReply::NameChanged {
         service: service_key(bound),
         change: NameChange::Added,
     });
-    let effects = bench.drain();
+    let effects = core.drain();
     let close = Effect::Close { conn, reason: CloseReason::TooSlow };
     assert_eq!(effects[1..], [close], "{effects:?}");
 }
 
 #[test]
 fn pending_messages_are_sent_after_congestion() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = connect_watcher(&mut bench, 1);
-    bench.handle(Message::Congested { conn, congested: true });
-    bench
-        .owner_reply(CoreReply::NameChanged { service: service_key(0), change: NameChange::Added });
-    assert_eq!(bench.drain(), []);
-    bench.handle(Message::Congested { conn, congested: false });
-    assert_eq!(bench.drain().len(), 1);
+    let mut core = Fixture::new(Settings::default());
+    let conn = connect_watcher(&mut core, 1);
+    core.handle(Message::Congested { conn, congested: true });
+    core.deliver_reply(CoreReply::NameChanged {
+        service: service_key(0),
+        change: NameChange::Added,
+    });
+    assert_eq!(core.drain(), []);
+    core.handle(Message::Congested { conn, congested: false });
+    assert_eq!(core.drain().len(), 1);
 }

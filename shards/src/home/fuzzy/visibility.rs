@@ -43,7 +43,7 @@ pub(crate) fn may_disclose<M: FuzzyModule>(
 
 /// Removes hidden services from the reply to a watch request. The reply lists every name that could
 /// be private, even if the client has it. A hidden name is reported like a missing one.
-pub(crate) fn filter_services(
+pub(crate) fn remove_hidden_services(
     cx: &mut Context,
     conn: ConnKey,
     watch: &Watch,
@@ -51,7 +51,7 @@ pub(crate) fn filter_services(
 ) {
     let is_watched = cx.conns.get(conn).is_some()
         && watches_mut::<Services>(&mut cx.conns, conn.slot)
-            .is_some_and(|it| it.position(&watch.pattern).is_some());
+            .is_some_and(|it| it.watch_index(&watch.pattern).is_some());
     if !is_watched {
         return differences.clear();
     }
@@ -73,12 +73,12 @@ fn visibility_change(is_visible: bool) -> NameChange {
 impl<M: FuzzyModule> FuzzyWatches<M> {
     /// Schedules [`Self::update_visibility`], after users or AI resource visibility have changed.
     pub(crate) fn recheck_visibility(&mut self, cx: &mut Context) {
-        for slot in self.patterns.watchers() {
+        for slot in self.patterns.watcher_slots() {
             if let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot)
                 && !fuzzy.disclosed_by_name.is_empty()
             {
                 fuzzy.needs_recheck = true;
-                self.resume(cx, slot);
+                self.mark_ready(cx, slot);
             }
         }
     }
@@ -121,11 +121,11 @@ mod tests {
     use crate::settings::Settings;
 
     #[test]
-    fn hidden_names_are_limited_and_end_with_their_watch() {
-        let (mut bench, pattern) = (Fixture::new(Settings::default()), "public>>*>>*");
-        let conn = bench.client(1);
-        bench.handle(Message::SubscriberIdentity { conn, user: &"eve".into() });
-        let (cx, watches) = (&mut bench.home.cx, &mut bench.home.service_watches);
+    fn tracked_hidden_names_are_bounded_and_cleared_on_unwatch() {
+        let (mut core, pattern) = (Fixture::new(Settings::default()), "public>>*>>*");
+        let conn = core.connect_client(1);
+        core.handle(Message::SubscriberIdentity { conn, user: &"eve".into() });
+        let (cx, watches) = (&mut core.home.cx, &mut core.home.service_watches);
         assert!(watches.watch(cx, conn, pattern).is_ok());
         for number in 0..=TRACKED_NAMES_MAX {
             let name = ServiceKey::from_valid("public", "mcp-endpoints", &format!("m::{number}"));

@@ -5,7 +5,7 @@ use crate::home::conns::Close;
 use crate::home::context::Context;
 use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription::{FanOut, Stage, WRITTEN};
+use crate::home::push::subscription::{FanOutState, Stage, WRITTEN};
 use crate::home::push::trace::{EventData, TraceEvent};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
@@ -15,7 +15,7 @@ use crate::time::expand_deadline;
 use crate::wheel::{NO_TICK, Tick};
 
 impl<M: PushModule> Subscriptions<M> {
-    pub(crate) fn push_acknowledged(
+    pub(crate) fn on_push_ack(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,
@@ -32,15 +32,15 @@ impl<M: PushModule> Subscriptions<M> {
         {
             return Ok(());
         }
-        if M::IS_IN_PUSH {
+        if M::PAYLOAD_IN_PUSH {
             self.confirm(cx, index, u64::MAX, turn.run_time_ms);
         }
         if !accepted {
             return self.on_push_failed(cx, index, TraceEvent::Rejected, turn);
         }
-        M::deliveries(&mut cx.env.counters).acknowledged += 1;
+        M::delivery_counters(&mut cx.env.counters).acknowledged += 1;
         self.records[index].stage = Stage::Idle;
-        M::acknowledged(self, cx, index, turn.run_time_ms);
+        M::on_acknowledged(self, cx, index, turn.run_time_ms);
         let subscription = &mut self.records[index];
         let was_held_back = std::mem::replace(&mut subscription.held_back, false);
         self.trace_event(cx, index, TraceEvent::Acknowledged, turn.now.unix_ms);
@@ -48,7 +48,7 @@ impl<M: PushModule> Subscriptions<M> {
             return Ok(());
         }
         // With a push delay, the end of the delay triggers the next push, not the ack.
-        if self.topic_of(index).fan == FanOut::Delayed {
+        if self.topic_of(index).fan == FanOutState::Delayed {
             return Ok(());
         }
         if self.is_paced(index) {
@@ -56,7 +56,7 @@ impl<M: PushModule> Subscriptions<M> {
                 self.schedule(index);
             }
         } else if M::waits_for_acks(&cx.env.settings) {
-            self.offer(cx, index, turn);
+            self.try_push(cx, index, turn);
         }
         Ok(())
     }
@@ -64,12 +64,12 @@ impl<M: PushModule> Subscriptions<M> {
     /// Restarts the ack timeout once a congested connection's output has been written. Only once
     /// per push, so that repeated congestion cannot postpone a retry forever.
     pub(crate) fn on_output_written(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
-        let (ack_ms, held_ms) =
+        let (ack_ms, coalesce_ms) =
             (M::ack_timeout_ms(&cx.env.settings), cx.env.settings.push_coalesce_ms);
         let subscription = &mut self.records[index];
         if subscription.stage == Stage::InFlight && subscription.flags & WRITTEN == 0 {
             subscription.flags |= WRITTEN;
-            let timeout_ms = if subscription.held_back { held_ms } else { ack_ms };
+            let timeout_ms = if subscription.held_back { coalesce_ms } else { ack_ms };
             self.arm_timer(cx, index, now_ms + u64::from(timeout_ms));
         }
     }
@@ -77,7 +77,7 @@ impl<M: PushModule> Subscriptions<M> {
     /// Returns the extra time to wait for the ack of a large push while clients are slow. The push
     /// is probably still in a socket buffer, and a retry would add to the overload.
     fn ack_grace_ms(&self, index: u32, now_ms: u64) -> u64 {
-        let is_large = M::IS_IN_PUSH && self.is_paced(index);
+        let is_large = M::PAYLOAD_IN_PUSH && self.is_paced(index);
         if is_large { 4 * self.window.latency_ms(now_ms) } else { 0 }
     }
 
@@ -96,10 +96,10 @@ impl<M: PushModule> Subscriptions<M> {
         event: TraceEvent,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
-        M::deliveries(&mut cx.env.counters).failed += 1;
+        M::delivery_counters(&mut cx.env.counters).failed += 1;
         self.trace_event(cx, index, event, turn.now.unix_ms);
         self.records[index].must_push = true;
-        if let Some(retry_ms) = M::retry_ms(self, cx, index) {
+        if let Some(retry_ms) = M::backoff_ms(self, cx, index) {
             self.delay_push(cx, index, retry_ms, turn.run_time_ms);
             return Ok(());
         }

@@ -10,9 +10,9 @@ use crate::containers::slab::END;
 use crate::home::conns::connection::Stage as ConnectionStage;
 use crate::home::context::Context;
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription::{FanOut, QUEUED, Stage, UNVERIFIED, WRITTEN};
+use crate::home::push::subscription::{FanOutState, QUEUED, Stage, UNVERIFIED, WRITTEN};
 use crate::home::push::trace::TraceEvent;
-use crate::home::push::window::Paced;
+use crate::home::push::window::PacedPush;
 use crate::home::push::{PushBudget, Subscriptions};
 use crate::home::turn::Turn;
 use crate::key::ConnKey;
@@ -29,7 +29,7 @@ impl<M: PushModule> Subscriptions<M> {
         let is_allowed = match resource {
             // A notification has no content, and the query that follows it is authorized.
             Resource::Item { kind: ResourceKind::Config, .. } => {
-                cx.conns.may_read(cx.conns.at(slot), &cx.env.config_tables, &resource)
+                cx.conns.may_read(cx.conns.at(slot), &cx.env.tables, &resource)
             }
             _ => cx.conns.authorize_push(&cx.env, slot, &resource),
         };
@@ -62,11 +62,11 @@ impl<M: PushModule> Subscriptions<M> {
     pub(crate) fn start_fan_out(&mut self, cx: &mut Context, topic: u32) {
         self.update_pacing(cx, topic);
         let record = &mut self.topics[topic];
-        if matches!(record.fan, FanOut::Running | FanOut::Again) {
-            record.fan = FanOut::Again;
+        if matches!(record.fan, FanOutState::Running | FanOutState::Again) {
+            record.fan = FanOutState::Again;
             return;
         }
-        record.fan = FanOut::Running;
+        record.fan = FanOutState::Running;
         record.cursor = record.subscribers.len() as u32;
         self.queue_topic(topic);
     }
@@ -89,13 +89,13 @@ impl<M: PushModule> Subscriptions<M> {
         {
             visits -= 1;
             match paced {
-                Paced::Topic(topic) => {
+                PacedPush::Topic(topic) => {
                     if self.fan_out_slice(cx, topic, &mut left, &mut visits, turn) {
                         self.queue_topic(topic);
                     }
                 }
-                Paced::Subscription(index) => {
-                    left -= usize::from(self.offer_queued(cx, index, turn));
+                PacedPush::Subscription(index) => {
+                    left -= usize::from(self.push_queued_if_due(cx, index, turn));
                 }
             }
         }
@@ -113,40 +113,40 @@ impl<M: PushModule> Subscriptions<M> {
         let mut left = budget;
         let mut visits = VISITS_PER_TURN_MAX;
         let others = !self.fan_out_queue.is_empty() || others_wait;
-        let mut single = if others { budget.div_ceil(2) } else { budget };
-        while single > 0
+        let mut ready_budget = if others { budget.div_ceil(2) } else { budget };
+        while ready_budget > 0
             && visits > 0
             && let Some(index) = self.ready.pop_front()
         {
             visits -= 1;
             if self.records.get(index).is_some() && self.is_paced(index) {
-                self.defer(index);
-            } else if self.offer_queued(cx, index, turn) {
-                single -= 1;
+                self.queue_paced(index);
+            } else if self.push_queued_if_due(cx, index, turn) {
+                ready_budget -= 1;
                 left -= 1;
-                self.pause_after_copies(&mut visits);
+                self.end_drain_if_over_copy_limit(&mut visits);
             }
         }
         PushBudget { left, visits }
     }
 
-    /// Calls [`Self::push_if_due`] for a dequeued subscription, unless it has been removed.
-    fn offer_queued(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
+    /// Calls [`Self::try_push`] for a dequeued subscription, unless it has been removed.
+    fn push_queued_if_due(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
         let Some(subscription) = self.records.get_mut(index) else {
             return false;
         };
         subscription.flags &= !QUEUED;
-        self.offer(cx, index, turn)
+        self.try_push(cx, index, turn)
     }
 
-    pub(crate) fn module_backlog(&self, limit: usize) -> usize {
-        let mut waiting = self.ready.len() + self.window.queued();
+    pub(crate) fn count_pending_pushes(&self, limit: usize) -> usize {
+        let mut waiting = self.ready.len() + self.window.queue_len();
         for topic in self.fan_out_queue.iter().chain(self.window.topics()) {
             if waiting > limit {
                 break;
             }
             let Some(topic) = self.topics.get(*topic) else { continue };
-            let is_repeated = topic.fan == FanOut::Again;
+            let is_repeated = topic.fan == FanOutState::Again;
             waiting += topic.cursor as usize + usize::from(is_repeated) * topic.subscribers.len();
         }
         waiting
@@ -172,16 +172,16 @@ impl<M: PushModule> Subscriptions<M> {
         let limits = cx.env.settings.push_window;
         loop {
             let Some(topic) = self.topics.get_mut(index) else { return false };
-            if !matches!(topic.fan, FanOut::Running | FanOut::Again) {
+            if !matches!(topic.fan, FanOutState::Running | FanOutState::Again) {
                 return false;
             }
             topic.cursor = topic.cursor.min(topic.subscribers.len() as u32);
             if topic.cursor == 0 {
-                if topic.fan == FanOut::Running {
-                    topic.fan = FanOut::Idle;
+                if topic.fan == FanOutState::Running {
+                    topic.fan = FanOutState::Idle;
                     return false;
                 }
-                topic.fan = FanOut::Running;
+                topic.fan = FanOutState::Running;
                 topic.cursor = topic.subscribers.len() as u32;
             }
             let is_stalled = topic.paced_bytes > 0 && !self.window.is_open(&limits);
@@ -192,30 +192,30 @@ impl<M: PushModule> Subscriptions<M> {
             let subscriber = topic.subscribers[topic.cursor as usize];
             slice -= 1;
             *visits = visits.saturating_sub(1);
-            if self.offer(cx, subscriber, turn) {
+            if self.try_push(cx, subscriber, turn) {
                 *left -= 1;
-                self.pause_after_copies(visits);
+                self.end_drain_if_over_copy_limit(visits);
             }
         }
     }
 
     /// Ends the drain when bodies built for single subscribers use too much memory.
-    fn pause_after_copies(&self, visits: &mut usize) {
+    fn end_drain_if_over_copy_limit(&self, visits: &mut usize) {
         if self.copied_bytes > crate::limits::FILTERED_BYTES_MAX {
             *visits = 0;
         }
     }
 
     /// Pushes the latest state if the subscriber lacks it and can take it. Returns true if sent.
-    pub(crate) fn offer(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
+    pub(crate) fn try_push(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
         if !self.is_behind(index) {
             return false;
         }
         if self.records[index].stage == Stage::InFlight {
             // A second large push would only queue behind the first, so await the ack or timeout.
-            let is_large = M::IS_IN_PUSH && self.is_paced(index);
+            let is_large = M::PAYLOAD_IN_PUSH && self.is_paced(index);
             if is_large || M::waits_for_acks(&cx.env.settings) {
-                M::deliveries(&mut cx.env.counters).coalesced += 1;
+                M::delivery_counters(&mut cx.env.counters).coalesced += 1;
                 if !is_large {
                     self.hold_back(cx, index, turn.run_time_ms);
                 }
@@ -262,8 +262,8 @@ impl<M: PushModule> Subscriptions<M> {
         }
         let conn = ConnKey { home, slot, generation: connection.generation };
         let (number, quirks) = (connection.next_request_number(), connection.quirks);
-        let is_charged = M::is_charged(&self.records[index].client);
-        let must_repeat = M::before_push(self, cx, index, quirks);
+        let is_charged = M::counts_against_window(&self.records[index].client);
+        let must_repeat = M::prepare_push(self, cx, index, quirks);
         let subscription = &mut self.records[index];
         subscription.number = number as u32;
         subscription.stage = Stage::InFlight;
@@ -274,21 +274,21 @@ impl<M: PushModule> Subscriptions<M> {
         subscription.advance_to(topic.revision);
         let paced_bytes = topic.paced_bytes as usize;
         if paced_bytes > 0 && is_charged {
-            self.charge(cx, index, paced_bytes, turn.run_time_ms);
+            self.charge_window(cx, index, paced_bytes, turn.run_time_ms);
         }
-        M::deliveries(&mut cx.env.counters).sent += 1;
+        M::delivery_counters(&mut cx.env.counters).sent += 1;
         self.trace_event(cx, index, TraceEvent::Sent, turn.now.unix_ms);
-        let body = response::naming::apply_quirks(M::message(self, cx, index, number), quirks);
+        let body = response::naming::apply_quirks(M::encode(self, cx, index, number), quirks);
         turn.effects.push(Effect::Push { conn, body });
         let timeout = u64::from(M::ack_timeout_ms(&cx.env.settings));
         self.arm_timer(cx, index, turn.run_time_ms + timeout);
         true
     }
 
-    fn charge(&mut self, cx: &mut Context, index: u32, bytes: usize, now_ms: u64) {
+    fn charge_window(&mut self, cx: &mut Context, index: u32, bytes: usize, now_ms: u64) {
         let limits = cx.env.settings.push_window;
         let is_full = self.window.charge(index, bytes, now_ms, &limits);
-        M::deliveries(&mut cx.env.counters).window_stalls += u64::from(is_full);
+        M::delivery_counters(&mut cx.env.counters).window_stalls += u64::from(is_full);
         self.expire_charges(cx, now_ms);
     }
 
@@ -310,11 +310,11 @@ impl<M: PushModule> Subscriptions<M> {
 
     pub(crate) fn resume_subscriptions(&mut self, cx: &mut Context, slot: u32, now_ms: u64) {
         let Some(connection) = cx.conns.at(slot) else { return };
-        let mut index = M::list(connection).first;
+        let mut index = M::subscription_list(connection).first;
         let congested_ms = (now_ms as u32).wrapping_sub(connection.congested_since);
         while index != END {
             self.on_output_written(cx, index, now_ms);
-            if !M::IS_IN_PUSH {
+            if !M::PAYLOAD_IN_PUSH {
                 self.confirm(cx, index, congested_ms.into(), now_ms);
             }
             if self.is_behind(index) {

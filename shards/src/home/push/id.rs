@@ -15,7 +15,7 @@ const _: () = assert!((SUBSCRIPTIONS_PER_CORE_MAX as u64) < LISTENER_BIT, "half 
 const _: () = assert!((LISTENERS_PER_CORE_MAX as u64) < LISTENER_BIT - 1, "the last is for others");
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Target {
+pub enum AckTarget {
     Subscription(u32),
     Listener(u32),
     /// A push that belongs to no subscription: client detection, reset or fuzzy watch.
@@ -35,12 +35,12 @@ pub fn for_connection(number: u64) -> u64 {
 }
 
 /// Splits a push ID into the connection's request number and the target of the ack.
-pub fn parse(id: u64) -> (u64, Target) {
+pub fn parse(id: u64) -> (u64, AckTarget) {
     let index = id & INDEX_MASK;
     let target = match index {
-        INDEX_MASK => Target::Connection,
-        index if index & LISTENER_BIT != 0 => Target::Listener((index ^ LISTENER_BIT) as u32),
-        index => Target::Subscription(index as u32),
+        INDEX_MASK => AckTarget::Connection,
+        index if index & LISTENER_BIT != 0 => AckTarget::Listener((index ^ LISTENER_BIT) as u32),
+        index => AckTarget::Subscription(index as u32),
     };
     (id >> PUSH_INDEX_BITS, target)
 }
@@ -54,10 +54,10 @@ mod tests {
         let ids =
             [for_subscription(1, 7), for_connection(2), for_subscription(3, 0), for_listener(4, 9)];
         assert!(ids.is_sorted());
-        assert_eq!(parse(ids[0]), (1, Target::Subscription(7)));
-        assert_eq!(parse(ids[1]), (2, Target::Connection));
-        assert_eq!(parse(ids[2]), (3, Target::Subscription(0)));
-        assert_eq!(parse(ids[3]), (4, Target::Listener(9)));
+        assert_eq!(parse(ids[0]), (1, AckTarget::Subscription(7)));
+        assert_eq!(parse(ids[1]), (2, AckTarget::Connection));
+        assert_eq!(parse(ids[2]), (3, AckTarget::Subscription(0)));
+        assert_eq!(parse(ids[3]), (4, AckTarget::Listener(9)));
         assert!(for_connection((1 << 37) - 1) <= i64::MAX as u64, "fits a Java long");
     }
 }

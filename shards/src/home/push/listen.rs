@@ -26,7 +26,7 @@ impl Subscriptions<Configs> {
         names: &[ConfigName<'_>],
     ) -> Result<(), GrpcRejection> {
         let count_new = names.len();
-        let links = cx.conns.get(conn).and_then(|connection| connection.links.as_ref());
+        let links = cx.conns.get(conn).and_then(|connection| connection.resources.as_ref());
         let count = links.map_or(0, |links| links.listeners.count as usize);
         let is_exceeded = count.saturating_add(count_new) > LISTENERS_PER_CONNECTION_MAX
             || self.records.len() + count_new > LISTENERS_PER_CORE_MAX;
@@ -34,7 +34,7 @@ impl Subscriptions<Configs> {
             cx.env.counters.configs.listeners_rejected += 1;
             return Err(over_limit_rejection("Too many config listeners on this connection."));
         }
-        let budget = cx.env.config_tables.budget();
+        let budget = cx.env.tables.budget();
         // Count only new listeners: SDKs periodically repeat the request for all their configs.
         let new = names
             .iter()
@@ -60,11 +60,11 @@ impl Subscriptions<Configs> {
     }
 
     /// Ends a listener's verification, and sends its withheld notification if still needed.
-    pub(crate) fn release_listener(&mut self, cx: &mut Context, index: u32) {
+    pub(crate) fn finish_verification(&mut self, cx: &mut Context, index: u32) {
         if self.records.get(index).is_none_or(|it| it.flags & UNVERIFIED == 0) {
             return;
         }
-        let config = cx.env.config_tables.resolve(self.topic_of(index).key.name(), |_| true);
+        let config = cx.env.tables.resolve(self.topic_of(index).key.name(), |_| true);
         let entry = config.as_ref().map(|config| config.entry());
         let listener = &mut self.records[index];
         // As for any change, the client's own request decides which gray variant it gets.
@@ -75,7 +75,7 @@ impl Subscriptions<Configs> {
     }
 
     pub(crate) fn has_listeners(&self, cx: &Context, conn: ConnKey) -> bool {
-        let links = cx.conns.get(conn).and_then(|connection| connection.links.as_ref());
+        let links = cx.conns.get(conn).and_then(|connection| connection.resources.as_ref());
         links.is_some_and(|links| links.listeners.count > 0)
     }
 
@@ -86,7 +86,7 @@ impl Subscriptions<Configs> {
         if let Some(index) = self.find(conn.slot, key)
             && self.records[index].flags & UNVERIFIED == 0
         {
-            self.records[index].confirm(md5);
+            self.records[index].mark_up_to_date(md5);
         }
     }
 
@@ -104,7 +104,7 @@ impl Subscriptions<Configs> {
     pub(crate) fn unlisten(&mut self, cx: &mut Context, conn: ConnKey, key: &ConfigKey) {
         if let Some(index) = self.find(conn.slot, key)
             && let Some(connection) = cx.conns.get_mut(conn)
-            && let Some(links) = &mut connection.links
+            && let Some(links) = &mut connection.resources
         {
             self.remove(index, &mut links.listeners);
         }
@@ -130,7 +130,7 @@ impl Subscriptions<Configs> {
             // After a notification, SDKs listen again with the MD5 that this node already verified.
             is_verified |= listener.flags & UNVERIFIED == 0 && listener.client.md5 == client.md5;
             listener.client.blank_tenant = client.blank_tenant;
-            listener.confirm(client.md5);
+            listener.mark_up_to_date(client.md5);
             if listener.stage == Stage::Withheld {
                 // The request was authorized, so the user has the permission again.
                 listener.stage = Stage::Idle;
@@ -138,7 +138,7 @@ impl Subscriptions<Configs> {
             }
             index
         } else {
-            let list = &mut connection.links.get_or_insert_default().listeners;
+            let list = &mut connection.resources.get_or_insert_default().listeners;
             let index = self.add(conn.slot, list, key, client);
             let latest = self.topic_of(index).revision;
             let listener = &mut self.records[index];

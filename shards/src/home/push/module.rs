@@ -18,7 +18,7 @@ use nacre_proto::quirks::Quirks;
 pub trait Payload: Sized {
     /// True if the push itself contains the payload, so its ack confirms receipt. Otherwise the
     /// client queries, and receipt is confirmed when the response has been written.
-    const IS_IN_PUSH: bool;
+    const PAYLOAD_IN_PUSH: bool;
 
     /// Returns an upper bound on the size of a topic's payload.
     fn payload_bytes(all: &Subscriptions<Self>, cx: &Context, topic: u32) -> usize
@@ -27,7 +27,7 @@ pub trait Payload: Sized {
 }
 
 impl Payload for Services {
-    const IS_IN_PUSH: bool = true;
+    const PAYLOAD_IN_PUSH: bool = true;
 
     fn payload_bytes(all: &Subscriptions<Self>, _: &Context, topic: u32) -> usize {
         all.topics[topic].state.view.as_ref().map_or(0, |view| view.json_len())
@@ -35,11 +35,11 @@ impl Payload for Services {
 }
 
 impl Payload for Configs {
-    const IS_IN_PUSH: bool = false;
+    const PAYLOAD_IN_PUSH: bool = false;
 
     fn payload_bytes(all: &Subscriptions<Self>, cx: &Context, topic: u32) -> usize {
         let name = all.topics[topic].key.name();
-        let Some(config) = cx.env.config_tables.resolve(name, |_| true) else { return 0 };
+        let Some(config) = cx.env.tables.resolve(name, |_| true) else { return 0 };
         let entry = config.entry();
         let variants = entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
         variants.map(|variant| variant.escaped.len()).max().unwrap_or(0)
@@ -54,7 +54,7 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     type State: Default;
     const HAS_REVISIONS: bool;
 
-    fn list(connection: &Connection) -> SubscriptionList;
+    fn subscription_list(connection: &Connection) -> SubscriptionList;
     fn resource(key: &Self::Name) -> Resource<'_>;
     fn namespace(key: &Self::Name) -> &str;
     fn subscription_timer(index: u32) -> Timer;
@@ -63,7 +63,7 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     /// Returns true if a newer state waits for the ack of the previous push.
     fn waits_for_acks(settings: &Settings) -> bool;
 
-    fn is_charged(_: &Self::Client) -> bool {
+    fn counts_against_window(_: &Self::Client) -> bool {
         true
     }
 
@@ -74,17 +74,17 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
 
     /// Updates the module's state for a push that is about to be sent. Returns true if the push
     /// must be repeated after its ack.
-    fn before_push(
+    fn prepare_push(
         all: &mut Subscriptions<Self>,
         cx: &mut Context,
         index: u32,
         quirks: Quirks,
     ) -> bool;
     /// Builds the push message for one subscriber, with the request number `number`.
-    fn message(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, number: u64) -> Body;
-    fn deliveries(counters: &mut Counters) -> &mut DeliveryCounters;
+    fn encode(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, number: u64) -> Body;
+    fn delivery_counters(counters: &mut Counters) -> &mut DeliveryCounters;
     /// Called when a push is acknowledged. May schedule a repeat of the push.
-    fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64);
+    fn on_acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64);
     /// Called when a push fails. Returns the retry delay, or `None` if no retries are left.
-    fn retry_ms(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32) -> Option<u32>;
+    fn backoff_ms(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32) -> Option<u32>;
 }

@@ -53,7 +53,7 @@ impl Listener {
 impl Subscription<Configs> {
     /// Records that the client has queried or listened, and so has seen every change so far.
     /// Cancels a pending repetition, but not the retry of an unacknowledged notification.
-    pub(super) fn confirm(&mut self, md5: Option<Md5>) {
+    pub(super) fn mark_up_to_date(&mut self, md5: Option<Md5>) {
         self.client.md5 = md5;
         self.client.unconfirmed = 0;
         if self.client.tries == 0 {
@@ -76,8 +76,8 @@ impl PushModule for Configs {
     type State = ();
     const HAS_REVISIONS: bool = false;
 
-    fn list(connection: &Connection) -> SubscriptionList {
-        connection.links.as_ref().map(|links| links.listeners).unwrap_or_default()
+    fn subscription_list(connection: &Connection) -> SubscriptionList {
+        connection.resources.as_ref().map(|links| links.listeners).unwrap_or_default()
     }
 
     fn resource(config: &ConfigKey) -> Resource<'_> {
@@ -102,11 +102,16 @@ impl PushModule for Configs {
 
     /// Only the first notification counts against the push window, as one query covers them all.
     /// Otherwise listeners that never query would fill the window on every change and repetition.
-    fn is_charged(listener: &Listener) -> bool {
+    fn counts_against_window(listener: &Listener) -> bool {
         listener.unconfirmed == 0
     }
 
-    fn before_push(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, _: Quirks) -> bool {
+    fn prepare_push(
+        all: &mut Subscriptions<Self>,
+        cx: &mut Context,
+        index: u32,
+        _: Quirks,
+    ) -> bool {
         let latest = all.topic_of(index).revision;
         let listener = &mut all.records[index];
         if listener.revision == latest
@@ -121,17 +126,17 @@ impl PushModule for Configs {
         false
     }
 
-    fn message(all: &mut Subscriptions<Self>, _: &mut Context, index: u32, number: u64) -> Body {
+    fn encode(all: &mut Subscriptions<Self>, _: &mut Context, index: u32, number: u64) -> Body {
         let key = &all.topic_of(index).key;
         let has_tenant = !all.records[index].client.blank_tenant;
         response::config::change_notify_push(id::for_listener(number, index), key, has_tenant)
     }
 
-    fn deliveries(counters: &mut Counters) -> &mut DeliveryCounters {
+    fn delivery_counters(counters: &mut Counters) -> &mut DeliveryCounters {
         &mut counters.configs.notifications
     }
 
-    fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64) {
+    fn on_acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64) {
         if let Some((topic, revision)) = all.take_acked_change(index) {
             cx.latency.record_ack(Module::Config, topic, revision);
         }
@@ -148,7 +153,7 @@ impl PushModule for Configs {
         }
     }
 
-    fn retry_ms(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32) -> Option<u32> {
+    fn backoff_ms(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32) -> Option<u32> {
         let tries = &mut all.records[index].client.tries;
         *tries = tries.saturating_add(1);
         if *tries > cx.env.settings.config.push_tries_max {
@@ -161,8 +166,8 @@ impl PushModule for Configs {
 
 impl Subscriptions<Configs> {
     /// Starts the fan-out of a change, if the config has listeners.
-    pub(crate) fn advance(&mut self, cx: &mut Context, key: &ConfigKey) {
-        let Some(config) = self.topic(key) else { return };
+    pub(crate) fn on_config_changed(&mut self, cx: &mut Context, key: &ConfigKey) {
+        let Some(config) = self.find_topic(key) else { return };
         let topic = &mut self.topics[config];
         topic.revision += 1;
         cx.latency.record_change(topic.hash, topic.revision);

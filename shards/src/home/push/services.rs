@@ -15,7 +15,7 @@ use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
 use crate::home::fuzzy::{FuzzyModule, Services};
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription::{FanOut, Stage};
+use crate::home::push::subscription::{FanOutState, Stage};
 use crate::home::push::{Subscriptions, id};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ServiceKey;
@@ -54,7 +54,7 @@ impl PushModule for Services {
     type State = ServiceState;
     const HAS_REVISIONS: bool = true;
 
-    fn list(connection: &Connection) -> SubscriptionList {
+    fn subscription_list(connection: &Connection) -> SubscriptionList {
         connection.subscriptions
     }
 
@@ -85,7 +85,7 @@ impl PushModule for Services {
 
     /// A change that is pushed before the delayed first push may overtake the subscribe response
     /// inside the client. Some SDKs then keep the older list, so their delayed push is still sent.
-    fn before_push(
+    fn prepare_push(
         all: &mut Subscriptions<Self>,
         cx: &mut Context,
         index: u32,
@@ -96,7 +96,7 @@ impl PushModule for Services {
             && Self::waits_for_acks(&cx.env.settings)
     }
 
-    fn message(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, number: u64) -> Body {
+    fn encode(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, number: u64) -> Body {
         let subscription = &all.records[index];
         let state = &mut all.topics[subscription.topic].state;
         let view = state.view.as_ref().expect("a service without a state has no revision");
@@ -112,11 +112,11 @@ impl PushModule for Services {
         response::naming::subscriber_push(id::for_subscription(number, index), info)
     }
 
-    fn deliveries(counters: &mut Counters) -> &mut DeliveryCounters {
+    fn delivery_counters(counters: &mut Counters) -> &mut DeliveryCounters {
         &mut counters.pushes
     }
 
-    fn acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64) {
+    fn on_acknowledged(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, now_ms: u64) {
         if let Some((topic, revision)) = all.take_acked_change(index) {
             cx.latency.record_ack(Module::Naming, topic, revision);
         }
@@ -134,13 +134,13 @@ impl PushModule for Services {
         }
     }
 
-    fn retry_ms(_: &mut Subscriptions<Self>, cx: &mut Context, _: u32) -> Option<u32> {
+    fn backoff_ms(_: &mut Subscriptions<Self>, cx: &mut Context, _: u32) -> Option<u32> {
         Some(cx.env.settings.push_retry_ms)
     }
 }
 
 impl Subscriptions<Services> {
-    pub(crate) fn on_changed(
+    pub(crate) fn on_service_changed(
         &mut self,
         cx: &mut Context,
         key: &ServiceKey,
@@ -150,7 +150,7 @@ impl Subscriptions<Services> {
         if cx.env.phase == Phase::Stopping {
             return;
         }
-        if let Some(service) = self.topic(key) {
+        if let Some(service) = self.find_topic(key) {
             self.update_view(cx, service, &view, turn);
         }
     }
@@ -175,12 +175,12 @@ impl Subscriptions<Services> {
         cx.latency.record_change(service.hash, service.revision);
         self.update_pacing(cx, index);
         match self.topics[index].fan {
-            FanOut::Delayed => {}
-            FanOut::Idle => match self.push_delay_ms(cx, index, turn.run_time_ms) {
+            FanOutState::Delayed => {}
+            FanOutState::Idle => match self.push_delay_ms(cx, index, turn.run_time_ms) {
                 None => self.start_fan_out(cx, index),
                 Some(delay) => self.delay_fan_out(cx, index, turn.run_time_ms + u64::from(delay)),
             },
-            FanOut::Running | FanOut::Again => self.start_fan_out(cx, index),
+            FanOutState::Running | FanOutState::Again => self.start_fan_out(cx, index),
         }
     }
 
@@ -194,7 +194,10 @@ impl Subscriptions<Services> {
     ) -> Option<u32> {
         let since_ms = self.topics[service].state.since_ms;
         let has_recovered = (now_ms as u32).wrapping_sub(since_ms) >= STORM_SERVICE_PERIOD_MS;
-        if cx.env.settings.push_delay_ms.is_some() || has_recovered || !cx.conns.is_storm(now_ms) {
+        if cx.env.settings.push_delay_ms.is_some()
+            || has_recovered
+            || !cx.conns.is_reconnect_storm(now_ms)
+        {
             return cx.env.settings.push_delay_ms;
         }
         cx.env.counters.storm_delays += 1;
@@ -203,14 +206,14 @@ impl Subscriptions<Services> {
 
     fn delay_fan_out(&mut self, cx: &mut Context, index: u32, deadline: u64) {
         let service = &mut self.topics[index];
-        service.fan = FanOut::Delayed;
+        service.fan = FanOutState::Delayed;
         service.state.timer = cx.env.wheel.insert(deadline, Timer::Service(index));
     }
 
     pub(crate) fn on_push_delay_end(&mut self, cx: &mut Context, index: u32, tick: Tick) {
         if let Some(service) = self.topics.get_mut(index)
             && service.state.timer == tick
-            && service.fan == FanOut::Delayed
+            && service.fan == FanOutState::Delayed
         {
             service.state.timer = NO_TICK;
             self.start_fan_out(cx, index);

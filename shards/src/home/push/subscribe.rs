@@ -41,7 +41,7 @@ impl Subscriptions<Services> {
             cx.env.counters.rejections.subscriptions += 1;
             return Err(over_limit_rejection("Too many subscriptions on this connection."));
         }
-        let budget = cx.env.config_tables.budget();
+        let budget = cx.env.tables.budget();
         budget.admit_watches(connection.subscriptions.count as usize, 1)?;
         budget.admit_namespace_watches([service.namespace()])?;
         let filter = self.filters.intern(filter.clone());
@@ -102,7 +102,7 @@ impl Subscriptions<Services> {
             && cx.env.phase != Phase::Stopping
         {
             let owner = cx.env.map.owner(&service);
-            cx.env.queues.send_or_queue(owner, CoreRequest::NoSubscribers { service }, turn);
+            cx.env.queues.send_mandatory(owner, CoreRequest::NoSubscribers { service }, turn);
         }
     }
 
@@ -116,7 +116,7 @@ impl Subscriptions<Services> {
         view: Arc<View>,
         turn: &mut Turn<'_>,
     ) {
-        let service = self.topic(key);
+        let service = self.find_topic(key);
         let body = self.subscribe_response(service, &view, &filter);
         cx.conns.respond(waiter, body, turn);
         let (Some(service), true) = (service, cx.env.phase != Phase::Stopping) else { return };

@@ -6,7 +6,7 @@ use crate::containers::slab::{END, Slab};
 use crate::home::conns::connection::SubscriptionList;
 use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
-use crate::home::push::window::{Paced, Window};
+use crate::home::push::window::{PacedPush, PushWindow};
 use crate::wheel::{NO_TICK, Tick};
 use ahash::RandomState;
 use std::collections::VecDeque;
@@ -88,7 +88,7 @@ pub struct SubscribedTopic<M: PushModule> {
     /// Revision of the latest known state; 0 before the first.
     pub revision: u64,
     pub subscribers: Vec<u32>,
-    pub fan: FanOut,
+    pub fan: FanOutState,
     /// Subscribers below this index have not been visited by the running fan-out.
     pub cursor: u32,
     /// The payload size if the window paces this topic, otherwise 0.
@@ -97,7 +97,7 @@ pub struct SubscribedTopic<M: PushModule> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FanOut {
+pub enum FanOutState {
     Idle,
     /// Waits for the configured push delay, or for that of a reconnect storm.
     Delayed,
@@ -116,7 +116,7 @@ impl<M: PushModule> Subscriptions<M> {
             by_key: RecordIndex::new(hasher),
             ready: VecDeque::new(),
             fan_out_queue: VecDeque::new(),
-            window: Window::default(),
+            window: PushWindow::default(),
             ledger: Ledger::default(),
             filters,
             copied_bytes: 0,
@@ -136,7 +136,7 @@ impl<M: PushModule> Subscriptions<M> {
         &self.filters
     }
 
-    pub fn window(&self) -> &Window {
+    pub fn window(&self) -> &PushWindow {
         &self.window
     }
 
@@ -145,7 +145,7 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     /// The number of queued individual subscriptions and small topics.
-    pub fn queued(&self) -> usize {
+    pub fn queue_len(&self) -> usize {
         self.ready.len() + self.fan_out_queue.len()
     }
 
@@ -161,10 +161,10 @@ impl<M: PushModule> Subscriptions<M> {
     pub fn stop(&mut self) {
         self.ready = VecDeque::new();
         self.fan_out_queue = VecDeque::new();
-        self.window = Window::default();
+        self.window = PushWindow::default();
     }
 
-    pub fn topic(&self, key: &M::Name) -> Option<u32> {
+    pub fn find_topic(&self, key: &M::Name) -> Option<u32> {
         self.by_key.find(key, |at| self.topics[at].key == *key)
     }
 
@@ -181,12 +181,12 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     pub fn find(&self, slot: u32, key: &M::Name) -> Option<u32> {
-        let pair = (slot, self.topic(key)?);
+        let pair = (slot, self.find_topic(key)?);
         self.by_pair.find(&pair, |at| self.records[at].index_key() == pair)
     }
 
     fn topic_or_insert(&mut self, key: &M::Name) -> u32 {
-        if let Some(topic) = self.topic(key) {
+        if let Some(topic) = self.find_topic(key) {
             return topic;
         }
         let topic = self.topics.insert(SubscribedTopic {
@@ -194,7 +194,7 @@ impl<M: PushModule> Subscriptions<M> {
             hash: self.by_key.hasher().hash_one(key),
             revision: 0,
             subscribers: Vec::new(),
-            fan: FanOut::Idle,
+            fan: FanOutState::Idle,
             cursor: 0,
             paced_bytes: 0,
             state: M::State::default(),
@@ -290,20 +290,20 @@ impl<M: PushModule> Subscriptions<M> {
     pub fn queue_topic(&mut self, topic: u32) {
         match self.topics[topic].paced_bytes {
             0 => self.fan_out_queue.push_back(topic),
-            _ => self.window.enqueue(Paced::Topic(topic)),
+            _ => self.window.enqueue(PacedPush::Topic(topic)),
         }
     }
 
     /// Moves a subscription of a large topic from `ready` to the window's queue. If a fan-out is
     /// running, the subscription joins it instead, so as not to overtake staler subscribers.
-    pub fn defer(&mut self, index: u32) {
+    pub fn queue_paced(&mut self, index: u32) {
         let subscription = &mut self.records[index];
         let topic = &mut self.topics[subscription.topic];
-        if matches!(topic.fan, FanOut::Running | FanOut::Again) {
-            topic.fan = FanOut::Again;
+        if matches!(topic.fan, FanOutState::Running | FanOutState::Again) {
+            topic.fan = FanOutState::Again;
             subscription.flags &= !QUEUED;
         } else {
-            self.window.enqueue(Paced::Subscription(index));
+            self.window.enqueue(PacedPush::Subscription(index));
         }
     }
 }

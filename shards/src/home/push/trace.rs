@@ -62,7 +62,7 @@ impl Event {
     }
 }
 
-/// The input of [`TraceBuffer::record`]: an event's fields other than its topic.
+/// The input of [`Trace::record`]: an event's fields other than its topic.
 #[derive(Debug, Clone, Copy)]
 pub struct EventData {
     pub kind: TraceEvent,
@@ -118,7 +118,7 @@ impl Trace {
         old.iter().chain(new).filter(move |event| event.topic == topic)
     }
 
-    pub fn overwritten(&self, topic: u64) -> u64 {
+    pub fn overwritten_count(&self, topic: u64) -> u64 {
         let ring = &self.rings[ring_index(topic)];
         ring.written - ring.events.len() as u64
     }
@@ -174,8 +174,8 @@ mod tests {
         assert_eq!(trace.events(1).count(), 1);
         let left: Vec<u32> = trace.events(2).map(Event::number).collect();
         assert_eq!(left, (count - TRACE_RING_EVENTS as u32..count).collect::<Vec<_>>());
-        assert_eq!(trace.overwritten(2), u64::from(count) - TRACE_RING_EVENTS as u64);
-        assert_eq!((trace.overwritten(1), trace.lost), (0, trace.overwritten(2)));
+        assert_eq!(trace.overwritten_count(2), u64::from(count) - TRACE_RING_EVENTS as u64);
+        assert_eq!((trace.overwritten_count(1), trace.lost), (0, trace.overwritten_count(2)));
         for topic in 0..4 * TRACE_RINGS as u64 {
             for number in 0..TRACE_RING_EVENTS as u32 {
                 trace.record(topic, event_data(TraceEvent::Sent, number));

@@ -20,7 +20,7 @@ const LATENCY_TTL_MS: u64 = 30_000;
 
 /// Pushes that wait for capacity in the push window. Stale indexes are harmless.
 #[derive(Debug, Clone, Copy)]
-pub enum Paced {
+pub enum PacedPush {
     Topic(u32),
     Subscription(u32),
 }
@@ -33,7 +33,7 @@ struct Charge {
 }
 
 #[derive(Debug, Default)]
-pub struct Window {
+pub struct PushWindow {
     /// Unconfirmed pushes that count against the window, oldest first, which is roughly the order
     /// in which they are confirmed.
     charges: VecDeque<Charge>,
@@ -51,33 +51,33 @@ pub struct Window {
     prefers_topic: bool,
 }
 
-impl Window {
-    pub fn enqueue(&mut self, paced: Paced) {
+impl PushWindow {
+    pub fn enqueue(&mut self, paced: PacedPush) {
         match paced {
-            Paced::Topic(topic) => self.topics.push_back(topic),
-            Paced::Subscription(index) => self.subscriptions.push_back(index),
+            PacedPush::Topic(topic) => self.topics.push_back(topic),
+            PacedPush::Subscription(index) => self.subscriptions.push_back(index),
         }
     }
 
     /// Pops the next item, alternating between topics and subscriptions so that neither starves.
-    pub fn dequeue(&mut self) -> Option<Paced> {
+    pub fn dequeue(&mut self) -> Option<PacedPush> {
         self.prefers_topic = !self.prefers_topic;
         if self.subscriptions.is_empty() || (self.prefers_topic && !self.topics.is_empty()) {
-            return self.topics.pop_front().map(Paced::Topic);
+            return self.topics.pop_front().map(PacedPush::Topic);
         }
-        self.subscriptions.pop_front().map(Paced::Subscription)
+        self.subscriptions.pop_front().map(PacedPush::Subscription)
     }
 
     pub fn topics(&self) -> impl Iterator<Item = &u32> {
         self.topics.iter()
     }
 
-    pub fn queued(&self) -> usize {
+    pub fn queue_len(&self) -> usize {
         self.topics.len() + self.subscriptions.len()
     }
 
     pub fn has_work(&self) -> bool {
-        !self.is_full && self.queued() > 0
+        !self.is_full && self.queue_len() > 0
     }
 
     pub fn begin_drain(&mut self) {
@@ -113,9 +113,9 @@ impl Window {
         limits: &PushWindowLimits,
     ) {
         let mut sample_ms = late_ms;
-        if let Some(position) = self.position(subscription) {
+        if let Some(position) = self.find_charge(subscription) {
             sample_ms = now_ms.saturating_sub(self.charges[position].charged_ms);
-            self.release(position, limits);
+            self.release_charge(position, limits);
         }
         let sample_ms = sample_ms.min(LATENCY_FACTOR_MAX * u64::from(limits.expiry_ms));
         self.latency_ms = (7 * self.latency_ms(now_ms) + sample_ms) / 8;
@@ -124,8 +124,8 @@ impl Window {
 
     /// Releases the charge of a subscription whose client does not need the payload.
     pub fn cancel(&mut self, subscription: u32, limits: &PushWindowLimits) {
-        if let Some(position) = self.position(subscription) {
-            self.release(position, limits);
+        if let Some(position) = self.find_charge(subscription) {
+            self.release_charge(position, limits);
         }
     }
 
@@ -146,7 +146,7 @@ impl Window {
             let expiry_ms = u64::from(limits.expiry_ms).max(2 * self.latency_ms(now_ms));
             let expires_ms = oldest.charged_ms + expiry_ms;
             if expires_ms <= now_ms {
-                self.release(0, limits);
+                self.release_charge(0, limits);
             } else if (now_ms + 1..=expires_ms).contains(&self.timer_ms) {
                 return None;
             } else {
@@ -156,11 +156,11 @@ impl Window {
         }
     }
 
-    fn position(&self, subscription: u32) -> Option<usize> {
+    fn find_charge(&self, subscription: u32) -> Option<usize> {
         self.charges.iter().position(|charge| charge.subscription == subscription)
     }
 
-    fn release(&mut self, position: usize, limits: &PushWindowLimits) {
+    fn release_charge(&mut self, position: usize, limits: &PushWindowLimits) {
         self.in_flight_bytes -= self.charges.remove(position).map_or(0, |charge| charge.bytes);
         self.is_full = self.in_flight_bytes >= limits.in_flight_bytes;
     }

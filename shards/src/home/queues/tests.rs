@@ -13,7 +13,7 @@ fn mandatory_requests_are_queued_in_order() {
     let sent = bench.turn(|home, turn| {
         for n in 0..limits.requests_max + 3 {
             let service = crate::key::ServiceKey::from_valid("n", "g", &n.to_string());
-            home.cx.env.queues.send_or_queue(
+            home.cx.env.queues.send_mandatory(
                 Owner(OWNER),
                 CoreRequest::NoSubscribers { service },
                 turn,
@@ -22,17 +22,17 @@ fn mandatory_requests_are_queued_in_order() {
     });
     assert_eq!(requests(&sent).len(), limits.requests_max);
     assert_eq!(
-        (bench.home.cx.env.queues.waiting(), bench.home.cx.env.queues.in_flight()),
+        (bench.home.cx.env.queues.queue_len(), bench.home.cx.env.queues.in_flight()),
         (3, limits.requests_max)
     );
-    assert_eq!(bench.home.cx.env.queues.credit().collect::<Vec<_>>()[1], 0);
+    assert_eq!(bench.home.cx.env.queues.free_capacity().collect::<Vec<_>>()[1], 0);
 
-    bench.owner_reply(CoreReply::Confirmed);
+    bench.deliver_reply(CoreReply::Confirmed);
     let effects = bench.drain();
     let [CoreRequest::NoSubscribers { service: next }] = requests(&effects)[..] else { panic!() };
     assert_eq!(next.service(), limits.requests_max.to_string());
 
-    bench.owner_reply(CoreReply::Confirmed);
+    bench.deliver_reply(CoreReply::Confirmed);
     let effects = bench.turn(|home, turn| {
         assert!(home.cx.env.queues.has_capacity(Owner(OWNER), turn));
         home.cx.env.queues.send(Owner(OWNER), names_request("late"), turn);
@@ -53,7 +53,7 @@ fn client_calls_queue_behind_the_cleanup_of_a_mass_disconnect() {
     bench.turn(|home, turn| {
         for n in 0..2 * limits.requests_max {
             let service = crate::key::ServiceKey::from_valid("n", "g", &n.to_string());
-            home.cx.env.queues.send_or_queue(
+            home.cx.env.queues.send_mandatory(
                 Owner(OWNER),
                 CoreRequest::NoSubscribers { service },
                 turn,
@@ -67,11 +67,11 @@ fn client_calls_queue_behind_the_cleanup_of_a_mass_disconnect() {
     });
     // Mandatory requests may use the whole in-flight limit, optional ones only their share.
     for _ in 0..2 * limits.requests_max {
-        bench.owner_reply(CoreReply::Confirmed);
+        bench.deliver_reply(CoreReply::Confirmed);
         bench.drain();
     }
     assert_eq!(bench.home.cx.env.queues.in_flight(), share);
-    assert_eq!(bench.home.cx.env.queues.waiting(), 0);
+    assert_eq!(bench.home.cx.env.queues.queue_len(), 0);
     bench.turn(|home, turn| assert!(home.cx.env.queues.has_capacity(Owner(OWNER), turn)));
 }
 

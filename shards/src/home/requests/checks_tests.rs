@@ -1,10 +1,10 @@
 //! Table tests of the validation of naming requests.
 
 use super::instance::{InstanceOp, check_batch as batch, check_ephemeral as instance};
-use super::naming_fuzzy_watch::{FuzzyOp, check as fuzzy};
-use super::service_list::check as list;
-use super::service_query::check as query;
-use super::subscribe_service::check as subscribe;
+use super::naming_fuzzy_watch::{FuzzyOp, check_request as fuzzy};
+use super::service_list::check_request as list;
+use super::service_query::validate as query;
+use super::subscribe_service::check_request as subscribe;
 use crate::key::Core;
 use crate::limits::{CLUSTERS_BYTES_MAX, FUZZY_PATTERN_BYTES_MAX};
 use crate::message::body::Body;
@@ -25,11 +25,11 @@ use serde_json::Value;
 
 const NOW: Now = Now { tick_ms: 0, unix_ms: 1_795_264_929_711 };
 
-fn checked_rules() -> NamingSettings {
+fn with_param_check() -> NamingSettings {
     NamingSettings::default()
 }
 
-fn unchecked_rules() -> NamingSettings {
+fn without_param_check() -> NamingSettings {
     NamingSettings { param_check: false, ..NamingSettings::default() }
 }
 
@@ -51,7 +51,7 @@ fn register_request(instance: Instance<'static>) -> InstanceRequest<'static> {
     }
 }
 
-fn metadata(pairs: &[(&'static str, &'static str)]) -> Instance<'static> {
+fn instance_with_metadata(pairs: &[(&'static str, &'static str)]) -> Instance<'static> {
     Instance { metadata: pairs.iter().copied().collect(), ..base_instance() }
 }
 
@@ -59,14 +59,14 @@ fn expect_rejection(request: &InstanceRequest<'_>, rules: &NamingSettings) -> Gr
     instance(request, rules, NOW, &mut ids()).unwrap_err()
 }
 
-fn json(body: &Body) -> Value {
+fn body_json(body: &Body) -> Value {
     serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
 #[test]
 fn a_registration_becomes_a_publication() {
     let op =
-        instance(&register_request(base_instance()), &checked_rules(), NOW, &mut ids()).unwrap();
+        instance(&register_request(base_instance()), &with_param_check(), NOW, &mut ids()).unwrap();
     let InstanceOp::Register { service, publication } = op else { panic!("{op:?}") };
     assert_eq!(service.text(), "public@@DEFAULT_GROUP@@orders");
     let [host] = publication.hosts() else { panic!("expected one") };
@@ -75,14 +75,14 @@ fn a_registration_becomes_a_publication() {
 }
 
 #[test]
-fn missing_names_have_defaults() {
+fn blank_namespace_and_group_get_defaults() {
     for blank in [None, Some(""), Some(" ")] {
         let request = InstanceRequest {
             namespace: blank.map(Into::into),
             group_name: blank.map(Into::into),
             ..register_request(base_instance())
         };
-        let op = instance(&request, &checked_rules(), NOW, &mut ids()).unwrap();
+        let op = instance(&request, &with_param_check(), NOW, &mut ids()).unwrap();
         let InstanceOp::Register { service, .. } = op else { panic!("{op:?}") };
         assert_eq!(service.text(), "public@@DEFAULT_GROUP@@orders");
     }
@@ -95,19 +95,19 @@ fn parameter_errors_are_typed_and_match_nacos_exactly() {
         service_name: Some("bad name".into()),
         ..register_request(base_instance())
     };
-    let body = expect_rejection(&request, &checked_rules()).body(Kind::Instance);
+    let body = expect_rejection(&request, &with_param_check()).body(Kind::Instance);
     assert_eq!(body.kind, "InstanceResponse");
     let expected = concat!(
         r#"{"resultCode":500,"errorCode":400,"message":"Param check invalid:Param 'serviceName' "#,
         r#"is illegal, illegal characters should not appear in the param.","success":false}"#
     );
-    assert_eq!(json(&body), serde_json::from_str::<Value>(expected).unwrap());
-    assert!(instance(&request, &unchecked_rules(), NOW, &mut ids()).is_ok());
+    assert_eq!(body_json(&body), serde_json::from_str::<Value>(expected).unwrap());
+    assert!(instance(&request, &without_param_check(), NOW, &mut ids()).is_ok());
 
     let long: &'static str = "v".repeat(1_024).leak();
     let table: &[(Instance<'static>, &str)] = &[
         (
-            metadata(&[("k", long)]),
+            instance_with_metadata(&[("k", long)]),
             "Param 'Metadata' is illegal, the param length should not exceed 1024.",
         ),
         (
@@ -124,7 +124,7 @@ fn parameter_errors_are_typed_and_match_nacos_exactly() {
         ),
     ];
     for (instance, reason) in table {
-        let rejection = expect_rejection(&register_request(instance.clone()), &checked_rules());
+        let rejection = expect_rejection(&register_request(instance.clone()), &with_param_check());
         assert_eq!(rejection.message, format!("Param check invalid:{reason}"));
         assert!(rejection.typed);
     }
@@ -139,16 +139,16 @@ fn registration_checks_heartbeat_times_and_cluster_name() {
     let cluster =
         "Instance 'clusterName' should be characters with only 0-9a-zA-Z-. (current: a_b)";
     let table: &[(Instance<'static>, Option<&str>)] = &[
-        (metadata(&[("preserved.heart.beat.interval", "15001")]), Some(heartbeats)),
-        (metadata(&[("preserved.heart.beat.interval", "15000")]), None),
-        (metadata(&[("preserved.heart.beat.timeout", "4999")]), Some(heartbeats)),
-        (metadata(&[("preserved.ip.delete.timeout", "4999")]), Some(heartbeats)),
-        (metadata(&[("preserved.ip.delete.timeout", "4.9")]), None),
+        (instance_with_metadata(&[("preserved.heart.beat.interval", "15001")]), Some(heartbeats)),
+        (instance_with_metadata(&[("preserved.heart.beat.interval", "15000")]), None),
+        (instance_with_metadata(&[("preserved.heart.beat.timeout", "4999")]), Some(heartbeats)),
+        (instance_with_metadata(&[("preserved.ip.delete.timeout", "4999")]), Some(heartbeats)),
+        (instance_with_metadata(&[("preserved.ip.delete.timeout", "4.9")]), None),
         (Instance { cluster_name: Some("a_b".into()), ..base_instance() }, Some(cluster)),
         (Instance { cluster_name: Some("a-b".into()), ..base_instance() }, None),
     ];
     for (instance, message) in table {
-        for rules in [checked_rules(), unchecked_rules()] {
+        for rules in [with_param_check(), without_param_check()] {
             let request = register_request(instance.clone());
             let rejection =
                 super::instance::check_ephemeral(&request, &rules, NOW, &mut ids()).err();
@@ -164,7 +164,7 @@ fn registration_checks_heartbeat_times_and_cluster_name() {
             ..BatchInstanceRequest::default()
         };
         assert!(
-            batch(&batched, &checked_rules(), NOW, &mut ids()).is_ok(),
+            batch(&batched, &with_param_check(), NOW, &mut ids()).is_ok(),
             "batches skip these checks"
         );
     }
@@ -181,9 +181,9 @@ fn unknown_operation_types_are_rejected() {
             operation: operation.map(Into::into),
             ..register_request(base_instance())
         };
-        let body = expect_rejection(&request, &checked_rules()).body(Kind::Instance);
+        let body = expect_rejection(&request, &with_param_check()).body(Kind::Instance);
         assert_eq!(body.kind, "ErrorResponse");
-        let json = json(&body);
+        let json = body_json(&body);
         assert_eq!(json["message"], format!("Unsupported request type {text}"));
         assert_eq!((&json["resultCode"], &json["errorCode"]), (&400.into(), &400.into()));
     }
@@ -192,7 +192,7 @@ fn unknown_operation_types_are_rejected() {
         operation: Some("registerInstance".into()),
         ..BatchInstanceRequest::default()
     };
-    let rejection = batch(&batched, &checked_rules(), NOW, &mut ids()).unwrap_err();
+    let rejection = batch(&batched, &with_param_check(), NOW, &mut ids()).unwrap_err();
     assert_eq!(rejection.message, "Unsupported request type registerInstance");
 }
 
@@ -201,31 +201,31 @@ fn missing_required_fields_are_rejected() {
     let blank = "Param 'serviceName' is illegal, serviceName is blank";
     let request =
         InstanceRequest { service_name: Some(" ".into()), ..register_request(base_instance()) };
-    assert_eq!(expect_rejection(&request, &checked_rules()).message, blank);
+    assert_eq!(expect_rejection(&request, &with_param_check()).message, blank);
     let request = InstanceRequest { instance: None, ..register_request(base_instance()) };
     assert_eq!(
-        expect_rejection(&request, &checked_rules()).message,
+        expect_rejection(&request, &with_param_check()).message,
         "Param 'instance' is illegal, instance is null"
     );
     // A deregistration needs no instance, and ignores one.
     let request =
         InstanceRequest { operation: Some("deregisterInstance".into()), ..request.clone() };
     assert!(matches!(
-        instance(&request, &checked_rules(), NOW, &mut ids()),
+        instance(&request, &with_param_check(), NOW, &mut ids()),
         Ok(InstanceOp::Deregister { service }) if service.service() == "orders"
     ));
     let bad = Instance { cluster_name: Some("a_b".into()), ..base_instance() };
     let request = InstanceRequest { instance: Some(bad), ..request };
-    assert!(instance(&request, &checked_rules(), NOW, &mut ids()).is_ok());
+    assert!(instance(&request, &with_param_check(), NOW, &mut ids()).is_ok());
 
     let subscription = SubscribeServiceRequest::default();
-    assert_eq!(subscribe(&subscription, &checked_rules()).unwrap_err().message, blank);
+    assert_eq!(subscribe(&subscription, &with_param_check()).unwrap_err().message, blank);
     let batched = BatchInstanceRequest {
         service_name: Some("s".into()),
         operation: Some("batchRegisterInstance".into()),
         ..BatchInstanceRequest::default()
     };
-    let rejection = batch(&batched, &checked_rules(), NOW, &mut ids()).unwrap_err();
+    let rejection = batch(&batched, &with_param_check(), NOW, &mut ids()).unwrap_err();
     assert_eq!(rejection.message, "Param 'instances' is illegal, instances is null");
 }
 
@@ -237,15 +237,19 @@ fn batch_validates_each_instance_and_may_be_empty() {
         instances: Some(instances),
         ..BatchInstanceRequest::default()
     };
-    let (service, publication) =
-        batch(&request(vec![base_instance(), base_instance()]), &checked_rules(), NOW, &mut ids())
-            .unwrap();
+    let (service, publication) = batch(
+        &request(vec![base_instance(), base_instance()]),
+        &with_param_check(),
+        NOW,
+        &mut ids(),
+    )
+    .unwrap();
     assert_eq!((service.service(), publication.hosts().len()), ("orders", 2));
-    let (_, publication) = batch(&request(vec![]), &checked_rules(), NOW, &mut ids()).unwrap();
+    let (_, publication) = batch(&request(vec![]), &with_param_check(), NOW, &mut ids()).unwrap();
     assert!(publication.hosts().is_empty());
     let grouped = Instance { service_name: Some("g@@orders".into()), ..base_instance() };
     let rejection =
-        batch(&request(vec![base_instance(), grouped]), &checked_rules(), NOW, &mut ids())
+        batch(&request(vec![base_instance(), grouped]), &with_param_check(), NOW, &mut ids())
             .unwrap_err();
     assert!(rejection.message.contains("'serviceName'"));
 }
@@ -257,7 +261,7 @@ fn queries_and_subscriptions_carry_their_filter() {
         healthy_only: true,
         ..ServiceQueryRequest::default()
     };
-    let (service, filter) = query(&request, &checked_rules()).unwrap();
+    let (service, filter) = query(&request, &with_param_check()).unwrap();
     assert_eq!(service.text(), "public@@DEFAULT_GROUP@@s");
     let expected = Filter { clusters: Some("".into()), healthy_only: true };
     assert_eq!(filter, expected, "null is answered as empty");
@@ -269,13 +273,13 @@ fn queries_and_subscriptions_carry_their_filter() {
             subscribe: true,
             ..SubscribeServiceRequest::default()
         };
-        let (_, filter, on_or_off) = subscribe(&request, &checked_rules()).unwrap();
+        let (_, filter, on_or_off) = subscribe(&request, &with_param_check()).unwrap();
         assert_eq!((filter.clusters.as_deref(), on_or_off), (clusters, true));
     }
     let request = ServiceQueryRequest { cluster: Some("a b".into()), ..request };
-    assert!(query(&request, &checked_rules()).unwrap_err().message.contains("'cluster'"));
+    assert!(query(&request, &with_param_check()).unwrap_err().message.contains("'cluster'"));
     let request = ServiceQueryRequest { cluster: None, udp_port: -1, ..request };
-    assert!(query(&request, &checked_rules()).unwrap_err().message.contains("'port'"));
+    assert!(query(&request, &with_param_check()).unwrap_err().message.contains("'port'"));
 }
 
 #[test]
@@ -293,7 +297,7 @@ fn list_request_defaults_namespace_and_group() {
         page_size: 10,
         hidden: None,
     };
-    assert_eq!(list(&request, &checked_rules(), None).unwrap(), expected);
+    assert_eq!(list(&request, &with_param_check(), None).unwrap(), expected);
 }
 
 #[test]
@@ -306,26 +310,26 @@ fn fuzzy_watches_are_parsed_or_rejected() {
         ..FuzzyWatchRequest::default()
     };
     let FuzzyOp::Watch { namespace, watch } =
-        fuzzy(&request(Some("WATCH"), "n>>g>>s*"), &checked_rules()).unwrap()
+        fuzzy(&request(Some("WATCH"), "n>>g>>s*"), &with_param_check()).unwrap()
     else {
         panic!("expected a watch")
     };
     assert_eq!((&*namespace, &*watch.pattern, watch.initializing), ("n", "n>>g>>s*", true));
     assert_eq!(watch.known, ["n@@g@@s".into()]);
-    let cancel = fuzzy(&request(Some("CANCEL_WATCH"), "n>>g>>s*"), &checked_rules()).unwrap();
+    let cancel = fuzzy(&request(Some("CANCEL_WATCH"), "n>>g>>s*"), &with_param_check()).unwrap();
     let expected = FuzzyOp::Cancel { namespace: "n".into(), pattern: "n>>g>>s*".into() };
     assert_eq!(cancel, expected);
 
-    let rejection = fuzzy(&request(Some("LOOK"), "n>>g>>s"), &checked_rules()).unwrap_err();
+    let rejection = fuzzy(&request(Some("LOOK"), "n>>g>>s"), &with_param_check()).unwrap_err();
     assert_eq!(rejection.message, "Unsupported request type LOOK");
     assert_eq!(rejection.body(Kind::NamingFuzzyWatch).kind, "ErrorResponse");
-    let rejection = fuzzy(&request(Some("WATCH"), "n>>g"), &checked_rules()).unwrap_err();
+    let rejection = fuzzy(&request(Some("WATCH"), "n>>g"), &with_param_check()).unwrap_err();
     assert_eq!((rejection.typed, rejection.error_code), (true, 400));
-    let rejection = fuzzy(&request(Some("WATCH"), "n.n>>g>>s"), &checked_rules()).unwrap_err();
+    let rejection = fuzzy(&request(Some("WATCH"), "n.n>>g>>s"), &with_param_check()).unwrap_err();
     assert!(rejection.message.contains("'namespaceId/tenant'"));
-    assert!(fuzzy(&request(Some("WATCH"), "n.n>>g>>s"), &unchecked_rules()).is_ok());
+    assert!(fuzzy(&request(Some("WATCH"), "n.n>>g>>s"), &without_param_check()).is_ok());
     let long: &'static str = format!("n>>g>>{}", "s".repeat(FUZZY_PATTERN_BYTES_MAX)).leak();
-    assert!(fuzzy(&request(Some("WATCH"), long), &unchecked_rules()).is_err());
+    assert!(fuzzy(&request(Some("WATCH"), long), &without_param_check()).is_err());
 }
 
 #[test]
@@ -342,7 +346,7 @@ fn lengths_are_bounded_without_param_check() {
             register_request(Instance { cluster_name: part(), ..base_instance() }),
         ];
         for request in requests {
-            let done = instance(&request, &unchecked_rules(), NOW, &mut ids());
+            let done = instance(&request, &without_param_check(), NOW, &mut ids());
             // The characters of a cluster name are checked even with the parameter check off.
             assert_eq!(done.is_ok(), legal, "{:?}", done.err());
         }
@@ -353,9 +357,9 @@ fn lengths_are_bounded_without_param_check() {
         clusters: Some(huge.into()),
         ..SubscribeServiceRequest::default()
     };
-    assert!(subscribe(&request, &checked_rules()).is_err());
+    assert!(subscribe(&request, &with_param_check()).is_err());
     let request = register_request(Instance { port: i64::MAX, ..base_instance() });
-    assert!(instance(&request, &unchecked_rules(), NOW, &mut ids()).is_err());
+    assert!(instance(&request, &without_param_check(), NOW, &mut ids()).is_err());
 }
 
 mod properties {

@@ -16,7 +16,7 @@ use nacre_proto::request::Request;
 impl UnaryRequest for ConfigBatchListenRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
         let first = self.contexts.as_deref().unwrap_or_default().first();
-        Some((Action::Read, first.map_or(config_resource(&None, &None, &None), resource)))
+        Some((Action::Read, first.map_or(config_resource(&None, &None, &None), context_resource)))
     }
 
     fn creates_subscription(&self) -> bool {
@@ -34,7 +34,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
         home.cx.env.counters.configs.listens += 1;
         if !self.listen {
             for name in names {
-                home.listeners.notifications_mut().unlisten(
+                home.listeners.subscriptions_mut().unlisten(
                     &mut home.cx,
                     waiter.conn,
                     &ConfigKey::from_valid(name),
@@ -42,10 +42,10 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             }
             return Ok(Some(response::config::changed_configs([].iter())));
         }
-        home.listeners.notifications_mut().check_limits(&mut home.cx, waiter.conn, &names)?;
+        home.listeners.subscriptions_mut().check_limits(&mut home.cx, waiter.conn, &names)?;
         let mut differences = Vec::new();
         for (context, name) in contexts.iter().zip(names) {
-            let config = home.cx.env.config_tables.resolve(name, |entry| {
+            let config = home.cx.env.tables.resolve(name, |entry| {
                 entry.gray_for(home.cx.conns.client_labels(waiter, tag).labels()).is_some()
             });
             let entry = config.as_ref().map(ServedConfig::entry);
@@ -63,12 +63,12 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             let is_verified =
                 home.listeners.listen(&mut home.cx, waiter.conn, &key, listener, is_current);
             if is_current {
-                home.listeners.notifications_mut().cancel_charge(&mut home.cx, waiter.conn, &key);
+                home.listeners.subscriptions_mut().cancel_charge(&mut home.cx, waiter.conn, &key);
             } else {
                 differences.push((context, (!is_verified).then_some(key)));
             }
         }
-        if let Some(links) = home.cx.conns.links(waiter) {
+        if let Some(links) = home.cx.conns.resources_mut(waiter) {
             links.listen_tag = tag.map(Into::into);
         }
         let has_unverified = differences.iter().any(|(_, unverified)| unverified.is_some());
@@ -81,7 +81,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
     }
 }
 
-pub fn permissions<'r>(
+pub fn required_permissions<'r>(
     request: &'r Request<'_>,
 ) -> impl Iterator<Item = (Action, Resource<'r>)> + use<'r> {
     let contexts = match request {
@@ -89,7 +89,7 @@ pub fn permissions<'r>(
         _ => &[],
     };
     let only = if contexts.is_empty() { permission(request) } else { None };
-    contexts.iter().map(|context| (Action::Read, resource(context))).chain(only)
+    contexts.iter().map(|context| (Action::Read, context_resource(context))).chain(only)
 }
 
 /// Removes the unauthorized configs from a batch listen; other requests are not changed. Returns
@@ -102,10 +102,10 @@ pub fn retain_allowed(
     let Some(contexts) = request.contexts.as_mut().filter(|contexts| !contexts.is_empty()) else {
         return true;
     };
-    contexts.retain(|context| is_allowed(&resource(context)));
+    contexts.retain(|context| is_allowed(&context_resource(context)));
     !contexts.is_empty()
 }
 
-fn resource<'r>(context: &'r ListenContext<'_>) -> Resource<'r> {
+fn context_resource<'r>(context: &'r ListenContext<'_>) -> Resource<'r> {
     config_resource(&context.tenant, &context.group, &context.data_id)
 }

@@ -22,7 +22,7 @@ impl UnaryRequest for ConfigPublishRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let ip = home.cx.conns.client_ip(call.waiter);
         let caller = Caller { client_ip: &ip, user: call.author, now: turn.now };
-        let (tables, rules) = (&home.cx.env.config_tables, &home.cx.env.settings.config);
+        let (tables, rules) = (&home.cx.env.tables, &home.cx.env.settings.config);
         let command = validate::config::publish(self, None, tables, rules, caller)?;
         home.cx.env.counters.configs.publishes += 1;
         home.propose(call.waiter, Purpose::Publish, command, turn)

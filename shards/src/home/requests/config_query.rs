@@ -24,7 +24,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         let waiter = call.waiter;
         let op = validate::config::validate_query(self, &home.cx.env.settings.config)?;
         home.cx.env.counters.configs.queries += 1;
-        let listens = home.listeners.notifications().has_listeners(&home.cx, waiter.conn);
+        let listens = home.listeners.subscriptions().has_listeners(&home.cx, waiter.conn);
         let find_gray = |entry: &Entry| {
             let client = home.cx.conns.client_labels(waiter, op.tag);
             // A query for a tag ignores the labels of the connection.
@@ -33,7 +33,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
             let (labels, grays) = (Labels { connection, ..labels }, entry.grays_for_query(op.tag));
             grays.iter().position(|gray| gray.rule().matches(labels))
         };
-        let config = home.cx.env.config_tables.resolve(op.name, |it| find_gray(it).is_some());
+        let config = home.cx.env.tables.resolve(op.name, |it| find_gray(it).is_some());
         let entry = config.as_ref().map(ServedConfig::entry);
         let gray = entry
             .filter(|entry| !entry.grays.is_empty())
@@ -46,7 +46,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         };
         if listens {
             let key = ServedConfig::requested_key(config.as_ref(), op.name);
-            home.listeners.notifications_mut().record_read(waiter.conn, &key, md5);
+            home.listeners.subscriptions_mut().record_read(waiter.conn, &key, md5);
         }
         Ok(Some(body))
     }

@@ -39,11 +39,12 @@ impl UnaryRequest for InstanceRequest<'_> {
         }
         match check_ephemeral(self, &home.cx.env.settings.naming, turn.now, &mut home.ids)? {
             InstanceOp::Register { service, publication } => {
-                publish(home, waiter, service, publication, turn)
+                register_publication(home, waiter, service, publication, turn)
             }
             InstanceOp::Deregister { service } => {
                 let owner = home.checked_owner(&service, turn)?;
-                let published = home.cx.conns.links(waiter).map(|links| &mut links.published);
+                let published =
+                    home.cx.conns.resources_mut(waiter).map(|links| &mut links.published);
                 let request =
                     match (published.filter(|set| set.contains(&service)), requested_address(self))
                     {
@@ -73,7 +74,7 @@ impl UnaryRequest for BatchInstanceRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let (service, publication) =
             check_batch(self, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
-        publish(home, call.waiter, service, publication, turn)
+        register_publication(home, call.waiter, service, publication, turn)
     }
 }
 
@@ -98,7 +99,7 @@ fn handle_persistent(
     Ok(None)
 }
 
-fn publish(
+fn register_publication(
     home: &mut HomeState,
     waiter: Waiter,
     service: ServiceKey,
@@ -108,7 +109,7 @@ fn publish(
     home.cx.conns.check_naming_client(&mut home.cx.env, waiter)?;
     let owner = home.checked_owner(&service, turn)?;
     let connection = home.cx.conns.get_mut(waiter.conn).expect("checked by the caller");
-    let published = &mut connection.links.get_or_insert_default().published;
+    let published = &mut connection.resources.get_or_insert_default().published;
     if published.len() >= PUBLISHED_PER_CONNECTION_MAX && !published.contains(&service) {
         home.cx.env.counters.rejections.published += 1;
         return Err(over_limit_rejection("Too many services published by this connection."));
@@ -120,7 +121,7 @@ fn publish(
     if let Some(service) = slow {
         let request =
             CoreRequest::Retain { conn: waiter.conn, service, reason: RetainReason::SlowRedo };
-        home.cx.env.queues.send_or_queue(owner, request, turn);
+        home.cx.env.queues.send_mandatory(owner, request, turn);
     }
     Ok(None)
 }

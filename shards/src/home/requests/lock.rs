@@ -48,7 +48,7 @@ impl UnaryRequest for LockOperationRequest<'_> {
             "" => (connection.id().into(), connection.client_ip_text().into()),
             owner => (owner.into(), Box::default()),
         };
-        let links = connection.links.get_or_insert_default();
+        let links = connection.resources.get_or_insert_default();
         let first_token = links.first_lock_token.get_or_insert(NonZeroU64::MIN).get();
         let connection = Some(LockConnection { id: connection.id_ms, address, first_token });
         let request = LockCall::Request(LockRequest { key, owner, action, connection });
@@ -82,7 +82,7 @@ fn parse_action(
 }
 
 impl HomeState {
-    pub(crate) fn lock_api_call(
+    pub(crate) fn forward_lock_call(
         &mut self,
         waiter: Waiter,
         mut call: Box<LockCall>,
@@ -92,7 +92,7 @@ impl HomeState {
         if let LockCall::Cancelled { release } = &mut *call {
             // On shutdown the client stays in the wait queue, to retry on another node.
             *release &= self.cx.env.phase != Phase::Stopping;
-            self.cx.env.queues.send_or_queue(to, CoreRequest::Lock { waiter, call }, turn);
+            self.cx.env.queues.send_mandatory(to, CoreRequest::Lock { waiter, call }, turn);
         } else if self.cx.env.queues.has_capacity(to, turn) {
             self.cx.env.queues.send(to, CoreRequest::Lock { waiter, call }, turn);
         } else {
@@ -113,10 +113,10 @@ impl Connections {
         turn: &mut Turn<'_>,
     ) {
         let Some(connection) = self.get_mut(conn) else { return };
-        if connection.links.as_mut().and_then(|links| links.first_lock_token.take()).is_some() {
+        if connection.resources.as_mut().and_then(|links| links.first_lock_token.take()).is_some() {
             let call = Box::new(LockCall::Disconnected { connection: connection.id_ms, release });
             let request = CoreRequest::Lock { waiter: Waiter::without_response(conn), call };
-            env.queues.send_or_queue(env.map.raft_core(), request, turn);
+            env.queues.send_mandatory(env.map.raft_core(), request, turn);
         }
     }
 

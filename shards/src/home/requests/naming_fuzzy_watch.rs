@@ -33,7 +33,7 @@ impl UnaryRequest for FuzzyWatchRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
-        match check(self, &home.cx.env.settings.naming)? {
+        match check_request(self, &home.cx.env.settings.naming)? {
             FuzzyOp::Watch { namespace, watch } => {
                 let directory = home.check_capacity(home.cx.env.map.directory(&namespace), turn)?;
                 home.service_watches.watch(&mut home.cx, waiter.conn, &watch.pattern)?;
@@ -50,7 +50,7 @@ impl UnaryRequest for FuzzyWatchRequest<'_> {
 }
 
 /// Validates the request. Unlike Nacos, limits the pattern's length, to bound the stored state.
-pub(super) fn check(
+pub(super) fn check_request(
     request: &FuzzyWatchRequest<'_>,
     rules: &NamingSettings,
 ) -> Result<FuzzyOp, GrpcRejection> {

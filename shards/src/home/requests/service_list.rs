@@ -29,15 +29,15 @@ impl UnaryRequest for ServiceListRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let namespace = self.namespace.as_deref().unwrap_or_default();
-        let identities = home.cx.env.config_tables.identities();
+        let identities = home.cx.env.tables.identities();
         let hidden = identities.load().hidden_items_by_user_name(call.author, namespace);
-        let checked = check(self, &home.cx.env.settings.naming, hidden)?;
-        home.read(call.waiter, checked, response, turn)
+        let checked = check_request(self, &home.cx.env.settings.naming, hidden)?;
+        home.send_read_call(call.waiter, checked, build_response, turn)
     }
 }
 
 /// Validates the request, and builds the call for the directory core.
-pub fn check(
+pub fn check_request(
     request: &ServiceListRequest<'_>,
     rules: &NamingSettings,
     hidden: Option<HiddenItems>,
@@ -54,7 +54,7 @@ pub fn check(
     })
 }
 
-pub fn response(result: CallResult) -> Body {
+pub fn build_response(result: CallResult) -> Body {
     match result {
         CallResult::Services { count, services } => {
             response::naming::service_list_response(count, services.iter().map(ServiceKey::service))

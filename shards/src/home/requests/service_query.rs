@@ -25,7 +25,7 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let (service, filter) = check(self, &home.cx.env.settings.naming)?;
+        let (service, filter) = validate(self, &home.cx.env.settings.naming)?;
         let owner = home.checked_owner(&service, turn)?;
         let (waiter, filter, purpose) = (call.waiter, Box::new(filter), QueryPurpose::Query);
         home.cx.env.queues.send(
@@ -38,7 +38,7 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
 }
 
 /// Validates the query. A blank name is allowed, and yields an empty service.
-pub fn check(
+pub fn validate(
     request: &ServiceQueryRequest<'_>,
     rules: &NamingSettings,
 ) -> Result<(ServiceKey, Filter), GrpcRejection> {

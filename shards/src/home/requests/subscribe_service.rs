@@ -26,7 +26,7 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
-        let (service, filter, subscribe) = check(self, &home.cx.env.settings.naming)?;
+        let (service, filter, subscribe) = check_request(self, &home.cx.env.settings.naming)?;
         home.cx.conns.check_naming_client(&mut home.cx.env, waiter)?;
         let owner = home.checked_owner(&service, turn)?;
         if subscribe {
@@ -55,7 +55,7 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
 }
 
 /// Validates the request. Returns the service, the filter, and `false` for an unsubscribe.
-pub fn check(
+pub fn check_request(
     request: &SubscribeServiceRequest<'_>,
     rules: &NamingSettings,
 ) -> Result<(ServiceKey, Filter, bool), GrpcRejection> {

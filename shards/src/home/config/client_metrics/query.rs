@@ -40,7 +40,7 @@ impl ClientQueries {
                 turn,
             );
         }
-        let conns: Vec<_> = (0..cx.conns.table().slots())
+        let conns: Vec<_> = (0..cx.conns.table().slot_count())
             .filter_map(|slot| Some((slot, cx.conns.at(slot)?)))
             .filter(|(_, connection)| self.is_query_target(cx, connection, query))
             .map(|(slot, connection)| cx.conns.table().key_of(slot, connection))

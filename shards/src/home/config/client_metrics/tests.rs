@@ -11,28 +11,28 @@ use crate::settings::Settings;
 
 const CALLER: Waiter = Waiter::for_ticket(Home(OWNER), 7);
 
-fn fixture(clients: u32) -> Fixture {
-    let mut bench = Fixture::new(Settings::default());
+fn fixture_with_clients(clients: u32) -> Fixture {
+    let mut core = Fixture::new(Settings::default());
     for slot in 0..clients {
-        let conn = bench.connect(slot);
-        bench.set_up(conn, "config", false);
+        let conn = core.connect(slot);
+        core.set_up(conn, "config", false);
     }
-    bench
+    core
 }
 
-fn query_clients(bench: &mut Fixture, client_ip: &str, config: Option<&str>) -> Vec<Effect> {
+fn query_clients(core: &mut Fixture, client_ip: &str, config: Option<&str>) -> Vec<Effect> {
     let query = ClientQuery { client_ip: client_ip.into(), config: config.map(Into::into) };
-    bench.turn(|home, turn| {
+    core.turn(|home, turn| {
         home.client_queries.query_clients(&mut home.cx, OWNER, CALLER, &query, turn)
     })
 }
 
 fn sent_queries(effects: &[Effect]) -> Vec<(ConnKey, u64)> {
-    let asked = effects.iter().map(|effect| match effect {
+    let sent = effects.iter().map(|effect| match effect {
         Effect::Push { conn, body } => (*conn, request_id_of(body)),
         other => panic!("{other:?}"),
     });
-    asked.collect()
+    sent.collect()
 }
 
 fn request_id_of(body: &Body) -> u64 {
@@ -41,11 +41,11 @@ fn request_id_of(body: &Body) -> u64 {
     json["requestId"].as_str().unwrap().parse().unwrap()
 }
 
-fn respond(bench: &mut Fixture, (conn, request_id): (ConnKey, u64), json: &str) -> Vec<Effect> {
-    bench.handle(Message::Metrics { conn, request_id, json: json.as_bytes() })
+fn respond(core: &mut Fixture, (conn, request_id): (ConnKey, u64), json: &str) -> Vec<Effect> {
+    core.handle(Message::Metrics { conn, request_id, json: json.as_bytes() })
 }
 
-fn responses(effects: &[Effect]) -> Vec<&[u8]> {
+fn collected_responses(effects: &[Effect]) -> Vec<&[u8]> {
     match effects {
         [
             Effect::CoreReply {
@@ -61,39 +61,39 @@ fn responses(effects: &[Effect]) -> Vec<&[u8]> {
 }
 
 #[test]
-fn query_awaits_all_config_clients_at_an_address() {
-    let mut bench = fixture(2);
-    let naming = bench.client(9);
-    let asked = sent_queries(&query_clients(&mut bench, "192.0.2.2", None));
-    assert!(asked.len() == 2 && asked.iter().all(|(conn, _)| *conn != naming));
-    assert_eq!(respond(&mut bench, asked[0], "first"), []);
-    assert_eq!(respond(&mut bench, asked[0], "again"), [], "it answered already");
-    assert_eq!(respond(&mut bench, (naming, asked[1].1), "not asked"), []);
-    let answers = respond(&mut bench, asked[1], "second");
-    assert_eq!(responses(&answers), [b"first".as_slice(), b"second"]);
-    assert_eq!(bench.advance(2_000), [], "answered once");
+fn metrics_query_waits_for_all_config_clients_at_an_address() {
+    let mut core = fixture_with_clients(2);
+    let naming = core.connect_client(9);
+    let sent = sent_queries(&query_clients(&mut core, "192.0.2.2", None));
+    assert!(sent.len() == 2 && sent.iter().all(|(conn, _)| *conn != naming));
+    assert_eq!(respond(&mut core, sent[0], "first"), []);
+    assert_eq!(respond(&mut core, sent[0], "again"), [], "it answered already");
+    assert_eq!(respond(&mut core, (naming, sent[1].1), "not asked"), []);
+    let answers = respond(&mut core, sent[1], "second");
+    assert_eq!(collected_responses(&answers), [b"first".as_slice(), b"second"]);
+    assert_eq!(core.advance(2_000), [], "answered once");
 }
 
 #[test]
-fn unresponsive_client_is_omitted() {
-    let mut bench = fixture(2);
-    let asked = sent_queries(&query_clients(&mut bench, "192.0.2.2", None));
-    assert_eq!(respond(&mut bench, asked[1], "second"), []);
-    bench.handle(Message::Disconnected { conn: asked[0].0 });
-    assert_eq!(bench.advance(CLIENT_QUERY_TIMEOUT_MS - 50), []);
-    assert_eq!(responses(&bench.advance(100)), [b"second"]);
-    assert_eq!(respond(&mut bench, asked[0], "late"), []);
+fn metrics_result_omits_unresponsive_client() {
+    let mut core = fixture_with_clients(2);
+    let sent = sent_queries(&query_clients(&mut core, "192.0.2.2", None));
+    assert_eq!(respond(&mut core, sent[1], "second"), []);
+    core.handle(Message::Disconnected { conn: sent[0].0 });
+    assert_eq!(core.advance(CLIENT_QUERY_TIMEOUT_MS - 50), []);
+    assert_eq!(collected_responses(&core.advance(100)), [b"second"]);
+    assert_eq!(respond(&mut core, sent[0], "late"), []);
     // Without clients at the address the reply is immediate.
-    assert!(responses(&query_clients(&mut bench, "192.0.2.3", None)).is_empty());
+    assert!(collected_responses(&query_clients(&mut core, "192.0.2.3", None)).is_empty());
 }
 
 #[test]
 fn excess_queries_are_rejected_and_oversized_responses_dropped() {
-    let mut bench = fixture(1);
+    let mut core = fixture_with_clients(1);
     for _ in 0..CLIENT_QUERIES_MAX {
-        assert_eq!(sent_queries(&query_clients(&mut bench, "192.0.2.2", None)).len(), 1);
+        assert_eq!(sent_queries(&query_clients(&mut core, "192.0.2.2", None)).len(), 1);
     }
-    let refused = query_clients(&mut bench, "192.0.2.2", None);
+    let refused = query_clients(&mut core, "192.0.2.2", None);
     let [
         Effect::CoreReply {
             core_reply: CoreReply::ApiReply { result: CallResult::Rejected(refused), .. },
@@ -104,17 +104,17 @@ fn excess_queries_are_rejected_and_oversized_responses_dropped() {
         panic!("{refused:?}")
     };
     assert_eq!(refused.reason, ErrorKind::Busy);
-    bench.advance(2 * CLIENT_QUERY_TIMEOUT_MS);
-    let asked = sent_queries(&query_clients(&mut bench, "192.0.2.2", None));
+    core.advance(2 * CLIENT_QUERY_TIMEOUT_MS);
+    let sent = sent_queries(&query_clients(&mut core, "192.0.2.2", None));
     let long = "x".repeat(CLIENT_QUERY_BYTES_MAX + 1);
-    assert!(responses(&respond(&mut bench, asked[0], &long)).is_empty());
+    assert!(collected_responses(&respond(&mut core, sent[0], &long)).is_empty());
 }
 
 /// The format that Java's `ClientConfigMetricRequest` expects (`grpc-protocol.md` 11.3).
 #[test]
-fn request_names_config_by_group_key() {
-    let mut bench = fixture(1);
-    let effects = query_clients(&mut bench, "192.0.2.2", Some("d+g"));
+fn metrics_request_identifies_config_by_group_key() {
+    let mut core = fixture_with_clients(1);
+    let effects = query_clients(&mut core, "192.0.2.2", Some("d+g"));
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     let json: serde_json::Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
     let keys = serde_json::json!([

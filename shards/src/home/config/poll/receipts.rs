@@ -50,7 +50,7 @@ struct RecentChange {
 
 /// Long-poll delivery counts for the recent config changes on one core, oldest first.
 #[derive(Debug)]
-pub struct Receipts {
+pub struct PollReceipts {
     changes: VecDeque<RecentChange>,
     /// The sequence number of `changes[0]`.
     first_sequence: usize,
@@ -80,13 +80,13 @@ impl ServedVariant {
     }
 }
 
-impl Receipts {
+impl PollReceipts {
     pub(super) fn new(hasher: RandomState) -> Self {
         let latest = HashMap::with_hasher(hasher);
         Self { changes: VecDeque::new(), first_sequence: 0, latest, entries: 0, evicted: 0 }
     }
 
-    pub(crate) fn begin(&mut self, key: &ConfigKey, turn: &Turn<'_>) {
+    pub(crate) fn start_tracking(&mut self, key: &ConfigKey, turn: &Turn<'_>) {
         self.expire(turn.run_time_ms);
         self.latest.insert(key.clone(), self.first_sequence + self.changes.len());
         self.changes.push_back(RecentChange {

@@ -19,20 +19,20 @@ use crate::wheel::{Tick, Timer, Wheel};
 
 impl ConfigListeners {
     /// Completes a poll immediately if a config has changed, else holds it.
-    pub(crate) fn poll(
+    pub(crate) fn on_long_poll(
         &mut self,
         cx: &mut Context,
         ticket: u32,
         poll: Poll,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        check_ready(&cx.env.config_tables)?;
+        check_ready(&cx.env.tables)?;
         let tag = validate::config::validate_listen_tag(poll.tag.as_deref());
         let tag = tag.map_err(|rejection| CallError::invalid(rejection.message))?;
         cx.env.counters.configs.polls += 1;
         let labels = Labels::new(&poll.client_ip, tag);
         let differs = |item: &&PollItem| {
-            let tables = &cx.env.config_tables;
+            let tables = &cx.env.tables;
             let config = tables.resolve(item.key.name(), |it| it.gray_for(labels).is_some());
             let served = config.as_ref().and_then(|config| config.entry().variant_for(labels));
             !served.map_or(item.md5.is_empty(), |served| served.md5.eq_hex(&item.md5))
@@ -51,12 +51,12 @@ impl ConfigListeners {
         let (is_urgent, count) = (hold_ms.is_none(), poll.items.len());
         let awaits_round = || {
             let may_wait = has_unverified && !self.verifier.is_stalled();
-            let budget = cx.env.config_tables.budget();
+            let budget = cx.env.tables.budget();
             may_wait && self.polls.has_capacity(count) && budget.can_add_watches(count, count)
         };
         let hold_ms = hold_ms.or_else(|| awaits_round().then_some(VERIFY_WAIT_MS));
         let Some(hold_ms) = hold_ms.filter(|_| cx.env.phase == Phase::Serving) else {
-            self.count_poll(cx, &poll, PollEvent::CompletedImmediately, turn.run_time_ms);
+            self.record_poll(cx, &poll, PollEvent::CompletedImmediately, turn.run_time_ms);
             cx.env.counters.configs.withheld += u64::from(has_unverified);
             turn.reply(ticket, CallResult::Changed(changed));
             return Ok(());
@@ -65,26 +65,26 @@ impl ConfigListeners {
             cx.env.counters.configs.polls_rejected += 1;
             return Err(CallError::busy("Too many concurrent long polls, please try again later."));
         }
-        let budget = cx.env.config_tables.budget();
+        let budget = cx.env.tables.budget();
         budget.admit_watches(count, count)?;
         budget.admit_namespace_watches(poll.items.iter().map(|item| item.key.name().namespace))?;
-        self.count_poll(cx, &poll, PollEvent::Held, turn.run_time_ms);
+        self.record_poll(cx, &poll, PollEvent::Held, turn.run_time_ms);
         let deadline = turn.run_time_ms + u64::from(hold_ms);
         let poll = self.polls.insert(ticket, poll, deadline);
         self.polls.arm_timer(poll, deadline, &mut cx.env.wheel);
         if has_unverified {
-            self.polls.mark_unverified(poll, is_urgent, &cx.env.config_tables);
+            self.polls.mark_unverified(poll, is_urgent, &cx.env.tables);
             self.queue_for_verification(cx, UnverifiedRecord::Poll(poll), unverified);
         }
         Ok(())
     }
 
-    fn count_poll(&mut self, cx: &mut Context, poll: &Poll, event: PollEvent, run_time_ms: u64) {
+    fn record_poll(&mut self, cx: &mut Context, poll: &Poll, event: PollEvent, run_time_ms: u64) {
         let labels = Labels::new(&poll.client_ip, poll.tag.as_deref());
         self.polls.receipts.expire(run_time_ms);
         for item in &poll.items {
             let copy = (&item.key, Md5::parse(&item.md5));
-            self.polls.receipts.record(&cx.env.config_tables, copy, labels, event);
+            self.polls.receipts.record(&cx.env.tables, copy, labels, event);
         }
     }
 }
@@ -110,13 +110,13 @@ impl Polls {
         if deadline > turn.run_time_ms {
             return self.arm_timer(poll, deadline, wheel);
         }
-        let changed = if held.is_urgent { self.changes(poll, tables) } else { Vec::new() };
+        let changed = if held.is_urgent { self.changed_configs(poll, tables) } else { Vec::new() };
         self.complete(poll, changed, tables, turn);
     }
 
-    fn links(&self, poll: u32) -> Vec<u32> {
-        let (mut links, mut next) = (Vec::new(), self.held[poll].first_link);
-        while let Some(link) = self.links.get(next) {
+    fn entry_indexes(&self, poll: u32) -> Vec<u32> {
+        let (mut links, mut next) = (Vec::new(), self.held[poll].first_entry);
+        while let Some(link) = self.entries.get(next) {
             links.push(std::mem::replace(&mut next, link.next));
         }
         links.reverse();
@@ -124,32 +124,36 @@ impl Polls {
     }
 
     fn current_change(&self, link: u32, tables: &Tables) -> Option<ChangedConfig> {
-        let candidates = tables.candidate_configs(self.configs[self.links[link].config].key.name());
-        self.change_for(link, &candidates)
+        let candidates =
+            tables.candidate_configs(self.configs[self.entries[link].config].key.name());
+        self.detect_change(link, &candidates)
     }
 
-    fn changes(&self, poll: u32, tables: &Tables) -> Vec<ChangedConfig> {
-        self.links(poll).into_iter().filter_map(|link| self.current_change(link, tables)).collect()
+    fn changed_configs(&self, poll: u32, tables: &Tables) -> Vec<ChangedConfig> {
+        self.entry_indexes(poll)
+            .into_iter()
+            .filter_map(|link| self.current_change(link, tables))
+            .collect()
     }
 
     /// Marks the configs of a poll as unverified if the client's copy differs from the tables.
     fn mark_unverified(&mut self, poll: u32, is_urgent: bool, tables: &Tables) {
         self.held[poll].is_urgent = is_urgent;
-        for link in self.links(poll) {
+        for link in self.entry_indexes(poll) {
             let is_current = self.current_change(link, tables).is_none();
-            let link = &mut self.links[link];
+            let link = &mut self.entries[link];
             (link.was_current, link.is_unverified) =
                 (is_current, link.md5.is_some() && !is_current);
         }
     }
 
     /// Called once this node's configs are verified as current. Responds if an MD5 still differs.
-    pub(crate) fn release(&mut self, poll: u32, tables: &Tables, turn: &mut Turn<'_>) {
+    pub(crate) fn mark_verified(&mut self, poll: u32, tables: &Tables, turn: &mut Turn<'_>) {
         let Some(is_urgent) = self.held.get(poll).map(|held| held.is_urgent) else { return };
-        for link in self.links(poll) {
-            self.links[link].is_unverified = false;
+        for link in self.entry_indexes(poll) {
+            self.entries[link].is_unverified = false;
         }
-        let changed = self.changes(poll, tables);
+        let changed = self.changed_configs(poll, tables);
         if is_urgent || !changed.is_empty() {
             self.complete(poll, changed, tables, turn);
         }
@@ -166,14 +170,14 @@ impl Polls {
             let candidates = tables.candidate_configs(polled.key.name());
             let mut is_done = false;
             while left > 0 && visits > 0 && !is_done {
-                let Some(link) = self.next_link(config) else {
+                let Some(link) = self.next_entry_to_check(config) else {
                     is_done = true;
                     continue;
                 };
                 visits -= 1;
-                if let Some(changed) = self.change_for(link, &candidates) {
+                if let Some(changed) = self.detect_change(link, &candidates) {
                     left -= 1;
-                    let poll = self.links[link].poll;
+                    let poll = self.entries[link].poll;
                     self.complete(poll, vec![changed], tables, turn);
                 }
             }

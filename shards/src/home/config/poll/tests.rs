@@ -30,12 +30,12 @@ fn poll_request(items: Vec<PollItem>) -> Poll {
     Poll { items, client_ip: "192.0.2.2".into(), tag: None, hold_ms: Some(29_500) }
 }
 
-fn send_call(centre: &mut ConfigFixture, ticket: u32, call: ConfigCall) -> Vec<Effect> {
-    centre.bench.handle(Message::ApiCall { ticket, call: Call::Config(call) })
+fn send_call(node: &mut ConfigFixture, ticket: u32, call: ConfigCall) -> Vec<Effect> {
+    node.core.handle(Message::ApiCall { ticket, call: Call::Config(call) })
 }
 
-fn poll(centre: &mut ConfigFixture, ticket: u32, poll: Poll) -> Vec<(u32, Vec<String>)> {
-    completions(&send_call(centre, ticket, ConfigCall::Poll(Box::new(poll))))
+fn poll(node: &mut ConfigFixture, ticket: u32, poll: Poll) -> Vec<(u32, Vec<String>)> {
+    completions(&send_call(node, ticket, ConfigCall::Poll(Box::new(poll))))
 }
 
 fn completions(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
@@ -56,95 +56,96 @@ fn one_completion(ticket: u32, data_id: &str) -> Vec<(u32, Vec<String>)> {
 
 #[test]
 fn stale_poll_completes_immediately_and_current_one_is_held() {
-    let mut centre = fixture();
-    centre.publish("a", "one");
+    let mut node = fixture();
+    node.publish("a", "one");
     // An empty md5 matches only a missing config; a stale md5 never matches.
     let items = || vec![item("a", "stale"), item("b", ""), item("c", "old"), item("a", "")];
     let all = ["a", "c", "a"].map(str::to_owned).to_vec();
-    assert_eq!(poll(&mut centre, 1, poll_request(items())), [(1, all)]);
+    assert_eq!(poll(&mut node, 1, poll_request(items())), [(1, all)]);
     let no_hold = Poll { hold_ms: None, ..poll_request(vec![item("a", MD5_OF_ONE)]) };
-    assert_eq!(poll(&mut centre, 2, no_hold), [(2, vec![])]);
+    assert_eq!(poll(&mut node, 2, no_hold), [(2, vec![])]);
     let current = poll_request(vec![item("a", MD5_OF_ONE), item("b", "")]);
-    assert_eq!(poll(&mut centre, 3, current), []);
-    assert_eq!(centre.bench.home.listeners.polls.len(), 1);
-    assert_eq!(centre.bench.home.cx.env.counters.configs.polls, 3);
+    assert_eq!(poll(&mut node, 3, current), []);
+    assert_eq!(node.core.home.listeners.polls.len(), 1);
+    assert_eq!(node.core.home.cx.env.counters.configs.polls, 3);
 }
 
 #[test]
 fn change_completes_poll_once_with_only_that_config() {
-    let mut centre = fixture();
-    assert_eq!(poll(&mut centre, 1, poll_request(vec![item("a", ""), item("b", "")])), []);
-    assert_eq!(poll(&mut centre, 2, poll_request(vec![item("b", ""), item("b", "")])), []);
-    assert_eq!(completions(&centre.publish("other", "one")), []);
-    assert_eq!(completions(&centre.publish("a", "one")), one_completion(1, "a"));
-    assert_eq!(completions(&centre.publish("b", "one")), one_completion(2, "b"));
-    assert_eq!(completions(&centre.publish("b", "two")), []);
-    assert!(centre.bench.home.listeners.polls.is_empty());
-    let polls = &centre.bench.home.listeners.polls;
-    assert!(polls.by_key.is_empty() && polls.by_ticket.is_empty() && polls.links.is_empty());
+    let mut node = fixture();
+    assert_eq!(poll(&mut node, 1, poll_request(vec![item("a", ""), item("b", "")])), []);
+    assert_eq!(poll(&mut node, 2, poll_request(vec![item("b", ""), item("b", "")])), []);
+    assert_eq!(completions(&node.publish("other", "one")), []);
+    assert_eq!(completions(&node.publish("a", "one")), one_completion(1, "a"));
+    assert_eq!(completions(&node.publish("b", "one")), one_completion(2, "b"));
+    assert_eq!(completions(&node.publish("b", "two")), []);
+    assert!(node.core.home.listeners.polls.is_empty());
+    let polls = &node.core.home.listeners.polls;
+    assert!(polls.by_key.is_empty() && polls.by_ticket.is_empty() && polls.entries.is_empty());
     // A removal is a change, too.
-    centre.publish("a", "one");
-    assert_eq!(poll(&mut centre, 3, poll_request(vec![item("a", MD5_OF_ONE)])), []);
-    assert_eq!(completions(&centre.remove("a")), one_completion(3, "a"));
+    node.publish("a", "one");
+    assert_eq!(poll(&mut node, 3, poll_request(vec![item("a", MD5_OF_ONE)])), []);
+    assert_eq!(completions(&node.remove("a")), one_completion(3, "a"));
 }
 
 /// The poll arrived after the tables were swapped and before this core was notified.
 #[test]
-fn change_the_client_already_has_does_not_complete_poll() {
-    let mut centre = fixture();
-    centre.publish("a", "one");
-    assert_eq!(poll(&mut centre, 1, poll_request(vec![item("a", MD5_OF_ONE)])), []);
-    centre.bench.home.listeners.polls.config_changed(&key("a"));
-    assert_eq!(completions(&centre.bench.drain()), []);
-    assert!(!centre.bench.home.has_work());
-    assert_eq!(centre.bench.home.listeners.polls.len(), 1);
+fn poll_stays_held_if_client_already_has_the_changed_content() {
+    let mut node = fixture();
+    node.publish("a", "one");
+    assert_eq!(poll(&mut node, 1, poll_request(vec![item("a", MD5_OF_ONE)])), []);
+    node.core.home.listeners.polls.on_config_changed(&key("a"));
+    assert_eq!(completions(&node.core.drain()), []);
+    assert!(!node.core.home.has_work());
+    assert_eq!(node.core.home.listeners.polls.len(), 1);
 }
 
 #[test]
-fn poll_times_out_half_a_second_before_the_client() {
+fn poll_ends_500_ms_before_the_client_timeout() {
     for (client_ms, held) in [(30_000, 29_500), (1, 10_000), (-7, 10_000), (10_500, 10_000)] {
         assert_eq!(hold_ms(client_ms, PollSwitches::default()), held, "{client_ms}");
     }
-    let most = [i64::MIN, i64::MAX].map(|client_ms| hold_ms(client_ms, PollSwitches::default()));
-    assert_eq!(most, [10_000, POLL_MS_MAX]);
-    let mut centre = fixture();
-    assert_eq!(poll(&mut centre, 1, poll_request(vec![item("a", "")])), []);
+    let extremes =
+        [i64::MIN, i64::MAX].map(|client_ms| hold_ms(client_ms, PollSwitches::default()));
+    assert_eq!(extremes, [10_000, POLL_MS_MAX]);
+    let mut node = fixture();
+    assert_eq!(poll(&mut node, 1, poll_request(vec![item("a", "")])), []);
     // This hold time exceeds the span of the timer wheel.
     let long = Poll { hold_ms: Some(100_000), ..poll_request(vec![item("a", "")]) };
-    assert_eq!(poll(&mut centre, 2, long), []);
-    assert_eq!(completions(&centre.bench.advance(29_499)), []);
-    assert_eq!(completions(&centre.bench.advance(48)), [(1, vec![])]);
-    assert_eq!(completions(&centre.bench.advance(70_400)), []);
-    assert_eq!(completions(&centre.bench.advance(64)), [(2, vec![])]);
-    assert_eq!(completions(&centre.publish("a", "one")), []);
+    assert_eq!(poll(&mut node, 2, long), []);
+    assert_eq!(completions(&node.core.advance(29_499)), []);
+    assert_eq!(completions(&node.core.advance(48)), [(1, vec![])]);
+    assert_eq!(completions(&node.core.advance(70_400)), []);
+    assert_eq!(completions(&node.core.advance(64)), [(2, vec![])]);
+    assert_eq!(completions(&node.publish("a", "one")), []);
 }
 
 #[test]
 fn cancelled_long_poll_is_not_notified() {
-    let mut centre = fixture();
-    poll(&mut centre, 1, poll_request(vec![item("a", "")]));
-    poll(&mut centre, 2, poll_request(vec![item("a", "")]));
-    assert_eq!(send_call(&mut centre, 1, ConfigCall::CancelPoll), []);
-    assert_eq!(send_call(&mut centre, 1, ConfigCall::CancelPoll), []);
-    assert_eq!(completions(&centre.publish("a", "one")), one_completion(2, "a"));
-    assert_eq!(completions(&centre.bench.advance(40_000)), [], "the cancelled timer is ignored");
+    let mut node = fixture();
+    poll(&mut node, 1, poll_request(vec![item("a", "")]));
+    poll(&mut node, 2, poll_request(vec![item("a", "")]));
+    assert_eq!(send_call(&mut node, 1, ConfigCall::CancelPoll), []);
+    assert_eq!(send_call(&mut node, 1, ConfigCall::CancelPoll), []);
+    assert_eq!(completions(&node.publish("a", "one")), one_completion(2, "a"));
+    assert_eq!(completions(&node.core.advance(40_000)), [], "the cancelled timer is ignored");
 }
 
 #[test]
 fn poll_compares_md5_with_the_gray_variant_of_the_client() {
-    let mut centre = fixture();
-    centre.publish("a", "one");
+    let mut node = fixture();
+    node.publish("a", "one");
     let tagged = Poll { tag: Some("t1".into()), ..poll_request(vec![item("a", MD5_OF_ONE)]) };
     let listed = Poll { client_ip: "10.0.0.1".into(), ..poll_request(vec![item("a", MD5_OF_ONE)]) };
-    assert_eq!(poll(&mut centre, 1, poll_request(vec![item("a", MD5_OF_ONE)])), []);
-    assert_eq!(poll(&mut centre, 2, tagged), []);
-    assert_eq!(poll(&mut centre, 3, listed), []);
-    let effects = centre.publish_with("a", "for one", r#""betaIps":"10.0.0.1""#);
+    assert_eq!(poll(&mut node, 1, poll_request(vec![item("a", MD5_OF_ONE)])), []);
+    assert_eq!(poll(&mut node, 2, tagged), []);
+    assert_eq!(poll(&mut node, 3, listed), []);
+    let effects = node.publish_with("a", "for one", r#""betaIps":"10.0.0.1""#);
     assert_eq!(completions(&effects), one_completion(3, "a"));
-    let effects = centre.publish_with("a", "for a tag", r#""tag":"t1""#);
+    let effects = node.publish_with("a", "for a tag", r#""tag":"t1""#);
     assert_eq!(completions(&effects), one_completion(2, "a"));
     let odd = Poll { tag: Some("a b".into()), ..poll_request(vec![item("a", MD5_OF_ONE)]) };
-    let refused = send_call(&mut centre, 4, ConfigCall::Poll(Box::new(odd)));
+    let refused = send_call(&mut node, 4, ConfigCall::Poll(Box::new(odd)));
     assert!(
         matches!(&refused[..], [Effect::ApiReply { result: CallResult::Rejected(refused), .. }]
         if refused.reason == ErrorKind::Invalid)
@@ -153,64 +154,64 @@ fn poll_compares_md5_with_the_gray_variant_of_the_client() {
 
 #[test]
 fn poll_completions_are_limited_per_turn_and_none_is_missed() {
-    let mut centre = fixture();
+    let mut node = fixture();
     let count = 2 * POLLS_PER_TURN_MAX as u32 + 10;
     for ticket in 0..count {
-        poll(&mut centre, ticket, poll_request(vec![item("a", "")]));
+        poll(&mut node, ticket, poll_request(vec![item("a", "")]));
     }
-    let mut seen = completions(&centre.publish("a", "one"));
+    let mut seen = completions(&node.publish("a", "one"));
     assert_eq!(seen.len(), POLLS_PER_TURN_MAX);
     // A second change, a new poll and a cancellation arrive mid-check: no poll may be missed.
-    centre.bench.home.listeners.polls.config_changed(&key("a"));
-    poll(&mut centre, count, poll_request(vec![item("a", MD5_OF_ONE)]));
-    send_call(&mut centre, 0, ConfigCall::CancelPoll);
-    while centre.bench.home.has_work() {
-        let more = completions(&centre.bench.drain());
+    node.core.home.listeners.polls.on_config_changed(&key("a"));
+    poll(&mut node, count, poll_request(vec![item("a", MD5_OF_ONE)]));
+    send_call(&mut node, 0, ConfigCall::CancelPoll);
+    while node.core.home.has_work() {
+        let more = completions(&node.core.drain());
         assert!(more.len() <= POLLS_PER_TURN_MAX);
         seen.extend(more);
     }
     seen.sort();
     seen.dedup();
     assert_eq!(seen.len() as u32, count - 1);
-    assert_eq!(centre.bench.home.listeners.polls.len(), 1, "the new poll is up to date");
+    assert_eq!(node.core.home.listeners.polls.len(), 1, "the new poll is up to date");
 }
 
 #[test]
 fn polls_beyond_the_core_limit_are_rejected() {
-    let mut centre = fixture();
+    let mut node = fixture();
     let status = |effects: &[Effect]| match effects {
         [Effect::ApiReply { result: CallResult::Rejected(refused), .. }] => refused.reason,
         other => panic!("{other:?}"),
     };
     for ticket in 0..POLLS_PER_CORE_MAX as u32 {
-        assert_eq!(poll(&mut centre, ticket, poll_request(vec![item("a", "")])), []);
+        assert_eq!(poll(&mut node, ticket, poll_request(vec![item("a", "")])), []);
     }
     let call = || ConfigCall::Poll(Box::new(poll_request(vec![item("a", "")])));
-    assert_eq!(status(&send_call(&mut centre, u32::MAX, call())), ErrorKind::Busy);
-    assert_eq!(centre.bench.home.cx.env.counters.configs.polls_rejected, 1);
-    send_call(&mut centre, 7, ConfigCall::CancelPoll);
-    assert_eq!(send_call(&mut centre, u32::MAX, call()), [], "a slot was freed");
-    let full = &centre.bench.home.listeners.polls;
+    assert_eq!(status(&send_call(&mut node, u32::MAX, call())), ErrorKind::Busy);
+    assert_eq!(node.core.home.cx.env.counters.configs.polls_rejected, 1);
+    send_call(&mut node, 7, ConfigCall::CancelPoll);
+    assert_eq!(send_call(&mut node, u32::MAX, call()), [], "a slot was freed");
+    let full = &node.core.home.listeners.polls;
     assert!(!full.has_capacity(0));
     assert!(!Polls::new(RandomState::with_seed(7)).has_capacity(POLL_KEYS_PER_CORE_MAX + 1));
 }
 
 #[test]
 fn shutdown_completes_all_polls() {
-    let mut centre = fixture();
+    let mut node = fixture();
     for ticket in 0..3 {
-        poll(&mut centre, ticket, poll_request(vec![item("a", ""), item("b", "")]));
+        poll(&mut node, ticket, poll_request(vec![item("a", ""), item("b", "")]));
     }
-    let effects = centre.bench.handle(Message::Stopping);
+    let effects = node.core.handle(Message::Stopping);
     assert_eq!(completions(&effects), [(0, vec![]), (1, vec![]), (2, vec![])]);
-    assert_eq!(poll(&mut centre, 9, poll_request(vec![item("a", "")])), [(9, vec![])], "not held");
+    assert_eq!(poll(&mut node, 9, poll_request(vec![item("a", "")])), [(9, vec![])], "not held");
 }
 
 #[test]
 fn poll_is_rejected_until_log_is_replayed() {
-    let mut centre = ConfigFixture::starting(Settings::default());
+    let mut node = ConfigFixture::starting(Settings::default());
     let call = ConfigCall::Poll(Box::new(poll_request(vec![item("a", "")])));
-    let effects = send_call(&mut centre, 1, call);
+    let effects = send_call(&mut node, 1, call);
     assert!(
         matches!(&effects[..], [Effect::ApiReply { result: CallResult::Rejected(refused), .. }]
         if refused.reason == ErrorKind::Busy)
@@ -225,7 +226,7 @@ fn listening_configs_parameter_is_parsed_as_in_nacos() {
     let items = items.unwrap();
     let summary: Vec<_> = items
         .iter()
-        .map(|want| (want.key.name().data_id, want.key.name().namespace, want.with_tenant))
+        .map(|entry| (entry.key.name().data_id, entry.key.name().namespace, entry.with_tenant))
         .collect();
     assert_eq!(summary, [("a", "public", false), ("b", "dev", true), ("c", "public", false)]);
     let error = parse_items("nonsense", &rules).unwrap_err();
@@ -239,16 +240,16 @@ fn listening_configs_parameter_is_parsed_as_in_nacos() {
 
 #[test]
 fn listener_queries_include_held_polls() {
-    let mut centre = fixture();
-    centre.publish("a", "one");
-    poll(&mut centre, 1, poll_request(vec![item("a", MD5_OF_ONE), item("b", "")]));
-    let conn = centre.client_with(3, "192.0.2.3", &[]);
-    centre.listen(conn, "a", "\"\"", MD5_OF_ONE);
-    let found = |centre: &ConfigFixture, filter: ListenerFilter| match centre
-        .bench
+    let mut node = fixture();
+    node.publish("a", "one");
+    poll(&mut node, 1, poll_request(vec![item("a", MD5_OF_ONE), item("b", "")]));
+    let conn = node.connect_client_with(3, "192.0.2.3", &[]);
+    node.listen(conn, "a", "\"\"", MD5_OF_ONE);
+    let found = |node: &ConfigFixture, filter: ListenerFilter| match node
+        .core
         .home
         .listeners
-        .list_listeners(&centre.bench.home.cx, &filter, 0)
+        .list_listeners(&node.core.home.cx, &filter, 0)
     {
         CallResult::Listeners { mut found, next: None } => {
             found.sort();
@@ -258,51 +259,51 @@ fn listener_queries_include_held_polls() {
     };
     let pair = |name: &str, md5: &str| (name.to_owned(), md5.to_owned());
     let all = [pair("192.0.2.2", MD5_OF_ONE), pair("192.0.2.3", MD5_OF_ONE)];
-    assert_eq!(found(&centre, ListenerFilter::Config(key("a"))), all);
-    let theirs = [pair("a+g+public", MD5_OF_ONE), pair("b+g+public", "")];
-    assert_eq!(found(&centre, ListenerFilter::Client("192.0.2.2".into())), theirs);
-    let theirs = [pair("a+g+public", MD5_OF_ONE)];
-    assert_eq!(found(&centre, ListenerFilter::Client("192.0.2.3".into())), theirs);
+    assert_eq!(found(&node, ListenerFilter::Config(key("a"))), all);
+    let expected = [pair("a+g+public", MD5_OF_ONE), pair("b+g+public", "")];
+    assert_eq!(found(&node, ListenerFilter::Client("192.0.2.2".into())), expected);
+    let expected = [pair("a+g+public", MD5_OF_ONE)];
+    assert_eq!(found(&node, ListenerFilter::Client("192.0.2.3".into())), expected);
 }
 
 /// Returns, per recent change, the number of clients notified and of those that polled again.
-fn receipts(centre: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
-    let home = &centre.bench.home;
+fn receipt_counts(node: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
+    let home = &node.core.home;
     let all = home.listeners.polls.read_receipts(
         &key("a"),
-        &home.cx.env.config_tables,
-        centre.bench.now_ms + later_ms,
+        &home.cx.env.tables,
+        node.core.now_ms + later_ms,
     );
     all.iter().map(|receipt| (receipt.notified, receipt.returned)).collect()
 }
 
 #[test]
 fn receipts_count_repeated_polls_of_one_client_once() {
-    let mut centre = fixture();
+    let mut node = fixture();
     for ticket in [1, 2] {
-        poll(&mut centre, ticket, poll_request(vec![item("a", "")]));
+        poll(&mut node, ticket, poll_request(vec![item("a", "")]));
     }
-    centre.publish("a", "one");
-    assert_eq!(receipts(&centre, 0), [(2, 0)]);
+    node.publish("a", "one");
+    assert_eq!(receipt_counts(&node, 0), [(2, 0)]);
     for ticket in [3, 4] {
-        poll(&mut centre, ticket, poll_request(vec![item("a", MD5_OF_ONE)]));
-        send_call(&mut centre, ticket, ConfigCall::CancelPoll);
+        poll(&mut node, ticket, poll_request(vec![item("a", MD5_OF_ONE)]));
+        send_call(&mut node, ticket, ConfigCall::CancelPoll);
     }
-    assert_eq!(receipts(&centre, 0), [(2, 1)]);
-    assert_eq!(receipts(&centre, crate::limits::POLL_RECEIPT_MS), []);
+    assert_eq!(receipt_counts(&node, 0), [(2, 1)]);
+    assert_eq!(receipt_counts(&node, crate::limits::POLL_RECEIPT_MS), []);
 }
 
 #[test]
 fn receipts_beyond_the_limit_are_evicted_and_counted() {
-    let mut centre = fixture();
-    centre.publish("a", "one");
+    let mut node = fixture();
+    node.publish("a", "one");
     for number in 0..=crate::limits::POLL_RECEIPTS_MAX {
         let client_ip = number.to_string().into();
-        poll(&mut centre, 1, Poll { client_ip, ..poll_request(vec![item("a", "")]) });
+        poll(&mut node, 1, Poll { client_ip, ..poll_request(vec![item("a", "")]) });
     }
-    assert_eq!(receipts(&centre, 0), []);
+    assert_eq!(receipt_counts(&node, 0), []);
     assert_eq!(
-        centre.bench.home.listeners.polls.receipts.evicted,
+        node.core.home.listeners.polls.receipts.evicted,
         crate::limits::POLL_RECEIPTS_MAX as u64 + 1
     );
 }

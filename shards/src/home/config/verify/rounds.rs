@@ -31,7 +31,7 @@ impl ConfigListeners {
         keys: impl IntoIterator<Item = ConfigKey>,
     ) {
         let verifier = &mut self.verifier;
-        add_keys(&mut verifier.next_keys, keys);
+        add_keys_up_to_limit(&mut verifier.next_keys, keys);
         verifier.in_round.remove(&record);
         verifier.verified.remove(&record);
         verifier.next_round.insert(record);
@@ -79,10 +79,10 @@ impl ConfigListeners {
             *left -= 1;
             match self.verifier.verified.pop_first() {
                 Some(UnverifiedRecord::Listener(index)) => {
-                    self.listeners.release_listener(cx, index)
+                    self.listeners.finish_verification(cx, index)
                 }
                 Some(UnverifiedRecord::Poll(poll)) => {
-                    self.polls.release(poll, &cx.env.config_tables, turn)
+                    self.polls.mark_verified(poll, &cx.env.tables, turn)
                 }
                 Some(UnverifiedRecord::Watches(slot)) => return Some(slot),
                 None => break,
@@ -94,7 +94,7 @@ impl ConfigListeners {
         None
     }
 
-    pub(crate) fn send_deferred_responses(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
+    pub(crate) fn flush_deferred_responses(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         while !self.verifier.responses.is_empty() {
             self.send_deferred_response(cx, turn);
         }
@@ -117,7 +117,7 @@ impl ConfigListeners {
             }
             self.listeners.mark_verified(index);
             let client = cx.conns.client_labels(waiter, tag.as_deref());
-            let entry = cx.env.config_tables.for_client(key.name(), client.labels());
+            let entry = cx.env.tables.for_client(key.name(), client.labels());
             let served = entry.as_ref().and_then(|entry| entry.variant_for(client.labels()));
             served.map(|served| served.md5) != self.listeners.records()[index].client.md5
         });
@@ -132,7 +132,7 @@ impl ConfigListeners {
         verifier.started_round += 1;
         (verifier.is_in_flight, verifier.is_overdue) = (true, false);
         move_all(&mut verifier.next_round, &mut verifier.in_round);
-        add_keys(&mut verifier.round_keys, std::mem::take(&mut verifier.next_keys));
+        add_keys_up_to_limit(&mut verifier.round_keys, std::mem::take(&mut verifier.next_keys));
         let fits = verifier.round_keys.len() <= CONFIGS_PER_ROUND_MAX;
         let keys = fits.then(|| verifier.round_keys.iter().cloned().collect());
         cx.env.counters.configs.verify_overflows += u64::from(!fits);
@@ -141,7 +141,7 @@ impl ConfigListeners {
         let waiter = Waiter::for_verification(cx.env.home);
         let request =
             CoreRequest::ReadState { waiter, query: Box::new(StateQuery::SyncConfigs(keys)) };
-        cx.env.queues.send_or_queue(cx.env.map.raft_core(), request, turn);
+        cx.env.queues.send_mandatory(cx.env.map.raft_core(), request, turn);
     }
 
     pub(crate) fn on_round_result(&mut self, cx: &mut Context, result: &CallResult) {
@@ -174,7 +174,7 @@ impl ConfigListeners {
     }
 }
 
-fn add_keys(set: &mut BTreeSet<ConfigKey>, keys: impl IntoIterator<Item = ConfigKey>) {
+fn add_keys_up_to_limit(set: &mut BTreeSet<ConfigKey>, keys: impl IntoIterator<Item = ConfigKey>) {
     for key in keys {
         if set.len() > CONFIGS_PER_ROUND_MAX {
             break;

@@ -1,7 +1,7 @@
 use super::*;
 use crate::config::md5::{Md5, to_hex_or_empty};
 use crate::durable::query::{StateQuery, StateReply};
-use crate::home::config::fixture::{ConfigFixture, one_reply, pushes, request_id};
+use crate::home::config::fixture::{ConfigFixture, pushes, request_id, single_reply_json};
 use crate::home::fixture::requests;
 use crate::key::{ConfigName, ConnKey};
 use crate::limits::{
@@ -20,11 +20,11 @@ use serde_json::{Value, json};
 const WAIT_MS: u64 = VERIFY_WAIT_MS as u64 + 100;
 const NO_IDS: [&str; 0] = [];
 
-fn member_with_client() -> (ConfigFixture, ConnKey) {
+fn cluster_node_with_client() -> (ConfigFixture, ConnKey) {
     let settings = Settings { configs_may_lag: true, idle_ms: u32::MAX, ..Settings::default() };
     let mut node = ConfigFixture::new(settings);
     node.publish("a", "v1");
-    let conn = node.client(0);
+    let conn = node.connect_client(0);
     (node, conn)
 }
 
@@ -33,14 +33,14 @@ fn md5(content: &str) -> String {
 }
 
 fn drain_all(node: &mut ConfigFixture, mut effects: Vec<Effect>) -> Vec<Effect> {
-    while node.bench.home.has_work() {
-        effects.extend(node.bench.drain());
+    while node.core.home.has_work() {
+        effects.extend(node.core.drain());
     }
     effects
 }
 
 fn advance(node: &mut ConfigFixture, ms: u64) -> Vec<Effect> {
-    let effects = node.bench.advance(ms);
+    let effects = node.core.advance(ms);
     drain_all(node, effects)
 }
 
@@ -61,18 +61,18 @@ fn poll(node: &mut ConfigFixture, hold_ms: Option<u32>, copies: &[(&str, &str)])
     let items = copies.iter().map(item).collect();
     let poll = Box::new(Poll { items, client_ip: "192.0.2.2".into(), tag: None, hold_ms });
     let call = Call::Config(ConfigCall::Poll(poll));
-    let effects = node.bench.handle(Message::ApiCall { ticket: 1, call });
+    let effects = node.core.handle(Message::ApiCall { ticket: 1, call });
     drain_all(node, effects)
 }
 
 fn end_round(node: &mut ConfigFixture, is_confirmed: bool) -> Vec<Effect> {
-    assert!(node.bench.home.listeners.verifier.is_in_flight);
+    assert!(node.core.home.listeners.verifier.is_in_flight);
     let answer = match is_confirmed {
         true => CallResult::StateReply(Box::new(StateReply::UpToDate)),
         false => CallResult::Rejected(CallError::busy("no quorum")),
     };
-    let waiter = Waiter::for_verification(node.bench.home.cx.env.home);
-    let effects = node.bench.owner_reply(CoreReply::ApiReply { waiter, result: answer });
+    let waiter = Waiter::for_verification(node.core.home.cx.env.home);
+    let effects = node.core.deliver_reply(CoreReply::ApiReply { waiter, result: answer });
     drain_all(node, effects)
 }
 
@@ -81,7 +81,7 @@ fn data_id(value: &Value) -> String {
 }
 
 fn changed_ids(effects: &[Effect]) -> Vec<String> {
-    one_reply(effects)["changedConfigs"].as_array().unwrap().iter().map(data_id).collect()
+    single_reply_json(effects)["changedConfigs"].as_array().unwrap().iter().map(data_id).collect()
 }
 
 fn notified_ids(effects: &[Effect]) -> Vec<String> {
@@ -100,20 +100,20 @@ fn poll_result(effects: &[Effect]) -> Option<Vec<&str>> {
 
 #[test]
 fn new_clients_and_ordinary_changes_need_no_verification() {
-    let (mut node, conn) = member_with_client();
+    let (mut node, conn) = cluster_node_with_client();
     assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "")])), ["a"]);
     assert_eq!(poll_result(&poll(&mut node, Some(30_000), &[("a", "")])).unwrap(), ["a"]);
     assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "v1")])), NO_IDS);
     let effects = node.publish("a", "v2");
     assert_eq!(notified_ids(&effects), ["a"]);
-    node.bench.ack(conn, request_id(&pushes(&effects)[0]), true);
+    node.core.ack(conn, request_id(&pushes(&effects)[0]), true);
     assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "v1")])), ["a"]);
-    assert_eq!(node.bench.home.listeners.verifier.started_round, 0);
+    assert_eq!(node.core.home.listeners.verifier.started_round, 0);
 }
 
 #[test]
 fn listen_response_waits_for_verification_and_uses_the_latest_state() {
-    let (mut node, conn) = member_with_client();
+    let (mut node, conn) = cluster_node_with_client();
     let effects = listen(&mut node, conn, &[("a", "v3"), ("deleted", "x")]);
     assert_eq!((effects.len(), requests(&effects).len()), (1, 1));
     assert_eq!(node.publish("a", "v2"), [], "older than the client's copy");
@@ -122,33 +122,33 @@ fn listen_response_waits_for_verification_and_uses_the_latest_state() {
     assert_eq!(changed_ids(&effects), ["deleted"]);
     assert_eq!(notified_ids(&effects), NO_IDS);
     assert_eq!(notified_ids(&node.publish("a", "v4")), ["a"]);
-    assert_eq!(node.bench.home.cx.env.counters.configs.withheld, 0);
+    assert_eq!(node.core.home.cx.env.counters.configs.withheld, 0);
 }
 
 #[test]
 fn verification_request_lists_each_config_until_it_is_confirmed() {
-    let named = |effects: &[Effect]| {
+    let requested_ids = |effects: &[Effect]| {
         let [CoreRequest::ReadState { query, .. }] = requests(effects)[..] else { panic!() };
         let StateQuery::SyncConfigs(keys) = &**query else { panic!("{query:?}") };
         keys.as_ref().map(|keys| keys.iter().map(|it| it.name().data_id).collect::<String>())
     };
-    let (mut node, conn) = member_with_client();
-    assert_eq!(named(&listen(&mut node, conn, &[("a", "v0"), ("new", "")])).unwrap(), "a");
+    let (mut node, conn) = cluster_node_with_client();
+    assert_eq!(requested_ids(&listen(&mut node, conn, &[("a", "v0"), ("new", "")])).unwrap(), "a");
     poll(&mut node, Some(30_000), &[("b", "x"), ("a", "v1")]);
-    assert_eq!(named(&end_round(&mut node, true)).unwrap(), "b");
+    assert_eq!(requested_ids(&end_round(&mut node, true)).unwrap(), "b");
     end_round(&mut node, false);
-    assert_eq!(named(&advance(&mut node, WAIT_MS)).unwrap(), "b");
+    assert_eq!(requested_ids(&advance(&mut node, WAIT_MS)).unwrap(), "b");
     for number in 0..CONFIGS_PER_ROUND_MAX + 10 {
         listen(&mut node, conn, &[(&number.to_string(), "x")]);
     }
-    assert_eq!(node.bench.home.listeners.verifier.next_keys.len(), CONFIGS_PER_ROUND_MAX + 1);
-    assert_eq!(named(&end_round(&mut node, true)), None);
-    assert_eq!(node.bench.home.cx.env.counters.configs.verify_overflows, 1);
+    assert_eq!(node.core.home.listeners.verifier.next_keys.len(), CONFIGS_PER_ROUND_MAX + 1);
+    assert_eq!(requested_ids(&end_round(&mut node, true)), None);
+    assert_eq!(node.core.home.cx.env.counters.configs.verify_overflows, 1);
 }
 
 #[test]
 fn verification_round_excludes_requests_that_arrive_during_it() {
-    let (mut node, conn) = member_with_client();
+    let (mut node, conn) = cluster_node_with_client();
     listen(&mut node, conn, &[("a", "v0")]);
     assert_eq!(listen(&mut node, conn, &[("b", "x")]), []);
     assert_eq!(changed_ids(&end_round(&mut node, true)), ["a"]);
@@ -157,26 +157,26 @@ fn verification_round_excludes_requests_that_arrive_during_it() {
 
 #[test]
 fn notifications_are_withheld_until_the_quorum_returns() {
-    let (mut node, conn) = member_with_client();
+    let (mut node, conn) = cluster_node_with_client();
     node.publish("starts", "x");
     listen(&mut node, conn, &[("a", "v0"), ("new", "x"), ("starts", "")]);
     assert_eq!(changed_ids(&advance(&mut node, WAIT_MS)), ["starts"]);
     // Neither a query nor another listen request ends the wait for verification.
     node.request(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
     assert_eq!(changed_ids(&listen(&mut node, conn, &[("new", "x"), ("deleted", "x")])), NO_IDS);
-    assert_eq!(node.bench.home.cx.env.counters.configs.withheld, 4);
+    assert_eq!(node.core.home.cx.env.counters.configs.withheld, 4);
     assert_eq!(requests(&end_round(&mut node, false)).len(), 1);
     assert_eq!(end_round(&mut node, false), [], "an immediate failure is retried later");
     assert_eq!(requests(&advance(&mut node, WAIT_MS)).len(), 1);
     assert_eq!(node.publish("new", "x"), []);
     assert_eq!(notified_ids(&end_round(&mut node, true)), ["a", "deleted"]);
-    assert!(!node.bench.home.listeners.verifier.is_in_flight);
-    assert_eq!(node.bench.home.cx.env.counters.configs.repeated, 0);
+    assert!(!node.core.home.listeners.verifier.is_in_flight);
+    assert_eq!(node.core.home.cx.env.counters.configs.repeated, 0);
 }
 
 #[test]
 fn unverified_gray_variant_is_not_notified() {
-    let (mut node, conn) = member_with_client();
+    let (mut node, conn) = cluster_node_with_client();
     node.publish_with("a", "gray", r#""betaIps":"192.0.2.2""#);
     listen(&mut node, conn, &[("a", "v1")]);
     assert_eq!(changed_ids(&end_round(&mut node, false)), NO_IDS);
@@ -186,7 +186,7 @@ fn unverified_gray_variant_is_not_notified() {
 
 #[test]
 fn long_poll_is_held_until_its_md5s_are_verified() {
-    let (mut node, _) = member_with_client();
+    let (mut node, _) = cluster_node_with_client();
     assert_eq!(poll_result(&poll(&mut node, Some(30_000), &[("a", "v3"), ("deleted", "x")])), None);
     assert_eq!(poll_result(&end_round(&mut node, false)), None);
     assert_eq!(poll_result(&advance(&mut node, WAIT_MS)), None);
@@ -202,7 +202,7 @@ fn long_poll_is_held_until_its_md5s_are_verified() {
 
 #[test]
 fn immediate_poll_waits_for_at_most_one_verification_round() {
-    let (mut node, _) = member_with_client();
+    let (mut node, _) = cluster_node_with_client();
     assert_eq!(poll_result(&poll(&mut node, None, &[("a", "v0")])), None);
     assert_eq!(poll_result(&end_round(&mut node, true)).unwrap(), ["a"]);
     assert_eq!(poll_result(&poll(&mut node, Some(30_000), &[("new", "x"), ("a", "")])), None);
@@ -210,7 +210,7 @@ fn immediate_poll_waits_for_at_most_one_verification_round() {
     assert_eq!(poll_result(&poll(&mut node, None, &[("a", "v2")])).unwrap(), NO_IDS);
 }
 
-fn watch(node: &mut ConfigFixture, conn: ConnKey, known: &[String]) -> Vec<Effect> {
+fn fuzzy_watch(node: &mut ConfigFixture, conn: ConnKey, known: &[String]) -> Vec<Effect> {
     let request = json!({
         "groupKeyPattern": "public>>g>>*", "watchType": "WATCH", "receivedGroupKeys": known,
     });
@@ -220,9 +220,9 @@ fn watch(node: &mut ConfigFixture, conn: ConnKey, known: &[String]) -> Vec<Effec
 
 #[test]
 fn fuzzy_watch_reports_deletions_only_after_verification() {
-    let (mut node, conn) = member_with_client();
+    let (mut node, conn) = cluster_node_with_client();
     let known = ["a", "new", "deleted"].map(|name| format!("{name}+g+public"));
-    assert_eq!(pushes(&watch(&mut node, conn, &known)), []);
+    assert_eq!(pushes(&fuzzy_watch(&mut node, conn, &known)), []);
     assert_eq!(pushes(&end_round(&mut node, false)), []);
     advance(&mut node, WAIT_MS);
     node.publish("new", "x");
@@ -232,22 +232,22 @@ fn fuzzy_watch_reports_deletions_only_after_verification() {
 }
 
 #[test]
-fn deferred_responses_and_names_are_limited() {
-    let (mut node, conn) = member_with_client();
+fn deferred_responses_and_unverified_names_are_limited() {
+    let (mut node, conn) = cluster_node_with_client();
     let known: Vec<_> =
         (0..=UNVERIFIED_NAMES_PER_CONNECTION_MAX).map(|name| format!("{name}+g+public")).collect();
-    watch(&mut node, conn, &known);
-    assert_eq!(node.bench.home.cx.env.counters.configs.verify_overflows, 1);
+    fuzzy_watch(&mut node, conn, &known);
+    assert_eq!(node.core.home.cx.env.counters.configs.verify_overflows, 1);
     for _ in 0..DEFERRED_CONTEXTS_PER_CORE_MAX / 64 {
         assert_eq!(listen(&mut node, conn, &[("a", "v0"); 64]), []);
     }
     assert_eq!(changed_ids(&listen(&mut node, conn, &[("a", "v0")])), NO_IDS);
-    assert_eq!(node.bench.home.cx.env.counters.configs.verify_overflows, 2);
+    assert_eq!(node.core.home.cx.env.counters.configs.verify_overflows, 2);
 }
 
 #[test]
-fn a_node_that_stops_sends_its_deferred_responses() {
-    let (mut node, conn) = member_with_client();
+fn shutdown_sends_deferred_responses() {
+    let (mut node, conn) = cluster_node_with_client();
     listen(&mut node, conn, &[("a", "v2")]);
-    assert_eq!(changed_ids(&node.bench.handle(Message::Stopping)), NO_IDS);
+    assert_eq!(changed_ids(&node.core.handle(Message::Stopping)), NO_IDS);
 }

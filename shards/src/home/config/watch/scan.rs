@@ -5,7 +5,7 @@ use crate::auth::resource::for_config;
 use crate::config::class::ConfigClass;
 use crate::home::config::ConfigListeners;
 use crate::home::config::verify::UnverifiedRecord;
-use crate::home::config::watch::{Scan, Scans, exists, parse_group_key};
+use crate::home::config::watch::{WatchScan, WatchScans, config_exists, parse_group_key};
 use crate::home::conns::connection::ConnectionResources;
 use crate::home::conns::{Close, Connections};
 use crate::home::context::Context;
@@ -44,8 +44,8 @@ impl FuzzyModule for Configs {
         }
     }
 
-    fn watches(links: &mut ConnectionResources) -> &mut Option<Box<ConnWatches<ConfigKey>>> {
-        &mut links.config_fuzzy
+    fn watches(resources: &mut ConnectionResources) -> &mut Option<Box<ConnWatches<ConfigKey>>> {
+        &mut resources.config_fuzzy
     }
 
     fn timer(slot: u32) -> Timer {
@@ -64,7 +64,7 @@ impl FuzzyModule for Configs {
     }
 
     fn is_deleted(cx: &Context, key: &ConfigKey) -> bool {
-        !exists(&cx.env.config_tables, key)
+        !config_exists(&cx.env.tables, key)
     }
 
     fn sync_message(request_id: u64, sync: &FuzzySync<'_, ConfigKey>) -> Body {
@@ -76,7 +76,7 @@ impl FuzzyModule for Configs {
     }
 }
 
-impl Scans {
+impl WatchScans {
     pub(crate) fn handle_fuzzy_op(
         &mut self,
         cx: &mut Context,
@@ -103,7 +103,7 @@ impl Scans {
         }
         watches.watch(cx, waiter.conn, &watch.pattern)?;
         let found = BTreeSet::new();
-        self.queue.push_back(Scan {
+        self.queue.push_back(WatchScan {
             waiter,
             watch,
             pattern,
@@ -134,7 +134,7 @@ impl Scans {
     }
 
     /// Adds a newly created config to the running scans, which may have passed its slot.
-    pub(crate) fn add_to_scans(&mut self, key: &ConfigKey) {
+    pub(crate) fn on_config_created(&mut self, key: &ConfigKey) {
         for scan in self.queue.iter_mut().filter(|scan| scan.pattern.matches(key)) {
             scan.matches.insert(key.clone());
         }
@@ -152,7 +152,7 @@ impl Scans {
     ) -> bool {
         let mut is_resync = false;
         let is_match =
-            |scan: &Scan| scan.waiter.conn == waiter.conn && *scan.watch.pattern == *pattern;
+            |scan: &WatchScan| scan.waiter.conn == waiter.conn && *scan.watch.pattern == *pattern;
         while let Some(at) = self.queue.iter().position(is_match) {
             let scan = self.queue.remove(at).expect("found above");
             is_resync |= scan.watch.initializing;
@@ -174,16 +174,16 @@ impl Scans {
         }
         let max = cx.env.settings.config.fuzzy_matches_max;
         let slot = scan.waiter.conn.slot;
-        scan.step(&cx.env.config_tables, max, |key| cx.conns.is_visible(&cx.env, slot, key));
+        scan.step(&cx.env.tables, max, |key| cx.conns.is_visible(&cx.env, slot, key));
         if scan.next_slot < SLOTS {
             self.queue.push_back(scan);
             return Ok(());
         }
-        let Scan { waiter, watch, pattern, is_resync, matches: mut found, hidden, .. } = scan;
+        let WatchScan { waiter, watch, pattern, is_resync, matches: mut found, hidden, .. } = scan;
         found.extend(hidden);
         // Drop configs deleted during the scan: their deletion may already have been pushed.
         found.retain(|key| {
-            exists(&cx.env.config_tables, key)
+            config_exists(&cx.env.tables, key)
                 && may_disclose::<Configs>(cx, slot, key, NameChange::Added)
         });
         let is_truncated = found.len() > max;
@@ -198,14 +198,14 @@ impl Scans {
         } else {
             response::config::fuzzy_watch_ok()
         };
-        let known = known_names(&watch, &pattern);
+        let known = client_reported_names(&watch, &pattern);
         let is_new = |key: &&ConfigKey| is_resync || !known.contains(*key);
         let added = found.iter().filter(is_new).map(|key| (key.clone(), NameChange::Added));
         let mut differences: Vec<_> = added.collect();
         if !is_truncated {
             // A hidden config is reported like a missing one.
             let is_deleted = |key: &ConfigKey| {
-                !exists(&cx.env.config_tables, key) || !cx.conns.is_visible(&cx.env, slot, key)
+                !config_exists(&cx.env.tables, key) || !cx.conns.is_visible(&cx.env, slot, key)
             };
             let deleted: Vec<_> = known.into_iter().filter(is_deleted).collect();
             if cx.env.settings.configs_may_lag && !deleted.is_empty() {
@@ -217,17 +217,17 @@ impl Scans {
         cx.conns.respond(waiter, body, turn);
         // A client that restarts its synchronisation discards what it received before the response,
         // so pending changes are sent again.
-        let tables = cx.env.config_tables.clone();
+        let tables = cx.env.tables.clone();
         let hidden = cx.conns.hidden_items(&cx.env, slot, pattern.namespace());
         let current = |key: &ConfigKey| {
             let name = key.name();
             let is_hidden =
                 hidden.as_ref().is_some_and(|it| it.has_config(name.group, name.data_id));
-            let is_listed = exists(&tables, key) && !is_hidden;
+            let is_listed = config_exists(&tables, key) && !is_hidden;
             let change = if is_listed { NameChange::Added } else { NameChange::Deleted };
             pattern.matches(key).then_some(change)
         };
-        watches.refresh(cx, waiter.conn, current, turn);
+        watches.resend_pending_changes(cx, waiter.conn, current, turn);
         watches.on_watch_reply(cx, waiter.conn, &watch, differences, turn)
     }
 
@@ -240,9 +240,8 @@ impl Scans {
     ) {
         let watched: BTreeSet<_> = watches.patterns().namespaces().collect();
         self.linked.retain(|key| watched.contains(key.name().namespace));
-        self.linked.extend(
-            found.iter().filter(|key| !cx.env.config_tables.has_formal(key.name())).cloned(),
-        );
+        self.linked
+            .extend(found.iter().filter(|key| !cx.env.tables.has_formal(key.name())).cloned());
     }
 
     /// Defers deletions, because the client may have configs that this node has yet to receive.
@@ -269,7 +268,7 @@ impl Connections {
     }
 
     pub(crate) fn is_visible(&self, env: &Env, slot: u32, key: &ConfigKey) -> bool {
-        let (connection, tables) = (self.at(slot), &env.config_tables);
+        let (connection, tables) = (self.at(slot), &env.tables);
         !self.may_be_hidden(slot, key) || self.may_read(connection, tables, &for_config(key))
     }
 }
@@ -282,16 +281,16 @@ impl FuzzyWatches<Configs> {
         slot: u32,
         turn: &mut Turn<'_>,
     ) -> Result<(), Close> {
-        let tables = cx.env.config_tables.clone();
+        let tables = cx.env.tables.clone();
         let Some(fuzzy) = watches_mut::<Configs>(&mut cx.conns, slot) else { return Ok(()) };
-        fuzzy.release_deletions(|key| exists(&tables, key), turn.run_time_ms);
+        fuzzy.release_deletions(|key| config_exists(&tables, key), turn.run_time_ms);
         self.close_on_overflow(cx, slot)?;
-        self.resume(cx, slot);
+        self.mark_ready(cx, slot);
         Ok(())
     }
 }
 
-fn known_names(watch: &Watch, pattern: &Pattern) -> BTreeSet<ConfigKey> {
+fn client_reported_names(watch: &Watch, pattern: &Pattern) -> BTreeSet<ConfigKey> {
     let keys = watch.known.iter().filter_map(|text| parse_group_key(text));
     keys.filter(|key| pattern.matches(key)).collect()
 }

@@ -1,4 +1,4 @@
-use crate::home::config::fixture::{ConfigFixture, one_reply, pushes, request_id};
+use crate::home::config::fixture::{ConfigFixture, pushes, request_id, single_reply_json};
 use crate::key::ConnKey;
 use crate::message::effect::Effect;
 use crate::settings::Settings;
@@ -10,10 +10,10 @@ fn fixture() -> ConfigFixture {
     ConfigFixture::new(Settings { idle_ms: u32::MAX, ..Settings::default() })
 }
 
-fn run_until_idle(centre: &mut ConfigFixture) -> Vec<Effect> {
+fn run_until_idle(node: &mut ConfigFixture) -> Vec<Effect> {
     let mut all = Vec::new();
-    while centre.bench.home.has_work() {
-        all.extend(centre.bench.drain());
+    while node.core.home.has_work() {
+        all.extend(node.core.drain());
     }
     all
 }
@@ -25,24 +25,24 @@ fn watch_request(pattern: &str, known: &str, initializing: bool) -> String {
     )
 }
 
-fn watch_and_ack(centre: &mut ConfigFixture, conn: ConnKey, json: &str) -> (Value, Vec<Value>) {
-    let mut effects = centre.call(conn, Kind::ConfigFuzzyWatch, json);
-    effects.extend(run_until_idle(centre));
+fn watch_and_ack(node: &mut ConfigFixture, conn: ConnKey, json: &str) -> (Value, Vec<Value>) {
+    let mut effects = node.call(conn, Kind::ConfigFuzzyWatch, json);
+    effects.extend(run_until_idle(node));
     let mut received = Vec::new();
-    let mut round = pushes(&effects);
-    while !round.is_empty() {
-        for push in round.drain(..) {
-            centre.bench.ack(push.0, request_id(&push), true);
+    let mut batch = pushes(&effects);
+    while !batch.is_empty() {
+        for push in batch.drain(..) {
+            node.core.ack(push.0, request_id(&push), true);
             received.push(push.2);
         }
-        let next = centre.bench.advance(32);
-        round = pushes(&next);
+        let next = node.core.advance(32);
+        batch = pushes(&next);
     }
-    (one_reply(&effects), received)
+    (single_reply_json(&effects), received)
 }
 
 /// For each message: its kind, batch number, batch count, and counts of added and deleted names.
-fn summary(received: &[Value]) -> Vec<(String, u64, u64, usize, usize)> {
+fn summarize_syncs(received: &[Value]) -> Vec<(String, u64, u64, usize, usize)> {
     let summarize = |sync: &Value| {
         let mut counts = BTreeMap::new();
         for context in sync["contexts"].as_array().into_iter().flatten() {
@@ -60,26 +60,26 @@ fn summary(received: &[Value]) -> Vec<(String, u64, u64, usize, usize)> {
 /// As in Nacos, 45 configs take three batches and the final message.
 #[test]
 fn initial_watch_receives_all_names_in_batches() {
-    let mut centre = fixture();
+    let mut node = fixture();
     for number in 0..45 {
-        centre.publish(&format!("w{number}"), "1");
+        node.publish(&format!("w{number}"), "1");
     }
-    centre.publish("other", "1");
-    let conn = centre.client(1);
+    node.publish("other", "1");
+    let conn = node.connect_client(1);
     let (response, received) =
-        watch_and_ack(&mut centre, conn, &watch_request("public>>g>>w*", "", true));
+        watch_and_ack(&mut node, conn, &watch_request("public>>g>>w*", "", true));
     assert_eq!(response["resultCode"], 200);
     let init = |current, names| ("INIT_NOTIFY".to_owned(), current, 3, names, 0);
     let finish = ("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0);
-    assert_eq!(summary(&received), [init(1, 20), init(2, 20), init(3, 5), finish]);
+    assert_eq!(summarize_syncs(&received), [init(1, 20), init(2, 20), init(3, 5), finish]);
 }
 
 #[test]
 fn created_and_deleted_names_are_pushed() {
-    let mut centre = fixture();
-    let conn = centre.client(1);
-    let (_, received) = watch_and_ack(&mut centre, conn, &watch_request(">>g>>w*", "", true));
-    assert_eq!(summary(&received), [("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0)]);
+    let mut node = fixture();
+    let conn = node.connect_client(1);
+    let (_, received) = watch_and_ack(&mut node, conn, &watch_request(">>g>>w*", "", true));
+    assert_eq!(summarize_syncs(&received), [("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0)]);
     let change = |effects: &[Effect]| {
         let pushes = pushes(effects);
         let text = |push: &(ConnKey, &str, Value)| {
@@ -87,83 +87,83 @@ fn created_and_deleted_names_are_pushed() {
         };
         pushes.iter().map(text).collect::<Vec<_>>()
     };
-    let created = centre.publish("w1", "1");
+    let created = node.publish("w1", "1");
     assert_eq!(change(&created), ["CONFIG_CHANGED \"w1+g+public\""]);
     assert_eq!(
-        change(&centre.publish("w1", "2")),
+        change(&node.publish("w1", "2")),
         [] as [String; 0],
         "a content change is not pushed"
     );
-    assert_eq!(change(&centre.publish("x1", "1")), [] as [String; 0]);
+    assert_eq!(change(&node.publish("x1", "1")), [] as [String; 0]);
     // The first message was not acknowledged: the newer change replaces it.
-    assert_eq!(change(&centre.remove("w1")), ["DELETE_CONFIG \"w1+g+public\""]);
+    assert_eq!(change(&node.remove("w1")), ["DELETE_CONFIG \"w1+g+public\""]);
     // An unacknowledged message is resent.
-    assert_eq!(change(&centre.bench.advance(5_100)), ["DELETE_CONFIG \"w1+g+public\""]);
+    assert_eq!(change(&node.core.advance(5_100)), ["DELETE_CONFIG \"w1+g+public\""]);
 }
 
 #[test]
 fn reconnecting_client_receives_only_the_difference() {
-    let mut centre = fixture();
-    centre.publish("w1", "1");
-    centre.publish("w2", "1");
-    let conn = centre.client(1);
+    let mut node = fixture();
+    node.publish("w1", "1");
+    node.publish("w2", "1");
+    let conn = node.connect_client(1);
     let known = r#""w2+g+public","w3+g+public","x9+g+public""#;
     let (_, received) =
-        watch_and_ack(&mut centre, conn, &watch_request("public>>g>>w*", known, false));
-    assert_eq!(summary(&received), [("DIFF_SYNC_NOTIFY".to_owned(), 1, 1, 1, 1)]);
-    let conn = centre.client(2);
+        watch_and_ack(&mut node, conn, &watch_request("public>>g>>w*", known, false));
+    assert_eq!(summarize_syncs(&received), [("DIFF_SYNC_NOTIFY".to_owned(), 1, 1, 1, 1)]);
+    let conn = node.connect_client(2);
     let known = r#""w1+g+public","w2+g+public""#;
     let (_, received) =
-        watch_and_ack(&mut centre, conn, &watch_request("public>>g>>w*", known, false));
-    assert_eq!(summary(&received), []);
+        watch_and_ack(&mut node, conn, &watch_request("public>>g>>w*", known, false));
+    assert_eq!(summarize_syncs(&received), []);
 }
 
 #[test]
-fn exceeded_limits_return_error_codes_and_keep_the_watch() {
+fn exceeding_watch_limits_returns_an_error_and_keeps_the_watch() {
     let mut settings = Settings { idle_ms: u32::MAX, ..Settings::default() };
     settings.config.fuzzy_matches_max = 3;
     settings.config.fuzzy_patterns_max = 2;
-    let mut centre = ConfigFixture::new(settings);
+    let mut node = ConfigFixture::new(settings);
     for number in 0..5 {
-        centre.publish(&format!("w{number}"), "1");
+        node.publish(&format!("w{number}"), "1");
     }
-    let conn = centre.client(1);
+    let conn = node.connect_client(1);
     // Deletions are not sent: beyond the limit, a name that was not sent may still exist.
     let json = watch_request("public>>g>>w*", r#""w77+g+public""#, true);
-    let (response, received) = watch_and_ack(&mut centre, conn, &json);
+    let (response, received) = watch_and_ack(&mut node, conn, &json);
     assert_eq!((&response["errorCode"], &response["resultCode"]), (&50_311.into(), &500.into()));
     let finish = ("FINISH_INIT_NOTIFY".to_owned(), 0, 0, 0, 0);
-    assert_eq!(summary(&received), [("INIT_NOTIFY".to_owned(), 1, 1, 3, 0), finish]);
-    assert_eq!(pushes(&centre.publish("w9", "1")).len(), 1, "the watch stays");
-    watch_and_ack(&mut centre, conn, &watch_request("public>>g>>x*", "", true));
+    assert_eq!(summarize_syncs(&received), [("INIT_NOTIFY".to_owned(), 1, 1, 3, 0), finish]);
+    assert_eq!(pushes(&node.publish("w9", "1")).len(), 1, "the watch stays");
+    watch_and_ack(&mut node, conn, &watch_request("public>>g>>x*", "", true));
     let refused =
-        centre.request(conn, Kind::ConfigFuzzyWatch, &watch_request("public>>g>>y*", "", true));
+        node.request(conn, Kind::ConfigFuzzyWatch, &watch_request("public>>g>>y*", "", true));
     assert_eq!(refused["errorCode"], 50_310);
-    let again = watch_and_ack(&mut centre, conn, &watch_request("public>>g>>x*", "", true));
+    let again = watch_and_ack(&mut node, conn, &watch_request("public>>g>>x*", "", true));
     assert_eq!(again.0["resultCode"], 200, "an existing pattern does not count again");
 }
 
 #[test]
 fn cancelled_watch_receives_no_pushes() {
-    let mut centre = fixture();
-    let conn = centre.client(1);
-    watch_and_ack(&mut centre, conn, &watch_request("public>>g>>*", "", true));
+    let mut node = fixture();
+    let conn = node.connect_client(1);
+    watch_and_ack(&mut node, conn, &watch_request("public>>g>>*", "", true));
     let cancel = r#"{"groupKeyPattern":"public>>g>>*","watchType":"CANCEL_WATCH"}"#;
-    assert_eq!(centre.request(conn, Kind::ConfigFuzzyWatch, cancel)["resultCode"], 200);
-    assert_eq!(pushes(&centre.publish("w1", "1")), []);
+    assert_eq!(node.request(conn, Kind::ConfigFuzzyWatch, cancel)["resultCode"], 200);
+    assert_eq!(pushes(&node.publish("w1", "1")), []);
     // A watch cancelled before its response: both requests get a response, and nothing is pushed.
-    let sent = centre.call(conn, Kind::ConfigFuzzyWatch, &watch_request("public>>g>>*", "", true));
+    let sent = node.call(conn, Kind::ConfigFuzzyWatch, &watch_request("public>>g>>*", "", true));
     assert_eq!(sent, []);
-    let answers = centre.call(conn, Kind::ConfigFuzzyWatch, cancel);
+    let answers = node.call(conn, Kind::ConfigFuzzyWatch, cancel);
     assert_eq!(answers.len(), 2);
-    assert_eq!(run_until_idle(&mut centre), []);
-    assert_eq!(pushes(&centre.publish("w2", "1")), []);
+    assert_eq!(run_until_idle(&mut node), []);
+    assert_eq!(pushes(&node.publish("w2", "1")), []);
 }
 
 #[test]
 fn invalid_patterns_and_types_are_rejected() {
-    let mut centre = fixture();
-    let conn = centre.client(1);
+    let mut node = fixture();
+    let conn = node.connect_client(1);
     for (json, code) in [
         (r#"{"watchType":"WATCH"}"#, 400),
         (r#"{"groupKeyPattern":"a>>b","watchType":"WATCH"}"#, 400),
@@ -171,7 +171,7 @@ fn invalid_patterns_and_types_are_rejected() {
         (r#"{"groupKeyPattern":"public>>*>>*"}"#, 500),
         (r#"{"groupKeyPattern":"public>>*>>*","watchType":"LOOK"}"#, 500),
     ] {
-        let answer = centre.request(conn, Kind::ConfigFuzzyWatch, json);
+        let answer = node.request(conn, Kind::ConfigFuzzyWatch, json);
         assert_eq!(answer["errorCode"], code, "{json}");
     }
 }

@@ -9,9 +9,9 @@ use nacre_proto::request::Request;
 
 #[test]
 fn setup_is_acknowledged_only_if_it_has_abilities() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.connect(1);
-    let effects = bench.set_up(conn, "naming", true);
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect(1);
+    let effects = core.set_up(conn, "naming", true);
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(body.kind, "SetupAckRequest");
     let text = text(body);
@@ -20,49 +20,49 @@ fn setup_is_acknowledged_only_if_it_has_abilities() {
     let abilities = format!(r#""abilityTable":{{{enabled},{disabled}}}"#);
     assert!(text.contains(&abilities), "{text}");
     assert!(!text.contains("requestId"), "{text}");
-    assert_eq!(bench.set_up(conn, "naming", true).len(), 1, "a second setup is acknowledged, too");
+    assert_eq!(core.set_up(conn, "naming", true).len(), 1, "a second setup is acknowledged, too");
 
-    let old = bench.connect(2);
-    assert_eq!(bench.set_up(old, "naming", false), []);
-    assert_eq!(bench.home.cx.env.counters.modules[0], 2);
+    let old = core.connect(2);
+    assert_eq!(core.set_up(old, "naming", false), []);
+    assert_eq!(core.home.cx.env.counters.modules[0], 2);
 }
 
 #[test]
 fn only_sdk_connections_are_closed_during_startup() {
     for (source, closed) in [("sdk", true), ("cluster", false), ("", false)] {
-        let mut bench = Fixture::starting(Settings::default());
-        let conn = bench.connect(1);
+        let mut core = Fixture::starting(Settings::default());
+        let conn = core.connect(1);
         let setup = setup(source, "naming", false);
-        let effects = bench.handle(Message::Setup { conn, client_ip: "", setup });
+        let effects = core.handle(Message::Setup { conn, client_ip: "", setup });
         let close = Effect::Close { conn, reason: CloseReason::Starting };
         assert_eq!(effects, if closed { vec![close] } else { vec![] }, "{source}");
     }
 }
 
 #[test]
-fn closing_connection_returns_301_until_disconnected() {
-    let mut bench = Fixture::starting(Settings::default());
-    let conn = bench.connect(1);
-    bench.set_up(conn, "naming", false);
-    bench.handle(Message::Started);
-    assert_eq!(bench.set_up(conn, "naming", true), []);
-    let (_, text, _) = only_reply(&bench.call(conn, 1, Request::HealthCheck));
+fn closing_connection_returns_error_301_until_disconnected() {
+    let mut core = Fixture::starting(Settings::default());
+    let conn = core.connect(1);
+    core.set_up(conn, "naming", false);
+    core.handle(Message::Started);
+    assert_eq!(core.set_up(conn, "naming", true), []);
+    let (_, text, _) = only_reply(&core.call(conn, 1, Request::HealthCheck));
     assert!(text.contains("301"), "{text}");
-    assert_eq!(bench.handle(Message::Disconnected { conn }), []);
-    assert_eq!(bench.home.cx.conns.table().len(), 0);
+    assert_eq!(core.handle(Message::Disconnected { conn }), []);
+    assert_eq!(core.home.cx.conns.table().len(), 0);
 }
 
 #[test]
 fn disconnect_withdraws_publications_and_subscriptions() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_client(1);
     for n in 0..3 {
-        bench.register(conn, &service(n), "registerInstance");
+        core.register(conn, &service(n), "registerInstance");
     }
-    bench.register(conn, &service(1), "deregisterInstance");
-    bench.subscribe(conn, &service(5), true);
-    bench.confirm_subscribe(conn, &service(5), 1);
-    let effects = bench.handle(Message::Disconnected { conn });
+    core.register(conn, &service(1), "deregisterInstance");
+    core.subscribe(conn, &service(5), true);
+    core.confirm_subscribe(conn, &service(5), 1);
+    let effects = core.handle(Message::Disconnected { conn });
     let waiter = Waiter::without_response(conn);
     let expected = [
         CoreRequest::NoSubscribers { service: service(5) },
@@ -70,11 +70,11 @@ fn disconnect_withdraws_publications_and_subscriptions() {
         CoreRequest::Withdraw { waiter, service: service(2) },
     ];
     assert_eq!(requests(&effects), expected.iter().collect::<Vec<_>>());
-    assert_eq!(bench.home.cx.env.counters.modules, [0; Module::ALL.len()]);
-    assert!(bench.home.cx.conns.profiles().is_empty() && bench.home.cx.conns.table().is_empty());
-    assert!(bench.home.subscriptions.topics().is_empty());
+    assert_eq!(core.home.cx.env.counters.modules, [0; Module::ALL.len()]);
+    assert!(core.home.cx.conns.profiles().is_empty() && core.home.cx.conns.table().is_empty());
+    assert!(core.home.subscriptions.topics().is_empty());
     assert_eq!(
-        bench.handle(Message::Disconnected { conn }),
+        core.handle(Message::Disconnected { conn }),
         [],
         "a second disconnect has no effect"
     );
@@ -82,40 +82,38 @@ fn disconnect_withdraws_publications_and_subscriptions() {
 
 #[test]
 fn many_publications_are_withdrawn_in_slices() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_client(1);
     for n in 0..2 * WITHDRAWALS_PER_TURN_MAX + 1 {
-        bench.register(conn, &service(n), "registerInstance");
+        core.register(conn, &service(n), "registerInstance");
     }
-    let mut slices = vec![requests(&bench.handle(Message::Disconnected { conn })).len()];
-    while bench.home.has_work() {
-        slices.push(requests(&bench.drain()).len());
+    let mut slices = vec![requests(&core.handle(Message::Disconnected { conn })).len()];
+    while core.home.has_work() {
+        slices.push(requests(&core.drain()).len());
     }
     assert_eq!(slices, [WITHDRAWALS_PER_TURN_MAX, WITHDRAWALS_PER_TURN_MAX, 1]);
 }
 
 #[test]
-fn reused_slot_inherits_no_state() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
-    bench.register(conn, &service(0), "registerInstance");
-    bench.handle(Message::Disconnected { conn });
+fn reused_connection_slot_inherits_no_state() {
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_client(1);
+    core.register(conn, &service(0), "registerInstance");
+    core.handle(Message::Disconnected { conn });
     let next = crate::key::ConnKey { generation: 2, ..conn_key(1) };
     let peer = "10.0.0.8:1".parse().unwrap();
-    bench.handle(Message::Connected { conn: next, peer, id_ms: 43 });
-    assert_eq!(bench.register(conn, &service(0), "registerInstance"), []);
-    assert_eq!(bench.handle(Message::Disconnected { conn }), []);
-    assert_eq!(bench.handle(Message::Disconnected { conn: next }), []);
+    core.handle(Message::Connected { conn: next, peer, id_ms: 43 });
+    assert_eq!(core.register(conn, &service(0), "registerInstance"), []);
+    assert_eq!(core.handle(Message::Disconnected { conn }), []);
+    assert_eq!(core.handle(Message::Disconnected { conn: next }), []);
 }
 
 #[test]
 fn disconnect_during_shutdown_withdraws_nothing() {
-    let mut bench = Fixture::new(Settings::default());
-    let conn = bench.subscriber(1, &service(0));
-    bench.register(conn, &service(1), "registerInstance");
-    bench.handle(Message::Stopping);
-    assert_eq!(bench.handle(Message::Disconnected { conn }), []);
-    assert!(
-        bench.home.subscriptions.records().is_empty() && bench.home.cx.conns.table().is_empty()
-    );
+    let mut core = Fixture::new(Settings::default());
+    let conn = core.connect_subscriber(1, &service(0));
+    core.register(conn, &service(1), "registerInstance");
+    core.handle(Message::Stopping);
+    assert_eq!(core.handle(Message::Disconnected { conn }), []);
+    assert!(core.home.subscriptions.records().is_empty() && core.home.cx.conns.table().is_empty());
 }

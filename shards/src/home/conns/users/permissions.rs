@@ -14,7 +14,7 @@ use crate::key::ConnKey;
 
 impl ConnectionUsers {
     /// Records the user who was allowed to create a subscription on this connection.
-    pub(crate) fn set(&mut self, connection: &mut Connection, user: &Subject) {
+    pub(crate) fn set_user(&mut self, connection: &mut Connection, user: &Subject) {
         if connection.stage != ConnectionStage::Registered {
             return;
         }
@@ -22,13 +22,13 @@ impl ConnectionUsers {
             return;
         }
         let before = std::mem::replace(&mut connection.user, self.users.intern(user.clone()));
-        self.release(before);
+        self.release_user(before);
     }
 
     /// Records the user of a registration, unless the connection has one.
-    pub(crate) fn set_if_absent(&mut self, connection: &mut Connection, user: &Subject) {
+    pub(crate) fn set_user_if_absent(&mut self, connection: &mut Connection, user: &Subject) {
         if connection.user == END {
-            self.set(connection, user);
+            self.set_user(connection, user);
         }
     }
 
@@ -54,7 +54,7 @@ impl Connections {
     /// Whether a change of the resource may be pushed. If a new sharing link may need external
     /// authorization, which only runs on requests, schedules a reconnect and returns false.
     pub(crate) fn authorize_push(&mut self, env: &Env, slot: u32, resource: &Resource<'_>) -> bool {
-        let (connection, tables) = (self.table.at(slot), &env.config_tables);
+        let (connection, tables) = (self.table.at(slot), &env.tables);
         if let (Some(connection), Resource::Item { namespace, .. }) = (connection, resource)
             && tables.sharing().needs_reauthorization(namespace, connection.sharing_epoch)
         {
@@ -80,28 +80,28 @@ impl Connections {
     ) -> Option<HiddenItems> {
         let connection = self.at(slot).filter(|it| it.user != END)?;
         let user = self.connection_users.users.get(connection.user);
-        env.config_tables.identities().load().hidden_items(user, namespace)
+        env.tables.identities().load().hidden_items(user, namespace)
     }
 
     /// Whether permissions changed since the last call. If so, starts a scan for revoked users.
     pub(crate) fn detect_permission_change(&mut self, env: &mut Env) -> bool {
-        let epoch = env.config_tables.identities().load().epoch();
+        let epoch = env.tables.identities().load().epoch();
         if std::mem::replace(&mut self.connection_users.epoch, epoch) == epoch {
             return false;
         }
-        self.connection_users.start_revocation_scan(&env.config_tables, self.table.slots());
+        self.connection_users.start_revocation_scan(&env.tables, self.table.slot_count());
         true
     }
 
     pub(crate) fn set_user(&mut self, conn: ConnKey, user: &Subject) {
         if let Some(connection) = self.table.get_mut(conn) {
-            self.connection_users.set(connection, user);
+            self.connection_users.set_user(connection, user);
         }
     }
 
     pub(crate) fn set_user_if_absent(&mut self, conn: ConnKey, user: &Subject) {
         if let Some(connection) = self.table.get_mut(conn) {
-            self.connection_users.set_if_absent(connection, user);
+            self.connection_users.set_user_if_absent(connection, user);
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::wheel::Timer;
 use nacre_proto::request::Kind;
 
 impl ConnectionUsers {
-    pub(crate) fn is_sweeping(&self) -> bool {
+    pub(crate) fn is_checking_revocations(&self) -> bool {
         self.unchecked_slots > 0 || !self.to_reauthorize.is_empty()
     }
 
@@ -62,10 +62,10 @@ impl Connections {
     /// Checks a bounded number of connections, and returns those whose user is revoked.
     pub(crate) fn next_revoked_connections(&mut self, env: &mut Env) -> Vec<ConnKey> {
         let mut revoked = Vec::new();
-        if !self.connection_users.is_sweeping() {
+        if !self.connection_users.is_checking_revocations() {
             return revoked;
         }
-        let all = env.config_tables.identities().load_full();
+        let all = env.tables.identities().load_full();
         for slot in (0..self.connection_users.unchecked_slots).rev().take(VISITS_PER_TURN_MAX) {
             self.connection_users.unchecked_slots = slot;
             let Some(connection) = self.table.at(slot) else { continue };

@@ -4,14 +4,14 @@ use crate::limits::{FAN_OUT_SLICE, STORM_SERVICE_PERIOD_MS};
 use crate::message::Message;
 use crate::settings::Settings;
 
-fn revisions(effects: &[crate::message::effect::Effect]) -> Vec<u64> {
+fn pushed_revisions(effects: &[crate::message::effect::Effect]) -> Vec<u64> {
     pushes(effects).iter().map(|(_, _, revision)| *revision).collect()
 }
 
 #[test]
 fn first_change_is_pushed_immediately_and_ids_increase() {
     let mut bench = Fixture::new(Settings::default());
-    bench.subscriber(1, &service(0));
+    bench.connect_subscriber(1, &service(0));
     bench.notify_change(&service(0), 2);
     assert!(bench.home.has_work());
     let first = pushes(&bench.drain());
@@ -26,21 +26,21 @@ fn first_change_is_pushed_immediately_and_ids_increase() {
 #[test]
 fn changes_coalesce_until_the_ack() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.subscriber(1, &service(0));
+    let conn = bench.connect_subscriber(1, &service(0));
     bench.notify_change(&service(0), 2);
     let id = pushes(&bench.drain())[0].0;
     for revision in 3..10 {
         bench.notify_change(&service(0), revision);
         assert_eq!(bench.drain(), []);
     }
-    assert_eq!(revisions(&bench.ack(conn, id, true)), [9]);
+    assert_eq!(pushed_revisions(&bench.ack(conn, id, true)), [9]);
     assert_eq!(bench.ack(conn, id, true), [], "an ack counts once");
 }
 
 #[test]
 fn late_ack_delays_change_by_at_most_500_ms() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.subscriber(1, &service(0));
+    let conn = bench.connect_subscriber(1, &service(0));
     bench.notify_change(&service(0), 2);
     let early = pushes(&bench.drain())[0].0;
     bench.advance(200);
@@ -48,23 +48,23 @@ fn late_ack_delays_change_by_at_most_500_ms() {
     assert_eq!(bench.drain(), []);
     assert_eq!(bench.advance(490), []);
     let pushed = bench.advance(42);
-    assert_eq!(revisions(&pushed), [3]);
+    assert_eq!(pushed_revisions(&pushed), [3]);
     assert_eq!(bench.ack(conn, early, true), [], "the ack is for a superseded push");
     bench.notify_change(&service(0), 4);
     assert_eq!(bench.drain(), [], "the ack of 3 is awaited");
-    assert_eq!(revisions(&bench.ack(conn, pushes(&pushed)[0].0, true)), [4]);
+    assert_eq!(pushed_revisions(&bench.ack(conn, pushes(&pushed)[0].0, true)), [4]);
 }
 
 #[test]
 fn unacknowledged_push_times_out_and_is_retried_indefinitely() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.subscriber(1, &service(0));
+    let conn = bench.connect_subscriber(1, &service(0));
     bench.notify_change(&service(0), 2);
-    assert_eq!(revisions(&bench.drain()), [2]);
+    assert_eq!(pushed_revisions(&bench.drain()), [2]);
     for _ in 0..3 {
         bench.home.cx.conns.get_mut(conn).unwrap().last_active_ms = bench.now_ms;
         let repeated = bench.advance(6_000 + 2 * 32);
-        assert_eq!(revisions(&repeated), [2]);
+        assert_eq!(pushed_revisions(&repeated), [2]);
     }
     assert_eq!(bench.home.cx.env.counters.pushes.failed, 3);
 }
@@ -72,64 +72,64 @@ fn unacknowledged_push_times_out_and_is_retried_indefinitely() {
 #[test]
 fn negative_ack_triggers_retry_with_latest_state() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.subscriber(1, &service(0));
+    let conn = bench.connect_subscriber(1, &service(0));
     bench.notify_change(&service(0), 2);
     let id = pushes(&bench.drain())[0].0;
     assert_eq!(bench.ack(conn, id, false), []);
     assert_eq!(bench.advance(960), []);
     let again = bench.advance(80);
-    assert_eq!(revisions(&again), [2]);
+    assert_eq!(pushed_revisions(&again), [2]);
     bench.ack(conn, pushes(&again)[0].0, false);
     bench.notify_change(&service(0), 3);
-    assert_eq!(revisions(&bench.drain()), [3], "a change does not wait for a repetition");
+    assert_eq!(pushed_revisions(&bench.drain()), [3], "a change does not wait for a repetition");
 }
 
 #[test]
 fn configured_delay_applies_to_all_pushes_and_ignores_acks() {
     let settings = Settings { push_delay_ms: Some(500), ..Settings::default() };
     let mut bench = Fixture::new(settings);
-    let conn = bench.client(1);
+    let conn = bench.connect_client(1);
     bench.subscribe(conn, &service(0), true);
-    assert!(revisions(&bench.confirm_subscribe(conn, &service(0), 1)).is_empty());
+    assert!(pushed_revisions(&bench.confirm_subscribe(conn, &service(0), 1)).is_empty());
     assert_eq!(bench.advance(480), []);
     let first = bench.advance(40);
-    assert_eq!(revisions(&first), [1]);
+    assert_eq!(pushed_revisions(&first), [1]);
     bench.notify_change(&service(0), 2);
     assert_eq!(bench.advance(100), []);
     assert_eq!(bench.ack(conn, pushes(&first)[0].0, true), [], "an ack does not end the delay");
     assert_eq!(bench.advance(200), []);
     bench.notify_change(&service(0), 3);
     assert_eq!(bench.advance(180), [], "the first change set the time");
-    assert_eq!(revisions(&bench.advance(40)), [3]);
+    assert_eq!(pushed_revisions(&bench.advance(40)), [3]);
 }
 
 #[test]
 fn backlog_count_stops_above_the_threshold() {
     let mut bench = Fixture::new(Settings::default());
-    assert_eq!(bench.home.pushes_waiting(0), 0);
+    assert_eq!(bench.home.pending_push_count(0), 0);
     for at in 0..3 {
         for slot in 0..4 {
-            bench.subscriber(1 + 4 * at as u32 + slot, &service(at));
+            bench.connect_subscriber(1 + 4 * at as u32 + slot, &service(at));
         }
         bench.drain();
     }
     for at in 0..3 {
         bench.notify_change(&service(at), 2);
     }
-    assert_eq!(bench.home.pushes_waiting(100), 12);
-    assert_eq!(bench.home.pushes_waiting(4), 8, "counting stops above the threshold");
+    assert_eq!(bench.home.pending_push_count(100), 12);
+    assert_eq!(bench.home.pending_push_count(4), 8, "counting stops above the threshold");
     bench.notify_change(&service(0), 3);
-    assert_eq!(bench.home.pushes_waiting(100), 16, "another round follows");
+    assert_eq!(bench.home.pending_push_count(100), 16, "another round follows");
     bench.drain();
-    assert_eq!(bench.home.pushes_waiting(100), 0);
+    assert_eq!(bench.home.pending_push_count(100), 0);
 }
 
 /// Simulates an endless reconnect storm and adds a subscriber, whose first push is delayed.
 fn storm_fixture() -> (Fixture, ConnKey) {
     let mut bench = Fixture::new(Settings { storm_arrivals: 0, ..Settings::default() });
-    let conn = bench.client(1);
+    let conn = bench.connect_client(1);
     bench.subscribe(conn, &service(0), true);
-    assert!(revisions(&bench.confirm_subscribe(conn, &service(0), 1)).is_empty());
+    assert!(pushed_revisions(&bench.confirm_subscribe(conn, &service(0), 1)).is_empty());
     (bench, conn)
 }
 
@@ -141,11 +141,11 @@ fn reconnect_storm_coalesces_pushes() {
         bench.notify_change(&service(0), revision);
     }
     let pushed = bench.advance(600);
-    assert_eq!(revisions(&pushed), [5], "one push covers all changes");
+    assert_eq!(pushed_revisions(&pushed), [5], "one push covers all changes");
     assert_eq!(bench.ack(conn, pushes(&pushed)[0].0, true), []);
     bench.notify_change(&service(0), 6);
     assert_eq!(bench.advance(2_960), []);
-    assert_eq!(revisions(&bench.advance(80)), [6], "3 s at most");
+    assert_eq!(pushed_revisions(&bench.advance(80)), [6], "3 s at most");
     assert_eq!(bench.home.cx.env.counters.storm_delays, 3);
 }
 
@@ -155,7 +155,7 @@ fn storm_does_not_delay_recovered_services() {
     let first = pushes(&bench.advance(u64::from(STORM_SERVICE_PERIOD_MS)));
     bench.ack(conn, first[0].0, true);
     bench.notify_change(&service(0), 2);
-    assert_eq!(revisions(&bench.drain()), [2]);
+    assert_eq!(pushed_revisions(&bench.drain()), [2]);
 }
 
 #[test]
@@ -164,15 +164,15 @@ fn ack_does_not_shorten_storm_delay() {
     let first = pushes(&bench.advance(3_040));
     bench.notify_change(&service(0), 2);
     assert_eq!(bench.ack(conn, first[0].0, true), []);
-    assert_eq!(revisions(&bench.advance(3_040)), [2]);
+    assert_eq!(pushed_revisions(&bench.advance(3_040)), [2]);
 }
 
 #[test]
 fn stale_and_duplicate_revisions_are_not_pushed() {
     let mut bench = Fixture::new(Settings::default());
-    bench.subscriber(1, &service(0));
+    bench.connect_subscriber(1, &service(0));
     bench.notify_change(&service(0), 5);
-    assert_eq!(revisions(&bench.drain()), [5]);
+    assert_eq!(pushed_revisions(&bench.drain()), [5]);
     for revision in [5, 4, 1] {
         bench.notify_change(&service(0), revision);
         assert_eq!(bench.advance(600), []);
@@ -182,8 +182,8 @@ fn stale_and_duplicate_revisions_are_not_pushed() {
 #[test]
 fn congested_client_gets_only_the_latest_state_on_recovery() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.subscriber(1, &service(0));
-    bench.subscriber(2, &service(0));
+    let conn = bench.connect_subscriber(1, &service(0));
+    bench.connect_subscriber(2, &service(0));
     bench.handle(Message::Congested { conn, congested: true });
     for revision in 2..50 {
         bench.notify_change(&service(0), revision);
@@ -202,7 +202,7 @@ fn congested_client_gets_only_the_latest_state_on_recovery() {
 #[test]
 fn the_ack_timeout_starts_when_the_push_is_written() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.subscriber(1, &service(0));
+    let conn = bench.connect_subscriber(1, &service(0));
     bench.notify_change(&service(0), 2);
     bench.drain();
     bench.handle(Message::Congested { conn, congested: true });
@@ -213,7 +213,7 @@ fn the_ack_timeout_starts_when_the_push_is_written() {
     bench.handle(Message::Congested { conn, congested: true });
     bench.handle(Message::Congested { conn, congested: false });
     assert_eq!(
-        revisions(&bench.advance(1_200)),
+        pushed_revisions(&bench.advance(1_200)),
         [2],
         "later congestion does not postpone the retry"
     );
@@ -224,9 +224,9 @@ fn fan_out_is_bounded_per_turn_and_round_robin() {
     let mut bench = Fixture::new(Settings::default());
     let many = 3 * FAN_OUT_SLICE as u32;
     for slot in 0..many {
-        bench.subscriber(slot, &service(0));
+        bench.connect_subscriber(slot, &service(0));
     }
-    let small = bench.subscriber(many, &service(1));
+    let small = bench.connect_subscriber(many, &service(1));
     bench.notify_change(&service(0), 2);
     bench.notify_change(&service(1), 2);
     let turn = bench.turn(|home, turn| home.drain(FAN_OUT_SLICE + 1, turn));
@@ -247,7 +247,7 @@ fn fan_out_is_bounded_per_turn_and_round_robin() {
 #[test]
 fn churn_during_fan_out_skips_no_subscriber() {
     let mut bench = Fixture::new(Settings::default());
-    let conns: Vec<_> = (0..100).map(|slot| bench.subscriber(slot, &service(0))).collect();
+    let conns: Vec<_> = (0..100).map(|slot| bench.connect_subscriber(slot, &service(0))).collect();
     bench.notify_change(&service(0), 2);
     let mut last = vec![1u64; 100];
     let mut record = |effects: &[crate::message::effect::Effect]| {
@@ -275,8 +275,8 @@ fn churn_during_fan_out_skips_no_subscriber() {
 #[test]
 fn ack_for_another_connections_push_is_ignored() {
     let mut bench = Fixture::new(Settings::default());
-    let first = bench.subscriber(1, &service(0));
-    let second = bench.subscriber(2, &service(0));
+    let first = bench.connect_subscriber(1, &service(0));
+    let second = bench.connect_subscriber(2, &service(0));
     bench.notify_change(&service(0), 2);
     let pushed = pushes(&bench.drain());
     bench.notify_change(&service(0), 3);
@@ -285,5 +285,5 @@ fn ack_for_another_connections_push_is_ignored() {
     assert_eq!(bench.ack(second, of_first, true), []);
     assert_eq!(bench.ack(second, u64::MAX, true), []);
     assert_eq!(bench.ack(second, 0, true), []);
-    assert_eq!(revisions(&bench.ack(first, of_first, true)), [3]);
+    assert_eq!(pushed_revisions(&bench.ack(first, of_first, true)), [3]);
 }

@@ -19,12 +19,12 @@ fn ids(effects: &[Effect]) -> Vec<u64> {
 }
 
 fn add_listener(centre: &mut ConfigFixture, slot: u32) -> ConnKey {
-    let conn = centre.client(slot);
+    let conn = centre.connect_client(slot);
     centre.listen(conn, "a", r#""public""#, "");
     conn
 }
 
-fn query(centre: &mut ConfigFixture, conn: ConnKey) {
+fn query_config(centre: &mut ConfigFixture, conn: ConnKey) {
     centre.request(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
 }
 
@@ -33,11 +33,11 @@ fn query(centre: &mut ConfigFixture, conn: ConnKey) {
 fn notification_echoes_each_listeners_tenant_form() {
     let mut centre = fixture();
     let named = add_listener(&mut centre, 1);
-    let blank = centre.client(2);
+    let blank = centre.connect_client(2);
     centre.listen(blank, "a", r#""""#, "");
-    let absent = centre.client(3);
+    let absent = centre.connect_client(3);
     centre.listen(absent, "a", "null", "");
-    let other = centre.client(4);
+    let other = centre.connect_client(4);
     centre.listen(other, "b", "null", "");
     let pushes = pushes(&centre.publish("a", "1"));
     assert_eq!(pushes.len(), 3);
@@ -55,7 +55,7 @@ fn metadata_only_change_sends_no_notification() {
     let mut centre = fixture();
     let conn = add_listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"));
-    centre.bench.ack(conn, first[0], true);
+    centre.core.ack(conn, first[0], true);
     assert_eq!(ids(&centre.publish_with("a", "1", r#""type":"yaml""#)), NO_IDS);
     assert_eq!(ids(&centre.publish_with("a", "x", r#""tag":"t1""#)).len(), 1);
 }
@@ -67,19 +67,19 @@ fn unacknowledged_notification_is_retried_with_backoff() {
     let conn = add_listener(&mut centre, 1);
     let mut last = ids(&centre.publish("a", "1"))[0];
     for pause_ms in [2_000, 4_000, 6_000] {
-        assert_eq!(ids(&centre.bench.advance(3_000 + pause_ms - 300)), NO_IDS);
-        let again = ids(&centre.bench.advance(400));
+        assert_eq!(ids(&centre.core.advance(3_000 + pause_ms - 300)), NO_IDS);
+        let again = ids(&centre.core.advance(400));
         assert_eq!(again.len(), 1, "{pause_ms}");
         assert!(again[0] > last);
         last = again[0];
     }
-    assert_eq!(centre.bench.home.cx.env.counters.configs.notifications.failed, 3);
-    centre.bench.ack(conn, last, true);
-    query(&mut centre, conn);
-    assert_eq!(ids(&centre.bench.advance(60_000)), NO_IDS);
+    assert_eq!(centre.core.home.cx.env.counters.configs.notifications.failed, 3);
+    centre.core.ack(conn, last, true);
+    query_config(&mut centre, conn);
+    assert_eq!(ids(&centre.core.advance(60_000)), NO_IDS);
     // The number of retries starts again at zero.
     centre.publish("a", "2");
-    assert_eq!(ids(&centre.bench.advance(5_200)).len(), 1);
+    assert_eq!(ids(&centre.core.advance(5_200)).len(), 1);
 }
 
 #[test]
@@ -90,15 +90,15 @@ fn an_ignored_notification_is_repeated_up_to_the_limit() {
         // A burst of changes does not count against the limit.
         for change in 0..10 {
             let sent = ids(&centre.publish("a", &change.to_string()));
-            centre.bench.ack(conn, sent[0], true);
+            centre.core.ack(conn, sent[0], true);
         }
         for delay_ms in [1_000, 2_000, 4_000, 8_000] {
-            assert_eq!(ids(&centre.bench.advance(delay_ms - 100)), NO_IDS);
-            let [repeated] = ids(&centre.bench.advance(200))[..] else { panic!("{delay_ms} ms") };
-            centre.bench.ack(conn, repeated, true);
+            assert_eq!(ids(&centre.core.advance(delay_ms - 100)), NO_IDS);
+            let [repeated] = ids(&centre.core.advance(200))[..] else { panic!("{delay_ms} ms") };
+            centre.core.ack(conn, repeated, true);
         }
-        assert_eq!(centre.bench.advance(60_000), []);
-        let counters = centre.bench.home.cx.env.counters.configs;
+        assert_eq!(centre.core.advance(60_000), []);
+        let counters = centre.core.home.cx.env.counters.configs;
         assert_eq!((counters.repeated, counters.repeats_exhausted), (4 * round, round));
         centre.listen(conn, "a", "null", "");
     }
@@ -107,18 +107,18 @@ fn an_ignored_notification_is_repeated_up_to_the_limit() {
 #[test]
 fn query_or_listen_prevents_a_repeated_notification() {
     let listen = |centre: &mut ConfigFixture, conn| _ = centre.listen(conn, "a", "null", "");
-    for follow_up in [query as fn(&mut ConfigFixture, ConnKey), listen] {
+    for follow_up in [query_config as fn(&mut ConfigFixture, ConnKey), listen] {
         let mut centre = fixture();
         let conn = add_listener(&mut centre, 1);
         let first = ids(&centre.publish("a", "1"))[0];
         follow_up(&mut centre, conn);
-        centre.bench.ack(conn, first, true);
-        assert_eq!(ids(&centre.bench.advance(20_000)), NO_IDS);
+        centre.core.ack(conn, first, true);
+        assert_eq!(ids(&centre.core.advance(20_000)), NO_IDS);
         let removal = ids(&centre.remove("a"))[0];
-        centre.bench.ack(conn, removal, true);
-        assert_eq!(ids(&centre.bench.advance(900)), NO_IDS);
+        centre.core.ack(conn, removal, true);
+        assert_eq!(ids(&centre.core.advance(900)), NO_IDS);
         follow_up(&mut centre, conn);
-        assert_eq!(ids(&centre.bench.advance(20_000)), NO_IDS);
+        assert_eq!(ids(&centre.core.advance(20_000)), NO_IDS);
     }
 }
 
@@ -127,9 +127,9 @@ fn notification_is_repeated_despite_a_listen_for_another_config() {
     let mut centre = fixture();
     let conn = add_listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];
-    centre.bench.ack(conn, first, true);
+    centre.core.ack(conn, first, true);
     centre.listen(conn, "b", "null", "");
-    assert_eq!(ids(&centre.bench.advance(1_100)).len(), 1);
+    assert_eq!(ids(&centre.core.advance(1_100)).len(), 1);
 }
 
 #[test]
@@ -137,9 +137,9 @@ fn negative_ack_fails_notification_immediately() {
     let mut centre = fixture();
     let conn = add_listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];
-    centre.bench.ack(conn, first, false);
-    assert_eq!(ids(&centre.bench.advance(1_900)), NO_IDS);
-    assert_eq!(ids(&centre.bench.advance(200)).len(), 1);
+    centre.core.ack(conn, first, false);
+    assert_eq!(ids(&centre.core.advance(1_900)), NO_IDS);
+    assert_eq!(ids(&centre.core.advance(200)).len(), 1);
 }
 
 #[test]
@@ -149,12 +149,12 @@ fn connection_is_closed_after_retries_are_exhausted() {
     let mut centre = ConfigFixture::new(settings);
     let conn = add_listener(&mut centre, 1);
     centre.publish("a", "1");
-    let effects = centre.bench.advance(3_000 + 2_000 + 3_000 + 4_000 + 3_000 + 200);
+    let effects = centre.core.advance(3_000 + 2_000 + 3_000 + 4_000 + 3_000 + 200);
     assert_eq!(pushes(&effects).len(), 2);
     let close = Effect::Close { conn, reason: CloseReason::TooSlow };
     assert!(effects.contains(&close), "{effects:?}");
-    assert_eq!(centre.bench.home.cx.env.counters.configs.retries_exhausted, 1);
-    assert_eq!(centre.bench.home.listeners.notifications().records().len(), 0);
+    assert_eq!(centre.core.home.cx.env.counters.configs.retries_exhausted, 1);
+    assert_eq!(centre.core.home.listeners.subscriptions().records().len(), 0);
 }
 
 /// The second notification is needed because the client may have queried before that change.
@@ -165,16 +165,16 @@ fn second_change_is_notified_after_the_ack() {
     let first = ids(&centre.publish("a", "1"))[0];
     assert_eq!(ids(&centre.publish("a", "2")), NO_IDS);
     assert_eq!(ids(&centre.publish("a", "3")), NO_IDS);
-    let second = ids(&centre.bench.ack(conn, first, true));
+    let second = ids(&centre.core.ack(conn, first, true));
     assert_eq!(second.len(), 1);
-    assert_eq!(ids(&centre.bench.drain()), NO_IDS);
-    centre.bench.ack(conn, second[0], true);
-    assert_eq!(ids(&centre.bench.drain()), NO_IDS);
+    assert_eq!(ids(&centre.core.drain()), NO_IDS);
+    centre.core.ack(conn, second[0], true);
+    assert_eq!(ids(&centre.core.drain()), NO_IDS);
     // Without an ack the change is sent after half a second.
     centre.publish("a", "4");
     centre.publish("a", "5");
-    assert_eq!(ids(&centre.bench.advance(450)), NO_IDS);
-    assert_eq!(ids(&centre.bench.advance(100)).len(), 1);
+    assert_eq!(ids(&centre.core.advance(450)), NO_IDS);
+    assert_eq!(ids(&centre.core.advance(100)).len(), 1);
 }
 
 #[test]
@@ -184,21 +184,21 @@ fn stale_and_foreign_acks_are_ignored() {
     let other = add_listener(&mut centre, 2);
     let pushed = pushes(&centre.publish("a", "1"));
     let own = pushed.iter().find(|push| push.0 == conn).unwrap();
-    centre.bench.ack(other, request_id(own), true);
-    centre.bench.ack(conn, request_id(own) + (1 << 30), true);
-    centre.bench.ack(conn, u64::MAX, true);
-    assert_eq!(ids(&centre.bench.advance(5_200)).len(), 2, "both are repeated");
+    centre.core.ack(other, request_id(own), true);
+    centre.core.ack(conn, request_id(own) + (1 << 30), true);
+    centre.core.ack(conn, u64::MAX, true);
+    assert_eq!(ids(&centre.core.advance(5_200)).len(), 2, "both are repeated");
 }
 
 #[test]
 fn congested_client_is_notified_when_it_recovers() {
     let mut centre = fixture();
     let conn = add_listener(&mut centre, 1);
-    centre.bench.handle(Message::Congested { conn, congested: true });
+    centre.core.handle(Message::Congested { conn, congested: true });
     assert_eq!(ids(&centre.publish("a", "1")), NO_IDS);
     assert_eq!(ids(&centre.publish("a", "2")), NO_IDS);
-    centre.bench.handle(Message::Congested { conn, congested: false });
-    assert_eq!(ids(&centre.bench.drain()).len(), 1);
+    centre.core.handle(Message::Congested { conn, congested: false });
+    assert_eq!(ids(&centre.core.drain()).len(), 1);
 }
 
 #[test]
@@ -212,22 +212,22 @@ fn sliced_fan_out_reaches_every_listener() {
     };
     assert!(changes.is_empty());
     let key =
-        centre.bench.home.listeners.notifications().topics().iter().next().unwrap().1.key.clone();
+        centre.core.home.listeners.subscriptions().topics().iter().next().unwrap().1.key.clone();
     let change = crate::durable::state::ConfigChange { key, notifies: true, presence: None };
-    centre.bench.turn(|home, _| home.configs_changed(std::slice::from_ref(&change)));
+    centre.core.turn(|home, _| home.on_configs_changed(std::slice::from_ref(&change)));
     let mut notified = Vec::new();
-    let slice = |centre: &mut ConfigFixture| centre.bench.turn(|home, turn| home.drain(10, turn));
+    let slice = |centre: &mut ConfigFixture| centre.core.turn(|home, turn| home.drain(10, turn));
     for turn in 0..100 {
         let effects = slice(&mut centre);
         assert!(pushes(&effects).len() <= 10);
         for push in pushes(&effects) {
-            centre.bench.ack(push.0, request_id(&push), true);
+            centre.core.ack(push.0, request_id(&push), true);
             notified.push(push.0);
         }
         if turn == 5 {
             // During the fan-out, some connections close and a new one starts listening.
             for conn in &conns[40..60] {
-                centre.bench.handle(Message::Disconnected { conn: *conn });
+                centre.core.handle(Message::Disconnected { conn: *conn });
             }
             add_listener(&mut centre, 1_000);
         }
@@ -239,9 +239,9 @@ fn sliced_fan_out_reaches_every_listener() {
     // Under constant changes every listener is still notified.
     let mut notified = std::collections::BTreeSet::new();
     for _ in 0..200 {
-        centre.bench.turn(|home, _| home.configs_changed(std::slice::from_ref(&change)));
+        centre.core.turn(|home, _| home.on_configs_changed(std::slice::from_ref(&change)));
         for push in pushes(&slice(&mut centre)) {
-            centre.bench.ack(push.0, request_id(&push), true);
+            centre.core.ack(push.0, request_id(&push), true);
             notified.insert(push.0.slot);
         }
     }

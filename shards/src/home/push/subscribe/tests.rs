@@ -11,7 +11,7 @@ use nacre_proto::request::Request;
 #[test]
 fn first_push_follows_response_after_500_ms() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let conn = bench.connect_client(1);
     let effects = bench.subscribe(conn, &service(0), true);
     assert!(matches!(requests(&effects)[..], [CoreRequest::Subscribe { .. }]));
     let effects = bench.confirm_subscribe(conn, &service(0), 5);
@@ -28,10 +28,10 @@ fn first_push_follows_response_after_500_ms() {
 #[test]
 fn an_outdated_list_is_not_pushed_to_a_client_that_would_cache_it() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let conn = bench.connect_client(1);
     bench.home.cx.conns.get_mut(conn).unwrap().quirks.ignores_resubscribe_responses = true;
     bench.subscribe(conn, &service(0), true);
-    only_reply(&bench.owner_reply(CoreReply::Subscribed {
+    only_reply(&bench.deliver_reply(CoreReply::Subscribed {
         waiter: Waiter { conn, stream: 9 },
         service: service(0),
         filter: Box::new(Filter::all()),
@@ -44,10 +44,10 @@ fn an_outdated_list_is_not_pushed_to_a_client_that_would_cache_it() {
 }
 
 #[test]
-fn early_change_is_pushed_at_once_and_repeated_only_for_affected_sdks() {
+fn change_before_first_push_is_repeated_only_for_stale_caching_sdks() {
     for caches_stale_responses in [false, true] {
         let mut bench = Fixture::new(Settings::default());
-        let conn = bench.client(1);
+        let conn = bench.connect_client(1);
         let quirks = &mut bench.home.cx.conns.get_mut(conn).unwrap().quirks;
         quirks.caches_stale_responses = caches_stale_responses;
         bench.subscribe(conn, &service(0), true);
@@ -73,12 +73,12 @@ fn early_change_is_pushed_at_once_and_repeated_only_for_affected_sdks() {
 #[test]
 fn resubscribe_replaces_filter_without_a_push() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.subscriber(1, &service(0));
+    let conn = bench.connect_subscriber(1, &service(0));
     bench.call(conn, 9, subscribe(&service(0), true, "east"));
     let waiter = Waiter { conn, stream: 9 };
     let filter = Filter { clusters: Some("east".into()), healthy_only: false };
     let view_2 = view(&service(0), 2);
-    let effects = bench.owner_reply(CoreReply::Subscribed {
+    let effects = bench.deliver_reply(CoreReply::Subscribed {
         waiter,
         service: service(0),
         filter: Box::new(filter),
@@ -96,10 +96,10 @@ fn resubscribe_replaces_filter_without_a_push() {
 }
 
 #[test]
-fn unsubscribe_ends_interest_and_returns_instances() {
+fn last_unsubscribe_withdraws_the_cores_interest() {
     let mut bench = Fixture::new(Settings::default());
-    let first = bench.subscriber(1, &service(0));
-    let second = bench.subscriber(2, &service(0));
+    let first = bench.connect_subscriber(1, &service(0));
+    let second = bench.connect_subscriber(2, &service(0));
     let effects = bench.subscribe(first, &service(0), false);
     let [CoreRequest::Query { purpose: QueryPurpose::Unsubscribe, .. }] = requests(&effects)[..]
     else {
@@ -120,7 +120,7 @@ fn unsubscribe_ends_interest_and_returns_instances() {
 #[test]
 fn unsubscribe_before_the_reply_takes_effect() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let conn = bench.connect_client(1);
     bench.subscribe(conn, &service(0), true);
     let effects = bench.subscribe(conn, &service(0), false);
     assert!(matches!(requests(&effects)[0], CoreRequest::NoSubscribers { .. }));
@@ -140,7 +140,7 @@ fn unsubscribe_before_the_reply_takes_effect() {
 #[test]
 fn reply_activates_only_its_own_subscription() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let conn = bench.connect_client(1);
     bench.subscribe(conn, &service(0), true);
     bench.subscribe(conn, &service(0), false);
     bench.call(conn, 11, subscribe(&service(0), true, ""));
@@ -148,7 +148,7 @@ fn reply_activates_only_its_own_subscription() {
     assert_eq!(bench.advance(2_000), []);
     let (waiter, filter) = (Waiter { conn, stream: 11 }, Box::new(Filter::all()));
     let view = view(&service(0), 1);
-    only_reply(&bench.owner_reply(CoreReply::Subscribed {
+    only_reply(&bench.deliver_reply(CoreReply::Subscribed {
         waiter,
         service: service(0),
         filter,
@@ -161,7 +161,7 @@ fn reply_activates_only_its_own_subscription() {
 #[test]
 fn disconnect_before_the_reply_leaves_no_state() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let conn = bench.connect_client(1);
     bench.subscribe(conn, &service(0), true);
     let effects = bench.handle(Message::Disconnected { conn });
     assert!(matches!(requests(&effects)[..], [CoreRequest::NoSubscribers { .. }]));
@@ -172,8 +172,8 @@ fn disconnect_before_the_reply_leaves_no_state() {
 #[test]
 fn newer_state_in_a_reply_is_pushed_to_other_subscribers() {
     let mut bench = Fixture::new(Settings::default());
-    let first = bench.subscriber(1, &service(0));
-    let second = bench.client(2);
+    let first = bench.connect_subscriber(1, &service(0));
+    let second = bench.connect_client(2);
     bench.subscribe(second, &service(0), true);
     let mut effects = bench.confirm_subscribe(second, &service(0), 4);
     effects.extend(bench.drain());
@@ -187,7 +187,7 @@ fn newer_state_in_a_reply_is_pushed_to_other_subscribers() {
 #[test]
 fn the_number_of_subscriptions_is_bounded() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let conn = bench.connect_client(1);
     bench.home.cx.conns.get_mut(conn).unwrap().subscriptions.count =
         crate::limits::SUBSCRIPTIONS_PER_CONNECTION_MAX;
     let (kind, text, delay) = only_reply(&bench.subscribe(conn, &service(0), true));
@@ -197,7 +197,7 @@ fn the_number_of_subscriptions_is_bounded() {
     bench.home.cx.conns.get_mut(conn).unwrap().subscriptions.count = 0;
 }
 
-fn query(service: &ServiceKey) -> Request<'static> {
+fn query_request(service: &ServiceKey) -> Request<'static> {
     Request::ServiceQuery(ServiceQueryRequest {
         service_name: Some(service.service().to_owned().into()),
         ..Default::default()
@@ -207,15 +207,15 @@ fn query(service: &ServiceKey) -> Request<'static> {
 #[test]
 fn query_response_suppresses_only_older_pushes() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.subscriber(1, &service(0));
+    let conn = bench.connect_subscriber(1, &service(0));
     bench.notify_change(&service(0), 2);
     let id = pushes(&bench.drain())[0].0;
     bench.notify_change(&service(0), 3);
     assert_eq!(bench.drain(), []);
-    assert_eq!(requests(&bench.call(conn, 3, query(&service(0)))).len(), 1);
+    assert_eq!(requests(&bench.call(conn, 3, query_request(&service(0)))).len(), 1);
     let body = crate::response::naming::query_response(view(&service(0), 4).body(&Filter::all()));
     let waiter = Waiter { conn, stream: 3 };
-    only_reply(&bench.owner_reply(CoreReply::Queried {
+    only_reply(&bench.deliver_reply(CoreReply::Queried {
         waiter,
         service: service(0),
         revision: 4,
@@ -231,13 +231,13 @@ fn query_response_suppresses_only_older_pushes() {
 #[test]
 fn query_between_subscribes_does_not_suppress_first_push() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.client(1);
+    let conn = bench.connect_client(1);
     bench.subscribe(conn, &service(0), true);
     only_reply(&bench.confirm_subscribe(conn, &service(0), 1));
-    assert_eq!(requests(&bench.call(conn, 3, query(&service(0)))).len(), 1);
+    assert_eq!(requests(&bench.call(conn, 3, query_request(&service(0)))).len(), 1);
     let body = crate::response::naming::query_response(view(&service(0), 2).body(&Filter::all()));
     let waiter = Waiter { conn, stream: 3 };
-    only_reply(&bench.owner_reply(CoreReply::Queried {
+    only_reply(&bench.deliver_reply(CoreReply::Queried {
         waiter,
         service: service(0),
         revision: 2,

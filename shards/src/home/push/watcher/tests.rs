@@ -9,7 +9,7 @@ use crate::message::{CoreReply, CoreRequest, Message};
 use crate::naming::view::Filter;
 use crate::settings::Settings;
 
-fn service() -> ServiceKey {
+fn remote_service() -> ServiceKey {
     let keys = (0..)
         .map(|number| ServiceKey::from_valid("public", "DEFAULT_GROUP", &format!("s{number}")));
     let others = |key: &ServiceKey| CoreMap { cores: 2 }.owner(key).0 == OWNER;
@@ -17,15 +17,15 @@ fn service() -> ServiceKey {
 }
 
 fn watch(bench: &mut Fixture, ticket: u32, after: u64) -> Vec<Effect> {
-    let name = RawName { service: service().service().to_owned(), ..RawName::default() };
+    let name = RawName { service: remote_service().service().to_owned(), ..RawName::default() };
     bench.handle(Message::ApiCall { ticket, call: Call::Watch { name, after } })
 }
 
 fn send_first_state(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
     let waiter = Waiter::for_ticket(crate::key::Home(Core(0)), 0);
-    let (service, filter) = (service(), Box::new(Filter::all()));
+    let (service, filter) = (remote_service(), Box::new(Filter::all()));
     let view = view(&service, revision);
-    bench.owner_reply(CoreReply::Subscribed {
+    bench.deliver_reply(CoreReply::Subscribed {
         waiter,
         service,
         filter,
@@ -35,7 +35,7 @@ fn send_first_state(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
 }
 
 /// Returns the ticket and revision of each reply.
-fn replies(effects: &[Effect]) -> Vec<(u32, u64)> {
+fn view_replies(effects: &[Effect]) -> Vec<(u32, u64)> {
     let reply = |effect: &Effect| match effect {
         Effect::ApiReply { ticket, result: CallResult::View(view) } => {
             Some((*ticket, view.revision))
@@ -45,7 +45,7 @@ fn replies(effects: &[Effect]) -> Vec<(u32, u64)> {
     effects.iter().filter_map(reply).collect()
 }
 
-fn requests(effects: &[Effect]) -> Vec<&'static str> {
+fn core_request_kinds(effects: &[Effect]) -> Vec<&'static str> {
     let name = |effect: &Effect| match effect {
         Effect::CoreRequest { core_request: CoreRequest::Subscribe { .. }, .. } => "subscribe",
         Effect::CoreRequest { core_request: CoreRequest::NoSubscribers { .. }, .. } => {
@@ -59,15 +59,15 @@ fn requests(effects: &[Effect]) -> Vec<&'static str> {
 #[test]
 fn watcher_receives_only_newer_revisions() {
     let mut bench = Fixture::new(Settings::default());
-    assert_eq!(requests(&watch(&mut bench, 1, 0)), ["subscribe"]);
+    assert_eq!(core_request_kinds(&watch(&mut bench, 1, 0)), ["subscribe"]);
     assert!(watch(&mut bench, 2, 5).is_empty(), "the owner is asked once");
-    assert_eq!(replies(&send_first_state(&mut bench, 3)), [(1, 3)]);
-    assert_eq!(replies(&watch(&mut bench, 3, 0)), [(3, 3)], "known already");
+    assert_eq!(view_replies(&send_first_state(&mut bench, 3)), [(1, 3)]);
+    assert_eq!(view_replies(&watch(&mut bench, 3, 0)), [(3, 3)], "known already");
     assert!(watch(&mut bench, 4, 3).is_empty());
-    let mut completed = replies(&bench.notify_change(&service(), 6));
+    let mut completed = view_replies(&bench.notify_change(&remote_service(), 6));
     completed.sort_unstable();
     assert_eq!(completed, [(2, 6), (4, 6)]);
-    assert!(bench.notify_change(&service(), 7).is_empty(), "no call is waiting");
+    assert!(bench.notify_change(&remote_service(), 7).is_empty(), "no call is waiting");
 }
 
 #[test]
@@ -79,22 +79,22 @@ fn cancelled_watch_and_idle_service_are_removed() {
     assert!(bench.advance(2 * IDLE_MS).is_empty(), "a call is waiting");
     assert!(bench.handle(Message::ApiCall { ticket: 2, call: Call::CancelWatch }).is_empty());
     assert!(bench.home.watchers.by_ticket.is_empty());
-    assert!(bench.notify_change(&service(), 4).is_empty());
-    assert_eq!(requests(&bench.advance(2 * IDLE_MS)), ["uninterested"]);
+    assert!(bench.notify_change(&remote_service(), 4).is_empty());
+    assert_eq!(core_request_kinds(&bench.advance(2 * IDLE_MS)), ["uninterested"]);
     assert!(bench.home.watchers.services.is_empty());
-    assert_eq!(requests(&watch(&mut bench, 3, 0)), ["subscribe"], "from the beginning");
+    assert_eq!(core_request_kinds(&watch(&mut bench, 3, 0)), ["subscribe"], "from the beginning");
 }
 
 #[test]
 fn unsubscribe_keeps_the_interest_while_a_watcher_remains() {
     let mut bench = Fixture::new(Settings::default());
-    let conn = bench.subscriber(1, &service());
+    let conn = bench.connect_subscriber(1, &remote_service());
     watch(&mut bench, 7, 0);
     send_first_state(&mut bench, 1);
-    let left = bench.subscribe(conn, &service(), false);
+    let left = bench.subscribe(conn, &remote_service(), false);
     assert!(!left.iter().any(|effect| matches!(
         effect,
         Effect::CoreRequest { core_request: CoreRequest::NoSubscribers { .. }, .. }
     )));
-    assert_eq!(replies(&watch(&mut bench, 8, 0)), [(8, 1)]);
+    assert_eq!(view_replies(&watch(&mut bench, 8, 0)), [(8, 1)]);
 }

@@ -50,7 +50,7 @@ impl Watchers {
         if self.services.len() >= WATCHED_PER_CORE_MAX || !cx.env.queues.has_capacity(owner, turn) {
             return Err(CallError::busy("Server is busy, please try again later."));
         }
-        cx.env.config_tables.budget().admit_watches(0, 1)?;
+        cx.env.tables.budget().admit_watches(0, 1)?;
         let waiter = Waiter::for_ticket(cx.conns.table().home(), 0);
         let filter = Box::new(Filter::all());
         let request = CoreRequest::Subscribe { waiter, service: key.clone(), filter, age_ms: None };
@@ -80,9 +80,9 @@ impl Watchers {
         }
         let service = self.services.remove(index).expect("looked at above").key;
         self.by_key.remove(&service, index);
-        if subscriptions.topic(&service).is_none() && cx.env.phase != Phase::Stopping {
+        if subscriptions.find_topic(&service).is_none() && cx.env.phase != Phase::Stopping {
             let owner = cx.env.map.owner(&service);
-            cx.env.queues.send_or_queue(owner, CoreRequest::NoSubscribers { service }, turn);
+            cx.env.queues.send_mandatory(owner, CoreRequest::NoSubscribers { service }, turn);
         }
     }
 }

@@ -12,8 +12,8 @@ fn fixture(count: usize) -> Fixture {
     Fixture::new(Settings { push_window, idle_ms: u32::MAX, ..Settings::default() })
 }
 
-fn subscriber(bench: &mut Fixture, slot: u32, service_number: usize) -> ConnKey {
-    let (conn, key) = (bench.client(slot), service(service_number));
+fn add_subscriber(bench: &mut Fixture, slot: u32, service_number: usize) -> ConnKey {
+    let (conn, key) = (bench.connect_client(slot), service(service_number));
     bench.subscribe(conn, &key, true);
     bench.confirm_subscribe(conn, &key, 1);
     let id = (0..100).find_map(|_| pushes(&bench.advance(16)).pop()).unwrap().0;
@@ -25,7 +25,7 @@ fn subscriber(bench: &mut Fixture, slot: u32, service_number: usize) -> ConnKey 
 fn acks_open_the_window_and_later_subscribers_get_the_latest_state() {
     let mut bench = fixture(2);
     for slot in 0..4 {
-        subscriber(&mut bench, slot, 0);
+        add_subscriber(&mut bench, slot, 0);
     }
     bench.notify_change(&service(0), 2);
     let first = pushes(&bench.drain());
@@ -47,8 +47,8 @@ fn acks_open_the_window_and_later_subscribers_get_the_latest_state() {
 #[test]
 fn unresponsive_subscribers_delay_others_until_their_charge_expires() {
     let mut bench = fixture(1);
-    subscriber(&mut bench, 0, 0);
-    subscriber(&mut bench, 1, 0);
+    add_subscriber(&mut bench, 0, 0);
+    add_subscriber(&mut bench, 1, 0);
     bench.notify_change(&service(0), 2);
     assert_eq!(pushes(&bench.drain()).len(), 1);
     assert_eq!(bench.advance(480), []);
@@ -65,7 +65,7 @@ fn unresponsive_subscribers_delay_others_until_their_charge_expires() {
 fn window_adapts_to_a_slow_link_without_retries() {
     let mut bench = fixture(1);
     for slot in 0..30 {
-        subscriber(&mut bench, slot, 0);
+        add_subscriber(&mut bench, slot, 0);
     }
     bench.notify_change(&service(0), 2);
     let mut link = pushes(&bench.drain());
@@ -82,9 +82,9 @@ fn window_adapts_to_a_slow_link_without_retries() {
 fn large_services_share_the_window() {
     let mut bench = fixture(1);
     for slot in 0..5 {
-        subscriber(&mut bench, slot, 0);
+        add_subscriber(&mut bench, slot, 0);
     }
-    let other = subscriber(&mut bench, 5, 1);
+    let other = add_subscriber(&mut bench, 5, 1);
     bench.notify_change(&service(0), 2);
     bench.notify_change(&service(1), 2);
     let (id, conn, _) = pushes(&bench.drain())[0];
@@ -97,27 +97,27 @@ fn only_notifications_of_large_configs_are_paced() {
     let push_window = PushWindowLimits { large_bytes: 10, in_flight_bytes: 1, ..PUSH_WINDOW };
     let mut node = ConfigFixture::new(Settings { push_window, ..Settings::default() });
     for slot in 0..3 {
-        let conn = node.client(slot);
+        let conn = node.connect_client(slot);
         node.listen(conn, "large", "null", "");
         node.listen(conn, "small", "null", "");
     }
     let notified = config::pushes(&node.publish("large", "more than ten bytes"));
     assert_eq!(notified.len(), 1);
     let conn = notified[0].0;
-    node.bench.ack(conn, config::request_id(&notified[0]), true);
-    assert_eq!(node.bench.drain(), [], "the client has yet to query");
+    node.core.ack(conn, config::request_id(&notified[0]), true);
+    assert_eq!(node.core.drain(), [], "the client has yet to query");
     assert_eq!(config::pushes(&node.publish("small", "1")).len(), 3);
-    node.bench.handle(Message::Congested { conn, congested: true });
-    node.bench.handle(Message::Congested { conn, congested: false });
-    assert_eq!(config::pushes(&node.bench.drain()).len(), 1);
+    node.core.handle(Message::Congested { conn, congested: true });
+    node.core.handle(Message::Congested { conn, congested: false });
+    assert_eq!(config::pushes(&node.core.drain()).len(), 1);
 }
 
 /// Creates three listeners of the missing config `large`, and a window that fits one notification.
-fn config_listeners() -> ConfigFixture {
+fn fixture_with_listeners() -> ConfigFixture {
     let push_window = PushWindowLimits { large_bytes: 10, in_flight_bytes: 1, ..PUSH_WINDOW };
     let mut node = ConfigFixture::new(Settings { push_window, ..Settings::default() });
     for slot in 0..3 {
-        let conn = node.client(slot);
+        let conn = node.connect_client(slot);
         node.listen(conn, "large", "null", "");
     }
     node
@@ -125,27 +125,27 @@ fn config_listeners() -> ConfigFixture {
 
 #[test]
 fn listeners_that_never_query_are_charged_only_once() {
-    let mut node = config_listeners();
+    let mut node = fixture_with_listeners();
     let mut effects = node.publish("large", "more than ten bytes");
     // Advance far enough for two retries.
     for _ in 0..50 {
         for push in config::pushes(&effects) {
-            node.bench.ack(push.0, config::request_id(&push), true);
+            node.core.ack(push.0, config::request_id(&push), true);
         }
-        effects = node.bench.advance(100);
+        effects = node.core.advance(100);
     }
-    assert_eq!(node.bench.home.cx.env.counters.configs.notifications.window_stalls, 3);
+    assert_eq!(node.core.home.cx.env.counters.configs.notifications.window_stalls, 3);
     assert_eq!(config::pushes(&node.publish("large", "another large content")).len(), 3);
 }
 
 #[test]
 fn a_listener_whose_copy_is_current_releases_its_charge() {
-    let mut node = config_listeners();
+    let mut node = fixture_with_listeners();
     let notified = config::pushes(&node.publish_with("large", "for other clients", r#""tag":"t""#));
     assert_eq!(notified.len(), 1);
     node.listen(notified[0].0, "large", "null", "outdated");
-    assert!(node.bench.home.listeners.notifications().window().has_charges());
+    assert!(node.core.home.listeners.subscriptions().window().has_charges());
     node.listen(notified[0].0, "large", "null", "");
-    node.bench.drain();
-    assert_eq!(node.bench.home.cx.env.counters.configs.notifications.sent, 2);
+    node.core.drain();
+    assert_eq!(node.core.home.cx.env.counters.configs.notifications.sent, 2);
 }
