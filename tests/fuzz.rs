@@ -62,7 +62,7 @@ fn peer_messages() -> Vec<Vec<u8>> {
         retained.to_item(1).1.to_vec(),
         message::encode(vec![packed.clone().into()], &[]).to_vec(),
         packed,
-        forwarding::encode(&CheckedCall::Heartbeat { service, address, register }),
+        forwarding::encode_call(&CheckedCall::Heartbeat { service, address, register }),
         hello.encode(PeerChannel::Bulk).to_vec(),
         Request::Propose(encoding::pack(&[put.clone(), put])).encode().to_vec(),
         Request::Join { address: "a:1".to_owned(), was_member: true }.encode().to_vec(),

@@ -64,7 +64,7 @@ use crate::message::{CoreReply, CoreRequest, ResponseEncoder};
 use crate::naming::host::Host;
 use crate::naming::rules::NamingSettings;
 use crate::naming::services::{Service, Services};
-use crate::owner::checker::Checks;
+use crate::owner::checker::Scheduler;
 use crate::owner::context::Context;
 use crate::owner::directory::Directory;
 use crate::owner::distro::Distro;
@@ -170,27 +170,27 @@ impl OwnerState {
     }
 
     /// Applies the changes of the replicated state since the last call.
-    pub fn catch_up(&mut self, now: Now) {
+    pub fn sync_replicated_state(&mut self, now: Now) {
         self.log.catch_up(&mut context!(self, now), &mut self.heartbeats);
     }
 
     /// Executes a request from the core `from`, and returns its response.
     pub fn handle(&mut self, now: Now, from: Core, core_request: CoreRequest) -> CoreReply {
-        self.catch_up(now);
+        self.sync_replicated_state(now);
         let cx = &mut context!(self, now);
         match core_request {
             CoreRequest::Publish { waiter, service, publication } => {
-                requests::publish(cx, &mut self.retention, waiter, &service, publication)
+                requests::register_instances(cx, &mut self.retention, waiter, &service, publication)
             }
             CoreRequest::Withdraw { waiter, service } => {
-                requests::withdraw(cx, &mut self.retention, waiter, &service)
+                requests::deregister_instances(cx, &mut self.retention, waiter, &service)
             }
             CoreRequest::Retain { conn, service, reason } => {
                 self.retention.retain(cx, &service, conn.into(), reason);
                 CoreReply::Confirmed
             }
             CoreRequest::Release { waiter, service, address } => {
-                self.retention.release_locally(cx, &service, &address.0, address.1);
+                self.retention.drop_retained_and_replicate(cx, &service, &address.0, address.1);
                 success_reply(waiter, response::naming::deregister_response)
             }
             CoreRequest::Query { waiter, service, filter, purpose } => {
@@ -204,7 +204,7 @@ impl OwnerState {
                 if let Some(id) = cx.services.find(&service) {
                     let record = cx.services.get(id).expect("indexed services exist");
                     record.subscribed_cores.remove(from);
-                    cx.services.remove_idle(id);
+                    cx.services.remove_if_idle(id);
                 }
                 CoreReply::Confirmed
             }
@@ -264,7 +264,7 @@ impl OwnerState {
                 Reply::Done
             }
             Request::Reachability(reachability) => {
-                self.log.block_cleanup(now, reachability.blocks_cleanup);
+                self.log.set_cleanup_blocked(now, reachability.blocks_cleanup);
                 self.env.reachability = reachability;
                 Reply::Done
             }
@@ -288,7 +288,7 @@ impl OwnerState {
             }
             Request::Edits => cx.services.take_unsaved(cx.env),
             Request::Published { from } => distro::snapshot_page(cx.services, from),
-            Request::Retained { peer, from } => distro::remote_page(cx.services, peer, from),
+            Request::Retained { peer, from } => distro::peer_items_page(cx.services, peer, from),
             Request::Apply { peer, items, digests } => {
                 distro::apply_items(cx, heartbeats, retention, peer, &items);
                 let both = cx.services.exchange_mut().zip(digests);
@@ -299,10 +299,10 @@ impl OwnerState {
                 retention.set_departed(peer, is_departed);
                 Reply::Done
             }
-            Request::Purge { peer, from, scope } => retention.purge_page(cx, peer, from, scope),
+            Request::Purge { peer, from, scope } => retention.purge_batch(cx, peer, from, scope),
             Request::Link(request) => Reply::Link(match &mut self.distro {
                 Some(distro) => {
-                    distro.link_request(cx, heartbeats, retention, (from, waiter), request)?
+                    distro.on_link_request(cx, heartbeats, retention, (from, waiter), request)?
                 }
                 None => LinkReply::Closed,
             }),
@@ -311,8 +311,8 @@ impl OwnerState {
     }
 
     /// Forwards a call if another node owns its client. Returns true if so; the reply comes later.
-    pub fn forward(&mut self, from: Core, waiter: Waiter, call: &CheckedCall) -> bool {
-        self.distro.as_mut().is_some_and(|distro| distro.forward(&self.env, from, waiter, call))
+    pub fn try_forward(&mut self, from: Core, waiter: Waiter, call: &CheckedCall) -> bool {
+        self.distro.as_mut().is_some_and(|distro| distro.try_forward(&self.env, from, waiter, call))
     }
 
     fn execute_forwarded(&mut self, now: Now, from: u64, call: &[u8]) -> Reply {
@@ -335,7 +335,7 @@ impl OwnerState {
         self.services.events().drain(now, out);
         self.list_readers.drain(now, out);
         blocked |= self.proposals.drain_proposals(&self.env, &mut credit.requests, out);
-        blocked |= !self.stopping && self.pollers.drain_pollers(&mut context!(self, now), out);
+        blocked |= !self.stopping && self.pollers.send_datagrams(&mut context!(self, now), out);
         blocked | self.directory.drain(&mut credit.replies, out)
     }
 
@@ -345,24 +345,24 @@ impl OwnerState {
         }
     }
 
-    pub fn pending(&self) -> bool {
+    pub fn has_pending_output(&self) -> bool {
         let distro = self.distro.as_ref().zip(self.services.exchange());
-        self.services.pending(&self.env)
-            || self.directory.pending()
+        self.services.has_pending(&self.env)
+            || self.directory.has_pending_changes()
             || self.proposals.has_proposals()
-            || self.pollers_pending()
+            || self.has_pollers_to_notify()
             || distro.is_some_and(|(distro, exchange)| distro.has_output(exchange))
             || self.list_readers.is_due()
     }
 
-    fn pollers_pending(&self) -> bool {
-        let waits = self.pollers.pending() || self.services.has_polled();
+    fn has_pollers_to_notify(&self) -> bool {
+        let waits = self.pollers.has_ready() || self.services.has_polled_changes();
         waits && !self.stopping && self.env.is_push_enabled()
     }
 
     /// Runs a bounded step of each cleaner. Call every 100 ms to 1 s, followed by [`Self::drain`].
     pub fn tick(&mut self, now: Now) {
-        self.catch_up(now);
+        self.sync_replicated_state(now);
         self.directory.tick(now);
         self.services.tick(now);
         self.services.tick_revisions(now, &self.env);
@@ -371,9 +371,10 @@ impl OwnerState {
         self.services.events().tick(now.tick_ms);
         self.list_readers.tick(now.tick_ms);
         self.env.apply_switches();
-        self.log.maintain(&mut context!(self, now), &mut self.proposals);
-        self.services
-            .clean(now, &self.env, |id, service| self.log.schedule_expiry(now, id, service));
+        self.log.run_cleanup(&mut context!(self, now), &mut self.proposals);
+        self.services.unlist_empty_services(now, &self.env, |id, service| {
+            self.log.schedule_expiry(now, id, service)
+        });
     }
 
     pub fn is_in_minority(&self) -> bool {
@@ -409,9 +410,9 @@ impl OwnerState {
     }
 
     /// Runs the health checks. Returns true if a command was proposed.
-    pub fn check(&mut self, now: Now, effects: &mut Effects) -> bool {
+    pub fn run_health_checks(&mut self, now: Now, effects: &mut Effects) -> bool {
         let Self { env, wheel, services, proposals, .. } = self;
-        !self.stopping && self.health.check(now, env, wheel, services, proposals, effects)
+        !self.stopping && self.health.run_due_work(now, env, wheel, services, proposals, effects)
     }
 
     pub fn on_probe_done(&mut self, now: Now, ticket: ProbeId, outcome: ProbeOutcome) {
@@ -433,7 +434,7 @@ impl OwnerState {
             return None;
         }
         let next = self.wheel.next_ms().map(|run_time_ms| run_time_ms + self.env.stalled_ms);
-        [next, self.health.next_check(&self.env)].into_iter().flatten().min()
+        [next, self.health.next_work_ms(&self.env)].into_iter().flatten().min()
     }
 
     /// Returns true if [`Self::handle_timers`] left due timers for its next call.
@@ -451,7 +452,7 @@ impl OwnerState {
     pub fn on_stall(&mut self, now: Now, gap_ms: u64) {
         self.env.stalled_ms += gap_ms;
         if self.distro.is_some() {
-            self.log.restart_cleanup(now);
+            self.log.restart_cleanup_delay(now);
             self.heartbeats.on_stall(&mut context!(self, now), &mut self.retention, gap_ms);
         }
     }
@@ -484,10 +485,10 @@ impl OwnerState {
         host: &Host,
     ) -> Option<HeartbeatRow<'_>> {
         let id = self.services.find(key)?;
-        self.heartbeats().at(self.heartbeats().find(id, host.ip(), host.port())?)
+        self.heartbeats().row(self.heartbeats().find(id, host.ip(), host.port())?)
     }
 
-    pub(crate) fn checks(&self) -> &Checks {
+    pub(crate) fn checks(&self) -> &Scheduler {
         self.health.checks()
     }
 

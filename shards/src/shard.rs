@@ -132,7 +132,7 @@ impl Shard {
                 let epoch = tables.identities().load().epoch() + tables.sharing().rules().epoch();
                 self.notifier.queue_configs(&changes, epoch);
                 self.notifier.queue_services(self.home.cx.env.map, self.core, &slots);
-                self.owner.catch_up(now);
+                self.owner.sync_replicated_state(now);
                 self.owner.events().record_configs(
                     now,
                     &self.home.cx.env.tables,
@@ -151,11 +151,11 @@ impl Shard {
                 self.blocked_at = None;
             }
             Message::CoreReply { core_reply: CoreReply::ServicesChanged, .. } => {
-                self.owner.catch_up(now);
+                self.owner.sync_replicated_state(now);
                 self.blocked_at = None;
             }
             Message::CoreReply { from, core_reply: CoreReply::ConfigChangeNotice { changes } } => {
-                self.owner.catch_up(now);
+                self.owner.sync_replicated_state(now);
                 let changes = self.link_notifier.queue_changes(&mut self.home, changes);
                 let reply = CoreReply::ConfigChangeNotice { changes };
                 self.with_context(now, effects, |home, _, turn| {
@@ -226,7 +226,7 @@ impl Shard {
         if self.owner.handle_timers(now) {
             self.blocked_at = None;
         }
-        if self.owner.check(now, effects) {
+        if self.owner.run_health_checks(now, effects) {
             self.blocked_at = None;
         }
         self.with_context(now, effects, |home, _, turn| home.tick(turn));
@@ -272,7 +272,7 @@ impl Shard {
     }
 
     fn has_owner_output(&self) -> bool {
-        self.owner.pending() || self.notifier.has_pending()
+        self.owner.has_pending_output() || self.notifier.has_pending()
     }
 
     /// Returns true once the node has finished starting. Until then every unary call fails with
@@ -332,7 +332,7 @@ impl Shard {
                 *changes = self.link_notifier.queue_changes(&mut self.home, changes.clone());
             }
         }
-        is_blocked |= self.owner.pending()
+        is_blocked |= self.owner.has_pending_output()
             && self.owner.drain(now, &mut self.credit, &mut self.owner_effects);
         self.owner.update_linked_names();
         self.blocked_at = is_blocked.then_some(now.tick_ms);
@@ -421,7 +421,9 @@ fn execute_request(
             waiter,
             result: home.listeners.list_listeners(&home.cx, &filter, start),
         }),
-        CoreRequest::ApiCall { waiter, call: checked } if owner.forward(from, waiter, &checked) => {
+        CoreRequest::ApiCall { waiter, call: checked }
+            if owner.try_forward(from, waiter, &checked) =>
+        {
             None
         }
         request => Some(owner.handle(turn.now, from, request)),

@@ -10,7 +10,7 @@ use nacre_shards::health::policy::Policy;
 use nacre_shards::health::probe::Probe;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::naming::switches::Switches;
-use nacre_shards::owner::checker::{CheckContext, CheckedInstance, Checks};
+use nacre_shards::owner::checker::{CheckContext, CheckedInstance, Scheduler};
 use nacre_shards::wheel::{Timer, Wheel};
 
 #[global_allocator]
@@ -31,7 +31,7 @@ fn cpu_ns() -> u64 {
 }
 
 struct CheckFixture {
-    checks: Checks,
+    checks: Scheduler,
     wheel: Wheel,
     switches: Switches,
     policy: Policy,
@@ -44,7 +44,7 @@ impl CheckFixture {
     fn with_context<T>(
         &mut self,
         now_ms: u64,
-        action: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T,
+        action: impl FnOnce(&mut Scheduler, &mut CheckContext<'_>) -> T,
     ) -> T {
         let mut context = CheckContext {
             now_ms,
@@ -65,8 +65,8 @@ impl CheckFixture {
             self.with_context(now_ms, |checks, context| checks.on_timer(at, tick, context));
         }
         let mut started = std::mem::take(&mut self.started);
-        while self.checks.can_start() {
-            self.with_context(now_ms, |checks, context| checks.start(context, &mut started));
+        while self.checks.can_start_probe() {
+            self.with_context(now_ms, |checks, context| checks.start_probes(context, &mut started));
             self.completed += started.len();
             for check in started.drain(..) {
                 let down = check.to.port().is_multiple_of(100);
@@ -84,7 +84,7 @@ impl CheckFixture {
 fn main() {
     let hasher = RandomState::with_seeds(1, 2, 3, 4);
     let mut core = CheckFixture {
-        checks: Checks::new(hasher, 7),
+        checks: Scheduler::new(hasher, 7),
         wheel: Wheel::default(),
         switches: Switches::default(),
         policy: Policy::default(),

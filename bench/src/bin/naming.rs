@@ -91,7 +91,7 @@ impl OwnerFixture {
     /// Delivers new service names to the directory, which is on this core as well.
     fn flush_directory(&mut self) {
         let mut out = vec![];
-        while self.state.pending() {
+        while self.state.has_pending_output() {
             self.state.drain(NOW, &mut SendCredit::unbounded(1), &mut out);
             for effect in out.drain(..) {
                 if let Effect::CoreRequest { core_request, .. } = effect {

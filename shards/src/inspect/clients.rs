@@ -259,7 +259,7 @@ impl OwnerState {
             if rows.len() >= INSPECTION_ROWS_MAX || visit_count == 0 {
                 return InspectionReply::Addresses { rows, next: Some(at) };
             }
-            if at.slot >= heartbeats.end() {
+            if at.slot >= heartbeats.index_bound() {
                 at.start_next_part();
                 break;
             }
@@ -267,7 +267,7 @@ impl OwnerState {
             (at.slot, visit_count) = (at.slot + 1, visit_count - 1);
         }
         let pollers = self.pollers();
-        while at.slot < pollers.end() {
+        while at.slot < pollers.index_bound() {
             if rows.len() >= INSPECTION_ROWS_MAX || visit_count == 0 {
                 return InspectionReply::Addresses { rows, next: Some(at) };
             }
@@ -284,7 +284,7 @@ impl OwnerState {
         address: Option<&Address>,
         at: u32,
     ) -> Option<AddressRow> {
-        let instance = heartbeats.at(at)?;
+        let instance = heartbeats.row(at)?;
         let is_match =
             |address: &Address| address.port == instance.port && *address.ip == *instance.ip;
         if !address.is_none_or(is_match) {

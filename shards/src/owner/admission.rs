@@ -11,7 +11,7 @@ const REPLACEMENT_SEARCH_MAX: usize = 32_768;
 /// Checks a local client's publication against the budget and quotas. `publisher` is `None` for a
 /// new HTTP client. A reconnecting client is still listed under its old connection, so a
 /// publication that matches the addresses of exactly one other is admitted as its replacement.
-pub(super) fn admit(
+pub(super) fn admit_publication(
     cx: &Context<'_>,
     key: &ServiceKey,
     publisher: Option<ClientKey>,

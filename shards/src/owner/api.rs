@@ -18,7 +18,7 @@ use crate::owner::{OwnerState, edit, settings};
 use crate::time::Now;
 use nacre_proto::code::Code;
 
-type Outcome = Result<CallResult, CallError>;
+type ApiResult = Result<CallResult, CallError>;
 
 impl OwnerState {
     pub(crate) fn update_linked_names(&mut self) {
@@ -51,13 +51,13 @@ impl OwnerState {
                 edit::api_edit_many(cx.services, &service, &instances, &edit, mode)
             }
             CheckedCall::InstanceRefs { service, addresses, ephemeral } => {
-                Ok(edit::api_addresses(cx.services, &service, &addresses, ephemeral))
+                Ok(edit::api_instance_refs(cx.services, &service, &addresses, ephemeral))
             }
             CheckedCall::SetHealth { service, address, healthy } => {
                 edit::api_set_health(cx.services, &service, &address, healthy)
             }
             CheckedCall::ProposeIf { service, check, approved } => {
-                settings::api_approve(cx, &mut self.log, &service, check, approved)
+                settings::check_precondition(cx, &mut self.log, &service, check, approved)
             }
             CheckedCall::GetInstance { service, address } => {
                 api_detail(cx.services, &service, &address)
@@ -69,14 +69,14 @@ impl OwnerState {
                 if let Some(poller) = poller {
                     self.pollers.subscribe(cx, &service, &filter, poller);
                 }
-                api_list(cx, &service, filter, needs)
+                api_list_instances(cx, &service, filter, needs)
             }
             CheckedCall::Names { namespace, group, page_no, page_size, hidden } => {
                 let page = Page { page_no, page_size };
                 api_names(&self.directory, cx.services.sharing(), &namespace, &group, page, hidden)
             }
             CheckedCall::Sources { service } => {
-                Ok(CallResult::Sources(Box::new(cx.services.sources_of(now, &service))))
+                Ok(CallResult::Sources(Box::new(cx.services.preview_sources(now, &service))))
             }
             CheckedCall::Search { namespace, name, case, page_no, page_size } => {
                 let page = Page { page_no, page_size };
@@ -85,21 +85,21 @@ impl OwnerState {
                 Ok(CallResult::Services { count, services })
             }
             CheckedCall::FindByLabels { namespace, name } => {
-                Ok(api_labels(&self.directory, cx.services.sharing(), &namespace, &name))
+                Ok(api_find_by_labels(&self.directory, cx.services.sharing(), &namespace, &name))
             }
             CheckedCall::Create { service, settings, persistent } => {
                 settings::api_create(cx.services, &service, &settings, persistent)
             }
             CheckedCall::Delete { service } => settings::api_delete(cx.services, now, &service),
             CheckedCall::Service { service, with_instances } => {
-                settings::api_service(cx.services, &service, with_instances)
+                settings::api_get_service(cx.services, &service, with_instances)
             }
         };
         outcome.unwrap_or_else(CallResult::Rejected)
     }
 }
 
-fn api_detail(services: &ServiceTable, key: &ServiceKey, address: &InstanceAddr) -> Outcome {
+fn api_detail(services: &ServiceTable, key: &ServiceKey, address: &InstanceAddr) -> ApiResult {
     let not_found =
         || CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, "no matched ip found!");
     let id = services.find(key).ok_or_else(|| {
@@ -116,12 +116,12 @@ fn api_detail(services: &ServiceTable, key: &ServiceKey, address: &InstanceAddr)
     Ok(CallResult::Instance { service: key.clone(), host })
 }
 
-fn api_list(
+fn api_list_instances(
     cx: &mut Context<'_>,
     key: &ServiceKey,
     filter: Filter,
     must_exist: ExistenceCheck,
-) -> Outcome {
+) -> ApiResult {
     let mut has_cluster_settings = false;
     let is_client = must_exist == ExistenceCheck::Nothing;
     let found = match is_client {
@@ -138,7 +138,7 @@ fn api_list(
             if is_client { service.view(context) } else { service.own_view(context) }
         }
         None => {
-            let revision = cx.services.absent_revision(cx.now.unix_ms);
+            let revision = cx.services.missing_service_revision(cx.now.unix_ms);
             empty_view(key, revision, cx.env.view_context())
         }
     };
@@ -165,7 +165,7 @@ fn api_list(
 }
 
 /// Finds services by their DNS labels. Own services take precedence over linked ones.
-fn api_labels(
+fn api_find_by_labels(
     directory: &Directory,
     sharing: &Sharing,
     namespace: &str,
@@ -188,24 +188,24 @@ fn api_names(
     group: &str,
     page: Page,
     hidden: Option<HiddenItems>,
-) -> Outcome {
+) -> ApiResult {
     let mut linked = sharing.linked_services(namespace, &|_| true);
     linked.retain(|key| key.group() == group);
     let hidden = hidden.filter(|it| it.may_hide_in_group(group));
     if hidden.is_none() && linked.is_empty() {
-        let (count, names) = directory.page(namespace, group, page);
-        return names_page(count, names);
+        let (count, names) = directory.list_page(namespace, group, page);
+        return collect_names_page(count, names);
     }
-    let (_, all) = directory.page(namespace, group, Page { page_no: 1, page_size: i64::MAX });
+    let (_, all) = directory.list_page(namespace, group, Page { page_no: 1, page_size: i64::MAX });
     let mut visible: Vec<_> = all.chain(&linked).collect();
     visible.retain(|name| hidden.as_ref().is_none_or(|hidden| !hidden.has_service(name)));
     visible.sort();
     visible.dedup();
     let (start, items) = page.range();
-    names_page(visible.len(), visible.into_iter().skip(start).take(items))
+    collect_names_page(visible.len(), visible.into_iter().skip(start).take(items))
 }
 
-fn names_page<'a>(count: usize, names: impl Iterator<Item = &'a ServiceKey>) -> Outcome {
+fn collect_names_page<'a>(count: usize, names: impl Iterator<Item = &'a ServiceKey>) -> ApiResult {
     let (mut services, mut bytes) = (Vec::new(), 0);
     for name in names {
         // Each name takes two quotes and a comma in JSON.

@@ -36,10 +36,10 @@ const FIRST_CHECK_MS: u32 = 2_000;
 const POSTPONE_DELAY_MS: u64 = 128;
 
 /// The [`CheckedInstance::revision`] of ephemeral instances.
-pub const CLIENT_REVISION: u64 = u64::MAX;
+pub const EPHEMERAL_REVISION: u64 = u64::MAX;
 
 /// Interval between checks of an ephemeral instance, with 10 % jitter.
-const CLIENT_INTERVAL_MS: u32 = 20_000;
+const EPHEMERAL_INTERVAL_MS: u32 = 20_000;
 
 /// Consecutive failures after which an ephemeral instance is hidden.
 const HIDE_AFTER_FAILURES: u16 = 3;
@@ -113,7 +113,7 @@ const _: () = assert!(size_of::<Record>() <= 96);
 
 /// The health check state of one instance, for operators. Times exclude process stalls.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CheckedState {
+pub struct CheckState {
     pub unchecked: Option<SkipReason>,
     /// The last result, and when that check began.
     pub last: Option<(ProbeOutcome, u64)>,
@@ -138,13 +138,13 @@ impl Record {
     }
 
     fn is_ephemeral(&self) -> bool {
-        self.revision == CLIENT_REVISION
+        self.revision == EPHEMERAL_REVISION
     }
 }
 
 /// The status of an ephemeral instance after a check.
 #[derive(Debug, PartialEq, Eq)]
-pub struct ClientCheckResult {
+pub struct EphemeralCheckResult {
     pub service: ServiceKey,
     pub ip: Box<str>,
     pub port: i32,
@@ -152,7 +152,7 @@ pub struct ClientCheckResult {
 }
 
 #[derive(Debug)]
-pub struct Checks {
+pub struct Scheduler {
     records: Slab<Record>,
     /// Index of `records` by (service, ip, port).
     index: RecordIndex,
@@ -173,7 +173,7 @@ pub struct Checks {
     counters: CheckCounters,
 }
 
-impl Checks {
+impl Scheduler {
     /// `seed` initialises the random delays, so that simulations are reproducible.
     pub fn new(hasher: RandomState, seed: u64) -> Self {
         Self {
@@ -223,7 +223,7 @@ impl Checks {
             return false;
         }
         self.generation = self.generation.wrapping_add(1);
-        let interval_ms = self.first_interval(context.switches);
+        let interval_ms = self.random_first_interval(context.switches);
         let (probe, check_port) = self.intern_probe(instance);
         let at = self.records.insert(Record {
             service: service.clone(),
@@ -244,7 +244,7 @@ impl Checks {
             is_update_queued: false,
         });
         self.index.insert(&(service, ip, port), at);
-        self.ephemeral_count += usize::from(instance.revision == CLIENT_REVISION);
+        self.ephemeral_count += usize::from(instance.revision == EPHEMERAL_REVISION);
         self.update_checkable(at, context.policy);
         self.arm_timer(at, context.now_ms + u64::from(interval_ms), context.wheel);
         true
@@ -258,7 +258,7 @@ impl Checks {
     }
 
     /// A random first delay of 2 to 7 s, skewed low, to spread out checks as Nacos does.
-    fn first_interval(&mut self, switches: &Switches) -> u32 {
+    fn random_first_interval(&mut self, switches: &Switches) -> u32 {
         let bound = self.random_below(switches.tcp.max_ms);
         FIRST_CHECK_MS + self.random_below(bound)
     }
@@ -297,7 +297,7 @@ impl Checks {
         let was_unchecked = matches!(record.state, State::Unchecked(_));
         self.update_checkable(at, context.policy);
         if was_unchecked && self.records[at].state == State::Idle {
-            let interval_ms = self.first_interval(context.switches);
+            let interval_ms = self.random_first_interval(context.switches);
             self.records[at].interval_ms = interval_ms;
             self.arm_timer(at, context.now_ms + u64::from(interval_ms), context.wheel);
         }
@@ -324,10 +324,10 @@ impl Checks {
     }
 
     /// The check state of an instance; `None` if it is not checked here.
-    pub fn state(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<CheckedState> {
+    pub fn state(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<CheckState> {
         let record = &self.records[self.find((service, ip, port))?];
         let unhealthy_ms = u64::from(record.unhealthy_s) * 1_000;
-        Some(CheckedState {
+        Some(CheckState {
             unchecked: match record.state {
                 State::Unchecked(reason) => Some(reason),
                 _ => None,
@@ -385,13 +385,13 @@ impl Checks {
         self.queue.push_back((at, record.generation));
     }
 
-    pub fn can_start(&self) -> bool {
+    pub fn can_start_probe(&self) -> bool {
         !self.queue.is_empty() && self.in_flight.len() < CHECKS_IN_FLIGHT_MAX
     }
 
     /// Starts probes for queued instances: at most [`CHECKS_STARTED_MAX`] a call, with at most
     /// [`CHECKS_IN_FLIGHT_MAX`] in flight.
-    pub fn start(&mut self, context: &mut CheckContext<'_>, out: &mut Vec<ProbeRequest>) {
+    pub fn start_probes(&mut self, context: &mut CheckContext<'_>, out: &mut Vec<ProbeRequest>) {
         for _ in 0..CHECKS_STARTED_MAX {
             if self.in_flight.len() >= CHECKS_IN_FLIGHT_MAX {
                 return;
@@ -452,7 +452,7 @@ impl Checks {
         id: ProbeId,
         outcome: ProbeOutcome,
         context: &mut CheckContext<'_>,
-    ) -> Option<ClientCheckResult> {
+    ) -> Option<EphemeralCheckResult> {
         let is_current = |probe: &&RunningProbe| probe.generation == id.generation;
         self.in_flight.get(id.slot).filter(is_current)?;
         let probe = self.in_flight.remove(id.slot)?;
@@ -481,8 +481,8 @@ impl Checks {
         }
         record.state = State::Idle;
         if record.is_ephemeral() {
-            let spread = CLIENT_INTERVAL_MS / 5;
-            let interval_ms = CLIENT_INTERVAL_MS - spread / 2 + self.random_below(spread);
+            let spread = EPHEMERAL_INTERVAL_MS / 5;
+            let interval_ms = EPHEMERAL_INTERVAL_MS - spread / 2 + self.random_below(spread);
             self.arm_timer(at, probe.started_ms + u64::from(interval_ms), context.wheel);
             return self.evaluate_ephemeral(at, outcome, context.switches);
         }
@@ -506,7 +506,7 @@ impl Checks {
         at: u32,
         outcome: ProbeOutcome,
         switches: &Switches,
-    ) -> Option<ClientCheckResult> {
+    ) -> Option<EphemeralCheckResult> {
         if outcome == ProbeOutcome::NotSent || !switches.health_check_enabled || self.stopped {
             return None;
         }
@@ -527,7 +527,7 @@ impl Checks {
             }
         };
         let Record { service, ip, port, .. } = record;
-        Some(ClientCheckResult { service: service.clone(), ip: ip.clone(), port: *port, status })
+        Some(EphemeralCheckResult { service: service.clone(), ip: ip.clone(), port: *port, status })
     }
 
     /// Applies Nacos' thresholds: health changes after a number of consecutive results that

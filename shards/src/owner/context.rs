@@ -38,7 +38,7 @@ impl<'a> Context<'a> {
 
     /// Stores a client's publication. `version` is 0 unless another node has assigned one. Fails
     /// with Nacos' error text if the service is persistent.
-    pub fn put_version(
+    pub fn put_publication(
         &mut self,
         key: &ServiceKey,
         publisher: ClientKey,

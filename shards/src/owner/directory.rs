@@ -96,7 +96,7 @@ impl Directory {
     }
 
     /// The number of names in a group, and one page of them.
-    pub fn page(
+    pub fn list_page(
         &self,
         namespace: &str,
         group: &str,
@@ -168,7 +168,7 @@ impl Directory {
         let mut has_changed = false;
         for at in 0..self.patterns.len() {
             if self.patterns[at].pattern.matches(&service) {
-                has_changed |= self.apply(at, &service, change)
+                has_changed |= self.update_matches(at, &service, change)
                     && !self.patterns[at].linked.contains(&service);
                 matching.push(at);
             }
@@ -181,7 +181,7 @@ impl Directory {
     fn insert(&mut self, service: &ServiceKey) {
         if !self.namespaces.contains_key(service.namespace()) {
             self.namespaces.insert(service.namespace().into(), BTreeMap::new());
-            self.update_label(|| ServiceKey::from_valid(service.namespace(), "", ""), true);
+            self.update_label_index(|| ServiceKey::from_valid(service.namespace(), "", ""), true);
         }
         let groups = self.namespaces.get_mut(service.namespace()).expect("just made");
         let is_new = !groups.contains_key(service.group());
@@ -192,13 +192,13 @@ impl Directory {
         let is_added = names.insert(service.clone());
         self.names += usize::from(is_added);
         if is_new {
-            self.update_label(
+            self.update_label_index(
                 || ServiceKey::from_valid(service.namespace(), service.group(), ""),
                 true,
             );
         }
         if is_added {
-            self.update_label(|| service.clone(), true);
+            self.update_label_index(|| service.clone(), true);
         }
     }
 
@@ -216,20 +216,20 @@ impl Directory {
             self.namespaces.remove(service.namespace());
         }
         if is_removed {
-            self.update_label(|| service.clone(), false);
+            self.update_label_index(|| service.clone(), false);
         }
         if is_group_empty {
-            self.update_label(
+            self.update_label_index(
                 || ServiceKey::from_valid(service.namespace(), service.group(), ""),
                 false,
             );
         }
         if is_namespace_empty {
-            self.update_label(|| ServiceKey::from_valid(service.namespace(), "", ""), false);
+            self.update_label_index(|| ServiceKey::from_valid(service.namespace(), "", ""), false);
         }
     }
 
-    fn update_label(&mut self, key: impl FnOnce() -> ServiceKey, is_present: bool) {
+    fn update_label_index(&mut self, key: impl FnOnce() -> ServiceKey, is_present: bool) {
         match &mut self.labels {
             Some(labels) if is_present => labels.insert(key()),
             Some(labels) => labels.remove(&key()),
@@ -240,7 +240,7 @@ impl Directory {
     /// Updates one pattern's matches, and returns true if they changed. A new name is ignored while
     /// the set is full. When a name leaves a full set, another replaces it without a notification
     /// (`naming.md` 8.4).
-    fn apply(&mut self, at: usize, service: &ServiceKey, change: NameChange) -> bool {
+    fn update_matches(&mut self, at: usize, service: &ServiceKey, change: NameChange) -> bool {
         let watched = &mut self.patterns[at];
         let full = watched.matched.len() >= self.matches_max;
         match change {
@@ -276,7 +276,7 @@ impl Directory {
             _ => Some(groups.iter().filter(|(group, _)| pattern.group.matches(group))),
         };
         for (_, names) in one.into_iter().chain(all.into_iter().flatten()) {
-            for name in candidates(names, &pattern.service) {
+            for name in candidate_names(names, &pattern.service) {
                 if matched.len() >= self.matches_max {
                     return;
                 }
@@ -394,13 +394,13 @@ impl Directory {
         blocked
     }
 
-    pub fn pending(&self) -> bool {
+    pub fn has_pending_changes(&self) -> bool {
         !self.changes.is_empty()
     }
 }
 
 /// The names that may match `part`. Exact and prefix patterns avoid a full scan.
-fn candidates<'a>(
+fn candidate_names<'a>(
     names: &'a ServiceNames,
     part: &'a PatternPart,
 ) -> Box<dyn Iterator<Item = &'a ServiceKey> + 'a> {

@@ -18,7 +18,7 @@ use crate::message::waiter::Waiter;
 use crate::naming::services::{Service, ServiceId};
 use crate::owner::context::Context;
 use crate::owner::environment::Environment;
-use crate::owner::exchange::Exchange;
+use crate::owner::exchange::DistroExchange;
 use crate::owner::heartbeats::Heartbeats;
 use crate::owner::retention::Retention;
 use crate::owner::table::ServiceTable;
@@ -61,7 +61,7 @@ impl Distro {
 
     /// Forwards a call to the node that owns its client. Returns false if that is this node, or if
     /// too many calls are pending.
-    pub fn forward(
+    pub fn try_forward(
         &mut self,
         env: &Environment,
         from: Core,
@@ -75,15 +75,15 @@ impl Distro {
         };
         let slot = call.service().map_or(0, ServiceKey::slot) as u16;
         let pending = PendingCall { from, waiter, is_query: false };
-        self.send(pending, to, slot, || forwarding::encode(call).into())
+        self.queue_call(pending, to, slot, || forwarding::encode_call(call).into())
     }
 
     /// Sends a query to another node. Returns false if too many calls are pending.
     pub fn query_node(&mut self, from: Core, waiter: Waiter, to: u64, query: Bytes) -> bool {
-        self.send(PendingCall { from, waiter, is_query: true }, to, QUERY_SLOT, || query)
+        self.queue_call(PendingCall { from, waiter, is_query: true }, to, QUERY_SLOT, || query)
     }
 
-    fn send(
+    fn queue_call(
         &mut self,
         pending: PendingCall,
         to: u64,
@@ -120,25 +120,25 @@ impl Distro {
     }
 
     /// Returns true if there is output for other nodes or for the Raft core.
-    pub fn has_output(&self, exchange: &Exchange) -> bool {
+    pub fn has_output(&self, exchange: &DistroExchange) -> bool {
         self.has_poll_reply(exchange)
             || self.has_changes_for_links(exchange)
             || self.links.has_work()
     }
 
-    fn has_changes_for_links(&self, exchange: &Exchange) -> bool {
+    fn has_changes_for_links(&self, exchange: &DistroExchange) -> bool {
         self.uses_links
             && exchange.has_changes()
             && (exchange.is_backlogged() || self.links.wants_changes())
     }
 
-    fn has_poll_reply(&self, exchange: &Exchange) -> bool {
+    fn has_poll_reply(&self, exchange: &DistroExchange) -> bool {
         let has_changes = !self.uses_links && exchange.has_changes();
         self.poll.is_some() && (has_changes || !self.calls.is_empty() || self.links.has_reports())
     }
 
     /// Builds the reply to the pending long poll for changes, if there is something to send.
-    fn poll_reply(&mut self, cx: &mut Context<'_>) -> Option<(Core, Waiter, Reply)> {
+    fn take_poll_reply(&mut self, cx: &mut Context<'_>) -> Option<(Core, Waiter, Reply)> {
         if !self.has_poll_reply(cx.services.exchange()?) {
             return None;
         }
@@ -155,7 +155,7 @@ impl Distro {
     pub(super) fn drain_distro(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
         self.drain_links(cx, out);
 
-        if let Some((from, waiter, reply)) = self.poll_reply(cx) {
+        if let Some((from, waiter, reply)) = self.take_poll_reply(cx) {
             let result = CallResult::Distro(Box::new(reply));
             let core_reply = CoreReply::ApiReply { waiter, result };
             out.push(Effect::CoreReply { to: Home(from), core_reply });
@@ -191,7 +191,7 @@ pub(super) fn full_slots_page(
         let mut slot_items: Items = Vec::new();
         for id in by_slot.get(slot).into_iter().flatten() {
             if let Some(service) = services.peek(*id) {
-                put_local(core, service, &mut slot_items, &mut bytes);
+                append_local_items(core, service, &mut slot_items, &mut bytes);
             }
         }
         let revision = item::served_revision(services.highest_revision());
@@ -206,17 +206,19 @@ pub(super) fn full_slots_page(
 /// Returns a page of the snapshot for the `instances` file. The first page resets the change log.
 pub fn snapshot_page(services: &mut ServiceTable, from: u32) -> Reply {
     if from == 0 {
-        services.restart_unsaved();
+        services.restart_saving();
     }
-    page_from(services, from, unsaved::snapshot)
+    build_items_page(services, from, unsaved::append_to_snapshot)
 }
 
-pub fn remote_page(services: &ServiceTable, peer: PeerId, from: u32) -> Reply {
-    page_from(services, from, |service, items, bytes| put_remote(peer, service, items, bytes))
+pub fn peer_items_page(services: &ServiceTable, peer: PeerId, from: u32) -> Reply {
+    build_items_page(services, from, |service, items, bytes| {
+        append_peer_items(peer, service, items, bytes)
+    })
 }
 
 /// Builds a page of items from the service slot `from` on. `put` appends one service's items.
-fn page_from(
+fn build_items_page(
     services: &ServiceTable,
     from: u32,
     put: impl Fn(&Service, &mut Items, &mut usize),
@@ -233,7 +235,7 @@ fn page_from(
     Reply::Slots { items, next: (at < services.slot_count()).then_some(at) }
 }
 
-fn put_local(core: Core, service: &Service, items: &mut Items, bytes: &mut usize) {
+fn append_local_items(core: Core, service: &Service, items: &mut Items, bytes: &mut usize) {
     let slot = service.key.slot() as u16;
     for (_, client, _) in service.publishers.iter_from(0) {
         let Some(origin) = Origin::from_client(client, core) else { continue };
@@ -261,7 +263,7 @@ pub(super) fn apply_items(
         let Ok(change) = item::decode(bytes) else { continue };
         match change {
             ReplicatedChange::ServedRevision { revision } => {
-                cx.services.adopt_revision(cx.now, cx.env, revision)
+                cx.services.adopt_peer_revision(cx.now, cx.env, revision)
             }
             // Orders later local registrations after all of the peer's, even those in flight.
             ReplicatedChange::Clock { unix_ms } => {
@@ -282,7 +284,7 @@ pub(super) fn apply_items(
                 heartbeats.apply_tombstone(cx, &service, (&ip, port), end);
             }
             ReplicatedChange::Released { service, ip, port } => {
-                retention.release(cx, &service, &ip, port);
+                retention.drop_retained_at(cx, &service, &ip, port);
             }
             ReplicatedChange::Put { service, client, version, publication } => {
                 let client = remote_key(peer, client);
@@ -290,18 +292,18 @@ pub(super) fn apply_items(
                     *left -= 1;
                     full.entry(*slot).or_default().insert((service.clone(), client));
                 }
-                if retention.rejects_retained(cx, &service, (client, version), &publication) {
+                if retention.reject_stale_retained(cx, &service, (client, version), &publication) {
                     continue;
                 }
-                if !heartbeats.is_latest(cx, &service, client, &publication) {
+                if !heartbeats.is_latest_registration(cx, &service, client, &publication) {
                     continue;
                 }
                 // This fails only if the service is persistent on this node; the publication is
                 // then not listed.
-                let put = cx.put_version(&service, client, publication, version);
+                let put = cx.put_publication(&service, client, publication, version);
                 let Ok(id) = put else { continue };
-                heartbeats.replace_earlier(cx, id, client);
-                retention.supersede(cx, id, client);
+                heartbeats.remove_superseded(cx, id, client);
+                retention.drop_superseded(cx, id, client);
             }
         }
     }
@@ -334,7 +336,7 @@ fn remove_absent_publications(
 }
 
 /// Appends a peer's publications of a service, with the ids that the peer assigned.
-fn put_remote(peer: PeerId, service: &Service, items: &mut Items, bytes: &mut usize) {
+fn append_peer_items(peer: PeerId, service: &Service, items: &mut Items, bytes: &mut usize) {
     // The receiver may have lost its data, and must not serve a lower revision.
     if service.publishers.versions().any(|(client, ..)| client.is_from(peer)) {
         items.push((service.key.slot() as u16, item::served_revision(service.revision).into()));

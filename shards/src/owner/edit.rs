@@ -14,7 +14,7 @@ use crate::owner::table::ServiceTable;
 use nacre_proto::code::Code;
 use std::collections::HashSet;
 
-type Outcome = Result<CallResult, CallError>;
+type ApiResult = Result<CallResult, CallError>;
 
 /// Builds the command that edits an instance. A full replacement needs only the service to exist,
 /// as in Nacos, since the instance may be registered later. A patch needs the instance.
@@ -24,7 +24,7 @@ pub(super) fn api_edit(
     address: &InstanceAddr,
     edit: &Edit,
     mode: EditMode,
-) -> Outcome {
+) -> ApiResult {
     let id_if_exists = services.find(key).filter(|_| services.exists(key));
     let service = id_if_exists.and_then(|id| services.peek(id)).ok_or_else(|| {
         let text = format!(
@@ -46,7 +46,7 @@ pub(super) fn api_edit(
             "no matched ip found!",
         ));
     }
-    Ok(edit_command(key, std::slice::from_ref(address), edit, mode))
+    Ok(build_edit_command(key, std::slice::from_ref(address), edit, mode))
 }
 
 pub(super) fn api_edit_many(
@@ -55,15 +55,15 @@ pub(super) fn api_edit_many(
     addresses: &[InstanceAddr],
     edit: &Edit,
     mode: EditMode,
-) -> Outcome {
+) -> ApiResult {
     if !services.exists(key) {
-        return Err(crate::owner::settings::unknown_service(key));
+        return Err(crate::owner::settings::unknown_service_error(key));
     }
-    Ok(edit_command(key, addresses, edit, mode))
+    Ok(build_edit_command(key, addresses, edit, mode))
 }
 
 /// Finds the instances at `addresses` (all if empty), optionally filtered by `ephemeral`.
-pub(super) fn api_addresses(
+pub(super) fn api_instance_refs(
     services: &ServiceTable,
     key: &ServiceKey,
     addresses: &[InstanceAddr],
@@ -92,7 +92,7 @@ pub(super) fn api_set_health(
     key: &ServiceKey,
     address: &InstanceAddr,
     healthy: bool,
-) -> Outcome {
+) -> ApiResult {
     let entry = services.service(key).and_then(|service| service.stored_entry());
     let set = entry.filter(|entry| entry.cluster(&address.cluster).is_some());
     let entry = set.filter(|entry| entry.checker(&address.cluster).0 == Checker::None);
@@ -118,7 +118,7 @@ pub(super) fn api_set_health(
     Ok(approved_result(NamingChange::SetHealth { changes: HealthChanges::new(&list) }))
 }
 
-fn edit_command(
+fn build_edit_command(
     key: &ServiceKey,
     addresses: &[InstanceAddr],
     edit: &Edit,

@@ -51,7 +51,7 @@ impl Environment {
         now.tick_ms.saturating_sub(self.stalled_ms)
     }
 
-    pub fn timeouts(&self, times_ms: HeartbeatTimes) -> Timeouts {
+    pub fn heartbeat_timeouts(&self, times_ms: HeartbeatTimes) -> Timeouts {
         let expired_ms = self.rules.client_expired_ms;
         let times = Timeouts::new(times_ms, expired_ms);
         if self.rules.expire_instance { times } else { times.without_expiry(expired_ms) }

@@ -33,7 +33,7 @@ fn address(host: &Host) -> (&str, i32, &str) {
     (host.ip(), host.port(), host.cluster())
 }
 
-fn differences(old: &[Host], new: &[Host], hasher: &RandomState) -> Vec<(Kind, Host)> {
+fn diff_hosts(old: &[Host], new: &[Host], hasher: &RandomState) -> Vec<(Kind, Host)> {
     let mut remaining = HashMap::with_capacity_and_hasher(old.len(), hasher.clone());
     remaining.extend(old.iter().map(|host| (address(host), host)));
     let mut all = Vec::new();
@@ -82,7 +82,7 @@ impl EventRecorder {
         self.journal.as_ref().map(|_| all_hosts(service))
     }
 
-    pub fn is_due(&self) -> bool {
+    pub fn has_due_replies(&self) -> bool {
         self.journal.as_ref().is_some_and(|journal| journal.is_due())
     }
 
@@ -102,7 +102,7 @@ impl EventRecorder {
         earlier: &[Host],
         cause: Cause,
     ) {
-        for (kind, host) in differences(earlier, &published_hosts(service, publisher), &self.hasher)
+        for (kind, host) in diff_hosts(earlier, &published_hosts(service, publisher), &self.hasher)
         {
             // Another publisher, such as the client's new connection, may have the same instance.
             let kind = match (kind, find_duplicate(service, publisher, &host)) {
@@ -123,7 +123,7 @@ impl EventRecorder {
             let entry = service.stored_entry();
             entry.is_none_or(|entry| entry.host_checker(host).0 != Checker::None)
         };
-        for (kind, host) in differences(earlier, &all_hosts(service), &self.hasher) {
+        for (kind, host) in diff_hosts(earlier, &all_hosts(service), &self.hasher) {
             let cause = match kind {
                 Kind::HealthChanged if is_checked(&host) => Cause::HealthCheck,
                 _ => Cause::Request,

@@ -14,7 +14,7 @@ use std::collections::{HashMap, VecDeque};
 
 /// The owner core's side of Distro. Exists only in a cluster.
 #[derive(Debug)]
-pub struct Exchange {
+pub struct DistroExchange {
     core: Core,
     map: CoreMap,
     /// Publications that changed. Encoded when they are sent, so that the latest state wins.
@@ -32,7 +32,7 @@ pub struct Exchange {
     clock_offset_ms: u64,
 }
 
-impl Exchange {
+impl DistroExchange {
     pub fn new(map: CoreMap, core: Core) -> Self {
         Self {
             core,

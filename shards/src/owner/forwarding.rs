@@ -28,27 +28,27 @@ const HEARTBEAT: u8 = 3;
 const DEREGISTER_MIRROR: u8 = 4;
 
 /// Encodes a call for which [`client_address`] returns a client.
-pub fn encode(call: &CheckedCall) -> Vec<u8> {
+pub fn encode_call(call: &CheckedCall) -> Vec<u8> {
     let mut writer = Writer::with_capacity(160);
     match call {
         CheckedCall::Register { service, host, timeouts } => {
-            put_header(&mut writer, REGISTER, service);
-            put_host(&mut writer, host, *timeouts);
+            write_header(&mut writer, REGISTER, service);
+            write_host(&mut writer, host, *timeouts);
         }
         CheckedCall::Deregister { service, address } => {
-            put_header(&mut writer, DEREGISTER, service);
-            put_address(&mut writer, address);
+            write_header(&mut writer, DEREGISTER, service);
+            write_address(&mut writer, address);
         }
         CheckedCall::DeregisterMirror { service, address } => {
-            put_header(&mut writer, DEREGISTER_MIRROR, service);
-            put_address(&mut writer, address);
+            write_header(&mut writer, DEREGISTER_MIRROR, service);
+            write_address(&mut writer, address);
         }
         CheckedCall::Heartbeat { service, address, register } => {
-            put_header(&mut writer, HEARTBEAT, service);
-            put_address(&mut writer, address);
+            write_header(&mut writer, HEARTBEAT, service);
+            write_address(&mut writer, address);
             writer.u8(u8::from(register.is_some()));
             if let Some((host, timeouts)) = register {
-                put_host(&mut writer, host, *timeouts);
+                write_host(&mut writer, host, *timeouts);
             }
         }
         other => unreachable!("{other:?} is carried out where it arrives"),
@@ -63,17 +63,17 @@ pub fn decode(bytes: &[u8]) -> Result<CheckedCall, DecodeError> {
     let service = ServiceKey::new(namespace, group, name).map_err(|_| NameError::MESSAGE)?;
     let call = match kind {
         REGISTER => {
-            let (host, timeouts) = take_host(&mut reader)?;
+            let (host, timeouts) = read_host(&mut reader)?;
             CheckedCall::Register { service, host, timeouts }
         }
-        DEREGISTER => CheckedCall::Deregister { service, address: take_address(&mut reader)? },
+        DEREGISTER => CheckedCall::Deregister { service, address: read_address(&mut reader)? },
         DEREGISTER_MIRROR => {
-            CheckedCall::DeregisterMirror { service, address: take_address(&mut reader)? }
+            CheckedCall::DeregisterMirror { service, address: read_address(&mut reader)? }
         }
         HEARTBEAT => {
-            let address = take_address(&mut reader)?;
+            let address = read_address(&mut reader)?;
             let has_host = reader.u8()? != 0;
-            let register = has_host.then(|| take_host(&mut reader)).transpose()?;
+            let register = has_host.then(|| read_host(&mut reader)).transpose()?;
             CheckedCall::Heartbeat { service, address, register }
         }
         _ => return Err("unknown forwarded call type"),
@@ -82,33 +82,33 @@ pub fn decode(bytes: &[u8]) -> Result<CheckedCall, DecodeError> {
     Ok(call)
 }
 
-fn put_header(writer: &mut Writer, kind: u8, service: &ServiceKey) {
+fn write_header(writer: &mut Writer, kind: u8, service: &ServiceKey) {
     writer.u8(kind);
     writer.text(service.namespace());
     writer.text(service.group());
     writer.text(service.service());
 }
 
-fn put_address(writer: &mut Writer, address: &InstanceAddr) {
+fn write_address(writer: &mut Writer, address: &InstanceAddr) {
     writer.text(&address.ip);
     writer.u64(u64::from(address.port as u32));
     writer.text(&address.cluster);
 }
 
-fn take_address(reader: &mut Reader<'_>) -> Result<InstanceAddr, DecodeError> {
+fn read_address(reader: &mut Reader<'_>) -> Result<InstanceAddr, DecodeError> {
     let ip = reader.text()?.into();
     let port = reader.u32()? as i32;
     Ok(InstanceAddr { ip, port, cluster: reader.text()?.into() })
 }
 
-fn put_host(writer: &mut Writer, host: &Host, timeouts: HeartbeatTimes) {
+fn write_host(writer: &mut Writer, host: &Host, timeouts: HeartbeatTimes) {
     host.encode(writer);
     for time_ms in [timeouts.interval_ms, timeouts.timeout_ms, timeouts.delete_ms] {
         writer.u64(time_ms as u64);
     }
 }
 
-fn take_host(reader: &mut Reader<'_>) -> Result<(Host, HeartbeatTimes), DecodeError> {
+fn read_host(reader: &mut Reader<'_>) -> Result<(Host, HeartbeatTimes), DecodeError> {
     let host = Host::decode(reader)?.into_ephemeral();
     let mut time_ms = || reader.u64().map(|time_ms| time_ms as i64);
     let timeouts =
@@ -192,7 +192,7 @@ mod tests {
     #[test]
     fn forwarded_calls_round_trip_and_truncated_ones_are_rejected() {
         for call in sample_calls() {
-            let bytes = encode(&call);
+            let bytes = encode_call(&call);
             assert_eq!(decode(&bytes), Ok(call));
             for length in 0..bytes.len() {
                 assert!(decode(&bytes[..length]).is_err(), "{length} of {} bytes", bytes.len());

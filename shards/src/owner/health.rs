@@ -14,7 +14,7 @@ use crate::limits::{CHECK_CHANGES_PER_TICK_MAX, HEALTH_CHANGES_MAX};
 use crate::message::effect::{Effect, Effects};
 use crate::naming::replicated::{CheckTarget, Checker};
 use crate::naming::services::ServiceId;
-use crate::owner::checker::{CheckContext, CheckedInstance, Checks, ClientCheckResult};
+use crate::owner::checker::{CheckContext, CheckedInstance, EphemeralCheckResult, Scheduler};
 use crate::owner::environment::Environment;
 use crate::owner::health::checks::CheckChange;
 use crate::owner::proposals::Proposals;
@@ -28,7 +28,7 @@ const HEALTH_BATCH_MS: u64 = 50;
 
 #[derive(Debug)]
 pub struct HealthChecks {
-    checks: Checks,
+    checks: Scheduler,
     /// Services whose check targets changed, without duplicates; `None` until tracking starts.
     changed: Option<VecDeque<ServiceId>>,
     /// Earliest time of the next batch of health changes, in process run time (excluding stalls).
@@ -37,10 +37,10 @@ pub struct HealthChecks {
 
 impl HealthChecks {
     pub fn new(env: &Environment, seed: u64) -> Self {
-        Self { checks: Checks::new(env.hasher.clone(), seed), changed: None, next_batch_ms: 0 }
+        Self { checks: Scheduler::new(env.hasher.clone(), seed), changed: None, next_batch_ms: 0 }
     }
 
-    pub fn checks(&self) -> &Checks {
+    pub fn checks(&self) -> &Scheduler {
         &self.checks
     }
 
@@ -53,7 +53,7 @@ impl HealthChecks {
         now: Now,
         env: &Environment,
         wheel: &mut Wheel,
-        action: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T,
+        action: impl FnOnce(&mut Scheduler, &mut CheckContext<'_>) -> T,
     ) -> T {
         let now_ms = env.run_time_ms(now);
         let switches = env.tables.switches().load();
@@ -82,7 +82,7 @@ impl HealthChecks {
 
     /// Updates the check targets, starts due probes and proposes health changes, each in a bounded
     /// batch. Returns true if a command was proposed.
-    pub fn check(
+    pub fn run_due_work(
         &mut self,
         now: Now,
         env: &Environment,
@@ -92,15 +92,15 @@ impl HealthChecks {
         effects: &mut Effects,
     ) -> bool {
         for _ in 0..CHECK_CHANGES_PER_TICK_MAX {
-            let Some((service, changes)) = self.take_checks(services) else { break };
+            let Some((service, changes)) = self.take_changes(services) else { break };
             for change in &changes {
                 self.apply_check_change(now, env, wheel, &service, change);
             }
         }
-        if self.checks.can_start() {
+        if self.checks.can_start_probe() {
             let mut started = Vec::new();
             self.with_checks(now, env, wheel, |checks, context| {
-                checks.start(context, &mut started)
+                checks.start_probes(context, &mut started)
             });
             effects.list.extend(started.into_iter().map(Effect::HealthCheck));
         }
@@ -138,8 +138,9 @@ impl HealthChecks {
         !updates.is_empty() && proposals.propose_health(&updates)
     }
 
-    pub fn next_check(&self, env: &Environment) -> Option<u64> {
-        if self.checks.can_start() || self.changed.as_ref().is_some_and(|all| !all.is_empty()) {
+    pub fn next_work_ms(&self, env: &Environment) -> Option<u64> {
+        if self.checks.can_start_probe() || self.changed.as_ref().is_some_and(|all| !all.is_empty())
+        {
             return Some(0);
         }
         self.checks.has_updates().then_some(self.next_batch_ms + env.stalled_ms)
@@ -153,7 +154,7 @@ impl HealthChecks {
         wheel: &mut Wheel,
         id: ProbeId,
         outcome: ProbeOutcome,
-    ) -> Option<ClientCheckResult> {
+    ) -> Option<EphemeralCheckResult> {
         self.with_checks(now, env, wheel, |checks, context| {
             checks.on_probe_done(id, outcome, context)
         })

@@ -74,7 +74,7 @@ struct Record {
     last_ms: u64,
     times: Timeouts,
     /// `identity` is the registration that other nodes know; `registered` is the latest one.
-    name: Registration,
+    identity: Registration,
     registered: Registration,
     tick: Tick,
     /// The nodes to which the client has sent requests.
@@ -146,7 +146,7 @@ impl HeartbeatTable {
             port,
             last_ms: now_ms,
             times,
-            name: registered,
+            identity: registered,
             registered,
             tick: NO_TICK,
             route: Route::NONE,
@@ -158,11 +158,11 @@ impl HeartbeatTable {
     }
 
     /// The highest index in use, plus one.
-    pub fn end(&self) -> u32 {
+    pub fn index_bound(&self) -> u32 {
         self.records.index_bound()
     }
 
-    pub fn at(&self, at: u32) -> Option<HeartbeatRow<'_>> {
+    pub fn row(&self, at: u32) -> Option<HeartbeatRow<'_>> {
         let record = self.records.get(at)?;
         let Record { service, ref ip, port, last_ms, times, healthy, .. } = *record;
         let unhealthy_ms = (!healthy).then(|| last_ms + u64::from(times.timeout));
@@ -170,18 +170,18 @@ impl HeartbeatTable {
     }
 
     pub fn publisher(&self, at: u32) -> ClientKey {
-        self.records[at].name.client_key()
+        self.records[at].identity.client_key()
     }
 
-    pub fn registered(&self, at: u32) -> Registration {
+    pub fn latest_registration(&self, at: u32) -> Registration {
         self.records[at].registered
     }
 
     /// Rekeys the instance by its latest registration. Returns the new key.
     pub fn rekey(&mut self, at: u32) -> ClientKey {
         let record = &mut self.records[at];
-        record.name = record.registered;
-        record.name.client_key()
+        record.identity = record.registered;
+        record.identity.client_key()
     }
 
     pub fn interval_ms(&self, at: u32) -> u32 {
@@ -213,7 +213,7 @@ impl HeartbeatTable {
     }
 
     /// Records a heartbeat. Returns true if the instance was unhealthy.
-    pub fn heartbeat(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) -> bool {
+    pub fn record_heartbeat(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) -> bool {
         let record = &mut self.records[at];
         record.last_ms = now_ms;
         if std::mem::replace(&mut record.healthy, true) {
@@ -237,7 +237,12 @@ impl HeartbeatTable {
     /// Returns the inputs of the retention decision for an instance with missed heartbeats. A
     /// client that has only used one of the `unreachable` members is treated like that member's
     /// other clients.
-    pub fn retained(&self, at: u32, unreachable: &[Route], now_ms: u64) -> Option<Retained> {
+    pub fn retention_inputs(
+        &self,
+        at: u32,
+        unreachable: &[Route],
+        now_ms: u64,
+    ) -> Option<Retained> {
         let record = self.records.get(at)?;
         let cause = match unreachable.contains(&record.route) {
             true => Cause::Departure,
@@ -268,9 +273,9 @@ impl HeartbeatTable {
     }
 
     /// Returns the service and key of a timer's instance, if its heartbeats are overdue.
-    pub fn overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
+    pub fn find_overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.tick == tick)?;
-        (Self::deadline(record) <= now_ms).then(|| (record.service, record.name.client_key()))
+        (Self::deadline(record) <= now_ms).then(|| (record.service, record.identity.client_key()))
     }
 
     /// Returns the instance's service and key if peers would have expired it after `idle_ms`
@@ -278,7 +283,7 @@ impl HeartbeatTable {
     pub fn expired_on_peers(&self, at: u32, idle_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.route != Route::DIRECT)?;
         let is_late = idle_ms >= u64::from(record.times.timeout);
-        is_late.then(|| (record.service, record.name.client_key()))
+        is_late.then(|| (record.service, record.identity.client_key()))
     }
 
     /// Reschedules an expired timer entry while expiry is suspended.
@@ -303,7 +308,7 @@ impl HeartbeatTable {
             self.arm_timer(at, wheel);
             return None;
         }
-        let (service, publisher) = (record.service, record.name.client_key());
+        let (service, publisher) = (record.service, record.identity.client_key());
         if now_ms.saturating_sub(record.last_ms) > u64::from(record.times.delete) {
             self.remove(at);
             return Some(MissedHeartbeats { service, publisher, action: TimeoutAction::Remove });

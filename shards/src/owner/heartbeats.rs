@@ -15,7 +15,7 @@ use crate::message::result::{CallError, CallResult};
 use crate::naming::host::{HeartbeatTimes, Host, Publication};
 use crate::naming::replicated::{Entry, Override};
 use crate::naming::services::ServiceId;
-use crate::owner::admission::admit;
+use crate::owner::admission::admit_publication;
 use crate::owner::context::Context;
 use crate::owner::heartbeat::{HeartbeatTable, MissedHeartbeats, TimeoutAction};
 use crate::owner::retention::Retention;
@@ -65,7 +65,7 @@ impl Heartbeats {
     ) -> Outcome {
         let (ip, port) = (host.ip(), host.port());
         let is_live_client = |it: &Host| it.healthy() && !it.is_mirror();
-        if host.is_mirror() && self.registered(cx, key, ip, port).is_some_and(is_live_client) {
+        if host.is_mirror() && self.registered_host(cx, key, ip, port).is_some_and(is_live_client) {
             return Ok(CallResult::Done);
         }
         let registration = self.new_registration(cx, key, ip, port);
@@ -81,12 +81,12 @@ impl Heartbeats {
         registration: Registration,
         via: Route,
     ) -> Outcome {
-        let (run_time_ms, times) = (cx.run_time_ms(), cx.env.timeouts(timeouts));
+        let (run_time_ms, times) = (cx.run_time_ms(), cx.env.heartbeat_timeouts(timeouts));
         let publication = Box::new(Publication::One(host));
         let host = &publication.hosts()[0];
         let existing = cx.services.find(key);
         let existing = existing.and_then(|id| self.table.find(id, host.ip(), host.port()));
-        admit(cx, key, existing.map(|at| self.table.publisher(at)), &publication)?;
+        admit_publication(cx, key, existing.map(|at| self.table.publisher(at)), &publication)?;
         let (id, service) = cx.services.get_or_create(key, cx.now.unix_ms);
         if !service.accepts_ephemeral(cx.now.tick_ms) {
             let text = format!(
@@ -111,7 +111,7 @@ impl Heartbeats {
                 let table = &mut self.table;
                 let new = table.insert(address, registration, healthy, times, run_time_ms, wheel);
                 let Some(at) = new else {
-                    cx.services.remove_idle(id);
+                    cx.services.remove_if_idle(id);
                     return Err(CallError::busy("Too many instances that use heartbeats."));
                 };
                 at
@@ -122,9 +122,9 @@ impl Heartbeats {
         let (ip, port) = (host.ip().to_owned(), host.port());
         match retention.put(cx, key, publisher, publication) {
             Ok(id) => {
-                self.replace_earlier(cx, id, publisher);
+                self.remove_superseded(cx, id, publisher);
                 self.update_timeouts(cx, id, &ip, port);
-                self.publish_route(cx, id, at);
+                self.replicate_route(cx, id, at);
                 Ok(CallResult::Done)
             }
             Err(text) => {
@@ -149,9 +149,9 @@ impl Heartbeats {
             }
             let run_time_ms = cx.run_time_ms();
             if self.table.add_route(at, via) {
-                self.publish_route(cx, id, at);
+                self.replicate_route(cx, id, at);
             }
-            if self.table.heartbeat(at, run_time_ms, cx.wheel) {
+            if self.table.record_heartbeat(at, run_time_ms, cx.wheel) {
                 let publisher = self.table.publisher(at);
                 cx.set_healthy(id, publisher, true);
             }
@@ -173,7 +173,7 @@ impl Heartbeats {
         let Some((host, timeouts, registration)) = taken_over.or(repeated) else {
             return Ok(CallResult::UnknownInstance);
         };
-        let interval_ms = cx.env.heartbeat_interval(cx.env.timeouts(timeouts).interval);
+        let interval_ms = cx.env.heartbeat_interval(cx.env.heartbeat_timeouts(timeouts).interval);
         self.register(cx, retention, key, (host, timeouts), registration, via)?;
         Ok(CallResult::Heartbeat { interval_ms })
     }
@@ -195,7 +195,7 @@ impl Heartbeats {
         let mut host = mirror.to_original();
         host.set_healthy(true);
         let timeouts = host.heartbeat_times();
-        let interval_ms = cx.env.heartbeat_interval(cx.env.timeouts(timeouts).interval);
+        let interval_ms = cx.env.heartbeat_interval(cx.env.heartbeat_timeouts(timeouts).interval);
         self.api_register(cx, retention, key, (host, timeouts), via)?;
         Ok(CallResult::Heartbeat { interval_ms })
     }
@@ -227,7 +227,7 @@ impl Heartbeats {
         key: &ServiceKey,
         address: &InstanceAddr,
     ) {
-        if self.registered(cx, key, &address.ip, address.port).is_some_and(Host::is_mirror)
+        if self.registered_host(cx, key, &address.ip, address.port).is_some_and(Host::is_mirror)
             && let Some((id, at)) = self.find_heartbeat(cx, key, address)
         {
             let publisher = self.table.publisher(at);
@@ -238,7 +238,7 @@ impl Heartbeats {
     }
 
     /// The instance at an address as it was registered on this node, without any override.
-    fn registered<'a>(
+    fn registered_host<'a>(
         &self,
         cx: &'a Context<'_>,
         key: &ServiceKey,
@@ -269,9 +269,9 @@ impl Heartbeats {
         if gap_ms <= MEMBER_TIMEOUT_MS || !cx.env.is_health_check_enabled() {
             return;
         }
-        for at in 0..self.table.end() {
+        for at in 0..self.table.index_bound() {
             if let Some(client) = self.table.expired_on_peers(at, gap_ms - MEMBER_TIMEOUT_MS) {
-                self.disown(cx, retention, at, client);
+                self.release_ownership(cx, retention, at, client);
             }
         }
     }
@@ -288,8 +288,8 @@ impl Heartbeats {
         let run_time_ms = cx.run_time_ms();
         if checks_enabled
             && cx.env.reachability.may_miss_heartbeats()
-            && let Some(overdue) = self.table.overdue(at, tick, run_time_ms)
-            && self.disown(cx, retention, at, overdue)
+            && let Some(overdue) = self.table.find_overdue(at, tick, run_time_ms)
+            && self.release_ownership(cx, retention, at, overdue)
         {
             return true;
         }
@@ -304,14 +304,14 @@ impl Heartbeats {
         true
     }
 
-    fn disown(
+    fn release_ownership(
         &mut self,
         cx: &mut Context<'_>,
         retention: &mut Retention,
         at: u32,
         client: (ServiceId, ClientKey),
     ) -> bool {
-        let is_copied = retention.disown(cx, client);
+        let is_copied = retention.release_ownership(cx, client);
         if is_copied {
             self.table.remove(at);
         }
@@ -321,7 +321,7 @@ impl Heartbeats {
     /// Returns true if a local HTTP client must not expire yet, despite missed heartbeats.
     fn is_expiry_suspended(&self, cx: &Context<'_>, at: u32, run_time_ms: u64) -> bool {
         let Reachability { unreachable, conditions, is_excluded, .. } = &cx.env.reachability;
-        let retained = self.table.retained(at, unreachable, run_time_ms);
+        let retained = self.table.retention_inputs(at, unreachable, run_time_ms);
         // An excluded node never suspends expiry, or peers would keep listing its dead clients.
         !is_excluded && retained.is_some_and(|retained| !retained.has_expired(*conditions))
     }
@@ -347,13 +347,13 @@ impl Heartbeats {
         let heartbeat_times =
             service.hosts().find(|host| host.is_at(ip, port)).map(|host| host.heartbeat_times());
         if let Some(heartbeat_times) = heartbeat_times {
-            let times = cx.env.timeouts(heartbeat_times);
+            let times = cx.env.heartbeat_timeouts(heartbeat_times);
             self.table.update_timeouts(at, times, cx.wheel);
         }
     }
 
     /// Updates the heartbeat timeouts of instances whose override changed.
-    pub fn update_all_timeouts(
+    pub fn update_overridden_timeouts(
         &mut self,
         cx: &mut Context<'_>,
         id: ServiceId,

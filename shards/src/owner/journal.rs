@@ -20,7 +20,7 @@ pub struct Journal {
     id: u64,
     events: VecDeque<Arc<Event>>,
     /// Sequence number of the oldest event.
-    first: u64,
+    first_number: u64,
     bytes: usize,
     pending_reads: Vec<PendingRead>,
     /// True if a pending read may be ready to complete.
@@ -48,7 +48,7 @@ impl Journal {
         Self {
             id,
             events: VecDeque::new(),
-            first: 0,
+            first_number: 0,
             bytes: 0,
             pending_reads: Vec::new(),
             is_due: false,
@@ -56,8 +56,8 @@ impl Journal {
         }
     }
 
-    fn end(&self) -> Position {
-        Position { journal: self.id, number: self.first + self.events.len() as u64 }
+    fn end_position(&self) -> Position {
+        Position { journal: self.id, number: self.first_number + self.events.len() as u64 }
     }
 
     pub fn write(&mut self, event: Event) {
@@ -66,7 +66,7 @@ impl Journal {
         while self.events.len() > JOURNAL_EVENTS_MAX || self.bytes > JOURNAL_BYTES_MAX {
             let Some(oldest) = self.events.pop_front() else { break };
             self.bytes -= oldest.bytes();
-            self.first += 1;
+            self.first_number += 1;
         }
         self.is_due = !self.pending_reads.is_empty();
     }
@@ -79,8 +79,8 @@ impl Journal {
         mut read: EventsRequest,
     ) -> Result<Option<EventPage>, ReaderLimitError> {
         self.last_read_ms = now_ms;
-        let page = self.page(&read);
-        let is_at_end = read.after.is_some() && page.next == self.end();
+        let page = self.read_page(&read);
+        let is_at_end = read.after.is_some() && page.next == self.end_position();
         if !page.events.is_empty() || page.is_lost || !is_at_end {
             return Ok(Some(page));
         }
@@ -97,15 +97,15 @@ impl Journal {
         Ok(None)
     }
 
-    fn page(&self, read: &EventsRequest) -> EventPage {
-        let end = self.end();
+    fn read_page(&self, read: &EventsRequest) -> EventPage {
+        let end = self.end_position();
         let empty = |is_lost| EventPage { events: Vec::new(), next: end, is_lost };
         let Some(after) = read.after else { return empty(false) };
-        if after.journal != self.id || !(self.first..=end.number).contains(&after.number) {
+        if after.journal != self.id || !(self.first_number..=end.number).contains(&after.number) {
             return empty(true);
         }
         let (mut events, mut next, mut bytes) = (Vec::new(), after, 0);
-        let unread = self.events.range((after.number - self.first) as usize..);
+        let unread = self.events.range((after.number - self.first_number) as usize..);
         for event in unread.take(INSPECTION_VISITS_MAX) {
             next.number += 1;
             if read.filter.matches(event) {
@@ -139,10 +139,10 @@ impl Journal {
         self.is_due = false;
         let mut replies = Vec::new();
         for mut pending in std::mem::take(&mut self.pending_reads) {
-            let page = self.page(&pending.read);
+            let page = self.read_page(&pending.read);
             if page.events.is_empty() && !page.is_lost && now_ms < pending.until_ms {
                 // Events that the filter excluded are not scanned again.
-                self.is_due |= page.next != self.end();
+                self.is_due |= page.next != self.end_position();
                 pending.read.after = Some(page.next);
                 self.pending_reads.push(pending);
             } else {

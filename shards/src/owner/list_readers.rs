@@ -30,9 +30,9 @@ struct PendingRead {
 
 impl ListReaders {
     /// Records that a name was added or removed, or that a service became empty or non-empty.
-    pub fn changed(&mut self) {
+    pub fn record_change(&mut self) {
         self.latest += 1;
-        self.complete(|_| true);
+        self.mark_complete(|_| true);
     }
 
     /// Returns the latest change number if it differs from `after`; otherwise holds the request.
@@ -45,17 +45,17 @@ impl ListReaders {
         if after != Some(self.latest) {
             return Some(self.latest);
         }
-        self.complete(|pending| pending.from == from);
+        self.mark_complete(|pending| pending.from == from);
         self.pending_reads.push(PendingRead { from, waiter, until_ms: now_ms + LIST_HOLD_MS });
         None
     }
 
     /// Cancels a read. It completes immediately, since every request needs a reply.
     fn cancel(&mut self, waiter: Waiter) {
-        self.complete(|pending| pending.waiter == waiter);
+        self.mark_complete(|pending| pending.waiter == waiter);
     }
 
-    fn complete(&mut self, matches: impl Fn(&PendingRead) -> bool) {
+    fn mark_complete(&mut self, matches: impl Fn(&PendingRead) -> bool) {
         for pending in self.pending_reads.iter_mut().filter(|pending| matches(pending)) {
             (pending.until_ms, self.is_due) = (0, true);
         }
@@ -133,10 +133,10 @@ mod tests {
         assert_eq!(readers.read(5, a, None), Some(0), "the first read returns immediately");
         assert_eq!((readers.read(5, a, Some(0)), readers.read(5, b, Some(0))), (None, None));
         assert_eq!(completed_reads(&mut readers, 5), []);
-        readers.changed();
-        readers.changed();
+        readers.record_change();
+        readers.record_change();
         assert_eq!(completed_reads(&mut readers, 5), [(a.0, a.1, 2), (b.0, b.1, 2)]);
-        readers.changed();
+        readers.record_change();
         assert_eq!(readers.read(5, a, Some(2)), Some(3), "changed between two reads");
         assert_eq!(readers.read(5, a, Some(3)), None);
         assert_eq!(completed_reads(&mut readers, 5), []);

@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 const FIRST_SCAN_MS: u64 = 30_000;
 
 #[derive(Debug)]
-pub struct Listing {
+pub struct ListingUpdates {
     map: CoreMap,
     /// Per directory core, the services whose listing state must be reported. No duplicates.
     names: Vec<VecDeque<ServiceId>>,
@@ -25,7 +25,7 @@ pub struct Listing {
     scan_left: usize,
 }
 
-impl Listing {
+impl ListingUpdates {
     pub fn new(map: CoreMap, rules: &NamingSettings) -> Self {
         Self {
             map,
@@ -38,7 +38,7 @@ impl Listing {
     }
 
     /// Queues a report to the directory core of whether the service is listed and has instances.
-    pub fn queue_name(&mut self, id: ServiceId, service: &mut Service) {
+    pub fn queue_name_update(&mut self, id: ServiceId, service: &mut Service) {
         if !std::mem::replace(&mut service.name_queued, true) {
             let Owner(core) = self.map.directory(service.key.namespace());
             self.names[usize::from(core.0)].push_back(id);
@@ -46,7 +46,7 @@ impl Listing {
         }
     }
 
-    pub fn queue_cleaning(&mut self, id: ServiceId, service: &mut Service) {
+    pub fn queue_cleanup(&mut self, id: ServiceId, service: &mut Service) {
         if !std::mem::replace(&mut service.clean_queued, true) {
             self.empty_services.push_back(id);
         }
@@ -89,7 +89,7 @@ impl Listing {
 
     /// Unlists services without publishers, 60 s after their last change (`naming.md` 12).
     /// Subscribers keep a service's record in memory, but do not keep it listed.
-    pub fn clean(
+    pub fn unlist_empty_services(
         &mut self,
         now: Now,
         services: &mut Services,
@@ -113,7 +113,7 @@ impl Listing {
                 service.listed = false;
                 service.persistent = false;
                 on_unlisted(id, service);
-                self.queue_name(id, service);
+                self.queue_name_update(id, service);
             }
         }
     }

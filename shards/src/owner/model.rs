@@ -117,7 +117,7 @@ impl Harness {
         self.state.handle(self.now, Core(home), core_request)
     }
 
-    fn step(&mut self, step: Step) {
+    fn apply_step(&mut self, step: Step) {
         match step {
             Step::Publish(home, slot, service, ports) => {
                 let conn = ConnKey { home: Home(Core(home)), slot, generation: 0 };
@@ -234,7 +234,7 @@ impl Harness {
     }
 
     fn drain_and_verify(&mut self) {
-        while self.state.pending() {
+        while self.state.has_pending_output() {
             self.drain([1, 2, 3]);
         }
         for ((home, service), (_, ports)) in &self.sent {
@@ -254,14 +254,14 @@ impl Harness {
     fn remove_all(&mut self) {
         for service in 0..self.keys.len() {
             for (conn, _) in self.published[service].clone() {
-                self.step(Step::Withdraw(conn.home.0.0, conn.slot, service));
+                self.apply_step(Step::Withdraw(conn.home.0.0, conn.slot, service));
             }
             for home in 0..CORES {
-                self.step(Step::NoSubscribers(home, service));
+                self.apply_step(Step::NoSubscribers(home, service));
             }
         }
-        self.step(Step::Wait(100_000));
-        self.step(Step::Wait(100_000));
+        self.apply_step(Step::Wait(100_000));
+        self.apply_step(Step::Wait(100_000));
         self.drain_and_verify();
         assert!(self.directory.values().all(|named| *named == (false, false)));
         assert_eq!(self.state.counts(), ServiceCounts::default());
@@ -273,7 +273,7 @@ proptest! {
     fn subscribers_converge_to_published_state(steps in arb_steps()) {
         let mut world = Harness::new();
         for step in steps {
-            world.step(step);
+            world.apply_step(step);
         }
         world.drain_and_verify();
         world.remove_all();

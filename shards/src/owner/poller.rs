@@ -130,12 +130,12 @@ impl Pollers {
         self.records.is_empty()
     }
 
-    pub fn pending(&self) -> bool {
+    pub fn has_ready(&self) -> bool {
         !self.ready.is_empty()
     }
 
     /// The highest index in use, plus one.
-    pub fn end(&self) -> u32 {
+    pub fn index_bound(&self) -> u32 {
         self.records.index_bound()
     }
 
@@ -203,7 +203,7 @@ impl Pollers {
     }
 
     /// Queues a datagram for a subscription, or defers it until the previous one is acknowledged.
-    pub fn notify(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) {
+    pub fn queue_datagram(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) {
         let record = &mut self.records[at];
         let last = record.unacknowledged >= DATAGRAMS_UNACKNOWLEDGED_MAX;
         if record.number != 0 && (last || now_ms < record.sent_ms + COALESCE_MS) {
@@ -230,7 +230,7 @@ impl Pollers {
     }
 
     /// Returns the subscription from [`Pollers::next_ready`] to the head of the queue.
-    pub fn put_back(&mut self, at: u32) {
+    pub fn requeue_front(&mut self, at: u32) {
         self.records[at].ready = true;
         self.ready.push_front(at);
     }
@@ -262,7 +262,7 @@ impl Pollers {
             record.number = 0;
             record.unacknowledged = 0;
             if std::mem::take(&mut record.is_deferred) {
-                self.notify(at, now_ms, wheel);
+                self.queue_datagram(at, now_ms, wheel);
             }
         }
     }
@@ -294,7 +294,7 @@ impl Pollers {
             record.repeat_ms = 0;
         }
         if late || newer || repeats {
-            self.notify(at, now_ms, wheel);
+            self.queue_datagram(at, now_ms, wheel);
         }
         self.arm_timer(at, wheel);
         None

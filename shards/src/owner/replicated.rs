@@ -64,7 +64,7 @@ impl ReplicatedView {
         }
     }
 
-    pub(super) fn block_cleanup(&mut self, now: Now, is_blocked: bool) {
+    pub(super) fn set_cleanup_blocked(&mut self, now: Now, is_blocked: bool) {
         self.cleanup_since_ms = (!is_blocked).then(|| self.cleanup_since_ms.unwrap_or(now.tick_ms));
     }
 
@@ -78,7 +78,7 @@ impl ReplicatedView {
     }
 
     /// Restarts the waiting period before cleanup, because this node's view was incomplete.
-    pub(super) fn restart_cleanup(&mut self, now: Now) {
+    pub(super) fn restart_cleanup_delay(&mut self, now: Now) {
         self.cleanup_since_ms = self.cleanup_since_ms.and(Some(now.tick_ms));
     }
 
@@ -91,7 +91,7 @@ impl ReplicatedView {
         }
     }
 
-    fn claim(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+    fn claim_as_persistent(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         let part = service.replicated.get_or_insert_default();
         if part.claimed_until_ms == 0 {
             self.claims.push_back(id);
@@ -102,7 +102,7 @@ impl ReplicatedView {
     /// Applies changes of the replicated state. Costs one atomic load if there are none, otherwise
     /// 2 µs to scan all slots, plus the changes.
     pub fn catch_up(&mut self, cx: &mut Context<'_>, heartbeats: &mut Heartbeats) {
-        cx.services.catch_up_sharing(cx.now, cx.env);
+        cx.services.apply_sharing_changes(cx.now, cx.env);
         let version = cx.env.tables.services().version();
         if version == self.applied_version {
             return;
@@ -165,9 +165,9 @@ impl ReplicatedView {
         {
             self.sweeps.push_back(id);
         }
-        heartbeats.update_all_timeouts(cx, id, old.as_deref(), entry.as_deref());
+        heartbeats.update_overridden_timeouts(cx, id, old.as_deref(), entry.as_deref());
         if entry.is_none() {
-            cx.services.drop_idle(id);
+            cx.services.prune_replicated_part(id);
         }
     }
 
@@ -189,19 +189,19 @@ impl ReplicatedView {
             ));
         }
         let (id, service) = cx.services.get_or_create(key, cx.now.unix_ms);
-        self.claim(cx.now, id, service);
+        self.claim_as_persistent(cx.now, id, service);
         Ok(())
     }
 
     /// Ends expired claims, and removes unused settings and overrides. Called on every tick.
-    pub(super) fn maintain(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
-        cx.services.announce_scopes(cx.now, cx.env);
+    pub(super) fn run_cleanup(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
+        cx.services.bump_mcp_revisions(cx.now, cx.env);
         self.expire_claims(cx);
         let is_due = |since_ms| cx.now.tick_ms >= since_ms + cx.env.rules.expired_metadata_ms;
         let may_delete = self.cleanup_since_ms.is_some_and(is_due);
         if cx.env.tables.modules().is_active(Module::Naming) {
             if may_delete {
-                self.remove_expired(cx, proposals);
+                self.remove_expired_settings(cx, proposals);
             }
             self.sweep(cx, proposals, may_delete);
         }
@@ -217,13 +217,13 @@ impl ReplicatedView {
                 continue;
             }
             part.claimed_until_ms = 0;
-            cx.services.drop_idle(id);
+            cx.services.prune_replicated_part(id);
         }
     }
 
     /// Proposes the removal of unused explicit settings, and repeats that periodically until they
     /// are removed or the service is used again.
-    fn remove_expired(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
+    fn remove_expired_settings(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
         for _ in 0..self.expired.len().min(CLEANED_PER_TICK_MAX) {
             let Some((since_ms, id)) = self.expired.pop_front() else { return };
             if cx.now.tick_ms < since_ms + cx.env.rules.expired_metadata_ms {

@@ -8,7 +8,7 @@ use crate::message::{CoreReply, RetainReason};
 use crate::naming::host::Publication;
 use crate::naming::services::ViewContext;
 use crate::naming::view::{Filter, View, ViewParams};
-use crate::owner::admission::admit;
+use crate::owner::admission::admit_publication;
 use crate::owner::context::Context;
 use crate::owner::retention::Retention;
 use crate::response;
@@ -16,7 +16,7 @@ use nacre_proto::code::Code;
 use nacre_proto::request::Kind;
 use std::sync::Arc;
 
-pub fn publish(
+pub fn register_instances(
     cx: &mut Context<'_>,
     retention: &mut Retention,
     waiter: Waiter,
@@ -28,7 +28,7 @@ pub fn publish(
         Publication::Batch(_) => (Kind::BatchInstance, response::naming::batch_register_response),
     };
     let publisher = waiter.conn.into();
-    if let Err(rejection) = admit(cx, key, Some(publisher), &publication) {
+    if let Err(rejection) = admit_publication(cx, key, Some(publisher), &publication) {
         let is_published =
             cx.services.service(key).is_some_and(|it| it.publishers.get(publisher).is_some());
         let unpublished = (!is_published).then(|| key.clone());
@@ -44,7 +44,7 @@ pub fn publish(
     }
 }
 
-pub fn withdraw(
+pub fn deregister_instances(
     cx: &mut Context<'_>,
     retention: &mut Retention,
     waiter: Waiter,
@@ -52,7 +52,7 @@ pub fn withdraw(
 ) -> CoreReply {
     if let Some(id) = cx.services.find(key) {
         let cause = waiter.response_stream().map_or(Cause::Disconnect, |_| Cause::Request);
-        if cause == Cause::Disconnect && retention.is_still_moving(id, waiter.conn.into()) {
+        if cause == Cause::Disconnect && retention.take_resumed(id, waiter.conn.into()) {
             retention.retain(cx, key, waiter.conn.into(), RetainReason::Disconnected);
         } else {
             cx.remove_publication(id, waiter.conn.into(), cause);
@@ -74,7 +74,7 @@ pub fn subscribe(
     cx.services.attach_sources(cx.now, id);
     let may_be_outdated = age_ms.is_some() && cx.services.defer_revision(cx.now, cx.env, id);
     if let Some(age_ms) = age_ms.filter(|_| !may_be_outdated) {
-        cx.services.refresh_revision(cx.now, cx.env, id, age_ms);
+        cx.services.bump_for_subscriber(cx.now, cx.env, id, age_ms);
     }
     let service = cx.services.get(id).expect("indexed services exist");
     service.subscribed_cores.insert(from);
@@ -108,7 +108,7 @@ pub fn query(
             }
         }
         None => {
-            let revision = cx.services.absent_revision(cx.now.unix_ms);
+            let revision = cx.services.missing_service_revision(cx.now.unix_ms);
             empty_view(key, revision, context).body(filter)
         }
     };

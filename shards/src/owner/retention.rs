@@ -54,7 +54,7 @@ impl Retention {
         self.sequence
     }
 
-    fn expire_at(&mut self, run_time_ms: u64, moving: MovingPublication) {
+    fn schedule_expiry(&mut self, run_time_ms: u64, moving: MovingPublication) {
         let sequence = self.next_sequence();
         self.deadlines.insert((run_time_ms, sequence), moving);
     }
@@ -65,7 +65,7 @@ impl Retention {
     }
 
     /// Clears and returns the mark of a client that has just re-registered and may reconnect again.
-    pub(super) fn is_still_moving(&mut self, id: ServiceId, client: ClientKey) -> bool {
+    pub(super) fn take_resumed(&mut self, id: ServiceId, client: ClientKey) -> bool {
         self.resumed.remove(&(id, client)).is_some()
     }
 
@@ -124,8 +124,8 @@ impl Retention {
         publisher: ClientKey,
         publication: Box<Publication>,
     ) -> Result<ServiceId, String> {
-        let id = cx.put_version(key, publisher, publication, 0)?;
-        self.supersede_locally(cx, id, publisher);
+        let id = cx.put_publication(key, publisher, publication, 0)?;
+        self.supersede_and_replicate(cx, id, publisher);
         Ok(id)
     }
 
@@ -147,13 +147,16 @@ impl Retention {
         if reason == RetainReason::Disconnected {
             let (since_ms, grace_ms) = (cx.run_time_ms(), cx.env.rules.redirect_grace_ms);
             let cause = retention::Cause::Redirect { grace_ms };
-            self.expire_at(since_ms + grace_ms, MovingPublication { id, client, since_ms, cause });
+            self.schedule_expiry(
+                since_ms + grace_ms,
+                MovingPublication { id, client, since_ms, cause },
+            );
         }
     }
 
     /// Replaces an HTTP client's publication by a local-only copy if its heartbeats may go to other
     /// nodes, so that it cannot override their registration. Returns true if it was replaced.
-    pub(super) fn disown(
+    pub(super) fn release_ownership(
         &mut self,
         cx: &mut Context<'_>,
         (id, client): (ServiceId, ClientKey),
@@ -164,9 +167,9 @@ impl Retention {
         let is_small = service.publishers.len() < REPLACEMENT_SCAN_MAX;
         let Some(publication) = publication.filter(|_| is_small) else { return false };
         let cause = retention::Cause::Redirect { grace_ms: HANDOVER_MS };
-        let (key, orphan) = (service.key.clone(), self.add_orphan(cx, id, cause));
+        let (key, orphan) = (service.key.clone(), self.new_orphan_key(cx, id, cause));
         let version = Flags::RETAINED.to_version(1);
-        let is_copied = cx.put_version(&key, orphan, Box::new(publication), version).is_ok();
+        let is_copied = cx.put_publication(&key, orphan, Box::new(publication), version).is_ok();
         if is_copied {
             cx.remove_publication(id, client, Cause::Node);
         }
@@ -174,7 +177,7 @@ impl Retention {
     }
 
     /// Allocates a client key for a publication that no node replicates.
-    fn add_orphan(
+    fn new_orphan_key(
         &mut self,
         cx: &Context<'_>,
         id: ServiceId,
@@ -183,7 +186,7 @@ impl Retention {
         let (since_ms, slot) = (cx.run_time_ms(), self.next_sequence());
         let client = ClientKey::Remote { peer: PeerId::MOVING, core: 0, slot, generation: 0 };
         let due_ms = since_ms + DISTRO_COMPARE_MS;
-        self.expire_at(due_ms, MovingPublication { id, client, since_ms, cause });
+        self.schedule_expiry(due_ms, MovingPublication { id, client, since_ms, cause });
         client
     }
 
@@ -214,8 +217,8 @@ impl Retention {
         let cause = retention::Cause::Handover { timeout_ms: timeout_ms(cx.env, publication) };
         let since_ms = cx.run_time_ms();
         let retained = MovingPublication { id, client: moving, since_ms, cause };
-        self.expire_at(since_ms + HANDOVER_MS, retained);
-        cx.services.rename_remote(id, client, moving, version);
+        self.schedule_expiry(since_ms + HANDOVER_MS, retained);
+        cx.services.rekey_remote(id, client, moving, version);
     }
 
     /// Removes the publications of moving clients that have not registered again in time.
@@ -251,7 +254,7 @@ impl Retention {
                 ExpiryDecision::Keep { until_ms } => {
                     let at_ms =
                         since_ms.saturating_add(until_ms).min(run_time_ms + DISTRO_COMPARE_MS);
-                    self.expire_at(at_ms, moving);
+                    self.schedule_expiry(at_ms, moving);
                 }
                 ExpiryDecision::Expire if matches!(client, ClientKey::Remote { .. }) => {
                     cx.remove_publication(id, client, Cause::Node);
@@ -262,12 +265,12 @@ impl Retention {
     }
 
     /// Drops the retained publications that a local client's registration supersedes.
-    fn supersede_locally(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
-        let Some(superseded) = self.supersede(cx, id, client) else { return };
+    fn supersede_and_replicate(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
+        let Some(superseded) = self.drop_superseded(cx, id, client) else { return };
         if superseded.contains(Flags::SLOW_REDO) {
             self.resumed.insert((id, client), cx.run_time_ms() + SLOW_RECONNECT_MS);
         }
-        let Some((distro, service)) = cx.services.exchange_with(id) else {
+        let Some((distro, service)) = cx.services.exchange_and_service(id) else {
             return;
         };
         // Peers must see this registration even if it ends before the next batch of changes.
@@ -284,7 +287,7 @@ impl Retention {
 
     /// Drops the retained publications whose addresses a client publishes now. Returns their flags;
     /// `None` if there were none.
-    pub(super) fn supersede(
+    pub(super) fn drop_superseded(
         &mut self,
         cx: &mut Context<'_>,
         id: ServiceId,
@@ -303,14 +306,14 @@ impl Retention {
 
     /// Drops the retained publications of an address that a local client deregistered without
     /// registering it again first, and notifies the peers.
-    pub(super) fn release_locally(
+    pub(super) fn drop_retained_and_replicate(
         &mut self,
         cx: &mut Context<'_>,
         key: &ServiceKey,
         ip: &str,
         port: i32,
     ) {
-        if self.release(cx, key, ip, port)
+        if self.drop_retained_at(cx, key, ip, port)
             && let Some(distro) = cx.services.exchange_mut()
         {
             distro.send_with_priority(key, item::encode_released(key, ip, port));
@@ -318,7 +321,7 @@ impl Retention {
     }
 
     /// Drops the retained publications of an address. Returns whether there were any.
-    pub(super) fn release(
+    pub(super) fn drop_retained_at(
         &mut self,
         cx: &mut Context<'_>,
         key: &ServiceKey,
@@ -334,7 +337,7 @@ impl Retention {
 
     /// Returns true if a publication from another node is retained and must not be listed. Also
     /// drops any listed earlier version of it.
-    pub(super) fn rejects_retained(
+    pub(super) fn reject_stale_retained(
         &mut self,
         cx: &mut Context<'_>,
         key: &ServiceKey,
@@ -372,12 +375,12 @@ impl Retention {
         if client.uses_heartbeats() || !may_move || self.has_moved(service, client, publication) {
             return false;
         }
-        let orphan = self.add_orphan(cx, id, retention::Cause::Repair);
-        cx.services.rename_remote(id, client, orphan, Flags::RETAINED.to_version(1));
+        let orphan = self.new_orphan_key(cx, id, retention::Cause::Repair);
+        cx.services.rekey_remote(id, client, orphan, Flags::RETAINED.to_version(1));
         true
     }
 
-    pub(super) fn purge_page(
+    pub(super) fn purge_batch(
         &mut self,
         cx: &mut Context<'_>,
         peer: PeerId,
@@ -454,7 +457,7 @@ impl Retention {
 /// Returns the heartbeat timeout after which an ownerless HTTP client is removed.
 fn timeout_ms(env: &Environment, publication: &Publication) -> u64 {
     let timeouts = publication.hosts().iter().map(|host| {
-        let times = env.timeouts(host.heartbeat_times());
+        let times = env.heartbeat_timeouts(host.heartbeat_times());
         if env.rules.expire_instance { times.timeout.min(times.delete) } else { times.delete }
     });
     timeouts.max().map_or(0, u64::from)

@@ -26,7 +26,7 @@ pub(super) fn approved_result(change: NamingChange<'_>) -> CallResult {
 }
 
 /// Checks the command's precondition against the ephemeral instances that are registered.
-pub(super) fn api_approve(
+pub(super) fn check_precondition(
     cx: &mut Context<'_>,
     log: &mut ReplicatedView,
     key: &ServiceKey,
@@ -39,7 +39,7 @@ pub(super) fn api_approve(
             CallError::new(ErrorKind::Invalid, Code::ParameterValidateError, text)
         })?,
         Precondition::Exists if cx.services.exists(key) => {}
-        Precondition::Exists => return Err(unknown_service(key)),
+        Precondition::Exists => return Err(unknown_service_error(key)),
     }
     Ok(CallResult::Approved(approved))
 }
@@ -70,7 +70,7 @@ fn explicit_revision(services: &ServiceTable, key: &ServiceKey) -> Option<u64> {
 
 pub(super) fn api_delete(services: &mut ServiceTable, now: Now, key: &ServiceKey) -> Outcome {
     if !services.exists(key) {
-        return Err(unknown_service(key));
+        return Err(unknown_service_error(key));
     }
     let id = services.find(key).expect("checked above");
     let service = services.peek(id).expect("indexed services exist");
@@ -91,20 +91,20 @@ pub(super) fn api_delete(services: &mut ServiceTable, now: Now, key: &ServiceKey
     Ok(CallResult::Done)
 }
 
-pub(super) fn api_service(
+pub(super) fn api_get_service(
     services: &ServiceTable,
     key: &ServiceKey,
     with_instances: bool,
 ) -> Outcome {
     if !services.exists(key) {
-        return Err(unknown_service(key));
+        return Err(unknown_service_error(key));
     }
     let id = services.find(key).expect("checked above");
     let service = services.peek(id).expect("indexed services exist");
     Ok(CallResult::Service(Box::new(ServiceDetail::new(service, with_instances))))
 }
 
-pub(super) fn unknown_service(key: &ServiceKey) -> CallError {
+pub(super) fn unknown_service_error(key: &ServiceKey) -> CallError {
     let text = format!(
         "service not found, namespace: {}, serviceName: {}",
         key.namespace(),

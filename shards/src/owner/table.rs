@@ -29,9 +29,9 @@ use crate::naming::services::{Service, ServiceId, Services};
 use crate::naming::version::Flags;
 use crate::owner::environment::Environment;
 use crate::owner::events::EventRecorder;
-use crate::owner::exchange::Exchange;
+use crate::owner::exchange::DistroExchange;
 use crate::owner::list_readers::ListReaders;
-use crate::owner::listing::Listing;
+use crate::owner::listing::ListingUpdates;
 use crate::owner::unsaved::UnsavedPublications;
 use crate::time::Now;
 use std::collections::VecDeque;
@@ -45,8 +45,8 @@ const SCOPE_VISITS_PER_TICK: usize = 8_192;
 pub struct ServiceTable {
     services: Services,
     changes: ChangeQueues,
-    listing: Listing,
-    links: links::Links,
+    listing: ListingUpdates,
+    links: links::LinkedServices,
     revisions: revisions::Revisions,
     publications: usize,
     instances: usize,
@@ -54,7 +54,7 @@ pub struct ServiceTable {
     /// Each namespace's usage for ephemeral instances on this core.
     ledger: Ledger,
     /// The changes to replicate to other nodes. `None` on a standalone node.
-    distro: Option<Exchange>,
+    distro: Option<DistroExchange>,
     unsaved: UnsavedPublications,
     events: EventRecorder,
     /// The identity epoch of the current [`Self::bump_mcp_revisions`] pass, and the slots left.
@@ -89,7 +89,7 @@ struct ChangeQueues {
 
 impl ChangeQueues {
     /// Propagates a change of a service's own instances or settings.
-    fn record(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+    fn record_change(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         service.changed_ms = now.tick_ms;
         service.select_sources(now.tick_ms);
         if service.has_copy || exports::needs_copy(&self.sharing, service) {
@@ -129,8 +129,8 @@ impl ServiceTable {
                 sharing: Arc::default(),
                 exports: exports::Exports::default(),
             },
-            listing: Listing::new(env.map, &env.rules),
-            links: links::Links::default(),
+            listing: ListingUpdates::new(env.map, &env.rules),
+            links: links::LinkedServices::default(),
             revisions: revisions::Revisions::default(),
             publications: 0,
             instances: 0,
@@ -149,18 +149,21 @@ impl ServiceTable {
     }
 
     pub fn enable_replication(&mut self, env: &Environment) {
-        self.distro = Some(Exchange::new(env.map, env.core));
+        self.distro = Some(DistroExchange::new(env.map, env.core));
     }
 
-    pub fn exchange(&self) -> Option<&Exchange> {
+    pub fn exchange(&self) -> Option<&DistroExchange> {
         self.distro.as_ref()
     }
 
-    pub fn exchange_mut(&mut self) -> Option<&mut Exchange> {
+    pub fn exchange_mut(&mut self) -> Option<&mut DistroExchange> {
         self.distro.as_mut()
     }
 
-    pub fn exchange_with(&mut self, id: ServiceId) -> Option<(&mut Exchange, &Service)> {
+    pub fn exchange_and_service(
+        &mut self,
+        id: ServiceId,
+    ) -> Option<(&mut DistroExchange, &Service)> {
         self.distro.as_mut().zip(self.services.peek(id))
     }
 
@@ -178,16 +181,16 @@ impl ServiceTable {
         self.services.get_or_create(key, unix_ms)
     }
 
-    pub fn remove_idle(&mut self, id: ServiceId) {
+    pub fn remove_if_idle(&mut self, id: ServiceId) {
         self.services.remove_if_idle(id);
     }
 
-    pub fn absent_revision(&mut self, unix_ms: u64) -> u64 {
+    pub fn missing_service_revision(&mut self, unix_ms: u64) -> u64 {
         self.services.revision_for_missing_service(unix_ms)
     }
 
     /// Drops the service's replicated part if it is empty, then the service if it is idle.
-    pub fn drop_idle(&mut self, id: ServiceId) {
+    pub fn prune_replicated_part(&mut self, id: ServiceId) {
         let Some(service) = self.services.get_mut(id) else { return };
         if service.replicated.as_ref().is_some_and(|part| part.is_idle()) {
             service.replicated = None;
@@ -206,7 +209,7 @@ impl ServiceTable {
 
     /// Bumps the revisions of MCP servers' services after scopes or users have changed. Access to
     /// their endpoints may have changed, and subscribers ignore a push with an old revision.
-    pub fn announce_scopes(&mut self, now: Now, env: &Environment) {
+    pub fn bump_mcp_revisions(&mut self, now: Now, env: &Environment) {
         let epoch = env.tables.identities().load().epoch();
         if self.scope_pass.0 != epoch && self.scope_pass.1.is_empty() {
             self.scope_pass = (epoch, 0..self.services.slot_count());
@@ -247,7 +250,7 @@ impl ServiceTable {
         let instances = publication.hosts().len();
 
         let earlier = self.events.snapshot(service, publisher);
-        let is_hidden = revisions::is_hidden_duplicate(env, service, publisher, &publication);
+        let is_hidden = revisions::is_redundant_publication(env, service, publisher, &publication);
         let old = service.publishers.get(publisher).map(|old| old.footprint(key));
         self.ledger.add(quota_account(key), publication.footprint(key) - old.unwrap_or_default());
         let put = service.publishers.put(publisher, publication, &env.hasher);
@@ -272,11 +275,11 @@ impl ServiceTable {
         self.instances += instances;
         if first {
             service.listed = true;
-            self.listing.queue_name(id, service);
+            self.listing.queue_name_update(id, service);
         }
         match is_hidden && put == PutOutcome::Inserted {
             true => service.invalidate_counts(),
-            false => self.changes.record(now, id, service),
+            false => self.changes.record_change(now, id, service),
         }
         if let Some(earlier) = earlier {
             let is_remote = matches!(publisher, ClientKey::Remote { .. });
@@ -300,7 +303,7 @@ impl ServiceTable {
         };
         self.ledger.add(quota_account(&service.key), -publication.footprint(&service.key));
         let earlier = self.events.snapshot(service, publisher);
-        let is_hidden = revisions::is_hidden_duplicate(env, service, publisher, publication);
+        let is_hidden = revisions::is_redundant_publication(env, service, publisher, publication);
 
         let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };
         if let Some(distro) = &mut self.distro {
@@ -316,11 +319,11 @@ impl ServiceTable {
         self.instances -= instances;
         match is_hidden {
             true => service.invalidate_counts(),
-            false => self.changes.record(now, id, service),
+            false => self.changes.record_change(now, id, service),
         }
         if !service.is_published() {
-            self.listing.queue_name(id, service);
-            self.listing.queue_cleaning(id, service);
+            self.listing.queue_name_update(id, service);
+            self.listing.queue_cleanup(id, service);
         }
         if let Some(earlier) = earlier {
             self.events.record_publication(now, (service, publisher), &earlier, cause);
@@ -347,7 +350,7 @@ impl ServiceTable {
                 distro.record_change(&service.key, publisher, before, version);
             }
             self.unsaved.record(&service.key, publisher);
-            self.changes.record(now, id, service);
+            self.changes.record_change(now, id, service);
             if let Some(earlier) = earlier {
                 self.events.record_publication(now, (service, publisher), &earlier, cause);
             }
@@ -371,7 +374,7 @@ impl ServiceTable {
     }
 
     /// Changes a local client's key, and replicates the change.
-    pub fn rename(&mut self, id: ServiceId, before: ClientKey, client: ClientKey) {
+    pub fn rekey_local(&mut self, id: ServiceId, before: ClientKey, client: ClientKey) {
         let Some(service) = self.services.get_mut(id).filter(|_| client != before) else { return };
         service.publishers.rekey(before, client);
         self.unsaved.record(&service.key, client);
@@ -384,7 +387,7 @@ impl ServiceTable {
     }
 
     /// Changes a remote client's key and version. Other nodes are not notified.
-    pub fn rename_remote(&mut self, id: ServiceId, client: ClientKey, to: ClientKey, version: u32) {
+    pub fn rekey_remote(&mut self, id: ServiceId, client: ClientKey, to: ClientKey, version: u32) {
         let Some((distro, service)) = self.distro.as_mut().zip(self.services.get_mut(id)) else {
             return;
         };
@@ -436,13 +439,13 @@ impl ServiceTable {
             service.persistent = false;
         }
         if before != (service.listed, published) {
-            self.listing.queue_name(id, service);
+            self.listing.queue_name_update(id, service);
         }
         if service.listed && !published {
-            self.listing.queue_cleaning(id, service);
+            self.listing.queue_cleanup(id, service);
         }
 
-        self.changes.record(now, id, service);
+        self.changes.record_change(now, id, service);
         if let Some(earlier) = earlier {
             self.events.record_replicated(now, service, &earlier);
         }
@@ -453,16 +456,16 @@ impl ServiceTable {
         let service = self.services.get_mut(id).expect("indexed services exist");
         service.listed = false;
         service.persistent = false;
-        self.changes.record(now, id, service);
-        self.listing.queue_name(id, service);
+        self.changes.record_change(now, id, service);
+        self.listing.queue_name_update(id, service);
     }
 
     /// The next service whose polling clients must be notified.
-    pub fn next_polled(&mut self) -> Option<ServiceId> {
+    pub fn pop_polled_service(&mut self) -> Option<ServiceId> {
         self.changes.polled_services.pop_front()
     }
 
-    pub fn has_polled(&self) -> bool {
+    pub fn has_polled_changes(&self) -> bool {
         !self.changes.polled_services.is_empty()
     }
 
@@ -476,7 +479,7 @@ impl ServiceTable {
         self.unsaved.take_unsaved(&self.services, &env.hasher)
     }
 
-    pub fn restart_unsaved(&mut self) {
+    pub fn restart_saving(&mut self) {
         self.unsaved.restart(self.publications);
     }
 
@@ -494,7 +497,7 @@ impl ServiceTable {
         for core in 0..self.changes.dirty.len() {
             blocked |= self.drain_changes(now, env, core, &mut replies[core], out);
             if self.listing.drain(core, &mut self.services, &mut requests[core], out) {
-                list_readers.changed();
+                list_readers.record_change();
             }
             let dirty = !self.changes.dirty[core].is_empty() && env.is_push_enabled();
             blocked |= replies[core] == 0 && dirty;
@@ -540,33 +543,33 @@ impl ServiceTable {
         paced
     }
 
-    pub fn pending(&self, env: &Environment) -> bool {
+    pub fn has_pending(&self, env: &Environment) -> bool {
         (self.changes.dirty_count > 0 && env.is_push_enabled())
             || self.listing.has_pending()
-            || self.events.is_due()
+            || self.events.has_due_replies()
             || self.has_sharing_work()
     }
 
     fn has_sharing_work(&self) -> bool {
-        self.links.pending() || self.changes.exports.pending()
+        self.links.has_pending() || self.changes.exports.has_pending()
     }
 
     pub fn tick(&mut self, now: Now) {
         self.ledger.flush();
-        self.sweep_links(now);
+        self.sweep_linked_services(now);
         if let Some(distro) = &mut self.distro {
             distro.tick(now.tick_ms);
         }
     }
 
     /// Runs the cleaner of empty services. `on_unlisted` is called for each one that it removes.
-    pub fn clean(
+    pub fn unlist_empty_services(
         &mut self,
         now: Now,
         env: &Environment,
         on_unlisted: impl FnMut(ServiceId, &mut Service),
     ) {
-        self.listing.clean(now, &mut self.services, &env.rules, on_unlisted);
+        self.listing.unlist_empty_services(now, &mut self.services, &env.rules, on_unlisted);
     }
 
     /// Returns this table's counts; the other fields are 0.

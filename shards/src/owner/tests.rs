@@ -52,7 +52,7 @@ fn publish(waiter: Waiter, service: &ServiceKey, publication: Box<Publication>) 
     CoreRequest::Publish { waiter, service: service.clone(), publication }
 }
 
-fn withdraw(waiter: Waiter, service: &ServiceKey) -> CoreRequest {
+fn withdraw_request(waiter: Waiter, service: &ServiceKey) -> CoreRequest {
     CoreRequest::Withdraw { waiter, service: service.clone() }
 }
 
@@ -61,7 +61,7 @@ fn subscribe(waiter: Waiter, service: &ServiceKey) -> CoreRequest {
     CoreRequest::Subscribe { waiter, service: service.clone(), filter, age_ms: None }
 }
 
-fn body_of(core_reply: CoreReply) -> Body {
+fn response_body(core_reply: CoreReply) -> Body {
     match core_reply {
         CoreReply::Response { body, .. } | CoreReply::Queried { body, .. } => body,
         other => panic!("an answer was expected, not {other:?}"),
@@ -85,7 +85,7 @@ fn query(state: &mut OwnerState, now: Now, service: &ServiceKey) -> (Vec<String>
         filter: Box::new(Filter::all()),
         purpose: QueryPurpose::Query,
     };
-    let body = body_of(state.handle(now, Core(1), core_request));
+    let body = response_body(state.handle(now, Core(1), core_request));
     assert_eq!(body.kind, "QueryServiceResponse");
     let json: Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
     let info = &json["serviceInfo"];
@@ -177,7 +177,7 @@ fn response_type_matches_request() {
     let mut state = state();
     let key = core0_service(1);
     let mut kind_and_type = |core_request| {
-        let body = body_of(state.handle(at(1), Core(1), core_request));
+        let body = response_body(state.handle(at(1), Core(1), core_request));
         let json: Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
         (body.kind, json["type"].as_str().map(str::to_owned))
     };
@@ -192,12 +192,15 @@ fn response_type_matches_request() {
     let expected = ("BatchInstanceResponse", Some("batchRegisterInstance".to_owned()));
     assert_eq!(kind_and_type(publish(me, &key, batch(&key, &["1", "2"]))), expected);
     let expected = ("InstanceResponse", Some("deregisterInstance".to_owned()));
-    assert_eq!(kind_and_type(withdraw(me, &key)), expected);
-    assert_eq!(kind_and_type(withdraw(me, &key)), expected, "nothing to withdraw");
-    assert_eq!(kind_and_type(withdraw(me, &core0_service(2))), expected, "no such service");
+    assert_eq!(kind_and_type(withdraw_request(me, &key)), expected);
+    assert_eq!(kind_and_type(withdraw_request(me, &key)), expected, "nothing to withdraw");
+    assert_eq!(kind_and_type(withdraw_request(me, &core0_service(2))), expected, "no such service");
 
     let no_reply = Waiter::without_response(me.conn);
-    assert_eq!(state.handle(at(2), Core(1), withdraw(no_reply, &key)), CoreReply::Confirmed);
+    assert_eq!(
+        state.handle(at(2), Core(1), withdraw_request(no_reply, &key)),
+        CoreReply::Confirmed
+    );
     let core_request = publish(no_reply, &key, single_instance(&key, "1"));
     assert_eq!(state.handle(at(2), Core(1), core_request), CoreReply::Confirmed);
     let core_request = CoreRequest::NoSubscribers { service: key };
@@ -219,7 +222,7 @@ fn publication_replaces_the_connections_previous_one() {
     assert_eq!(query(&mut state, at(4), &key).0, ["x", "y", "z", "b1"]);
     state.handle(at(5), Core(1), publish(a, &key, batch(&key, &["x", "z"])));
     assert_eq!(query(&mut state, at(5), &key).0, ["x", "z", "b1"]);
-    state.handle(at(6), Core(1), withdraw(a, &key));
+    state.handle(at(6), Core(1), withdraw_request(a, &key));
     assert_eq!(query(&mut state, at(6), &key).0, ["b1"]);
     assert_eq!(state.counts().publications, 1);
 }
@@ -266,13 +269,13 @@ fn a_change_goes_once_to_each_interested_core() {
     assert_eq!(changes.iter().map(|change| change.0).collect::<Vec<_>>(), [1, 2]);
     assert!(Arc::ptr_eq(&changes[0].2, &changes[1].2), "encoded once");
     assert_eq!(view_ips(&changes[0].2), ["2"]);
-    assert!(!state.pending());
+    assert!(!state.has_pending_output());
 
     state.handle(at(3), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "2")));
-    assert!(!state.pending(), "an unchanged instance is not pushed");
+    assert!(!state.has_pending_output(), "an unchanged instance is not pushed");
 
     state.handle(at(4), Core(1), CoreRequest::NoSubscribers { service: key.clone() });
-    state.handle(at(4), Core(1), withdraw(waiter(1, 2), &key));
+    state.handle(at(4), Core(1), withdraw_request(waiter(1, 2), &key));
     let (changes, _) = drain(&mut state, at(4), &mut full_credit());
     assert_eq!(changes.iter().map(|change| change.0).collect::<Vec<_>>(), [2]);
     assert!(changes[0].2.is_empty(), "an empty list is sent too");
@@ -303,11 +306,11 @@ fn changes_coalesce_while_waiting_for_send_credit() {
     let to = |home| changes.iter().filter(|change| change.0 == home).collect::<Vec<_>>();
     assert_eq!((to(1).len(), to(2).len()), (5, 5), "one each, even if changed twice");
     assert!(changes.iter().all(|change| view_ips(&change.2) == ["b"]));
-    assert!(!state.pending());
+    assert!(!state.has_pending_output());
 }
 
 #[test]
-fn changes_per_turn_are_limited_despite_unlimited_credit() {
+fn changes_per_drain_are_limited_despite_unlimited_credit() {
     let mut state = state();
     let mut keys = vec![];
     for number in 0..CHANGES_PER_TURN_MAX + 10 {
@@ -319,10 +322,10 @@ fn changes_per_turn_are_limited_despite_unlimited_credit() {
     let mut out = vec![];
     assert!(!state.drain(at(1), &mut full_credit(), &mut out), "not blocked by credit");
     assert_eq!(out.len(), 2 * CHANGES_PER_TURN_MAX);
-    assert!(state.pending());
+    assert!(state.has_pending_output());
     state.drain(at(1), &mut full_credit(), &mut out);
     assert_eq!(out.len(), 2 * keys.len());
-    assert!(!state.pending());
+    assert!(!state.has_pending_output());
 }
 
 #[test]
@@ -353,7 +356,7 @@ fn large_list_is_not_rebuilt_for_every_change() {
     let (changes, _) = drain(&mut state, at(4), &mut full_credit());
     assert_eq!(changes.len(), 2);
     assert!(view_ips(&changes[0].2).contains(&"new-3".to_owned()), "the latest state");
-    assert!(!state.pending());
+    assert!(!state.has_pending_output());
     // A list that was built for a query is pushed without waiting.
     state.handle(at(4), Core(1), publish(waiter(1, 3), &large, single_instance(&large, "newer")));
     assert!(query(&mut state, at(4), &large).0.contains(&"newer".to_owned()));
@@ -381,17 +384,17 @@ fn directory_is_notified_of_first_and_last_publisher() {
     let named =
         |listed, published| CoreRequest::UpdateName { service: key.clone(), listed, published };
     state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
-    assert!(!state.pending(), "subscribing lists nothing");
+    assert!(!state.has_pending_output(), "subscribing lists nothing");
     state.handle(at(1), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "a")));
     assert_eq!(drain(&mut state, at(1), &mut full_credit()).1, [named(true, true)]);
     state.handle(at(2), Core(1), publish(waiter(1, 3), &key, single_instance(&key, "b")));
-    state.handle(at(2), Core(1), withdraw(waiter(1, 2), &key));
+    state.handle(at(2), Core(1), withdraw_request(waiter(1, 2), &key));
     assert_eq!(drain(&mut state, at(2), &mut full_credit()).1, []);
-    state.handle(at(3), Core(1), withdraw(waiter(1, 3), &key));
+    state.handle(at(3), Core(1), withdraw_request(waiter(1, 3), &key));
     assert_eq!(drain(&mut state, at(3), &mut full_credit()).1, [named(true, false)]);
     // Removed and added again before the directory core was notified: only the final state is sent.
     state.handle(at(4), Core(1), publish(waiter(1, 3), &key, single_instance(&key, "b")));
-    state.handle(at(4), Core(1), withdraw(waiter(1, 3), &key));
+    state.handle(at(4), Core(1), withdraw_request(waiter(1, 3), &key));
     state.handle(at(4), Core(1), publish(waiter(1, 3), &key, single_instance(&key, "b")));
     assert_eq!(drain(&mut state, at(4), &mut full_credit()).1, [named(true, true)]);
 }
@@ -407,7 +410,7 @@ fn cleaner_removes_services_empty_for_a_minute() {
     }
     state.handle(at(1), Core(2), subscribe(waiter(2, 2), &watched));
     for (key, tick) in [(&old, 5_000), (&back, 5_000), (&watched, 5_000), (&young, 31_000)] {
-        state.handle(at(tick), Core(1), withdraw(waiter(1, 2), key));
+        state.handle(at(tick), Core(1), withdraw_request(waiter(1, 2), key));
     }
     state.handle(at(32_000), Core(1), publish(waiter(1, 2), &back, single_instance(&back, "b")));
     drain(&mut state, at(32_000), &mut full_credit());
@@ -461,7 +464,7 @@ fn recreated_service_keeps_increasing_revisions() {
         }
         let (_, revision) = query(&mut state, now, &key);
         assert!(revision > last);
-        state.handle(now, Core(1), withdraw(waiter(1, 2), &key));
+        state.handle(now, Core(1), withdraw_request(waiter(1, 2), &key));
         let (_, empty) = query(&mut state, now, &key);
         state.tick(at(round * 200_000 + 100_000));
         drain(&mut state, now, &mut full_credit());
@@ -481,8 +484,8 @@ fn unused_services_leave_no_state() {
         query(&mut state, at(1), &key);
         state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
         state.handle(at(1), Core(1), CoreRequest::NoSubscribers { service: key.clone() });
-        state.handle(at(1), Core(1), withdraw(waiter(1, 1), &key));
+        state.handle(at(1), Core(1), withdraw_request(waiter(1, 1), &key));
     }
     assert_eq!(state.counts(), ServiceCounts::default());
-    assert!(!state.pending());
+    assert!(!state.has_pending_output());
 }

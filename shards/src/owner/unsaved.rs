@@ -54,8 +54,8 @@ impl UnsavedPublications {
             let service = services.find(&key).and_then(|id| services.peek(id));
             let item = match service.and_then(|service| service.publishers.get_with_version(client))
             {
-                Some((version, publication)) => put_item(&key, client, version, publication),
-                None => item::removed(&key, origin(client)),
+                Some((version, publication)) => encode_put_item(&key, client, version, publication),
+                None => item::removed(&key, saved_client_id(client)),
             };
             bytes += item.len();
             items.push((key.slot() as u16, item.into()));
@@ -68,27 +68,27 @@ impl UnsavedPublications {
 }
 
 /// Appends all publications of a service to a snapshot, including those of the previous run.
-pub(super) fn snapshot(service: &Service, items: &mut Items, bytes: &mut usize) {
+pub(super) fn append_to_snapshot(service: &Service, items: &mut Items, bytes: &mut usize) {
     for (client, version, publication) in service.publishers.versions() {
-        let item = put_item(&service.key, client, version, publication);
+        let item = encode_put_item(&service.key, client, version, publication);
         *bytes += item.len();
         items.push((service.key.slot() as u16, item.into()));
     }
 }
 
-fn put_item(
+fn encode_put_item(
     service: &ServiceKey,
     client: ClientKey,
     version: u32,
     publication: &Publication,
 ) -> Vec<u8> {
     let version = if is_slow_sdk(client, version) { Flags::SLOW_REDO.to_version(0) } else { 0 };
-    item::put(service, origin(client), version, publication)
+    item::put(service, saved_client_id(client), version, publication)
 }
 
 /// Returns a client's ID in the file. The file is loaded as if one peer had sent it, and an
 /// [`Origin`] cannot hold both a peer and its client, so the ID is a 64-bit hash of them.
-fn origin(client: ClientKey) -> Origin {
+fn saved_client_id(client: ClientKey) -> Origin {
     let (source, slot, generation) = match client {
         ClientKey::Connection { home, slot, generation } => (home.0.0.into(), slot, generation),
         ClientKey::Heartbeats { slot, generation } => (1 << 16, slot, generation),
@@ -106,7 +106,7 @@ pub fn compact(items: &Items) -> Items {
     let mut latest = Vec::new();
     let mut positions = HashMap::new();
     for entry in items {
-        let Some((name, is_put)) = publication_name(&entry.1) else { continue };
+        let Some((name, is_put)) = parse_publication_key(&entry.1) else { continue };
         if is_put {
             let position = *positions.entry(name).or_insert_with(|| {
                 latest.push(None);
@@ -122,7 +122,7 @@ pub fn compact(items: &Items) -> Items {
 
 /// Returns the encoded service and client of an item, and true if it is a put (a removal has no
 /// further bytes). This avoids decoding every instance twice at startup.
-fn publication_name(item: &[u8]) -> Option<(&[u8], bool)> {
+fn parse_publication_key(item: &[u8]) -> Option<(&[u8], bool)> {
     let body = item.get(1..)?;
     let mut reader = Reader::new(body);
     let _service = (reader.bytes().ok()?, reader.bytes().ok()?, reader.bytes().ok()?);

@@ -58,10 +58,10 @@ fn host(
 
 impl Fixture {
     fn new() -> Self {
-        Self::with(NamingSettings::default())
+        Self::with_settings(NamingSettings::default())
     }
 
-    fn with(rules: NamingSettings) -> Self {
+    fn with_settings(rules: NamingSettings) -> Self {
         let mut state = OwnerState::new(LOCAL_CORE, CoreMap { cores: 1 }, 7, rules);
         let tables = std::sync::Arc::new(Tables::default());
         let mut log = ReplicatedState::new(tables.clone());
@@ -155,7 +155,7 @@ impl Fixture {
     }
 
     /// Returns the listed addresses; unhealthy ones have a `!` prefix.
-    fn hosts(&mut self) -> Vec<String> {
+    fn listed_ips(&mut self) -> Vec<String> {
         let list = self.list(None);
         let show = |host: &Value| {
             let mark = if host["healthy"] == true { "" } else { "!" };
@@ -212,16 +212,16 @@ fn heartbeats_keep_instance_alive() {
     for _ in 0..10 {
         bench.advance(5_000);
         assert_eq!(bench.heartbeat(IP_A), CallResult::Heartbeat { interval_ms: 5_000 });
-        assert_eq!(bench.hosts(), [IP_A]);
+        assert_eq!(bench.listed_ips(), [IP_A]);
     }
     bench.advance(15_000);
-    assert_eq!(bench.hosts(), [IP_A]);
+    assert_eq!(bench.listed_ips(), [IP_A]);
     bench.advance(400);
-    assert_eq!(bench.hosts(), ["!10.0.0.1"]);
+    assert_eq!(bench.listed_ips(), ["!10.0.0.1"]);
     assert_eq!(bench.heartbeat(IP_A), CallResult::Heartbeat { interval_ms: 5_000 });
-    assert_eq!(bench.hosts(), [IP_A]);
+    assert_eq!(bench.listed_ips(), [IP_A]);
     bench.advance(30_400);
-    assert_eq!(bench.hosts(), [""; 0]);
+    assert_eq!(bench.listed_ips(), [""; 0]);
     assert_eq!(bench.heartbeat(IP_A), CallResult::UnknownInstance);
     let census = bench.state.counts();
     assert_eq!((census.heartbeats, census.publications, census.instances), (0, 0, 0));
@@ -252,7 +252,7 @@ fn heartbeat_with_instance_registers_unknown_instance() {
     let register = Some(host(IP_A, &[("preserved.heart.beat.interval", "7000")], true));
     let call = CheckedCall::Heartbeat { service: key(), address: address(IP_A), register };
     assert_eq!(bench.call(call), CallResult::Heartbeat { interval_ms: 7_000 });
-    assert_eq!(bench.hosts(), [IP_A]);
+    assert_eq!(bench.listed_ips(), [IP_A]);
     // A heartbeat does not change a known instance: Python sends them with empty metadata.
     let before = bench.list(None);
     let call = CheckedCall::Heartbeat {
@@ -270,11 +270,11 @@ fn http_reregistration_replaces_the_instance_at_its_address() {
     bench.register(IP_A, &[("v", "1")]);
     bench.register("10.0.0.2", &[]);
     bench.register(IP_A, &[("v", "2")]);
-    assert_eq!(bench.hosts(), [IP_A, "10.0.0.2"]);
+    assert_eq!(bench.listed_ips(), [IP_A, "10.0.0.2"]);
     assert_eq!(bench.list(None)["hosts"][0]["metadata"]["v"], "2");
     bench.deregister(IP_A);
     bench.deregister(IP_A);
-    assert_eq!(bench.hosts(), ["10.0.0.2"]);
+    assert_eq!(bench.listed_ips(), ["10.0.0.2"]);
     assert_eq!(bench.state.counts().heartbeats, 1);
 }
 
@@ -283,9 +283,9 @@ fn first_heartbeat_makes_unhealthy_instance_healthy() {
     let mut bench = Fixture::new();
     let (host, timeouts) = host(IP_A, &[], false);
     bench.call(CheckedCall::Register { service: key(), host, timeouts });
-    assert_eq!(bench.hosts(), ["!10.0.0.1"]);
+    assert_eq!(bench.listed_ips(), ["!10.0.0.1"]);
     bench.heartbeat(IP_A);
-    assert_eq!(bench.hosts(), [IP_A]);
+    assert_eq!(bench.listed_ips(), [IP_A]);
 }
 
 #[test]
@@ -295,10 +295,10 @@ fn server_stall_or_shutdown_does_not_expire_instances() {
     bench.now.tick_ms += 60_000;
     bench.state.env.stalled_ms = 60_000;
     bench.advance(1_000);
-    assert_eq!(bench.hosts(), [IP_A]);
+    assert_eq!(bench.listed_ips(), [IP_A]);
     bench.state.stop();
     bench.advance(60_000);
-    assert_eq!(bench.hosts(), [IP_A], "no timeouts while stopping");
+    assert_eq!(bench.listed_ips(), [IP_A], "no timeouts while stopping");
 }
 
 #[test]
@@ -306,12 +306,12 @@ fn instance_is_removed_at_the_configured_client_expiry() {
     let kept = NamingSettings { expire_instance: false, ..NamingSettings::default() };
     let soon = NamingSettings { client_expired_ms: 20_000, ..NamingSettings::default() };
     for (rules, gone_ms) in [(kept, 180_000), (soon, 20_000)] {
-        let mut bench = Fixture::with(rules);
+        let mut bench = Fixture::with_settings(rules);
         bench.register(IP_A, &[("preserved.ip.delete.timeout", "600000")]);
         bench.advance(gone_ms);
-        assert_eq!(bench.hosts(), ["!10.0.0.1"]);
+        assert_eq!(bench.listed_ips(), ["!10.0.0.1"]);
         bench.advance(400);
-        assert_eq!(bench.hosts(), [""; 0]);
+        assert_eq!(bench.listed_ips(), [""; 0]);
     }
 }
 
@@ -359,10 +359,10 @@ fn admin_edit_overrides_published_instance() {
     assert_eq!(bench.heartbeat(IP_A), CallResult::Heartbeat { interval_ms: 1_000 });
     let hidden = Edit { enabled: Some(false), ..Edit::default() };
     bench.call(patch(hidden));
-    assert_eq!(bench.hosts(), ["10.0.0.2"]);
+    assert_eq!(bench.listed_ips(), ["10.0.0.2"]);
     bench.deregister(IP_A);
     bench.register(IP_A, &[]);
-    assert_eq!(bench.hosts(), ["10.0.0.2"], "also when registered again");
+    assert_eq!(bench.listed_ips(), ["10.0.0.2"], "also when registered again");
     let shown = Edit { enabled: Some(true), ..Edit::default() };
     bench.call(patch(shown));
     assert_eq!(bench.heartbeat(IP_A), CallResult::Heartbeat { interval_ms: 1_000 });
@@ -435,11 +435,11 @@ fn unused_explicit_service_is_cleaned_up() {
 }
 
 #[test]
-fn explicit_settings_enable_protection() {
+fn protect_threshold_applies_only_with_explicit_settings() {
     let mut bench = Fixture::new();
     bench.register(IP_A, &[]);
     bench.advance(15_400);
-    assert_eq!(bench.hosts(), ["!10.0.0.1"]);
+    assert_eq!(bench.listed_ips(), ["!10.0.0.1"]);
     assert_eq!(bench.update_settings(&settings(0.5)), CallResult::Done);
     let list = bench.list(None);
     assert_eq!(list["reachProtectionThreshold"], true);
@@ -487,19 +487,19 @@ fn a_persistent_instance_is_shown_until_it_is_deregistered() {
     assert_eq!(bench.add_persistent(IP_A, true), CallResult::Done);
     let list = bench.list(None);
     assert_eq!(list["hosts"][0]["ephemeral"], false);
-    assert_eq!(bench.hosts(), [IP_A]);
+    assert_eq!(bench.listed_ips(), [IP_A]);
     bench.advance(300_000);
-    assert_eq!(bench.hosts(), [IP_A], "needs no heartbeats");
+    assert_eq!(bench.listed_ips(), [IP_A], "needs no heartbeats");
     assert_eq!(bench.state.counts().persistent, 1);
     let revision = list["lastRefTime"].as_u64().unwrap();
     assert_eq!(bench.add_persistent(IP_A, false), CallResult::Done);
     let list = bench.list(None);
     assert!(list["lastRefTime"].as_u64().unwrap() > revision);
-    assert_eq!(bench.hosts(), ["!10.0.0.1"]);
+    assert_eq!(bench.listed_ips(), ["!10.0.0.1"]);
     let deregister = deregister_call(IP_A);
     assert_eq!(bench.call(deregister.clone()), CallResult::Done);
     assert_eq!(bench.call(deregister), CallResult::Done, "deregistration is idempotent");
-    assert_eq!((bench.hosts(), bench.log.service_counts()), (vec![], (0, 0, 0)));
+    assert_eq!((bench.listed_ips(), bench.log.service_counts()), (vec![], (0, 0, 0)));
     for _ in 0..3 {
         bench.advance(60_000);
         bench.drain();
@@ -555,7 +555,7 @@ fn pending_persistent_registration_blocks_ephemeral_ones() {
     assert!(matches!(bench.register(IP_A, &[]), CallResult::Rejected(_)));
     bench.advance(5_000);
     assert_eq!(bench.register(IP_A, &[]), CallResult::Done);
-    assert_eq!(bench.hosts(), [IP_A]);
+    assert_eq!(bench.listed_ips(), [IP_A]);
 }
 
 #[test]
@@ -593,7 +593,7 @@ fn new_owner_loads_replicated_services() {
     });
     let mut other = Fixture::new();
     other.state.set_tables(bench.log.tables().clone());
-    assert_eq!(other.hosts(), [IP_A]);
+    assert_eq!(other.listed_ips(), [IP_A]);
     assert_eq!(other.list(None)["hosts"][0]["weight"], 2.0);
     assert!(matches!(other.register(IP_A, &[]), CallResult::Rejected(_)));
     other.drain();
@@ -634,10 +634,11 @@ fn manual_health_requires_cluster_without_checker() {
 }
 
 /// Takes the changes for the health checker, as (IP, health or `None` if removed, check port).
-fn check_changes(bench: &mut Fixture) -> Vec<(String, Option<bool>, i32)> {
-    bench.state.catch_up(bench.now);
+fn take_check_changes(bench: &mut Fixture) -> Vec<(String, Option<bool>, i32)> {
+    bench.state.sync_replicated_state(bench.now);
     let mut reported = Vec::new();
-    while let Some((service, changes)) = bench.state.health.take_checks(&mut bench.state.services) {
+    while let Some((service, changes)) = bench.state.health.take_changes(&mut bench.state.services)
+    {
         assert_eq!(service, key());
         reported.extend(changes.into_iter().map(|change| match change {
             CheckChange::Put(checked) => {
@@ -650,15 +651,15 @@ fn check_changes(bench: &mut Fixture) -> Vec<(String, Option<bool>, i32)> {
 }
 
 #[test]
-fn checker_receives_instances_and_its_health_changes_are_replicated() {
+fn health_checker_tracks_instances_and_its_updates_are_replicated() {
     let mut bench = Fixture::new();
     bench.add_persistent(IP_A, true);
-    assert_eq!(check_changes(&mut bench), [], "no checker yet");
+    assert_eq!(take_check_changes(&mut bench), [], "no checker yet");
     bench.state.track_check_changes();
     let put = |ip: &str, healthy, port| (ip.to_owned(), Some(healthy), port);
-    assert_eq!(check_changes(&mut bench), [put(IP_A, true, 80)]);
+    assert_eq!(take_check_changes(&mut bench), [put(IP_A, true, 80)]);
     bench.add_persistent("10.0.0.2", true);
-    assert_eq!(check_changes(&mut bench), [put("10.0.0.2", true, 80)]);
+    assert_eq!(take_check_changes(&mut bench), [put("10.0.0.2", true, 80)]);
     let update = |ip: &str, healthy, revision| HealthUpdate {
         service: key(),
         ip: ip.into(),
@@ -674,16 +675,16 @@ fn checker_receives_instances_and_its_health_changes_are_replicated() {
     );
     bench.drain();
     assert_eq!(
-        check_changes(&mut bench),
+        take_check_changes(&mut bench),
         [put(IP_A, false, 80)],
         "the update with a stale revision is ignored"
     );
-    assert_eq!(bench.hosts(), ["!10.0.0.1", "10.0.0.2"]);
+    assert_eq!(bench.listed_ips(), ["!10.0.0.1", "10.0.0.2"]);
     bench.call(deregister_call(IP_A));
-    assert_eq!(check_changes(&mut bench), [(IP_A.to_owned(), None, 80)]);
+    assert_eq!(take_check_changes(&mut bench), [(IP_A.to_owned(), None, 80)]);
     bench.call(deregister_call("10.0.0.2"));
-    assert_eq!(check_changes(&mut bench), [("10.0.0.2".to_owned(), None, 80)]);
-    assert_eq!(check_changes(&mut bench), []);
+    assert_eq!(take_check_changes(&mut bench), [("10.0.0.2".to_owned(), None, 80)]);
+    assert_eq!(take_check_changes(&mut bench), []);
     let many = vec![update(IP_A, true, 1); crate::limits::HEALTH_CHANGES_MAX + 1];
     let fits = (0..).take_while(|_| bench.state.proposals.propose_health(&many)).count();
     assert_eq!(fits, crate::limits::PROPOSALS_WAITING_MAX / 2);

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 /// A core's checks with a simulated clock; tests supply the results of probes.
 struct Fixture {
-    checks: Checks,
+    checks: Scheduler,
     wheel: Wheel,
     switches: Switches,
     policy: Policy,
@@ -20,7 +20,7 @@ impl Fixture {
     fn new() -> Self {
         let hasher = RandomState::with_seeds(1, 2, 3, 4);
         Self {
-            checks: Checks::new(hasher, 5),
+            checks: Scheduler::new(hasher, 5),
             wheel: Wheel::default(),
             switches: Switches::default(),
             policy: Policy::default(),
@@ -35,7 +35,7 @@ impl Fixture {
 
     fn with_context<T>(
         &mut self,
-        action: impl FnOnce(&mut Checks, &mut CheckContext<'_>) -> T,
+        action: impl FnOnce(&mut Scheduler, &mut CheckContext<'_>) -> T,
     ) -> T {
         let mut context = CheckContext {
             now_ms: self.now_ms,
@@ -78,12 +78,12 @@ impl Fixture {
             let Timer::Check(at) = timer else { panic!("{timer:?}") };
             self.with_context(|checks, context| checks.on_timer(at, tick, context));
         }
-        self.with_context(|checks, context| checks.start(context, &mut out));
+        self.with_context(|checks, context| checks.start_probes(context, &mut out));
         out
     }
 
     /// Advances the clock until a probe starts, and asserts that it is the only one.
-    fn next_probe(&mut self) -> ProbeRequest {
+    fn await_next_probe(&mut self) -> ProbeRequest {
         let mut started = self.run_until(self.now_ms + 60_000);
         assert_eq!(started.len(), 1, "{started:?}");
         started.remove(0)
@@ -95,7 +95,7 @@ impl Fixture {
 
     /// Ends the next probe with `outcome` after 1 ms. Returns the proposed health change, if any.
     fn run_probe(&mut self, outcome: ProbeOutcome) -> Option<bool> {
-        let check = self.next_probe();
+        let check = self.await_next_probe();
         self.now_ms += 1;
         self.finish_probe(&check, outcome);
         let mut updates = self.checks.take_updates(10);
@@ -152,7 +152,7 @@ fn health_check_times_switch_sets_the_failure_threshold() {
 fn health_change_is_proposed_with_revision_until_replicated() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next_probe();
+    let check = bench.await_next_probe();
     bench.finish_probe(&check, ProbeOutcome::Refused);
     let update = bench.checks.take_updates(10).remove(0);
     let expected = HealthUpdate {
@@ -178,14 +178,14 @@ fn health_change_is_proposed_with_revision_until_replicated() {
 fn obsolete_health_change_is_not_proposed() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next_probe();
+    let check = bench.await_next_probe();
     bench.finish_probe(&check, ProbeOutcome::Refused);
     bench.put("10.0.0.1", 80, false);
     assert_eq!(bench.checks.take_updates(10), []);
-    let check = bench.next_probe();
+    let check = bench.await_next_probe();
     bench.finish_probe(&check, ProbeOutcome::Passed);
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next_probe();
+    let check = bench.await_next_probe();
     bench.finish_probe(&check, ProbeOutcome::Refused);
     bench.remove("10.0.0.1");
     assert_eq!(bench.checks.take_updates(10), []);
@@ -204,7 +204,7 @@ fn exactly_one_node_checks_an_instance_with_failover() {
             continue;
         }
         bench.members = members(local, &[local]);
-        let check = bench.next_probe();
+        let check = bench.await_next_probe();
         assert!(bench.now_ms < 60_000 + 7_000, "{} ms", bench.now_ms);
         bench.finish_probe(&check, ProbeOutcome::Refused);
         assert!(!bench.checks.take_updates(1)[0].healthy);
@@ -288,7 +288,7 @@ fn probe_timeout_during_stall_is_ignored() {
         let mut bench = Fixture::new();
         bench.switches.check_times = 1;
         bench.put("10.0.0.1", 80, true);
-        let check = bench.next_probe();
+        let check = bench.await_next_probe();
         bench.stalled_ms += 5_000;
         bench.finish_probe(&check, outcome);
         assert_eq!(bench.checks.take_updates(10).pop().map(|update| update.healthy), expected);
@@ -300,7 +300,7 @@ fn disabled_checks_neither_probe_nor_change_health() {
     let mut bench = Fixture::new();
     bench.switches.check_times = 1;
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next_probe();
+    let check = bench.await_next_probe();
     bench.switches.health_check_enabled = false;
     bench.finish_probe(&check, ProbeOutcome::Refused);
     assert!(!bench.checks.has_updates());
@@ -340,13 +340,13 @@ fn uncheckable_instances_keep_their_health_and_are_counted() {
 fn changed_checker_applies_from_the_next_probe() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next_probe();
+    let check = bench.await_next_probe();
     assert_eq!((check.to, check.probe.clone()), ("10.0.0.1:80".parse().unwrap(), Probe::Connect));
     bench.probe = Some(Probe::http("/up", "").unwrap());
     bench.check_port = Some(8_080);
     bench.put("10.0.0.1", 80, true);
     bench.finish_probe(&check, ProbeOutcome::Passed);
-    let check = bench.next_probe();
+    let check = bench.await_next_probe();
     assert_eq!(check.to, "10.0.0.1:8080".parse().unwrap());
     assert!(matches!(&check.probe, Probe::Get(get) if &*get.path == "/up"));
     bench.remove("10.0.0.1");
@@ -392,7 +392,7 @@ fn probes_are_bounded_per_core_and_host_without_starvation() {
 fn result_for_removed_instance_is_ignored() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next_probe();
+    let check = bench.await_next_probe();
     bench.remove("10.0.0.1");
     bench.put("10.0.0.1", 80, true);
     bench.finish_probe(&check, ProbeOutcome::Refused);
@@ -406,7 +406,7 @@ fn result_for_removed_instance_is_ignored() {
 fn stopping_node_neither_probes_nor_changes_health() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
-    let check = bench.next_probe();
+    let check = bench.await_next_probe();
     bench.checks.stop();
     bench.finish_probe(&check, ProbeOutcome::Refused);
     assert!(!bench.checks.has_updates());
@@ -433,7 +433,7 @@ fn state_reports_last_outcome_and_unhealthy_time() {
     let mut fixture = Fixture::new();
     fixture.put("10.0.0.1", 80, true);
     let state = |fixture: &Fixture| fixture.checks.state(&fixture.service, "10.0.0.1", 80).unwrap();
-    let fresh = CheckedState { unchecked: None, last: None, unhealthy_ms: None };
+    let fresh = CheckState { unchecked: None, last: None, unhealthy_ms: None };
     assert_eq!(state(&fixture), fresh);
     assert_eq!(fixture.run_probe(ProbeOutcome::Refused), Some(false));
     let (outcome, began_ms) = state(&fixture).last.unwrap();

@@ -22,11 +22,11 @@ fn key(text: &str) -> ServiceKey {
     parse_service_key(text).unwrap()
 }
 
-fn publish(directory: &mut Directory, text: &str) {
+fn publish_name(directory: &mut Directory, text: &str) {
     directory.update_name(key(text), true, true);
 }
 
-fn json(body: &Body) -> Value {
+fn body_json(body: &Body) -> Value {
     serde_json::from_slice(&body.json.chunks().concat()).unwrap()
 }
 
@@ -37,7 +37,7 @@ fn list_page(
     no: i64,
     size: i64,
 ) -> (u64, Vec<String>) {
-    let (count, page) = directory.page(ns, group, Page { page_no: no, page_size: size });
+    let (count, page) = directory.list_page(ns, group, Page { page_no: no, page_size: size });
     (count as u64, page.map(|key| key.service().to_owned()).collect())
 }
 
@@ -59,12 +59,12 @@ fn watch(
     match directory.watch(now(0), Core(home), waiter, request.clone()) {
         CoreReply::FuzzyWatched { watch, body, differences, .. } => {
             assert_eq!(watch, request);
-            let code = json(&body)["errorCode"].as_i64().unwrap();
+            let code = body_json(&body)["errorCode"].as_i64().unwrap();
             (code, differences.iter().map(format_change).collect())
         }
         CoreReply::Response { body, .. } => {
             assert_eq!(body.kind, "NamingFuzzyWatchResponse");
-            (json(&body)["errorCode"].as_i64().unwrap(), vec![])
+            (body_json(&body)["errorCode"].as_i64().unwrap(), vec![])
         }
         other => panic!("{other:?}"),
     }
@@ -79,11 +79,11 @@ fn format_change((key, change): &(ServiceKey, NameChange)) -> String {
 fn drain_all(directory: &mut Directory) -> Vec<(u16, String)> {
     let mut out = vec![];
     assert!(!directory.drain(&mut [usize::MAX; CORES], &mut out));
-    assert!(!directory.pending());
-    out.into_iter().map(notification).collect()
+    assert!(!directory.has_pending_changes());
+    out.into_iter().map(parse_notice).collect()
 }
 
-fn notification(effect: Effect) -> (u16, String) {
+fn parse_notice(effect: Effect) -> (u16, String) {
     match effect {
         Effect::CoreReply { to, core_reply: CoreReply::NameChanged { service, change } } => {
             (to.0.0, format_change(&(service, change)))
@@ -93,10 +93,10 @@ fn notification(effect: Effect) -> (u16, String) {
 }
 
 #[test]
-fn lists_are_paged_by_exact_group() {
+fn service_list_is_paginated_and_matches_group_exactly() {
     let mut directory = directory(20, 500);
     for name in ["n@@g@@b", "n@@g@@a", "n@@g@@c", "n@@G@@x", "m@@g@@y", "n@@g@@a"] {
-        publish(&mut directory, name);
+        publish_name(&mut directory, name);
     }
     assert_eq!(directory.name_count(), 5);
     let all = vec!["a".to_owned(), "b".into(), "c".into()];
@@ -122,7 +122,7 @@ fn lists_are_paged_by_exact_group() {
 #[test]
 fn name_stays_listed_until_cleaned_up() {
     let mut directory = directory(20, 500);
-    publish(&mut directory, "n@@g@@a");
+    publish_name(&mut directory, "n@@g@@a");
     directory.update_name(key("n@@g@@a"), true, false);
     assert_eq!(list_page(&directory, "n", "g", 1, 10).0, 1);
     directory.update_name(key("n@@g@@a"), false, false);
@@ -136,7 +136,7 @@ fn name_stays_listed_until_cleaned_up() {
 fn watch_returns_difference_to_known_names() {
     let mut directory = directory(20, 500);
     for name in ["n@@g@@a1", "n@@g@@a2", "n@@h@@a3", "m@@g@@a4", "n@@g@@b"] {
-        publish(&mut directory, name);
+        publish_name(&mut directory, name);
     }
     directory.update_name(key("n@@g@@a2"), true, false);
     let table: &[(&str, &[&str], &[&str])] = &[
@@ -164,10 +164,10 @@ fn watching_cores_are_notified_of_name_changes() {
     watch(&mut directory, (1, 1), "n>>g>>a*", &[]);
     watch(&mut directory, (1, 2), "n>>g>>a*", &[]);
     watch(&mut directory, (2, 1), "n>>*>>*", &[]);
-    publish(&mut directory, "n@@g@@a");
+    publish_name(&mut directory, "n@@g@@a");
     assert_eq!(drain_all(&mut directory), [(1, "+n@@g@@a".into()), (2, "+n@@g@@a".into())]);
-    publish(&mut directory, "n@@g@@a");
-    publish(&mut directory, "m@@g@@a");
+    publish_name(&mut directory, "n@@g@@a");
+    publish_name(&mut directory, "m@@g@@a");
     assert_eq!(drain_all(&mut directory), [], "nothing changed");
     directory.update_name(key("n@@g@@a"), true, false);
     assert_eq!(drain_all(&mut directory), [(1, "-n@@g@@a".into()), (2, "-n@@g@@a".into())]);
@@ -178,7 +178,7 @@ fn watching_cores_are_notified_of_name_changes() {
     directory.unwatch(now(1), conn(1, 9), "n>>g>>a*");
     directory.unwatch(now(1), conn(2, 1), "n>>*>>*");
     directory.unwatch(now(1), conn(2, 1), "n>>*>>*");
-    publish(&mut directory, "n@@g@@a");
+    publish_name(&mut directory, "n@@g@@a");
     assert_eq!(drain_all(&mut directory), [(1, "+n@@g@@a".into())], "one watcher is left");
 }
 
@@ -187,11 +187,11 @@ fn only_latest_change_is_queued_without_credit() {
     let mut directory = directory(20, 500);
     watch(&mut directory, (1, 1), "n>>g>>*", &[]);
     watch(&mut directory, (2, 1), "n>>g>>*", &[]);
-    publish(&mut directory, "n@@g@@a");
-    publish(&mut directory, "n@@g@@b");
+    publish_name(&mut directory, "n@@g@@a");
+    publish_name(&mut directory, "n@@g@@b");
     let mut out = vec![];
     assert!(directory.drain(&mut [9, 1, 0], &mut out));
-    assert_eq!(out.drain(..).map(notification).collect::<Vec<_>>(), [(1, "+n@@g@@a".into())]);
+    assert_eq!(out.drain(..).map(parse_notice).collect::<Vec<_>>(), [(1, "+n@@g@@a".into())]);
     directory.update_name(key("n@@g@@b"), true, false);
     directory.update_name(key("n@@g@@a"), true, false);
     let expected: Vec<(u16, String)> = vec![
@@ -241,12 +241,12 @@ fn unwatched_patterns_expire() {
 fn full_match_set_ignores_new_names_and_is_refilled() {
     let mut directory = directory(20, 3);
     for name in ["a", "b", "c", "d"] {
-        publish(&mut directory, &format!("n@@g@@{name}"));
+        publish_name(&mut directory, &format!("n@@g@@{name}"));
     }
     let expected = vec!["+n@@g@@a".to_owned(), "+n@@g@@b".into(), "+n@@g@@c".into()];
     let known = ["n@@g@@gone"];
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>*", &known), (50311, expected));
-    publish(&mut directory, "n@@g@@e");
+    publish_name(&mut directory, "n@@g@@e");
     assert_eq!(drain_all(&mut directory), [], "full: ignored");
     directory.update_name(key("n@@g@@b"), true, false);
     assert_eq!(drain_all(&mut directory), [(1, "-n@@g@@b".into())], "refilled silently");
@@ -303,7 +303,7 @@ proptest! {
             }
             let mut out = vec![];
             directory.drain(&mut [0, *credit, 0], &mut out);
-            for (core, change) in out.into_iter().map(notification) {
+            for (core, change) in out.into_iter().map(parse_notice) {
                 prop_assert_eq!(core, 1);
                 apply(client.as_mut().unwrap(), &change);
             }
@@ -333,8 +333,8 @@ fn label_index_tracks_names_groups_and_namespaces() {
     let queries = [("default-group", "a"), ("default-group", ""), ("", "")];
     let names = ["public@@DEFAULT_GROUP@@A", "public@@DEFAULT_GROUP@@b", "public@@other@@c"];
     for name in names {
-        publish(&mut directory, name);
-        publish(&mut directory, name);
+        publish_name(&mut directory, name);
+        publish_name(&mut directory, name);
     }
     assert_eq!(queries.map(|(group, service)| count(&directory, group, service)), [1, 1, 1]);
     let expected = [[0, 1, 1], [0, 0, 1], [0, 0, 0]];

@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 impl Distro {
     /// Handles a link task's request. Returns `None` if [`Self::drain_links`] replies later.
-    pub fn link_request(
+    pub fn on_link_request(
         &mut self,
         cx: &mut Context<'_>,
         heartbeats: &mut Heartbeats,
@@ -43,7 +43,8 @@ impl Distro {
                 return Some(LinkReply::Admitted { connection });
             }
             LinkRequest::Receive { connection, message } => {
-                let response = self.receive(cx, heartbeats, retention, connection, message);
+                let response =
+                    self.apply_link_message(cx, heartbeats, retention, connection, message);
                 return Some(response.map_or(LinkReply::Closed, LinkReply::Send));
             }
             LinkRequest::End { connection } => links.close_incoming(connection),
@@ -54,7 +55,7 @@ impl Distro {
 
     /// Applies a peer's message and returns the response. Returns `None` and applies nothing if the
     /// connection is not admitted, or the message is truncated or covers slots outside its range.
-    fn receive(
+    fn apply_link_message(
         &mut self,
         cx: &mut Context<'_>,
         heartbeats: &mut Heartbeats,

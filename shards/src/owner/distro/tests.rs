@@ -22,7 +22,7 @@ fn now(tick_ms: u64) -> Now {
     Now { tick_ms, unix_ms: 1_000 + tick_ms }
 }
 
-fn node() -> OwnerState {
+fn new_cluster_node() -> OwnerState {
     let mut owner = OwnerState::new(Core(0), CORES, 7, NamingSettings::default());
     owner.enable_replication();
     owner
@@ -52,7 +52,7 @@ fn withdraw(owner: &mut OwnerState, n: u32, slot: u32) {
 }
 
 /// Returns the node's outgoing changes since the last call, and its digests.
-fn changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
+fn take_changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
     let waiter = Waiter::for_internal_request(Home(Core(0)));
     owner.services.exchange_mut().unwrap().request_comparison();
     assert!(
@@ -98,29 +98,29 @@ fn ports(owner: &OwnerState, n: u32) -> Vec<i32> {
 
 #[test]
 fn registrations_and_removals_are_replicated() {
-    let (mut local, mut remote) = (node(), node());
+    let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     publish(&mut local, 1, 1, 80);
     publish(&mut local, 1, 2, 81);
-    assert!(apply(&mut remote, changes(&mut local)).is_empty());
+    assert!(apply(&mut remote, take_changes(&mut local)).is_empty());
     assert_eq!(ports(&remote, 1), [80, 81]);
     publish(&mut local, 1, 1, 90);
     withdraw(&mut local, 1, 2);
-    assert!(apply(&mut remote, changes(&mut local)).is_empty());
+    assert!(apply(&mut remote, take_changes(&mut local)).is_empty());
     assert_eq!(ports(&remote, 1), [90]);
     // Changes received from a peer are not sent on.
-    assert!(changes(&mut remote).0.is_empty());
+    assert!(take_changes(&mut remote).0.is_empty());
 }
 
 #[test]
 fn digests_detect_and_repair_lost_message() {
-    let (mut local, mut remote) = (node(), node());
+    let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     publish(&mut local, 1, 1, 80);
     publish(&mut local, 2, 1, 80);
-    apply(&mut remote, changes(&mut local));
+    apply(&mut remote, take_changes(&mut local));
     withdraw(&mut local, 1, 1);
     publish(&mut local, 2, 1, 90);
     publish(&mut local, 3, 1, 80);
-    let (_, digests) = changes(&mut local);
+    let (_, digests) = take_changes(&mut local);
     let mut slots = apply(&mut remote, (Vec::new(), digests.clone()));
     let mut expected: Vec<u16> = (1..=3).map(|n| service(n).slot() as u16).collect();
     slots.sort_unstable();
@@ -137,10 +137,10 @@ fn digests_detect_and_repair_lost_message() {
 
 #[test]
 fn purge_removes_only_clients_of_lost_node() {
-    let (mut local, mut remote) = (node(), node());
+    let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     publish(&mut local, 1, 1, 80);
     publish(&mut remote, 1, 1, 81);
-    apply(&mut remote, changes(&mut local));
+    apply(&mut remote, take_changes(&mut local));
     assert_eq!(ports(&remote, 1), [81, 80]);
     let purged =
         execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
@@ -151,12 +151,12 @@ fn purge_removes_only_clients_of_lost_node() {
 
 /// The purge arrives before this core is notified that the peer has departed.
 #[test]
-fn purge_of_moved_clients_keeps_unique_instances() {
-    let (mut local, mut remote) = (node(), node());
+fn purge_of_moved_clients_keeps_instances_not_registered_elsewhere() {
+    let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     publish(&mut local, 1, 1, 80);
     publish(&mut local, 2, 1, 80);
     publish(&mut remote, 2, 7, 80);
-    apply(&mut remote, changes(&mut local));
+    apply(&mut remote, take_changes(&mut local));
     let moved = Request::Purge { peer: PEER, from: 0, scope: PurgeScope::Moved };
     assert_eq!(execute(&mut remote, moved), Reply::Purged { next: None, over_limit: 0, kept: 1 });
     assert_eq!([1, 2].map(|n| ports(&remote, n)), [vec![80], vec![80]]);
@@ -166,12 +166,12 @@ fn purge_of_moved_clients_keeps_unique_instances() {
 
 #[test]
 fn purge_counts_services_that_lose_over_half_their_instances() {
-    let (mut local, mut remote) = (node(), node());
+    let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     for number in [1, 2, 3] {
         publish(&mut local, number, number, 80);
     }
     publish(&mut remote, 3, 3, 81);
-    apply(&mut remote, changes(&mut local));
+    apply(&mut remote, take_changes(&mut local));
     let purged =
         execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
     assert_eq!(purged, Reply::Purged { next: None, over_limit: 2, kept: 0 });
@@ -179,7 +179,7 @@ fn purge_counts_services_that_lose_over_half_their_instances() {
 
 #[test]
 fn replicated_change_notifies_subscriber() {
-    let (mut local, mut remote) = (node(), node());
+    let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     publish(&mut local, 1, 1, 80);
     let waiter = Waiter::for_internal_request(Home(Core(0)));
     let filter = Box::new(crate::naming::view::Filter::all());
@@ -188,7 +188,7 @@ fn replicated_change_notifies_subscriber() {
         Core(0),
         CoreRequest::Subscribe { waiter, service: service(1), filter, age_ms: None },
     );
-    apply(&mut remote, changes(&mut local));
+    apply(&mut remote, take_changes(&mut local));
     let (mut out, mut credit) = (Vec::new(), crate::owner::SendCredit::unbounded(1));
     remote.drain(now(1), &mut credit, &mut out);
     let notified = out.iter().any(|effect| {
@@ -200,7 +200,7 @@ fn replicated_change_notifies_subscriber() {
 /// An HTTP client sends its calls to any node; only one node executes them.
 #[test]
 fn call_is_forwarded_to_responsible_node() {
-    let (mut node1, mut node2) = (node(), node());
+    let (mut node1, mut node2) = (new_cluster_node(), new_cluster_node());
     let members = |local: u64| Request::Members(Members { local, nodes: vec![1, 2] });
     execute(&mut node1, members(1));
     execute(&mut node2, members(2));
@@ -209,8 +209,8 @@ fn call_is_forwarded_to_responsible_node() {
         let address = InstanceAddr { ip: "a".into(), port, cluster: "".into() };
         CheckedCall::Heartbeat { service: service(1), address, register: None }
     };
-    let port = (0..).find(|port| node1.forward(Core(0), waiter, &heartbeat(*port))).unwrap();
-    assert!(!node2.forward(Core(0), waiter, &heartbeat(port)), "node 2 owns the client");
+    let port = (0..).find(|port| node1.try_forward(Core(0), waiter, &heartbeat(*port))).unwrap();
+    assert!(!node2.try_forward(Core(0), waiter, &heartbeat(port)), "node 2 owns the client");
     let mut out = Vec::new();
     assert!(node1.handle_distro(now(0), Core(0), waiter, Request::Changes, &mut out).is_none());
     node1.drain_distro(now(0), &mut out);
@@ -220,8 +220,8 @@ fn call_is_forwarded_to_responsible_node() {
     else {
         panic!("{out:?}")
     };
-    let CallResult::Distro(changes) = response else { panic!("{response:?}") };
-    let Reply::Changes { calls, .. } = *changes else { panic!("{changes:?}") };
+    let CallResult::Distro(reply) = response else { panic!("{response:?}") };
+    let Reply::Changes { calls, .. } = *reply else { panic!("{reply:?}") };
     let [forwarded] = &calls[..] else { panic!("{calls:?}") };
     assert_eq!(forwarded.to, 2);
     let Reply::Executed { response } =
@@ -237,7 +237,7 @@ fn call_is_forwarded_to_responsible_node() {
 
 #[test]
 fn registration_replaces_instance_from_previous_run() {
-    let (mut before, mut restarted) = (node(), node());
+    let (mut before, mut restarted) = (new_cluster_node(), new_cluster_node());
     publish(&mut before, 1, 1, 80);
     publish(&mut before, 1, 2, 81);
     let Reply::Slots { items, next: None } = execute(&mut before, Request::Published { from: 0 })
@@ -257,7 +257,7 @@ fn registration_replaces_instance_from_previous_run() {
 /// A node dies and another one takes over its clients, whose heartbeats continue.
 #[test]
 fn heartbeat_is_accepted_after_failover() {
-    let (mut local, mut remote) = (node(), node());
+    let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     let key = service(1);
     let instance = Instance { ip: Some("10.0.0.1".into()), port: 80, ..Instance::default() };
     let host = Host::new(&instance, &key, &mut IdGenerator::new(Core(0)), now(0));
@@ -273,7 +273,7 @@ fn heartbeat_is_accepted_after_failover() {
         CheckedCall::Heartbeat { service: key.clone(), address, register }
     };
     assert_eq!(remote.execute(now(1), heartbeat(81)), CallResult::UnknownInstance);
-    apply(&mut remote, changes(&mut local));
+    apply(&mut remote, take_changes(&mut local));
     assert!(matches!(remote.execute(now(1), heartbeat(80)), CallResult::Heartbeat { .. }));
     let unknown = remote.execute(now(1), heartbeat(81));
     assert_eq!(unknown, CallResult::UnknownInstance, "port 81 belongs to a gRPC client");
@@ -292,13 +292,13 @@ fn register_over_http(owner: &mut OwnerState, port: i64, via: Route) {
 }
 
 #[test]
-fn idle_http_clients_of_departed_node_expire_unless_direct() {
-    let (mut local, mut remote) = (node(), node());
+fn departed_nodes_idle_http_clients_expire_unless_they_used_only_it() {
+    let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     register_over_http(&mut local, 80, Route::DIRECT);
     register_over_http(&mut local, 81, Route::via(7));
     register_over_http(&mut local, 82, Route::MULTIPLE_NODES);
     publish(&mut local, 1, 1, 83);
-    apply(&mut remote, changes(&mut local));
+    apply(&mut remote, take_changes(&mut local));
     execute(&mut remote, Request::Departed { peer: PEER, is_departed: true });
     for (idle_ms, expected) in [(14_999, vec![80, 81, 82, 83]), (15_000, vec![80, 83])] {
         let scope = PurgeScope::Idle { idle_ms };
@@ -308,13 +308,13 @@ fn idle_http_clients_of_departed_node_expire_unless_direct() {
 }
 
 #[test]
-fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
+fn isolated_node_lists_idle_http_client_without_replicating_it() {
     for (visibility, is_excluded) in [
         (Visibility::Isolated, false),
         (Visibility::Fragmented, false),
         (Visibility::Incomplete, true),
     ] {
-        let (mut local, mut quorum) = (node(), node());
+        let (mut local, mut quorum) = (new_cluster_node(), new_cluster_node());
         let conditions = Conditions { visibility, is_synced: false, retention_ms: 180_000 };
         let reachability = Reachability { conditions, is_excluded, ..Reachability::default() };
         execute(&mut local, Request::Reachability(reachability));
@@ -325,7 +325,7 @@ fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
         }
         assert_eq!(ports(&local, 1), [80]);
         assert_eq!(local.heartbeats.timeout_counts(), (0, 0), "the instance stays healthy");
-        apply(&mut quorum, changes(&mut local));
+        apply(&mut quorum, take_changes(&mut local));
         assert_eq!(ports(&quorum, 1), [0; 0]);
         execute(&mut local, Request::Reachability(Reachability::default()));
         local.retention.expire_retained(&mut context!(local, now(63_000)));
@@ -334,22 +334,22 @@ fn isolated_or_excluded_node_lists_idle_http_client_without_replicating_it() {
 }
 
 #[test]
-fn purged_slots_lose_only_the_peers_instances_and_need_a_repair() {
-    let (mut local, mut remote) = (node(), node());
+fn slot_purge_removes_only_peer_instances_and_triggers_repair() {
+    let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     publish(&mut local, 1, 1, 80);
     publish(&mut local, 2, 1, 81);
     publish(&mut remote, 1, 1, 82);
-    apply(&mut remote, changes(&mut local));
+    apply(&mut remote, take_changes(&mut local));
     let slot = service(1).slot() as u16;
     let scope = PurgeScope::Slots(SlotRange { first: slot, end: slot + 1 });
     execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope });
     assert_eq!([ports(&remote, 1), ports(&remote, 2)], [[82], [81]]);
-    assert_eq!(apply(&mut remote, changes(&mut local)), [slot]);
+    assert_eq!(apply(&mut remote, take_changes(&mut local)), [slot]);
 }
 
 /// Returns a node whose peer has dropped `clients` HTTP clients without sending tombstones.
 fn node_after_handover(clients: usize, timeout_ms: u64) -> OwnerState {
-    let (mut local, mut remote) = (node(), node());
+    let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     for port in 1..=clients as i64 {
         let timeout = timeout_ms.to_string();
         let metadata = [("preserved.heart.beat.timeout", &*timeout)].into_iter().collect();
@@ -360,7 +360,7 @@ fn node_after_handover(clients: usize, timeout_ms: u64) -> OwnerState {
         let register = CheckedCall::Register { service: service(1), host, timeouts };
         assert_eq!(local.execute(now(0), register), CallResult::Done);
     }
-    apply(&mut remote, changes(&mut local));
+    apply(&mut remote, take_changes(&mut local));
     apply(&mut remote, (vec![(service(1).slot() as u16, item::encode_full_slot(0).into())], None));
     remote
 }
@@ -389,11 +389,11 @@ fn handovers_beyond_the_limit_are_removed_immediately() {
 #[test]
 fn long_stall_does_not_revive_http_clients_removed_by_the_quorum() {
     for (gap_ms, replicated) in [(19_999, vec![80, 81]), (20_000, vec![81])] {
-        let (mut stalled, mut quorum) = (node(), node());
+        let (mut stalled, mut quorum) = (new_cluster_node(), new_cluster_node());
         register_over_http(&mut stalled, 80, Route::MULTIPLE_NODES);
         register_over_http(&mut stalled, 81, Route::DIRECT);
         stalled.on_stall(now(gap_ms), gap_ms);
-        apply(&mut quorum, changes(&mut stalled));
+        apply(&mut quorum, take_changes(&mut stalled));
         assert_eq!(HashSet::<i32>::from_iter(ports(&quorum, 1)), HashSet::from_iter(replicated));
         assert_eq!(ports(&stalled, 1).len(), 2);
     }
@@ -401,7 +401,7 @@ fn long_stall_does_not_revive_http_clients_removed_by_the_quorum() {
 
 #[test]
 fn stall_restarts_the_cleanup_grace_period() {
-    let mut leader = node();
+    let mut leader = new_cluster_node();
     execute(&mut leader, Request::Reachability(Reachability::default()));
     leader.on_stall(now(9_000), 2_000);
     assert_eq!(leader.log.cleanup_since_ms(), Some(9_000));
@@ -409,7 +409,7 @@ fn stall_restarts_the_cleanup_grace_period() {
 
 #[test]
 fn starting_node_adopts_revision_from_peer_with_fast_clock() {
-    let mut starting = node();
+    let mut starting = new_cluster_node();
     publish(&mut starting, 1, 1, 80);
     let revision = now(8 * 3_600_000).unix_ms;
     apply(&mut starting, (vec![(0, item::served_revision(revision).into())], None));
@@ -431,8 +431,8 @@ fn subscribe(
 }
 
 #[test]
-fn subscriber_from_a_differing_node_gets_a_revision_above_that_nodes() {
-    let mut owner = node();
+fn new_subscriber_gets_a_higher_revision_while_peers_may_differ() {
+    let mut owner = new_cluster_node();
     publish(&mut owner, 1, 1, 80);
     let first = subscribe(&mut owner, 10_000, 0);
     assert!(first.revision < now(10).unix_ms, "nothing is rebuilt in a healthy cluster");
@@ -452,17 +452,17 @@ fn subscriber_from_a_differing_node_gets_a_revision_above_that_nodes() {
 }
 
 #[test]
-fn subscriber_gets_a_revision_above_any_list_that_had_more_sources() {
+fn revision_is_raised_while_peers_may_list_more_linked_sources() {
     use crate::config::sharing::record::{Edit, Kind, Side};
     use crate::durable::sharing::{command, examples};
     let tables = std::sync::Arc::<crate::config::table::Tables>::default();
     let mut state = crate::durable::state::ReplicatedState::new(tables.clone());
-    let mut owner = node();
+    let mut owner = new_cluster_node();
     owner.set_tables(tables);
     let mut edit = |owner: &mut OwnerState, at_ms, edit| {
         state.apply(1, &command(None, edit), &mut Vec::new());
         state.publish_tables();
-        owner.catch_up(now(at_ms));
+        owner.sync_replicated_state(now(at_ms));
     };
     let header = |group| examples::header(Kind::Service, ["public", "rule", group, "*"]);
     edit(&mut owner, 0, examples::export(header("base"), &["public"]));
@@ -482,7 +482,7 @@ fn subscriber_gets_a_revision_above_any_list_that_had_more_sources() {
 
 #[test]
 fn isolated_node_keeps_the_revision_while_a_provider_reconnects() {
-    let mut owner = node();
+    let mut owner = new_cluster_node();
     publish(&mut owner, 1, 1, 80);
     let mut reachability = Reachability::default();
     reachability.conditions.visibility = Visibility::Isolated;
@@ -497,7 +497,7 @@ fn isolated_node_keeps_the_revision_while_a_provider_reconnects() {
 
 #[test]
 fn isolated_node_raises_an_old_revision_only_after_the_partition() {
-    let mut owner = node();
+    let mut owner = new_cluster_node();
     publish(&mut owner, 1, 1, 80);
     let mut reachability = Reachability { peers_may_differ: true, ..Reachability::default() };
     reachability.conditions.visibility = Visibility::Isolated;
@@ -529,7 +529,7 @@ fn read_all_pages(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> I
 /// Older releases load the `instances` file without compacting it, and must get the same result.
 #[test]
 fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
-    let (mut local, mut peer) = (node(), node());
+    let (mut local, mut peer) = (new_cluster_node(), new_cluster_node());
     let snapshot =
         |owner: &mut OwnerState| read_all_pages(owner, |from| Request::Published { from });
     (0..4).for_each(|n| publish(&mut local, n, 0, 1));
@@ -551,7 +551,7 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
             }
             4 => {
                 publish(&mut peer, n, slot, 10_000 + step as i64);
-                apply(&mut local, changes(&mut peer));
+                apply(&mut local, take_changes(&mut peer));
             }
             _ => file.extend(read_all_pages(&mut local, |_| Request::Edits)),
         }
@@ -561,7 +561,7 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
     compacted.sort();
     expected.sort();
     assert_eq!(compacted, expected);
-    let mut older = node();
+    let mut older = new_cluster_node();
     execute(&mut older, Request::Departed { peer: PeerId::PREVIOUS_RUN, is_departed: true });
     execute(&mut older, Request::Apply { peer: PeerId::PREVIOUS_RUN, items: file, digests: None });
     for n in 0..4 {
@@ -573,11 +573,11 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
 
 #[test]
 fn too_many_unsaved_changes_require_a_snapshot() {
-    let mut local = node();
+    let mut local = new_cluster_node();
     assert_eq!(execute(&mut local, Request::Edits), Reply::Done);
-    for (changes, is_recorded) in [(UNSAVED_CHANGES_MIN + 1, false), (UNSAVED_CHANGES_MIN, true)] {
+    for (count, is_recorded) in [(UNSAVED_CHANGES_MIN + 1, false), (UNSAVED_CHANGES_MIN, true)] {
         execute(&mut local, Request::Published { from: 0 });
-        (1..=changes).for_each(|port| publish(&mut local, 1, 1, port as i64));
+        (1..=count).for_each(|port| publish(&mut local, 1, 1, port as i64));
         match execute(&mut local, Request::Edits) {
             Reply::Slots { items, next: None } => assert!(is_recorded && items.len() == 1),
             other => assert!(!is_recorded && other == Reply::Done, "{other:?}"),

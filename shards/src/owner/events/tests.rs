@@ -69,11 +69,11 @@ impl Fixture {
         let read = EventsRequest { after, filter: EventFilter::default() };
         let reply =
             self.owner.events().read(self.now, (LOCAL_CORE, READER), Inspection::Events(read))?;
-        Some(page_of(reply))
+        Some(expect_event_page(reply))
     }
 
     /// Returns the events since the last call, as (kind, port or dataId, cause or author).
-    fn new_events(&mut self) -> Vec<(Kind, String, String)> {
+    fn take_events(&mut self) -> Vec<(Kind, String, String)> {
         let Some(page) = self.read(Some(self.position)) else {
             let cancelled =
                 self.owner.events().read(self.now, (LOCAL_CORE, READER), Inspection::CancelEvents);
@@ -109,7 +109,7 @@ impl Fixture {
         }
         let removals = self.log.take_removals();
         let changes = self.log.publish_tables();
-        self.owner.catch_up(self.now);
+        self.owner.sync_replicated_state(self.now);
         self.owner.services.events().record_configs(
             self.now,
             &self.owner.env.tables,
@@ -119,7 +119,7 @@ impl Fixture {
     }
 }
 
-fn page_of(reply: CoreReply) -> EventPage {
+fn expect_event_page(reply: CoreReply) -> EventPage {
     let CoreReply::ApiReply { result: CallResult::InspectionReply(reply), .. } = reply else {
         panic!("{reply:?}")
     };
@@ -139,24 +139,24 @@ fn instance_changes_are_reported_with_cause() {
     let one = client(1, 5);
     fixture.publish(one, &[host(80, 1.0), host(81, 1.0)]);
     let expected = [(Kind::Registered, "80", "Request"), (Kind::Registered, "81", "Request")];
-    assert_eq!(fixture.new_events(), events(&expected));
+    assert_eq!(fixture.take_events(), events(&expected));
     fixture.publish(one, &[host(80, 1.0), host(81, 1.0)]);
-    assert_eq!(fixture.new_events(), [], "nothing has changed");
+    assert_eq!(fixture.take_events(), [], "nothing has changed");
     fixture.publish(one, &[host(80, 2.0), host(82, 1.0)]);
     let expected = [
         (Kind::Updated, "80", "Request"),
         (Kind::Registered, "82", "Request"),
         (Kind::Removed, "81", "Request"),
     ];
-    assert_eq!(fixture.new_events(), events(&expected));
+    assert_eq!(fixture.take_events(), events(&expected));
     let id = fixture.owner.services.find(&key()).expect("a service");
     context!(fixture.owner, fixture.now).set_healthy(id, one.conn.into(), false);
     let expected =
         [(Kind::HealthChanged, "80", "Heartbeat"), (Kind::HealthChanged, "82", "Heartbeat")];
-    assert_eq!(fixture.new_events(), events(&expected));
+    assert_eq!(fixture.take_events(), events(&expected));
     fixture.withdraw(client(1, 0));
     let expected = [(Kind::Removed, "80", "Disconnect"), (Kind::Removed, "82", "Disconnect")];
-    assert_eq!(fixture.new_events(), events(&expected));
+    assert_eq!(fixture.take_events(), events(&expected));
 }
 
 /// A reconnected client registers again before its old connection is detected as dead.
@@ -164,12 +164,12 @@ fn instance_changes_are_reported_with_cause() {
 fn no_event_while_other_connection_publishes_instance() {
     let mut fixture = Fixture::new();
     fixture.publish(client(1, 5), &[host(80, 1.0)]);
-    assert_eq!(fixture.new_events().len(), 1);
+    assert_eq!(fixture.take_events().len(), 1);
     fixture.publish(client(2, 5), &[host(80, 1.0)]);
     fixture.withdraw(client(1, 0));
-    assert_eq!(fixture.new_events(), []);
+    assert_eq!(fixture.take_events(), []);
     fixture.withdraw(client(2, 0));
-    assert_eq!(fixture.new_events(), events(&[(Kind::Removed, "80", "Disconnect")]));
+    assert_eq!(fixture.take_events(), events(&[(Kind::Removed, "80", "Disconnect")]));
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn persistent_instance_events_come_from_raft_log() {
         panic!("no command")
     };
     fixture.apply(&[&approved.command]);
-    assert_eq!(fixture.new_events(), events(&[(Kind::Registered, "80", "Request")]));
+    assert_eq!(fixture.take_events(), events(&[(Kind::Registered, "80", "Request")]));
     let service = key();
     let health = HealthChange {
         service: ServiceRef::from_key(&service),
@@ -194,7 +194,7 @@ fn persistent_instance_events_come_from_raft_log() {
     let change =
         crate::durable::naming::NamingChange::SetHealth { changes: HealthChanges::new(&list) };
     fixture.apply(&[&Command::Naming(change).encode()]);
-    assert_eq!(fixture.new_events(), events(&[(Kind::HealthChanged, "80", "HealthCheck")]));
+    assert_eq!(fixture.take_events(), events(&[(Kind::HealthChanged, "80", "HealthCheck")]));
 }
 
 #[test]
@@ -222,22 +222,22 @@ fn config_events_include_author() {
     };
     fixture.apply(&[&publish("a", "1", "ada", 1), &publish("b", "1", "bob", 1)]);
     let expected = [(Kind::ConfigChanged, "a", "ada"), (Kind::ConfigChanged, "b", "bob")];
-    assert_eq!(fixture.new_events(), events(&expected));
+    assert_eq!(fixture.take_events(), events(&expected));
     fixture.apply(&[&publish("a", "1", "eve", 2)]);
-    assert_eq!(fixture.new_events(), [], "the same content");
+    assert_eq!(fixture.take_events(), [], "the same content");
     fixture.apply(&[&remove("a", "bob", 3)]);
-    assert_eq!(fixture.new_events(), events(&[(Kind::ConfigRemoved, "a", "bob")]));
+    assert_eq!(fixture.take_events(), events(&[(Kind::ConfigRemoved, "a", "bob")]));
     fixture.apply(&[&remove("b", "ada", 4), &publish("b", "2", "bob", 5)]);
     let expected = [(Kind::ConfigRemoved, "b", "ada"), (Kind::ConfigChanged, "b", "bob")];
-    assert_eq!(fixture.new_events(), events(&expected));
+    assert_eq!(fixture.take_events(), events(&expected));
     fixture.apply(&[&remove("no such", "ada", 6)]);
-    assert_eq!(fixture.new_events(), []);
+    assert_eq!(fixture.take_events(), []);
 }
 
 #[test]
 fn journal_is_dropped_without_readers() {
     let mut fixture = Fixture::new();
-    assert_eq!(fixture.new_events(), []);
+    assert_eq!(fixture.take_events(), []);
     fixture.now.tick_ms += 10 * crate::limits::JOURNAL_RETENTION_MS;
     fixture.owner.tick(fixture.now);
     fixture.publish(client(1, 5), &[host(80, 1.0)]);

@@ -37,7 +37,7 @@ impl HealthChecks {
     }
 
     /// Takes the next service's changes since its last report, at about 10 ns per instance.
-    pub fn take_checks(
+    pub fn take_changes(
         &mut self,
         services: &mut ServiceTable,
     ) -> Option<(ServiceKey, Vec<CheckChange>)> {
@@ -47,9 +47,9 @@ impl HealthChecks {
             let Some(part) = &mut service.replicated else { continue };
             part.check_queued = false;
             let old = std::mem::replace(&mut part.reported, part.entry.clone());
-            let changes = differences(old.as_deref(), part.entry.as_deref());
+            let changes = diff_check_targets(old.as_deref(), part.entry.as_deref());
             let key = service.key.clone();
-            services.drop_idle(id);
+            services.prune_replicated_part(id);
             if !changes.is_empty() {
                 return Some((key, changes));
             }
@@ -66,13 +66,13 @@ impl HealthChecks {
     }
 }
 
-fn address(instance: &PersistentInstance) -> (&str, i32) {
+fn ip_and_port(instance: &PersistentInstance) -> (&str, i32) {
     (instance.host.ip(), instance.host.port())
 }
 
 /// Computes the check changes between two entries, whose instances are sorted by address. A change
 /// of the service's clusters affects all of its instances.
-fn differences(old: Option<&Entry>, new: Option<&Entry>) -> Vec<CheckChange> {
+fn diff_check_targets(old: Option<&Entry>, new: Option<&Entry>) -> Vec<CheckChange> {
     let instances = |entry: Option<&Entry>| -> Vec<Arc<PersistentInstance>> {
         entry.map(|entry| entry.instances.to_vec()).unwrap_or_default()
     };
@@ -89,7 +89,7 @@ fn differences(old: Option<&Entry>, new: Option<&Entry>) -> Vec<CheckChange> {
             (Some(_), None) => Ordering::Less,
             (None, Some(_)) => Ordering::Greater,
             (Some(one), Some(other)) if Arc::ptr_eq(one, other) => Ordering::Equal,
-            (Some(one), Some(other)) => address(one).cmp(&address(other)),
+            (Some(one), Some(other)) => ip_and_port(one).cmp(&ip_and_port(other)),
         };
         if order.is_lt() {
             let host = &before[0].host;

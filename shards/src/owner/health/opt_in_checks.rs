@@ -9,7 +9,7 @@ use crate::key::{ClientKey, ServiceKey};
 use crate::message::event::Cause;
 use crate::naming::host::{Host, Publication};
 use crate::naming::services::{Service, ServiceId, Services};
-use crate::owner::checker::{CLIENT_REVISION, CheckedInstance, ClientCheckResult};
+use crate::owner::checker::{CheckedInstance, EPHEMERAL_REVISION, EphemeralCheckResult};
 use crate::owner::environment::Environment;
 use crate::owner::health::HealthChecks;
 use crate::owner::table::ServiceTable;
@@ -84,7 +84,7 @@ impl HealthChecks {
                 check_port,
                 probe: Some(Probe::Grpc(grpc_service)),
                 healthy: true,
-                revision: CLIENT_REVISION,
+                revision: EPHEMERAL_REVISION,
             };
             // Instances above the limit are not health-checked.
             self.with_checks(now, env, wheel, |checks, context| checks.put(&instance, context));
@@ -92,16 +92,16 @@ impl HealthChecks {
     }
 }
 
-pub fn apply_check_result(services: &mut ServiceTable, now: Now, result: &ClientCheckResult) {
-    let ClientCheckResult { service, ip, port, status } = result;
-    for (id, client) in publishers_at(services, service, ip, *port) {
+pub fn apply_check_result(services: &mut ServiceTable, now: Now, result: &EphemeralCheckResult) {
+    let EphemeralCheckResult { service, ip, port, status } = result;
+    for (id, client) in local_publishers_at(services, service, ip, *port) {
         services.change_publication(now, (id, client), Cause::HealthCheck, |publication| {
             publication.set_check_status(ip, *port, *status)
         });
     }
 }
 
-fn publishers_at(
+fn local_publishers_at(
     services: &Services,
     key: &ServiceKey,
     ip: &str,

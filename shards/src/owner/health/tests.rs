@@ -41,10 +41,10 @@ impl Fixture {
         Self { owner, log, now: Now { tick_ms: 1_000, unix_ms: 1_700_000_001_000 } }
     }
 
-    fn apply(&mut self, command: &[u8]) {
+    fn apply_command(&mut self, command: &[u8]) {
         self.log.apply(1, command, &mut Vec::new());
         self.log.publish_tables();
-        self.owner.catch_up(self.now);
+        self.owner.sync_replicated_state(self.now);
     }
 
     fn register(&mut self, ip: &str) {
@@ -53,7 +53,7 @@ impl Fixture {
         let instance = Instance { ip, port: 80, cluster_name, ..Instance::default() };
         let host = Host::new(&instance, &key(), &mut IdGenerator::new(LOCAL_CORE), self.now);
         match register_persistent(key(), &host, Purpose::Http) {
-            CheckedCall::ProposeIf { approved, .. } => self.apply(&approved.command),
+            CheckedCall::ProposeIf { approved, .. } => self.apply_command(&approved.command),
             other => panic!("{other:?}"),
         }
     }
@@ -64,21 +64,21 @@ impl Fixture {
             ClusterDraft { name, check_port, use_instance_port: false, checker, metadata };
         let key = key();
         let change = NamingChange::SetCluster { service: ServiceRef::from_key(&key), cluster };
-        self.apply(&Command::Naming(change).encode());
+        self.apply_command(&Command::Naming(change).encode());
     }
 
     fn set_switch(&mut self, entry: &str, value: &str) {
-        self.apply(&Command::SetSwitch { entry, value }.encode());
+        self.apply_command(&Command::SetSwitch { entry, value }.encode());
     }
 
-    fn next_probes(&mut self, within_ms: u64) -> Vec<ProbeRequest> {
+    fn wait_for_probes(&mut self, within_ms: u64) -> Vec<ProbeRequest> {
         let end_ms = self.now.tick_ms + within_ms;
         while self.now.tick_ms < end_ms {
             let due_ms = self.owner.next_deadline().unwrap_or(end_ms);
             self.now.tick_ms = due_ms.clamp(self.now.tick_ms + 1, end_ms);
             self.owner.handle_timers(self.now);
             let mut effects = Effects::default();
-            self.owner.check(self.now, &mut effects);
+            self.owner.run_health_checks(self.now, &mut effects);
             let checks: Vec<ProbeRequest> = effects
                 .list
                 .into_iter()
@@ -104,13 +104,13 @@ impl Fixture {
             } = effect
             {
                 commands += 1;
-                self.apply(&command);
+                self.apply_command(&command);
             }
         }
         commands
     }
 
-    fn health(&mut self) -> Vec<bool> {
+    fn instance_health(&mut self) -> Vec<bool> {
         let entry = self.owner.env.tables.services().get(&key()).expect("the service");
         entry.instances.iter().map(|instance| instance.host.healthy()).collect()
     }
@@ -120,18 +120,18 @@ impl Fixture {
 fn probe_results_take_effect_only_through_raft_log() {
     let mut fixture = Fixture::new();
     fixture.register("10.0.0.1");
-    let check = fixture.next_probes(10_000).remove(0);
+    let check = fixture.wait_for_probes(10_000).remove(0);
     assert_eq!(check.to, "10.0.0.1:80".parse().unwrap());
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
-    assert_eq!(fixture.health(), [true]);
+    assert_eq!(fixture.instance_health(), [true]);
     // The next event-loop iteration proposes the health change.
     let mut effects = Effects::default();
-    assert!(fixture.owner.check(fixture.now, &mut effects));
-    assert_eq!((fixture.apply_proposals(), fixture.health()), (1, vec![false]));
+    assert!(fixture.owner.run_health_checks(fixture.now, &mut effects));
+    assert_eq!((fixture.apply_proposals(), fixture.instance_health()), (1, vec![false]));
     // The instance is unhealthy already: another failed probe proposes nothing.
-    let check = fixture.next_probes(60_000).remove(0);
+    let check = fixture.wait_for_probes(60_000).remove(0);
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
-    assert!(fixture.next_probes(60_000).len() == 1 && fixture.apply_proposals() == 0);
+    assert!(fixture.wait_for_probes(60_000).len() == 1 && fixture.apply_proposals() == 0);
 }
 
 #[test]
@@ -141,9 +141,9 @@ fn health_changes_are_batched() {
         fixture.register(&format!("10.0.0.{last}"));
     }
     let (mut commands, start_ms) = (0, fixture.now.tick_ms);
-    while fixture.health().contains(&true) {
+    while fixture.instance_health().contains(&true) {
         assert!(fixture.now.tick_ms < start_ms + 20_000, "all are probed within 7 s");
-        for check in fixture.next_probes(HEALTH_BATCH_MS) {
+        for check in fixture.wait_for_probes(HEALTH_BATCH_MS) {
             fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
         }
         commands += fixture.apply_proposals();
@@ -156,24 +156,24 @@ fn health_changes_are_batched() {
 fn cluster_settings_select_the_probe() {
     let mut fixture = Fixture::new();
     fixture.register("10.0.0.1");
-    assert_eq!(fixture.next_probes(10_000).len(), 1);
+    assert_eq!(fixture.wait_for_probes(10_000).len(), 1);
     fixture.set_checker(r#"{"type":"NONE"}"#);
-    assert_eq!(fixture.next_probes(60_000), []);
+    assert_eq!(fixture.wait_for_probes(60_000), []);
     assert_eq!(fixture.owner.check_counters().checked, 0);
     fixture.set_checker(r#"{"type":"HTTP","path":"/up"}"#);
-    let check = fixture.next_probes(10_000).remove(0);
+    let check = fixture.wait_for_probes(10_000).remove(0);
     assert_eq!(check.to, "10.0.0.1:8080".parse().unwrap());
     assert!(matches!(&check.probe, Probe::Get(get) if &*get.path == "/up"));
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Passed);
     fixture.set_checker(r#"{"type":"MYSQL","user":"me","pwd":"p","cmd":"select 1"}"#);
-    let check = fixture.next_probes(10_000).remove(0);
+    let check = fixture.wait_for_probes(10_000).remove(0);
     assert!(
         matches!(&check.probe, Probe::Query(query) if (&*query.user, &*query.command) == ("me", "select 1"))
     );
     // Older versions accepted this checker, which has no command.
     fixture.set_checker(r#"{"type":"MYSQL","user":"me"}"#);
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
-    assert_eq!(fixture.next_probes(60_000), []);
+    assert_eq!(fixture.wait_for_probes(60_000), []);
     assert_eq!(
         (fixture.owner.check_counters().unchecked, fixture.apply_proposals()),
         ([0, 0, 1], 0)
@@ -181,8 +181,8 @@ fn cluster_settings_select_the_probe() {
     let key = key();
     let change =
         NamingChange::Deregister { service: ServiceRef::from_key(&key), ip: "10.0.0.1", port: 80 };
-    fixture.apply(&Command::Naming(change).encode());
-    fixture.next_probes(1_000);
+    fixture.apply_command(&Command::Naming(change).encode());
+    fixture.wait_for_probes(1_000);
     assert_eq!(fixture.owner.check_counters().unchecked, [0; 3]);
 }
 
@@ -191,13 +191,13 @@ fn no_probes_while_checks_are_disabled() {
     let mut fixture = Fixture::new();
     fixture.register("10.0.0.1");
     fixture.set_switch("check", "false");
-    assert_eq!(fixture.next_probes(60_000), []);
+    assert_eq!(fixture.wait_for_probes(60_000), []);
     fixture.set_switch("check", "true");
-    assert_eq!(fixture.next_probes(10_000).len(), 1);
+    assert_eq!(fixture.wait_for_probes(10_000).len(), 1);
 }
 
 #[test]
-fn switches_override_settings() {
+fn switches_override_heartbeat_interval_and_cache_time() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.owner.env.heartbeat_interval(5_000), 5_000);
     fixture.set_switch("clientBeatInterval", "8000");

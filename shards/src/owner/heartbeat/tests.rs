@@ -19,7 +19,7 @@ impl Fixture {
         Self { heartbeats: HeartbeatTable::new(hasher), wheel: Wheel::default(), services }
     }
 
-    fn service(&mut self, name: &str) -> ServiceId {
+    fn create_service(&mut self, name: &str) -> ServiceId {
         self.services.get_or_create(&ServiceKey::from_valid("n", "g", name), 0).0
     }
 
@@ -54,11 +54,11 @@ fn missed_heartbeats_mark_unhealthy_then_remove_on_time() {
         (eager, vec![(4_000, TimeoutAction::Remove)]),
         (long, vec![(60_000, TimeoutAction::Unhealthy), (90_000, TimeoutAction::Remove)]),
     ] {
-        let mut bench = Fixture::new();
-        let service = bench.service("s");
-        let at = bench.insert(service, 80, times, 1_000);
-        let publisher = bench.heartbeats.publisher(at);
-        let seen = bench.advance_to(200_000);
+        let mut fixture = Fixture::new();
+        let service = fixture.create_service("s");
+        let at = fixture.insert(service, 80, times, 1_000);
+        let publisher = fixture.heartbeats.publisher(at);
+        let seen = fixture.advance_to(200_000);
         assert_eq!(seen.len(), expected.len(), "{seen:?}");
         for ((at_ms, key, action), (after, expected_action)) in seen.into_iter().zip(expected) {
             assert_eq!((key, action), (publisher, expected_action));
@@ -68,50 +68,50 @@ fn missed_heartbeats_mark_unhealthy_then_remove_on_time() {
                 "{idle_ms} {after}"
             );
         }
-        assert!(bench.heartbeats.is_empty() && bench.heartbeats.index.is_empty());
+        assert!(fixture.heartbeats.is_empty() && fixture.heartbeats.index.is_empty());
     }
 }
 
 #[test]
 fn heartbeats_keep_alive_and_restore_health() {
-    let mut bench = Fixture::new();
-    let service = bench.service("s");
-    let at = bench.insert(service, 80, DEFAULT, 0);
+    let mut fixture = Fixture::new();
+    let service = fixture.create_service("s");
+    let at = fixture.insert(service, 80, DEFAULT, 0);
     for now in (5_000..100_000).step_by(5_000) {
-        assert_eq!(bench.advance_to(now), []);
-        assert!(!bench.heartbeats.heartbeat(at, now, &mut bench.wheel));
+        assert_eq!(fixture.advance_to(now), []);
+        assert!(!fixture.heartbeats.record_heartbeat(at, now, &mut fixture.wheel));
     }
-    let seen = bench.advance_to(115_000);
+    let seen = fixture.advance_to(115_000);
     assert_eq!(seen.last().map(|seen| seen.2), Some(TimeoutAction::Unhealthy));
-    assert!(bench.heartbeats.heartbeat(at, 115_000, &mut bench.wheel), "was unhealthy");
-    assert!(!bench.heartbeats.heartbeat(at, 115_001, &mut bench.wheel));
-    assert_eq!(bench.advance_to(130_000), []);
-    let actions: Vec<_> = bench.advance_to(200_000).into_iter().map(|seen| seen.2).collect();
+    assert!(fixture.heartbeats.record_heartbeat(at, 115_000, &mut fixture.wheel), "was unhealthy");
+    assert!(!fixture.heartbeats.record_heartbeat(at, 115_001, &mut fixture.wheel));
+    assert_eq!(fixture.advance_to(130_000), []);
+    let actions: Vec<_> = fixture.advance_to(200_000).into_iter().map(|seen| seen.2).collect();
     assert_eq!(actions, [TimeoutAction::Unhealthy, TimeoutAction::Remove]);
 }
 
 #[test]
 fn shorter_timeouts_apply_immediately_and_removal_cancels_timer() {
-    let mut bench = Fixture::new();
-    let service = bench.service("s");
-    let first = bench.insert(service, 80, DEFAULT, 0);
+    let mut fixture = Fixture::new();
+    let service = fixture.create_service("s");
+    let first = fixture.insert(service, 80, DEFAULT, 0);
     let short = Timeouts { interval: 100, timeout: 500, delete: 1_000 };
-    bench.heartbeats.update_timeouts(first, short, &mut bench.wheel);
-    assert_eq!(bench.advance_to(900).len(), 1);
-    bench.heartbeats.renew(
+    fixture.heartbeats.update_timeouts(first, short, &mut fixture.wheel);
+    assert_eq!(fixture.advance_to(900).len(), 1);
+    fixture.heartbeats.renew(
         first,
-        bench.heartbeats.registered(first),
+        fixture.heartbeats.latest_registration(first),
         true,
         DEFAULT,
         900,
-        &mut bench.wheel,
+        &mut fixture.wheel,
     );
-    assert_eq!(bench.advance_to(15_000), []);
-    bench.heartbeats.remove(first);
-    let second = bench.insert(service, 81, DEFAULT, 15_000);
+    assert_eq!(fixture.advance_to(15_000), []);
+    fixture.heartbeats.remove(first);
+    let second = fixture.insert(service, 81, DEFAULT, 15_000);
     assert_eq!(first, second, "the index is reused");
-    assert_eq!(bench.advance_to(30_000), []);
-    assert_eq!(bench.advance_to(46_000).len(), 2);
+    assert_eq!(fixture.advance_to(30_000), []);
+    assert_eq!(fixture.advance_to(46_000).len(), 2);
 }
 
 #[test]
@@ -129,19 +129,19 @@ proptest! {
     fn table_matches_map_model(
         steps in proptest::collection::vec((0i32..8, any::<bool>()), 0..200)
     ) {
-        let mut bench = Fixture::new();
-        let service = bench.service("s");
+        let mut fixture = Fixture::new();
+        let service = fixture.create_service("s");
         let mut model: BTreeMap<i32, u32> = BTreeMap::new();
         for (port, add) in steps {
-            let found = bench.heartbeats.find(service, "10.0.0.1", port);
+            let found = fixture.heartbeats.find(service, "10.0.0.1", port);
             prop_assert_eq!(found, model.get(&port).copied());
             if add && found.is_none() {
-                model.insert(port, bench.insert(service, port, DEFAULT, 0));
+                model.insert(port, fixture.insert(service, port, DEFAULT, 0));
             } else if let (false, Some(at)) = (add, found) {
-                bench.heartbeats.remove(at);
+                fixture.heartbeats.remove(at);
                 model.remove(&port);
             }
-            prop_assert_eq!(bench.heartbeats.len(), model.len());
+            prop_assert_eq!(fixture.heartbeats.len(), model.len());
         }
     }
 }

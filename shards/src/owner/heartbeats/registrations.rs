@@ -15,7 +15,7 @@ use crate::owner::context::Context;
 use crate::owner::heartbeats::Heartbeats;
 
 /// The registrations of HTTP clients at an address. Very large services are not searched.
-fn registrations<'a>(
+fn registrations_at<'a>(
     service: &'a Service,
     ip: &'a str,
     port: i32,
@@ -46,15 +46,21 @@ impl Heartbeats {
         port: i32,
     ) -> Registration {
         let Some(distro) = cx.services.exchange() else {
-            return self.registration_at(cx, cx.now.unix_ms, key, ip, port);
+            return self.unique_registration(cx, cx.now.unix_ms, key, ip, port);
         };
         let service = cx.services.service(key);
-        let existing = service.into_iter().flat_map(|service| registrations(service, ip, port));
+        let existing = service.into_iter().flat_map(|service| registrations_at(service, ip, port));
         let existing = existing
             .filter_map(|(registration, ..)| registration)
             .chain(self.tombstones.last(key, ip, port));
         let next_ms = existing.map(|registration| registration.at_ms() + 1).max();
-        self.registration_at(cx, distro.clock_ms(cx.now).max(next_ms.unwrap_or(0)), key, ip, port)
+        self.unique_registration(
+            cx,
+            distro.clock_ms(cx.now).max(next_ms.unwrap_or(0)),
+            key,
+            ip,
+            port,
+        )
     }
 
     /// Creates the earliest registration after the tombstone, so that any live registration wins.
@@ -66,12 +72,12 @@ impl Heartbeats {
         port: i32,
     ) -> Registration {
         let last = self.tombstones.last(key, ip, port);
-        self.registration_at(cx, last.map_or(0, |last| last.at_ms() + 1), key, ip, port)
+        self.unique_registration(cx, last.map_or(0, |last| last.at_ms() + 1), key, ip, port)
     }
 
     /// Creates a registration at `at_ms`, or just after if that collides with another address (one
     /// chance in a million).
-    pub(super) fn registration_at(
+    pub(super) fn unique_registration(
         &self,
         cx: &Context<'_>,
         at_ms: u64,
@@ -100,13 +106,13 @@ impl Heartbeats {
     ) -> Option<(Host, HeartbeatTimes, Registration)> {
         cx.services.exchange()?;
         let service = cx.services.peek(cx.services.find(key)?)?;
-        let remote = registrations(service, &address.ip, address.port);
+        let remote = registrations_at(service, &address.ip, address.port);
         let remote = remote.filter(|(_, client, _)| matches!(client, ClientKey::Remote { .. }));
         let (latest, _, host) = remote.max_by_key(|(latest, ..)| *latest)?;
         let (ip, port) = (&address.ip, address.port);
         let registration = match latest {
             // Order the takeover just after the copied registration, before the client's next.
-            Some(latest) => self.registration_at(cx, latest.at_ms() + 1, key, ip, port),
+            Some(latest) => self.unique_registration(cx, latest.at_ms() + 1, key, ip, port),
             None => self.new_registration(cx, key, ip, port),
         };
         Some((host.clone().into_ephemeral(), host.heartbeat_times(), registration))
@@ -114,7 +120,7 @@ impl Heartbeats {
 
     /// Replicates whether a client sends heartbeats only to this node. Peers need that flag if this
     /// node becomes unreachable.
-    pub(super) fn publish_route(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
+    pub(super) fn replicate_route(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
         let is_direct = self.table.route(at) == Route::DIRECT;
         let flags = if is_direct { Flags::DIRECT } else { Flags::NONE };
         if cx.services.exchange().is_some() {
@@ -124,7 +130,7 @@ impl Heartbeats {
 
     /// Returns true if a remote client's registration is the latest one known for its address. The
     /// caller then removes earlier ones with [`Self::remove_superseded`].
-    pub fn is_latest(
+    pub fn is_latest_registration(
         &mut self,
         cx: &mut Context<'_>,
         key: &ServiceKey,
@@ -144,7 +150,7 @@ impl Heartbeats {
         }
         let Some(id) = cx.services.find(key) else { return true };
         if let Some(at) = self.table.find(id, ip, port)
-            && self.table.registered(at) > registration
+            && self.table.latest_registration(at) > registration
         {
             // The local registration is later, but a repeated one was not replicated, so do that
             // now.
@@ -159,13 +165,13 @@ impl Heartbeats {
         let is_copy = |other: ClientKey, other_host: &Host| {
             other.is_from(PeerId::MOVING) && other_host == host
         };
-        let mut existing = registrations(service, ip, port);
+        let mut existing = registrations_at(service, ip, port);
         existing
             .all(|(at, other, other_host)| at <= Some(registration) || is_copy(other, other_host))
     }
 
     /// Removes the earlier registrations of a newly registered client's address.
-    pub fn replace_earlier(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
+    pub fn remove_superseded(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
         let Some(service) = cx.services.peek(id).filter(|_| cx.services.exchange().is_some())
         else {
             return;
@@ -173,7 +179,9 @@ impl Heartbeats {
         let Some([host]) = service.publishers.get(client).map(Publication::hosts) else { return };
         let (ip, port) = (host.ip().to_owned(), host.port());
         match Registration::from_client(client) {
-            Some(registration) => self.remove_earlier(cx, id, (&ip, port), registration),
+            Some(registration) => {
+                self.remove_registrations_before(cx, id, (&ip, port), registration)
+            }
             // Older versions send no registration time, so the responsible node wins.
             None if client.uses_heartbeats() => {
                 let members = cx.env.members.as_ref();
@@ -186,21 +194,21 @@ impl Heartbeats {
     }
 
     /// Removes the registrations of an address that precede `cutoff`.
-    pub(super) fn remove_earlier(
+    pub(super) fn remove_registrations_before(
         &mut self,
         cx: &mut Context<'_>,
         id: ServiceId,
         (ip, port): (&str, i32),
-        than: Registration,
+        cutoff: Registration,
     ) {
         let local = self.table.find(id, ip, port);
-        if local.is_some_and(|at| self.table.registered(at) < than) {
+        if local.is_some_and(|at| self.table.latest_registration(at) < cutoff) {
             self.remove_local(cx, id, ip, port);
         }
         let Some(service) = cx.services.peek(id) else { return };
-        let others = registrations(service, ip, port).filter(|(registration, client, _)| {
+        let others = registrations_at(service, ip, port).filter(|(registration, client, _)| {
             matches!(client, ClientKey::Remote { .. })
-                && registration.is_some_and(|registration| registration < than)
+                && registration.is_some_and(|registration| registration < cutoff)
         });
         for client in others.map(|(_, client, _)| client).collect::<Vec<_>>() {
             cx.remove_publication(id, client, Cause::Node);
@@ -220,7 +228,7 @@ impl Heartbeats {
             self.tombstones.insert(cx.now.tick_ms, (key, ip, port), end);
         }
         if let Some(id) = cx.services.find(key) {
-            self.remove_earlier(cx, id, (ip, port), end.successor());
+            self.remove_registrations_before(cx, id, (ip, port), end.successor());
         }
     }
 
@@ -231,7 +239,7 @@ impl Heartbeats {
         id: ServiceId,
         client: ClientKey,
     ) {
-        let Some((distro, service)) = cx.services.exchange_with(id) else {
+        let Some((distro, service)) = cx.services.exchange_and_service(id) else {
             return;
         };
         let hosts = service.publishers.get(client).map(Publication::hosts);
@@ -255,7 +263,7 @@ impl Heartbeats {
     /// Rekeys a client by its latest registration, and replicates that.
     pub(super) fn rekey(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
         let before = self.table.publisher(at);
-        cx.services.rename(id, before, self.table.rekey(at));
+        cx.services.rekey_local(id, before, self.table.rekey(at));
     }
 }
 

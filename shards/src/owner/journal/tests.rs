@@ -18,7 +18,7 @@ fn read_after(position: Position) -> EventsRequest {
     EventsRequest { after: Some(position), filter: EventFilter::default() }
 }
 
-fn names(page: &EventPage) -> Vec<String> {
+fn data_ids(page: &EventPage) -> Vec<String> {
     let name = |event: &Arc<Event>| match &event.subject {
         Subject::Config { key, .. } => key.name().data_id.to_owned(),
         other => panic!("{other:?}"),
@@ -36,7 +36,7 @@ fn reader_gets_events_after_its_position() {
     journal.write(event("a", 0));
     let begin = EventsRequest { after: None, filter: EventFilter::default() };
     let first = read(&mut journal, begin).expect("where the journal ends");
-    assert_eq!((names(&first).len(), first.is_lost), (0, false));
+    assert_eq!((data_ids(&first).len(), first.is_lost), (0, false));
     assert_eq!(read(&mut journal, read_after(first.next)), None, "the read is pending");
     assert!(!journal.is_due());
     journal.write(event("a", 1));
@@ -44,10 +44,10 @@ fn reader_gets_events_after_its_position() {
     assert!(journal.is_due());
     let replies = journal.take_replies(0);
     let [(Core(0), READER, page)] = &replies[..] else { panic!("{replies:?}") };
-    assert_eq!(names(page), ["1", "2"]);
+    assert_eq!(data_ids(page), ["1", "2"]);
     let only = EventFilter { namespaces: ["b".into()].into(), kinds: vec![] };
     let again = read(&mut journal, EventsRequest { after: Some(first.next), filter: only });
-    assert_eq!(names(&again.expect("an event in namespace b")), ["2"]);
+    assert_eq!(data_ids(&again.expect("an event in namespace b")), ["2"]);
     assert_eq!(journal.take_replies(0), []);
 }
 
@@ -55,7 +55,7 @@ fn reader_gets_events_after_its_position() {
 fn filtered_events_advance_the_position() {
     let mut journal = Journal::new(1);
     let none = EventFilter { namespaces: [].into(), kinds: vec![Kind::Removed] };
-    let start = journal.end();
+    let start = journal.end_position();
     assert_eq!(read(&mut journal, EventsRequest { after: Some(start), filter: none }), None);
     for number in 0..2 * INSPECTION_VISITS_MAX {
         journal.write(event("a", number));
@@ -65,17 +65,17 @@ fn filtered_events_advance_the_position() {
     }
     let replies = journal.take_replies(JOURNAL_HOLD_MS);
     let [(.., page)] = &replies[..] else { panic!("{replies:?}") };
-    assert_eq!((page.next, page.is_lost, names(page).len()), (journal.end(), false, 0));
+    assert_eq!((page.next, page.is_lost, data_ids(page).len()), (journal.end_position(), false, 0));
 }
 
 #[test]
 fn slow_reader_detects_lost_events_and_resumes_at_end() {
     let mut journal = Journal::new(1);
-    let start = journal.end();
+    let start = journal.end_position();
     (0..=JOURNAL_EVENTS_MAX).for_each(|number| journal.write(event("a", number)));
     assert_eq!(journal.events.len(), JOURNAL_EVENTS_MAX);
     let page = read(&mut journal, read_after(start)).expect("an answer");
-    assert_eq!((page.is_lost, page.next, names(&page).len()), (true, journal.end(), 0));
+    assert_eq!((page.is_lost, page.next, data_ids(&page).len()), (true, journal.end_position(), 0));
     let second = Position { number: start.number + 1, ..start };
     let page = read(&mut journal, read_after(second)).expect("an answer");
     assert_eq!((page.is_lost, page.events.len()), (false, INSPECTION_ROWS_MAX));
@@ -103,7 +103,7 @@ fn journal_size_in_bytes_is_limited() {
 fn readers_are_limited_and_cancel_frees_a_slot() {
     let mut journal = Journal::new(1);
     let waiter = |ticket| Waiter::for_ticket(Home(Core(0)), ticket);
-    let end = journal.end();
+    let end = journal.end_position();
     for ticket in 0..JOURNAL_READERS_MAX as u32 {
         assert_eq!(journal.read(0, (Core(0), waiter(ticket)), read_after(end)), Ok(None));
     }
@@ -118,7 +118,7 @@ fn readers_are_limited_and_cancel_frees_a_slot() {
 #[test]
 fn journal_without_readers_expires() {
     let mut journal = Journal::new(1);
-    let end = journal.end();
+    let end = journal.end_position();
     assert_eq!(read(&mut journal, read_after(end)), None);
     assert!(journal.tick(10 * JOURNAL_RETENTION_MS), "a read is pending");
     assert_eq!(journal.take_replies(JOURNAL_HOLD_MS).len(), 1);

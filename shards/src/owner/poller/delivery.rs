@@ -33,7 +33,7 @@ impl Pollers {
         match self.add(id, poller, filter, cx.env.tables.sharing().epoch(), run_time_ms, cx.wheel) {
             AddOutcome::New(at) => service.pollers.get_or_insert_default().0.push(at),
             AddOutcome::Existing => {}
-            AddOutcome::Full => cx.services.remove_idle(id),
+            AddOutcome::Full => cx.services.remove_if_idle(id),
         }
     }
 
@@ -46,20 +46,20 @@ impl Pollers {
                 service.pollers = None;
             }
         }
-        cx.services.remove_idle(id);
+        cx.services.remove_if_idle(id);
     }
 
     /// Sends a bounded batch of datagrams. Returns true if rebuilding a large list was throttled.
-    pub fn drain_pollers(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) -> bool {
+    pub fn send_datagrams(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) -> bool {
         if !cx.env.is_push_enabled() {
             return false;
         }
         let run_time_ms = cx.run_time_ms();
-        while let Some(id) = cx.services.next_polled() {
+        while let Some(id) = cx.services.pop_polled_service() {
             let Some(service) = cx.services.get(id) else { continue };
             service.pollers_queued = false;
             for at in service.pollers.iter().flat_map(|pollers| pollers.0.iter()) {
-                self.notify(*at, run_time_ms, cx.wheel);
+                self.queue_datagram(*at, run_time_ms, cx.wheel);
             }
         }
         let tables = &cx.env.tables;
@@ -83,7 +83,7 @@ impl Pollers {
                 None => {
                     let context = cx.env.view_context();
                     let Some(view) = service.view_to_push(cx.now.tick_ms, context) else {
-                        self.put_back(at);
+                        self.requeue_front(at);
                         return true;
                     };
                     let list = match is_denied {

@@ -38,7 +38,7 @@ impl Fixture {
     }
 
     /// Sends all datagrams that are ready. Returns their numbers.
-    fn send(&mut self) -> Vec<u64> {
+    fn send_datagrams(&mut self) -> Vec<u64> {
         let mut numbers = Vec::new();
         while let Some(ReadyPoller { at, .. }) = self.pollers.next_ready() {
             let number = self.pollers.next_number(0);
@@ -49,7 +49,7 @@ impl Fixture {
     }
 
     /// Advances the clock. Returns when datagrams were sent, relative to the start.
-    fn advance(&mut self, ms: u64) -> Vec<u64> {
+    fn advance_clock(&mut self, ms: u64) -> Vec<u64> {
         let (start, end) = (self.now_ms, self.now_ms + ms);
         let mut sent = Vec::new();
         while let Some(next) = self.wheel.next_ms().filter(|next| *next <= end) {
@@ -58,7 +58,7 @@ impl Fixture {
                 let Timer::Poller(at) = timer else { panic!("{timer:?}") };
                 self.ended.extend(self.pollers.on_timer(at, tick, self.now_ms, &mut self.wheel));
             }
-            sent.extend(self.send().iter().map(|_| self.now_ms - start));
+            sent.extend(self.send_datagrams().iter().map(|_| self.now_ms - start));
         }
         self.now_ms = end;
         sent
@@ -70,7 +70,7 @@ impl Fixture {
     }
 
     fn notify(&mut self, at: u32) {
-        self.pollers.notify(at, self.now_ms, &mut self.wheel);
+        self.pollers.queue_datagram(at, self.now_ms, &mut self.wheel);
     }
 }
 
@@ -78,65 +78,65 @@ const CLIENT_A: &str = "10.0.0.1:4000";
 const CLIENT_B: &str = "10.0.0.1:4001";
 
 #[test]
-fn poll_response_is_repeated_after_half_a_second() {
+fn new_subscription_gets_udp_push_after_500_ms() {
     let mut fixture = Fixture::new();
     let AddOutcome::New(at) = fixture.poll(CLIENT_A) else { panic!("new") };
-    assert_eq!(fixture.send(), [0; 0]);
-    let repeated = fixture.advance(600);
+    assert_eq!(fixture.send_datagrams(), [0; 0]);
+    let repeated = fixture.advance_clock(600);
     assert!(repeated.len() == 1 && (500..=520).contains(&repeated[0]), "{repeated:?}");
     let first = fixture.pollers.last_number;
     fixture.ack(CLIENT_A, first);
     assert_eq!(fixture.poll(CLIENT_A), AddOutcome::Existing);
-    assert_eq!(fixture.advance(600), [0; 0]);
+    assert_eq!(fixture.advance_clock(600), [0; 0]);
     fixture.notify(at);
     fixture.notify(at);
-    let second = fixture.send();
+    let second = fixture.send_datagrams();
     assert!(second.len() == 1 && second[0] > first, "a change is pushed immediately");
     fixture.ack(CLIENT_A, second[0]);
     assert_eq!(fixture.poll_clusters(CLIENT_A, "c"), AddOutcome::Existing);
-    assert_eq!(fixture.send(), [0; 0]);
-    assert_eq!(fixture.advance(600).len(), 1, "another filter shows another list");
+    assert_eq!(fixture.send_datagrams(), [0; 0]);
+    assert_eq!(fixture.advance_clock(600).len(), 1, "another filter shows another list");
     assert_eq!((fixture.pollers.sent, fixture.pollers.acknowledged), (3, 2));
 }
 
 #[test]
-fn early_change_replaces_the_repeated_response() {
+fn early_change_cancels_the_delayed_first_push() {
     let mut fixture = Fixture::new();
     let AddOutcome::New(at) = fixture.poll(CLIENT_A) else { panic!("new") };
     fixture.notify(at);
-    let changed = fixture.send();
+    let changed = fixture.send_datagrams();
     assert_eq!(changed.len(), 1);
     fixture.ack(CLIENT_A, changed[0]);
-    assert_eq!(fixture.advance(2_000), [0; 0]);
+    assert_eq!(fixture.advance_clock(2_000), [0; 0]);
 }
 
 #[test]
 fn newer_state_waits_at_most_500_ms_for_the_ack() {
-    let mut bench = Fixture::new();
-    let at = bench.add_ready_poller();
-    let first = bench.send();
-    bench.advance(100);
-    bench.notify(at);
-    assert_eq!(bench.send(), [0; 0]);
-    bench.ack(CLIENT_A, first[0]);
-    assert_eq!(bench.send().len(), 1, "with the ack");
-    bench.notify(at);
-    let sent = bench.advance(600);
+    let mut fixture = Fixture::new();
+    let at = fixture.add_ready_poller();
+    let first = fixture.send_datagrams();
+    fixture.advance_clock(100);
+    fixture.notify(at);
+    assert_eq!(fixture.send_datagrams(), [0; 0]);
+    fixture.ack(CLIENT_A, first[0]);
+    assert_eq!(fixture.send_datagrams().len(), 1, "with the ack");
+    fixture.notify(at);
+    let sent = fixture.advance_clock(600);
     assert!(sent.len() == 1 && (500..=520).contains(&sent[0]), "{sent:?}");
 }
 
 /// Without this limit, an attacker could use the server to flood an address.
 #[test]
-fn unacknowledged_limit_holds_at_any_change_rate() {
+fn unacked_datagram_limit_holds_at_any_change_rate() {
     for every_ms in [50, 499, 500, 501, 600, 2_000, 9_999] {
         let mut fixture = Fixture::new();
         let at = fixture.add_ready_poller();
-        let mut sent = fixture.send().len();
+        let mut sent = fixture.send_datagrams().len();
         while fixture.ended.is_empty() {
-            sent += fixture.advance(every_ms).len();
+            sent += fixture.advance_clock(every_ms).len();
             if fixture.ended.is_empty() {
                 fixture.notify(at);
-                sent += fixture.send().len();
+                sent += fixture.send_datagrams().len();
             }
         }
         assert_eq!(sent, usize::from(DATAGRAMS_UNACKNOWLEDGED_MAX), "every {every_ms} ms");
@@ -148,10 +148,10 @@ fn unacknowledged_limit_holds_at_any_change_rate() {
 fn unacknowledged_datagram_is_retried_then_dropped() {
     let mut fixture = Fixture::new();
     fixture.add_ready_poller();
-    assert_eq!(fixture.send().len(), 1);
+    assert_eq!(fixture.send_datagrams().len(), 1);
     let mut sent = 1;
     for _ in 0..10 {
-        sent += fixture.advance(5_000).len();
+        sent += fixture.advance_clock(5_000).len();
         if fixture.ended.is_empty() {
             fixture.poll(CLIENT_A);
         }
@@ -164,30 +164,30 @@ fn unacknowledged_datagram_is_retried_then_dropped() {
 
 #[test]
 fn unacknowledged_datagrams_are_bounded_under_many_changes() {
-    let mut bench = Fixture::new();
-    let at = bench.add_ready_poller();
-    let mut sent = bench.send().len();
+    let mut fixture = Fixture::new();
+    let at = fixture.add_ready_poller();
+    let mut sent = fixture.send_datagrams().len();
     for _ in 0..100 {
-        if bench.ended.is_empty() {
-            bench.notify(at);
+        if fixture.ended.is_empty() {
+            fixture.notify(at);
         }
-        sent += bench.advance(100).len() + bench.send().len();
+        sent += fixture.advance_clock(100).len() + fixture.send_datagrams().len();
     }
     assert!(sent <= usize::from(DATAGRAMS_UNACKNOWLEDGED_MAX), "{sent}");
-    assert_eq!(bench.pollers.dropped, 1);
+    assert_eq!(fixture.pollers.dropped, 1);
 }
 
 #[test]
 fn ack_must_match_address_and_number() {
-    let mut bench = Fixture::new();
-    bench.add_ready_poller();
-    let number = bench.send()[0];
-    bench.ack(CLIENT_B, number);
-    bench.ack(CLIENT_A, number + 1);
-    assert_eq!(bench.pollers.acknowledged, 0);
-    bench.ack(CLIENT_A, number);
-    bench.ack(CLIENT_A, number);
-    assert_eq!(bench.pollers.acknowledged, 1);
+    let mut fixture = Fixture::new();
+    fixture.add_ready_poller();
+    let number = fixture.send_datagrams()[0];
+    fixture.ack(CLIENT_B, number);
+    fixture.ack(CLIENT_A, number + 1);
+    assert_eq!(fixture.pollers.acknowledged, 0);
+    fixture.ack(CLIENT_A, number);
+    fixture.ack(CLIENT_A, number);
+    assert_eq!(fixture.pollers.acknowledged, 1);
 }
 
 #[test]
@@ -195,19 +195,19 @@ fn idle_poller_is_removed() {
     let mut fixture = Fixture::new();
     let at = fixture.add_ready_poller();
     fixture.poll(CLIENT_B);
-    let mut numbers = fixture.send();
-    fixture.advance(600);
+    let mut numbers = fixture.send_datagrams();
+    fixture.advance_clock(600);
     numbers.push(fixture.pollers.last_number);
     for number in numbers {
         fixture.ack(CLIENT_A, number);
         fixture.ack(CLIENT_B, number);
     }
-    fixture.advance(19_400);
+    fixture.advance_clock(19_400);
     fixture.poll(CLIENT_B);
-    assert_eq!(fixture.advance(15_000), [0; 0]);
+    assert_eq!(fixture.advance_clock(15_000), [0; 0]);
     assert_eq!((fixture.ended.len(), fixture.pollers.len()), (1, 1));
     // The index may be reused while the queue still contains it.
     fixture.now_ms += 1;
     assert_eq!(fixture.add_ready_poller(), at);
-    assert_eq!(fixture.send().len(), 1);
+    assert_eq!(fixture.send_datagrams().len(), 1);
 }

@@ -38,12 +38,12 @@ impl Exports {
         }
     }
 
-    pub fn pending(&self) -> bool {
+    pub fn has_pending(&self) -> bool {
         !self.queue.is_empty() || !self.unnotified.is_empty()
     }
 
     /// Replaces outdated copies. Returns true if the copy of a large service was postponed.
-    pub fn publish(
+    pub fn update_copies(
         &mut self,
         now: Now,
         env: &Environment,
@@ -62,7 +62,7 @@ impl Exports {
             let copy =
                 services.find(&key).and_then(|id| services.get_mut(id)).and_then(|service| {
                     service.has_copy = needs_copy(sharing, service);
-                    service.has_copy.then(|| copy_of(now, service))
+                    service.has_copy.then(|| build_copy(now, service))
                 });
             copies.push((key, copy));
         }
@@ -76,7 +76,7 @@ impl Exports {
     }
 
     /// Notifies the other cores. Returns true if one of their queues is full.
-    pub fn notify(&mut self, credit: &mut [usize], out: &mut Vec<Effect>) -> bool {
+    pub fn notify_cores(&mut self, credit: &mut [usize], out: &mut Vec<Effect>) -> bool {
         self.unnotified.retain(|core| {
             let Some(left) = credit[usize::from(core.0)].checked_sub(1) else { return true };
             credit[usize::from(core.0)] = left;
@@ -87,7 +87,7 @@ impl Exports {
     }
 }
 
-fn copy_of(now: Now, service: &Service) -> Arc<SourceCopy> {
+fn build_copy(now: Now, service: &Service) -> Arc<SourceCopy> {
     let hosts: Box<[_]> = service.hosts().map(|host| host.into_owned()).collect();
     let pause_ms = ((hosts.len() / CHANGE_PACE_INSTANCES) as u64).min(CHANGE_PACE_MS_MAX);
     Arc::new(SourceCopy {

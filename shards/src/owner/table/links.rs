@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// How long a service without subscribers keeps its sources and its view after a query.
-const IDLE_MS: u64 = 60_000;
+const IDLE_TIMEOUT_MS: u64 = 60_000;
 
 /// Services visited per loop iteration after a rule change, and the minimum visited per tick.
 const SERVICES_PER_TURN: usize = 4_096;
@@ -29,7 +29,7 @@ const SERVICES_PER_TURN: usize = 4_096;
 const SWEEP_TICKS_MAX: usize = 8;
 
 #[derive(Debug, Default)]
-pub(super) struct Links {
+pub(super) struct LinkedServices {
     version: u64,
     /// The linked services by source.
     dependents: BTreeMap<ServiceKey, BTreeSet<ServiceId>>,
@@ -47,12 +47,12 @@ pub(super) struct Links {
     pub fallbacks: usize,
 }
 
-impl Links {
+impl LinkedServices {
     pub fn len(&self) -> usize {
         self.sweep.len()
     }
 
-    pub fn pending(&self) -> bool {
+    pub fn has_pending(&self) -> bool {
         self.names_changed || self.needs_rescan || !self.rescan.is_empty()
     }
 }
@@ -83,13 +83,13 @@ impl ServiceTable {
             && part.selection.is_active()
             && env.tables.budget().can_add_watches(0, 1)
         {
-            part.used_until_ms = now.tick_ms + IDLE_MS;
+            part.used_until_ms = now.tick_ms + IDLE_TIMEOUT_MS;
         }
         Some(id)
     }
 
     /// The instances and sources that a client's read would use now. Has no side effects.
-    pub fn sources_of(&self, now: Now, key: &ServiceKey) -> ServiceSources {
+    pub fn preview_sources(&self, now: Now, key: &ServiceKey) -> ServiceSources {
         let service = self.service(key);
         let own: Vec<_> = service.iter().flat_map(|it| it.hosts()).map(Cow::into_owned).collect();
         let mut selection = self.sharing().source_selection(key).unwrap_or_default();
@@ -118,10 +118,10 @@ impl ServiceTable {
             service.linked = Some(Box::<LinkedState>::default());
             self.links.sweep.push_back(id);
         }
-        self.set_selection(now, id, selection.unwrap_or_default());
+        self.set_source_selection(now, id, selection.unwrap_or_default());
     }
 
-    fn set_selection(&mut self, now: Now, id: ServiceId, new: SourceSelection) {
+    fn set_source_selection(&mut self, now: Now, id: ServiceId, new: SourceSelection) {
         let Some(service) = self.services.get_mut(id) else { return };
         let part = service.linked.as_mut().filter(|part| !part.selection.has_same_definition(&new));
         let Some(part) = part else { return };
@@ -144,7 +144,7 @@ impl ServiceTable {
     }
 
     /// Applies changed sharing rules and source copies. Costs one atomic load if nothing changed.
-    pub fn catch_up_sharing(&mut self, now: Now, env: &Environment) {
+    pub fn apply_sharing_changes(&mut self, now: Now, env: &Environment) {
         let version = env.tables.sharing().version();
         if std::mem::replace(&mut self.links.version, version) == version {
             return;
@@ -189,18 +189,19 @@ impl ServiceTable {
         list_readers: &mut ListReaders,
         out: &mut Vec<Effect>,
     ) -> bool {
-        self.rescan_some(now);
+        self.rescan_batch(now);
         let changes = &mut self.changes;
-        let is_blocked = changes.exports.publish(now, env, &changes.sharing, &mut self.services)
-            | changes.exports.notify(credit, out);
-        self.catch_up_sharing(now, env);
+        let is_blocked =
+            changes.exports.update_copies(now, env, &changes.sharing, &mut self.services)
+                | changes.exports.notify_cores(credit, out);
+        self.apply_sharing_changes(now, env);
         if std::mem::take(&mut self.links.names_changed) {
-            list_readers.changed();
+            list_readers.record_change();
         }
         is_blocked
     }
 
-    fn rescan_some(&mut self, now: Now) {
+    fn rescan_batch(&mut self, now: Now) {
         if self.links.rescan.is_empty() && std::mem::take(&mut self.links.needs_rescan) {
             self.links.rescan = 0..self.services.slot_count();
         }
@@ -217,7 +218,7 @@ impl ServiceTable {
     }
 
     /// Ends fallbacks that are no longer needed, counts the others, and frees unused state.
-    pub(super) fn sweep_links(&mut self, now: Now) {
+    pub(super) fn sweep_linked_services(&mut self, now: Now) {
         let count = self.links.len();
         for _ in 0..count.min(SERVICES_PER_TURN.max(count.div_ceil(SWEEP_TICKS_MAX))) {
             let Some(id) = self.links.sweep.pop_front() else { return };
@@ -239,7 +240,7 @@ impl ServiceTable {
                 self.links.sweep.push_back(id);
                 continue;
             }
-            self.set_selection(now, id, SourceSelection::default());
+            self.set_source_selection(now, id, SourceSelection::default());
             if let Some(service) = self.services.get_mut(id) {
                 (service.linked, service.rules_epoch) = (None, 0);
             }

@@ -41,7 +41,7 @@ fn is_isolated(env: &Environment) -> bool {
 /// publication needs no new revision. A node that loses its peers takes over HTTP clients (even
 /// before it counts as isolated) and redirects its providers; neither may push an unchanged list
 /// over a subscriber's newer one. Other cases skip the scan, which is costly.
-pub(super) fn is_hidden_duplicate(
+pub(super) fn is_redundant_publication(
     env: &Environment,
     service: &Service,
     publisher: ClientKey,
@@ -80,14 +80,14 @@ impl ServiceTable {
 
     /// Makes all further revisions higher than a peer's. If the peer's revision is far ahead of the
     /// clock, a starting node also bumps the services that it loaded from the log.
-    pub fn adopt_revision(&mut self, now: Now, env: &Environment, revision: u64) {
+    pub fn adopt_peer_revision(&mut self, now: Now, env: &Environment, revision: u64) {
         self.advance_floor(now);
         let is_leap = revision > self.changes.floor.max(now.unix_ms) + REVISION_LEAP_MS;
         self.set_revision_floor(revision);
         if is_leap && !env.reachability.has_started {
             for id in self.services.ids() {
                 if let Some(service) = self.services.get_mut(id) {
-                    self.changes.record(now, id, service);
+                    self.changes.record_change(now, id, service);
                 }
             }
         }
@@ -96,7 +96,7 @@ impl ServiceTable {
     /// Raises a service's revision above any that a subscriber, connected `age_ms` ago, may have
     /// received from another node, because clients ignore lower revisions. One bump covers all
     /// clients connected so far, so they share the view.
-    pub fn refresh_revision(&mut self, now: Now, env: &Environment, id: ServiceId, age_ms: u32) {
+    pub fn bump_for_subscriber(&mut self, now: Now, env: &Environment, id: ServiceId, age_ms: u32) {
         let Some(until_ms) = self.may_differ_until_ms(now, env, id) else { return };
         let age_ms = u64::from(age_ms).max(now.tick_ms.saturating_sub(until_ms));
         self.advance_floor(now);

@@ -53,14 +53,14 @@ impl Fixture {
         );
     }
 
-    fn next_checks(&mut self, within_ms: u64) -> Vec<ProbeRequest> {
+    fn wait_for_checks(&mut self, within_ms: u64) -> Vec<ProbeRequest> {
         let end_ms = self.now.tick_ms + within_ms;
         while self.now.tick_ms < end_ms {
             let due_ms = self.owner.next_deadline().unwrap_or(end_ms);
             self.now.tick_ms = due_ms.clamp(self.now.tick_ms + 1, end_ms);
             self.owner.handle_timers(self.now);
             let mut effects = Effects::default();
-            self.owner.check(self.now, &mut effects);
+            self.owner.run_health_checks(self.now, &mut effects);
             let checks = effects.list.into_iter().map(|effect| match effect {
                 Effect::HealthCheck(check) => check,
                 other => panic!("{other:?}"),
@@ -74,9 +74,9 @@ impl Fixture {
     }
 
     /// Completes the next check with `outcome`. Returns the milliseconds until the check started.
-    fn complete(&mut self, outcome: ProbeOutcome) -> u64 {
+    fn complete_next_check(&mut self, outcome: ProbeOutcome) -> u64 {
         let before_ms = self.now.tick_ms;
-        let checks = self.next_checks(30_000);
+        let checks = self.wait_for_checks(30_000);
         let [check] = &checks[..] else { panic!("{checks:?}") };
         self.owner.on_probe_done(self.now, check.id, outcome);
         self.now.tick_ms - before_ms
@@ -101,7 +101,7 @@ fn instance_is_unhealthy_after_one_failure_and_hidden_after_three() {
     let more = ("preserved.health.grpc.port", "90");
     let service = ("preserved.health.grpc.service", "shop.Orders");
     fixture.publish(client(1), &[host("10.0.0.1", &[GRPC, more, service]), host("10.0.0.2", &[])]);
-    let checks = fixture.next_checks(8_000);
+    let checks = fixture.wait_for_checks(8_000);
     let [ProbeRequest { id, to, probe }] = &checks[..] else { panic!("{checks:?}") };
     assert_eq!(to.to_string(), "10.0.0.1:90");
     assert_eq!(*probe, Probe::Grpc("shop.Orders".into()));
@@ -116,24 +116,24 @@ fn instance_is_unhealthy_after_one_failure_and_hidden_after_three() {
         (ProbeOutcome::Failed, &[("1", false), ("2", true)]),
         (ProbeOutcome::Passed, &[("1", true), ("2", true)]),
     ] {
-        let after_ms = fixture.complete(outcome);
+        let after_ms = fixture.complete_next_check(outcome);
         assert!((17_900..=22_100).contains(&after_ms), "{after_ms} ms");
         assert_eq!(fixture.visible(), instances(expected), "{outcome:?}");
     }
 }
 
 #[test]
-fn instance_without_health_service_stays_healthy() {
+fn instance_without_grpc_health_service_stays_healthy() {
     let mut fixture = Fixture::new();
     fixture.publish(client(1), &[host("10.0.0.1", &[GRPC])]);
     for _ in 0..5 {
-        fixture.complete(ProbeOutcome::Unimplemented);
-        fixture.complete(ProbeOutcome::NotSent);
+        fixture.complete_next_check(ProbeOutcome::Unimplemented);
+        fixture.complete_next_check(ProbeOutcome::NotSent);
         assert_eq!(fixture.visible(), instances(&[("1", true)]));
     }
     // The health service disappears after a failed check.
-    fixture.complete(ProbeOutcome::BadStatus);
-    fixture.complete(ProbeOutcome::Unimplemented);
+    fixture.complete_next_check(ProbeOutcome::BadStatus);
+    fixture.complete_next_check(ProbeOutcome::Unimplemented);
     assert_eq!(fixture.visible(), instances(&[("1", true)]));
 }
 
@@ -148,28 +148,28 @@ fn checks_require_opt_in_and_an_allowed_address() {
         host("orders.example.org", &[GRPC]),
     ];
     fixture.publish(client(1), &hosts);
-    assert_eq!(fixture.next_checks(100_000), []);
+    assert_eq!(fixture.wait_for_checks(100_000), []);
     assert_eq!(fixture.owner.check_counters().unchecked, [2, 1, 0]);
 }
 
 #[test]
-fn checks_end_with_the_last_opted_in_client() {
+fn checks_stop_when_no_client_opts_in() {
     let mut fixture = Fixture::new();
     let opted_in = [host("10.0.0.1", &[GRPC])];
     fixture.publish(client(1), &opted_in);
-    (0..3).for_each(|_| _ = fixture.complete(ProbeOutcome::Refused));
+    (0..3).for_each(|_| _ = fixture.complete_next_check(ProbeOutcome::Refused));
     assert_eq!(fixture.visible(), []);
     // The client restarts, and connects before its old connection is known to be dead.
     fixture.publish(client(2), &opted_in);
     assert_eq!(fixture.visible(), instances(&[("1", true)]), "registering restores health");
     fixture.withdraw(client(1));
-    fixture.complete(ProbeOutcome::Refused);
+    fixture.complete_next_check(ProbeOutcome::Refused);
     assert_eq!(fixture.visible(), instances(&[("1", false)]), "the failure count was reset");
     fixture.publish(client(2), &[host("10.0.0.1", &[])]);
-    assert_eq!(fixture.next_checks(100_000), [], "the client has opted out");
+    assert_eq!(fixture.wait_for_checks(100_000), [], "the client has opted out");
     fixture.publish(client(2), &opted_in);
     fixture.withdraw(client(2));
-    assert_eq!(fixture.next_checks(100_000), []);
+    assert_eq!(fixture.wait_for_checks(100_000), []);
     assert!(!fixture.owner.checks().has_ephemeral());
 }
 
@@ -182,7 +182,7 @@ fn remote_clients_are_not_checked_locally() {
         let hosts = (1..=weight).map(|last| host(&format!("10.0.1.{last}"), &[GRPC]));
         let publication = Box::new(Publication::Batch(hosts.collect()));
         context!(fixture.owner, fixture.now)
-            .put_version(&key(), remote, publication, weight)
+            .put_publication(&key(), remote, publication, weight)
             .unwrap();
     }
     assert_eq!(fixture.owner.check_counters().checked, 1);
@@ -196,7 +196,7 @@ fn grpc_checks_leave_capacity_for_other_checks() {
     fixture.publish(client(1), &hosts.collect::<Vec<_>>());
     let mut started = 0;
     for _ in 0..1_000 {
-        started += fixture.next_checks(100).len();
+        started += fixture.wait_for_checks(100).len();
     }
     assert_eq!(started, GRPC_CHECKS_IN_FLIGHT_MAX, "no check has completed");
     assert!(fixture.owner.check_counters().postponed > 0);

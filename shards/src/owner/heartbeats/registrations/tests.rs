@@ -28,11 +28,11 @@ fn service() -> ServiceKey {
 fn node(id: u64) -> OwnerState {
     let mut owner = OwnerState::new(Core(0), CoreMap { cores: 1 }, id, NamingSettings::default());
     owner.enable_replication();
-    execute(&mut owner, 0, Request::Members(Members { local: id, nodes: vec![id] }));
+    send_distro_request(&mut owner, 0, Request::Members(Members { local: id, nodes: vec![id] }));
     owner
 }
 
-fn execute(owner: &mut OwnerState, at_ms: u64, request: Request) -> Option<CoreReply> {
+fn send_distro_request(owner: &mut OwnerState, at_ms: u64, request: Request) -> Option<CoreReply> {
     let waiter = Waiter::for_internal_request(Home(Core(0)));
     owner.handle_distro(now(at_ms), Core(0), waiter, request, &mut Vec::new())
 }
@@ -57,7 +57,7 @@ fn address() -> InstanceAddr {
     InstanceAddr { ip: IP.into(), port: 80, cluster: "".into() }
 }
 
-fn heartbeat(owner: &mut OwnerState, at_ms: u64) {
+fn send_heartbeat(owner: &mut OwnerState, at_ms: u64) {
     let call = CheckedCall::Heartbeat { service: service(), address: address(), register: None };
     assert!(matches!(owner.execute(now(at_ms), call), CallResult::Heartbeat { .. }));
 }
@@ -67,9 +67,9 @@ fn deregister(owner: &mut OwnerState, at_ms: u64) {
     assert_eq!(owner.execute(now(at_ms), call), CallResult::Done);
 }
 
-fn changes(owner: &mut OwnerState, at_ms: u64) -> Items {
-    assert!(execute(owner, at_ms, Request::Compare).is_some());
-    assert!(execute(owner, at_ms, Request::Changes).is_none());
+fn take_changes(owner: &mut OwnerState, at_ms: u64) -> Items {
+    assert!(send_distro_request(owner, at_ms, Request::Compare).is_some());
+    assert!(send_distro_request(owner, at_ms, Request::Changes).is_none());
     let mut out = Vec::new();
     owner.drain_distro(now(at_ms), &mut out);
     let Some(Effect::CoreReply { core_reply: CoreReply::ApiReply { result: answer, .. }, .. }) =
@@ -82,12 +82,12 @@ fn changes(owner: &mut OwnerState, at_ms: u64) -> Items {
     items
 }
 
-fn apply(owner: &mut OwnerState, at_ms: u64, from: u8, items: &Items) {
+fn apply_peer_changes(owner: &mut OwnerState, at_ms: u64, from: u8, items: &Items) {
     let request = Request::Apply { peer: PeerId(from), items: items.clone(), digests: None };
-    execute(owner, at_ms, request).expect("a reply");
+    send_distro_request(owner, at_ms, request).expect("a reply");
 }
 
-fn labels(owner: &OwnerState) -> Vec<String> {
+fn instance_labels(owner: &OwnerState) -> Vec<String> {
     let service = owner.service(&service());
     let hosts = service.into_iter().flat_map(|service| service.publishers.hosts());
     hosts.map(|host| host.cluster().to_owned()).collect()
@@ -97,18 +97,18 @@ fn labels(owner: &OwnerState) -> Vec<String> {
 fn three_nodes() -> [OwnerState; 3] {
     let mut nodes = [node(1), node(2), node(3)];
     register(&mut nodes[0], 0, "first");
-    let first = changes(&mut nodes[0], 0);
-    nodes[1..].iter_mut().for_each(|node| apply(node, 1, 1, &first));
+    let first = take_changes(&mut nodes[0], 0);
+    nodes[1..].iter_mut().for_each(|node| apply_peer_changes(node, 1, 1, &first));
     nodes
 }
 
 /// Replicates all changes between the nodes until they converge. Nodes send in the given `order`.
-fn exchange(nodes: &mut [OwnerState; 3], at_ms: u64, order: [usize; 3]) {
+fn exchange_changes(nodes: &mut [OwnerState; 3], at_ms: u64, order: [usize; 3]) {
     for _ in 0..4 {
         for from in order {
-            let items = changes(&mut nodes[from], at_ms);
+            let items = take_changes(&mut nodes[from], at_ms);
             for to in (0..3).filter(|to| *to != from) {
-                apply(&mut nodes[to], at_ms, from as u8 + 1, &items);
+                apply_peer_changes(&mut nodes[to], at_ms, from as u8 + 1, &items);
             }
         }
     }
@@ -123,8 +123,8 @@ fn takeover_of_an_unchanged_instance_keeps_the_revision() {
         nodes.each_ref().map(|node| node.service(&service()).expect("a service").revision)
     };
     let before = revisions(&nodes);
-    heartbeat(&mut nodes[1], 1_000);
-    exchange(&mut nodes, 1_100, [1, 0, 2]);
+    send_heartbeat(&mut nodes[1], 1_000);
+    exchange_changes(&mut nodes, 1_100, [1, 0, 2]);
     assert_eq!(nodes.each_ref().map(|node| node.heartbeats().is_empty()), [true, false, true]);
     assert_eq!(revisions(&nodes), before);
 }
@@ -137,9 +137,13 @@ fn late_heartbeat_does_not_restore_stale_data() {
         for (registers, heartbeats_to) in [(0, 1), (1, 0), (1, 2), (2, 1)] {
             let mut nodes = three_nodes();
             register(&mut nodes[registers], 1_000, "second");
-            heartbeat(&mut nodes[heartbeats_to], 1_200);
-            exchange(&mut nodes, 1_300, order);
-            assert_eq!(nodes.each_ref().map(labels), [["second"]; 3], "{order:?}, {registers}");
+            send_heartbeat(&mut nodes[heartbeats_to], 1_200);
+            exchange_changes(&mut nodes, 1_300, order);
+            assert_eq!(
+                nodes.each_ref().map(instance_labels),
+                [["second"]; 3],
+                "{order:?}, {registers}"
+            );
             let tracking = nodes.iter().filter(|node| !node.heartbeats().is_empty()).count();
             assert_eq!(tracking, 1, "one node waits for its heartbeats");
         }
@@ -152,15 +156,15 @@ fn late_heartbeat_does_not_restore_stale_data() {
 fn latest_registration_wins_despite_clock_skew() {
     let mut nodes = [node(1), node(2), node(3)];
     register(&mut nodes[0], 3_600_000, "first");
-    let items = changes(&mut nodes[0], 3_600_001);
+    let items = take_changes(&mut nodes[0], 3_600_001);
     let broadcasts: Items =
         items.iter().filter(|(_, item)| item::is_broadcast(item)).cloned().collect();
     assert!(!broadcasts.is_empty());
-    apply(&mut nodes[2], 1, 1, &broadcasts);
+    apply_peer_changes(&mut nodes[2], 1, 1, &broadcasts);
     register(&mut nodes[2], 2, "second");
-    apply(&mut nodes[2], 3, 1, &items);
-    exchange(&mut nodes, 3_600_100, [0, 1, 2]);
-    assert_eq!(nodes.each_ref().map(labels), [["second"]; 3]);
+    apply_peer_changes(&mut nodes[2], 3, 1, &items);
+    exchange_changes(&mut nodes, 3_600_100, [0, 1, 2]);
+    assert_eq!(nodes.each_ref().map(instance_labels), [["second"]; 3]);
 }
 
 #[test]
@@ -168,53 +172,53 @@ fn unchanged_reregistration_wins_if_latest() {
     let mut nodes = three_nodes();
     register(&mut nodes[1], 1_000, "second");
     register(&mut nodes[0], 2_000, "first");
-    exchange(&mut nodes, 2_100, [1, 0, 2]);
-    assert_eq!(nodes.each_ref().map(labels), [["first"]; 3]);
+    exchange_changes(&mut nodes, 2_100, [1, 0, 2]);
+    assert_eq!(nodes.each_ref().map(instance_labels), [["first"]; 3]);
 }
 
 #[test]
 fn late_heartbeat_does_not_undo_deregistration() {
     for order in ORDERS {
         let mut nodes = three_nodes();
-        heartbeat(&mut nodes[1], 1_000);
+        send_heartbeat(&mut nodes[1], 1_000);
         deregister(&mut nodes[2], 1_100);
-        exchange(&mut nodes, 1_200, order);
-        assert!(nodes.iter().all(|node| labels(node).is_empty()), "{order:?}");
+        exchange_changes(&mut nodes, 1_200, order);
+        assert!(nodes.iter().all(|node| instance_labels(node).is_empty()), "{order:?}");
         register(&mut nodes[0], 1_300, "again");
-        exchange(&mut nodes, 1_400, order);
-        assert_eq!(nodes.each_ref().map(labels), [["again"]; 3], "{order:?}");
+        exchange_changes(&mut nodes, 1_400, order);
+        assert_eq!(nodes.each_ref().map(instance_labels), [["again"]; 3], "{order:?}");
     }
 }
 
 /// The third node receives the first node's removal before the second node's takeover.
 #[test]
-fn moving_instance_stays_listed() {
+fn instance_stays_listed_while_moving_between_nodes() {
     let mut nodes = three_nodes();
-    heartbeat(&mut nodes[1], 1_000);
-    let moved = changes(&mut nodes[1], 1_000);
-    apply(&mut nodes[0], 1_001, 2, &moved);
+    send_heartbeat(&mut nodes[1], 1_000);
+    let moved = take_changes(&mut nodes[1], 1_000);
+    apply_peer_changes(&mut nodes[0], 1_001, 2, &moved);
     let nothing = (service().slot() as u16, item::encode_full_slot(0).into());
-    apply(&mut nodes[2], 1_002, 1, &vec![nothing]);
-    assert_eq!(labels(&nodes[2]), ["first"]);
+    apply_peer_changes(&mut nodes[2], 1_002, 1, &vec![nothing]);
+    assert_eq!(instance_labels(&nodes[2]), ["first"]);
     let mut unreported = three_nodes();
-    apply(&mut nodes[2], 1_003, 2, &moved);
+    apply_peer_changes(&mut nodes[2], 1_003, 2, &moved);
     nodes[2].tick(now(1_003 + HANDOVER_MS));
-    assert_eq!(labels(&nodes[2]), ["first"], "the second node owns the instance");
+    assert_eq!(instance_labels(&nodes[2]), ["first"], "the second node owns the instance");
 
     let nothing = (service().slot() as u16, item::encode_full_slot(0).into());
-    apply(&mut unreported[2], 1_002, 1, &vec![nothing]);
+    apply_peer_changes(&mut unreported[2], 1_002, 1, &vec![nothing]);
     unreported[2].tick(now(1_001 + HANDOVER_MS));
-    assert_eq!(labels(&unreported[2]), ["first"]);
+    assert_eq!(instance_labels(&unreported[2]), ["first"]);
     unreported[2].tick(now(1_002 + HANDOVER_MS));
-    assert!(labels(&unreported[2]).is_empty(), "no node has reported the instance");
+    assert!(instance_labels(&unreported[2]).is_empty(), "no node has reported the instance");
 }
 
 #[test]
 fn expired_instance_is_removed_on_all_nodes() {
     let mut nodes = three_nodes();
     nodes[0].handle_timers(now(60_000));
-    exchange(&mut nodes, 60_001, [0, 1, 2]);
-    assert!(nodes.iter().all(|node| labels(node).is_empty()));
+    exchange_changes(&mut nodes, 60_001, [0, 1, 2]);
+    assert!(nodes.iter().all(|node| instance_labels(node).is_empty()));
 }
 
 /// Older versions do not key clients by their registration time.
@@ -228,10 +232,10 @@ fn older_release_registration_wins_only_if_its_node_is_responsible() {
         let mut all = (2..).map(members);
         let members = all.find(|members| members.remote_owner(IP, 80).is_some() == is_remote);
         let mut local = node(1);
-        execute(&mut local, 0, Request::Members(members.expect("one of many")));
+        send_distro_request(&mut local, 0, Request::Members(members.expect("one of many")));
         register(&mut local, 0, "here");
-        apply(&mut local, 1, 1, &items);
+        apply_peer_changes(&mut local, 1, 1, &items);
         let expected = if is_remote { vec!["older"] } else { vec!["here", "older"] };
-        assert_eq!(labels(&local), expected);
+        assert_eq!(instance_labels(&local), expected);
     }
 }
