@@ -8,7 +8,7 @@ use crate::sim::world::{EPOCH_MS, Event, World};
 
 impl World {
     pub(super) fn session_mut(&mut self, client: usize, conn: ConnKey) -> Option<&mut Session> {
-        self.clients[client].as_mut().filter(|online| online.conn == conn)
+        self.clients[client].as_mut().filter(|session| session.conn == conn)
     }
 
     pub(super) fn step_client(&mut self, client: usize) {
@@ -16,49 +16,49 @@ impl World {
             return;
         }
         let pause_ms = self.random.between(1, self.faults.pause_ms_max);
-        self.clock.at(self.clock.now_ms + pause_ms, Event::ClientStep(client));
+        self.clock.push(self.clock.now_ms + pause_ms, Event::ClientStep(client));
         match &self.clients[client] {
             None => self.connect(client),
-            Some(online) if online.frozen => {}
-            Some(online) if !online.set_up => {
+            Some(session) if session.frozen => {}
+            Some(session) if !session.set_up => {
                 if self.random.percent(80) {
-                    self.set_up(client);
+                    self.send_setup(client);
                 }
             }
-            Some(online) => {
+            Some(session) => {
                 let (number, ports) = (client as u64, &mut self.ports);
                 let (services, configs) = (&self.services, self.faults.config_percent);
                 let random = &mut self.random;
-                match workload::next_action(online, number, ports, services, configs, random) {
-                    Action::Call(op) => self.call(client, op),
-                    act => self.perform(client, act),
+                match workload::next_action(session, number, ports, services, configs, random) {
+                    Action::Call(op) => self.send_call(client, op),
+                    act => self.perform_action(client, act),
                 }
             }
         }
     }
 
-    pub(super) fn perform(&mut self, client: usize, action: Action) {
+    pub(super) fn perform_action(&mut self, client: usize, action: Action) {
         self.log(|_| format!("client {client}: {action:?}"));
-        let Some(online) = &mut self.clients[client] else { return };
-        let (conn, core) = (online.conn, online.core);
+        let Some(session) = &mut self.clients[client] else { return };
+        let (conn, core) = (session.conn, session.core);
         match action {
             Action::Call(_) => {}
             Action::SetReading(reads) => {
-                online.is_reading = reads;
+                session.is_reading = reads;
                 if reads {
-                    self.clock.at(self.clock.now_ms, Event::ResumeClient(client, conn));
+                    self.clock.push(self.clock.now_ms, Event::ResumeClient(client, conn));
                 }
             }
             Action::Freeze(ms) => {
-                online.frozen = true;
-                self.clock.at(self.clock.now_ms + ms, Event::ResumeClient(client, conn));
+                session.frozen = true;
+                self.clock.push(self.clock.now_ms + ms, Event::ResumeClient(client, conn));
             }
-            Action::Leave { is_graceful: politely } => {
+            Action::Leave { is_graceful: graceful } => {
                 let input = Input::Disconnected { conn };
-                if politely {
+                if graceful {
                     self.send_to_server(client, input);
                 } else {
-                    self.clock.at(self.clock.now_ms, Event::MessageArrival(core, input));
+                    self.clock.push(self.clock.now_ms, Event::MessageArrival(core, input));
                 }
                 self.clients[client] = None;
             }
@@ -73,19 +73,19 @@ impl World {
         self.log(|_| format!("client {client} connects as {conn:?}"));
         self.clients[client] = Some(Session::new(conn, core, self.clock.now_ms));
         self.clock
-            .at(self.clock.now_ms, Event::MessageArrival(core, Input::Connected { conn, id_ms }));
+            .push(self.clock.now_ms, Event::MessageArrival(core, Input::Connected { conn, id_ms }));
     }
 
-    pub(super) fn set_up(&mut self, client: usize) {
+    pub(super) fn send_setup(&mut self, client: usize) {
         let abilities = self.random.percent(50);
-        let Some(online) = &mut self.clients[client] else { return };
-        online.set_up = true;
-        let conn = online.conn;
+        let Some(session) = &mut self.clients[client] else { return };
+        session.set_up = true;
+        let conn = session.conn;
         self.send_to_server(
             client,
             Input::Setup { conn, abilities, client_version: "Simulated:v1" },
         );
-        self.clock.at(self.clock.now_ms + self.health_interval_ms(), Event::Health(client, conn));
+        self.clock.push(self.clock.now_ms + self.health_interval_ms(), Event::Health(client, conn));
     }
 
     /// Interval of a client's health checks: short enough to prevent an idle timeout despite the
@@ -98,22 +98,22 @@ impl World {
         if self.health_checks_off || self.session_mut(client, conn).is_none() {
             return;
         }
-        self.clock.at(self.clock.now_ms + self.health_interval_ms(), Event::Health(client, conn));
-        if self.session_mut(client, conn).is_some_and(|online| !online.frozen) {
-            self.call(client, Op::Health);
+        self.clock.push(self.clock.now_ms + self.health_interval_ms(), Event::Health(client, conn));
+        if self.session_mut(client, conn).is_some_and(|session| !session.frozen) {
+            self.send_call(client, Op::Health);
         }
     }
 
-    pub(super) fn call(&mut self, client: usize, op: Op) {
+    pub(super) fn send_call(&mut self, client: usize, op: Op) {
         self.log(|_| format!("client {client}: {op:?}"));
         let mut op = op;
         if let Op::ConfigQuery(data_id, floor) = &mut op {
             *floor = self.log.confirmed_version(data_id);
         }
-        let Some(online) = &mut self.clients[client] else { return };
-        online.stream += 1;
-        let (conn, stream) = (online.conn, online.stream);
-        online.calls.insert(stream, op.clone());
+        let Some(session) = &mut self.clients[client] else { return };
+        session.stream += 1;
+        let (conn, stream) = (session.conn, session.stream);
+        session.calls.insert(stream, op.clone());
         self.calls += 1;
         self.send_to_server(client, Input::Call { conn, stream, op });
     }
@@ -121,58 +121,58 @@ impl World {
     /// Sends an input to the server. Messages on a connection keep their order.
     pub(super) fn send_to_server(&mut self, client: usize, input: Input) {
         let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.wire_ms_max);
-        let Some(online) = &mut self.clients[client] else { return };
-        online.to_server_ms = online.to_server_ms.max(arrives_ms);
-        self.clock.at(online.to_server_ms, Event::MessageArrival(online.core, input));
+        let Some(session) = &mut self.clients[client] else { return };
+        session.to_server_ms = session.to_server_ms.max(arrives_ms);
+        self.clock.push(session.to_server_ms, Event::MessageArrival(session.core, input));
     }
 
     pub(super) fn send_to_client(&mut self, conn: ConnKey, wire: ServerMessage) {
         let server = &self.servers[usize::from(conn.home.0.0)];
         let Some(client) = server.client_of(conn) else { return };
         let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.wire_ms_max);
-        let Some(online) = self.session_mut(client, conn) else { return };
-        online.to_client_ms = online.to_client_ms.max(arrives_ms);
-        let at_ms = online.to_client_ms;
-        self.clock.at(at_ms, Event::Deliver(client, conn, wire));
+        let Some(session) = self.session_mut(client, conn) else { return };
+        session.to_client_ms = session.to_client_ms.max(arrives_ms);
+        let at_ms = session.to_client_ms;
+        self.clock.push(at_ms, Event::Deliver(client, conn, wire));
     }
 
-    pub(super) fn deliver(
+    pub(super) fn deliver_to_client(
         &mut self,
         client: usize,
         conn: ConnKey,
         wire: ServerMessage,
     ) -> Result<(), String> {
         let unread_max = self.faults.unread_max;
-        let Some(online) = self.session_mut(client, conn) else { return Ok(()) };
+        let Some(session) = self.session_mut(client, conn) else { return Ok(()) };
         if matches!(wire, ServerMessage::Lost) {
             self.clients[client] = None;
             return Ok(());
         }
-        if online.is_reading && !online.frozen && online.unread.is_empty() {
+        if session.is_reading && !session.frozen && session.unread.is_empty() {
             return self.handle_message(client, &wire);
         }
-        online.unread.push_back(wire);
-        if online.unread.len() > unread_max && !online.congested {
-            online.congested = true;
+        session.unread.push_back(wire);
+        if session.unread.len() > unread_max && !session.congested {
+            session.congested = true;
             self.report_congestion(client, true);
         }
         Ok(())
     }
 
     pub(super) fn report_congestion(&mut self, client: usize, congested: bool) {
-        let Some(online) = &self.clients[client] else { return };
-        let (conn, core) = (online.conn, online.core);
+        let Some(session) = &self.clients[client] else { return };
+        let (conn, core) = (session.conn, session.core);
         let input = Input::Congested { conn, congested };
-        self.clock.at(self.clock.now_ms, Event::MessageArrival(core, input));
+        self.clock.push(self.clock.now_ms, Event::MessageArrival(core, input));
     }
 
     pub(super) fn read_backlog(&mut self, client: usize) -> Result<(), String> {
-        while let Some(online) = &mut self.clients[client]
-            && online.is_reading
-            && !online.frozen
+        while let Some(session) = &mut self.clients[client]
+            && session.is_reading
+            && !session.frozen
         {
-            let Some(wire) = online.unread.pop_front() else {
-                if std::mem::replace(&mut online.congested, false) {
+            let Some(wire) = session.unread.pop_front() else {
+                if std::mem::replace(&mut session.congested, false) {
                     self.report_congestion(client, false);
                 }
                 return Ok(());
@@ -196,14 +196,14 @@ impl World {
             }
             ServerMessage::Lost => format!("client {client} is disconnected"),
         });
-        let Some(online) = &mut self.clients[client] else { return Ok(()) };
-        let conn = online.conn;
+        let Some(session) = &mut self.clients[client] else { return Ok(()) };
+        let conn = session.conn;
         if let ServerMessage::Reply(stream, read) = wire
-            && let Some(op) = online.calls.get(stream)
+            && let Some(op) = session.calls.get(stream)
         {
-            self.log.verify(conn, *stream, op, read)?;
+            self.log.verify_response(conn, *stream, op, read)?;
         }
-        let reaction = online.read(wire, &self.services);
+        let reaction = session.handle(wire, &self.services);
         match reaction.map_err(|text| format!("client {client} ({conn:?}): {text}"))? {
             Reaction::Nothing => {}
             Reaction::SendLater(more) => self.send_later(client, conn, more),
@@ -229,7 +229,7 @@ impl World {
     fn send_later(&mut self, client: usize, conn: ConnKey, more: Vec<Op>) {
         for op in more {
             let at_ms = self.clock.now_ms + self.random.between(1, 20);
-            self.clock.at(at_ms, Event::ClientAction(client, conn, Action::Call(op)));
+            self.clock.push(at_ms, Event::ClientAction(client, conn, Action::Call(op)));
         }
     }
 
@@ -239,9 +239,9 @@ impl World {
         }
         let accepted = !self.random.percent(self.faults.nack_percent);
         let delay_ms = self.random.between(0, self.faults.ack_ms_max);
-        let Some(online) = &self.clients[client] else { return };
+        let Some(session) = &self.clients[client] else { return };
         let at_ms = self.clock.now_ms + delay_ms;
         let input = Input::Ack { conn, request_id, accepted };
-        self.clock.at(at_ms, Event::MessageArrival(online.core, input));
+        self.clock.push(at_ms, Event::MessageArrival(session.core, input));
     }
 }

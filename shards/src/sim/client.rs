@@ -45,7 +45,7 @@ pub struct Instance {
 
 impl Instance {
     /// Formats the instance as `ip:port:cluster`, the key by which instances are compared.
-    pub fn text(&self) -> String {
+    pub fn id(&self) -> String {
         format!("{}:{}:{}", self.ip, self.port, self.cluster)
     }
 
@@ -61,8 +61,8 @@ impl Instance {
 }
 
 impl Op {
-    pub fn request(&self) -> Request<'static> {
-        if let Some(request) = configs::request(self) {
+    pub fn to_request(&self) -> Request<'static> {
+        if let Some(request) = configs::to_config_request(self) {
             return request;
         }
         match self {
@@ -218,15 +218,19 @@ impl Session {
     }
 
     /// Handles a message. Returns an error if the server must never send it.
-    pub fn read(&mut self, wire: &ServerMessage, names: &[ServiceKey]) -> Result<Reaction, String> {
+    pub fn handle(
+        &mut self,
+        wire: &ServerMessage,
+        names: &[ServiceKey],
+    ) -> Result<Reaction, String> {
         match wire {
             ServerMessage::Lost => Ok(Reaction::Nothing),
-            ServerMessage::Reply(stream, read) => self.read_reply(*stream, read, names),
-            ServerMessage::Push(read) => self.read_push(read, names),
+            ServerMessage::Reply(stream, read) => self.handle_reply(*stream, read, names),
+            ServerMessage::Push(read) => self.handle_push(read, names),
         }
     }
 
-    fn read_reply(
+    fn handle_reply(
         &mut self,
         stream: u32,
         decoded: &DecodedMessage,
@@ -249,7 +253,7 @@ impl Session {
             };
         }
         self.expected.apply(&op);
-        let list = decoded.list();
+        let list = decoded.instance_list();
         match (&op, list) {
             (Op::Subscribe(..), Some(list)) => self.accept_list(list, names, 0)?,
             (Op::Unsubscribe(service), _) => _ = self.lists.remove(service),
@@ -278,7 +282,7 @@ impl Session {
         Ok(Reaction::Responded(stream))
     }
 
-    fn read_push(
+    fn handle_push(
         &mut self,
         decoded: &DecodedMessage,
         names: &[ServiceKey],
@@ -298,22 +302,22 @@ impl Session {
         }
         match decoded.kind {
             "NotifySubscriberRequest" => {
-                let list = decoded.list().ok_or("a push without a list")?;
+                let list = decoded.instance_list().ok_or("a push without a list")?;
                 self.accept_list(list, names, 1)?;
                 Ok(Reaction::Ack(id))
             }
             "ClientDetectionRequest" | "ConnectResetRequest" => Ok(Reaction::AlwaysAck(id)),
             "NamingFuzzyWatchSyncRequest" => {
-                let pattern = decoded.text("groupKeyPattern");
+                let pattern = decoded.string_field("groupKeyPattern");
                 if let Some((_, known)) =
                     self.known_names.iter_mut().find(|(key, _)| **key == pattern)
                 {
-                    apply_changes(known, &decoded.contexts());
+                    apply_changes(known, &decoded.fuzzy_changes());
                 }
                 Ok(Reaction::Ack(id))
             }
             "NamingFuzzyWatchChangeNotifyRequest" => {
-                let contexts = decoded.contexts();
+                let contexts = decoded.fuzzy_changes();
                 for (pattern, known) in &mut self.known_names {
                     let matching: Vec<_> =
                         contexts.iter().filter(|(name, _)| matches(pattern, name)).collect();

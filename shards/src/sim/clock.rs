@@ -26,13 +26,13 @@ impl<E> Default for Clock<E> {
 
 impl<E> Clock<E> {
     /// Schedules an event for `at_ms`, or for now if that is in the past.
-    pub fn at(&mut self, at_ms: u64, event: E) {
+    pub fn push(&mut self, at_ms: u64, event: E) {
         self.sequence += 1;
         self.heap.push(Entry { at_ms: at_ms.max(self.now_ms), sequence: self.sequence, event });
     }
 
     /// Removes the next event that is due by `until_ms`, and advances the clock to its time.
-    pub fn next(&mut self, until_ms: u64) -> Option<E> {
+    pub fn next_event(&mut self, until_ms: u64) -> Option<E> {
         if self.heap.peek()?.at_ms > until_ms {
             self.now_ms = until_ms;
             return None;

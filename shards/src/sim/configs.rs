@@ -88,7 +88,7 @@ impl SimulatedLog {
             } else {
                 let mut records = Vec::new();
                 let reply = self.state.apply(self.commits, &command, &mut records);
-                records.into_iter().for_each(|record| self.write(record));
+                records.into_iter().for_each(|record| self.write_record(record));
                 self.record_content(waiter, &command);
                 Ok(reply)
             };
@@ -101,7 +101,7 @@ impl SimulatedLog {
     }
 
     /// Loads the records from disk, after the log was replayed or the store was reopened.
-    pub fn load(&mut self) -> Result<AppliedBatch, String> {
+    pub fn reload_state(&mut self) -> Result<AppliedBatch, String> {
         let was_ready = self.tables.is_ready();
         self.state.clear();
         for ((table, key), value) in &self.records {
@@ -116,7 +116,7 @@ impl SimulatedLog {
         Ok((changes, self.state.take_changed_slots()))
     }
 
-    fn write(&mut self, Record { table, key, value }: Record) {
+    fn write_record(&mut self, Record { table, key, value }: Record) {
         match value {
             Some(value) => _ = self.records.insert((table, key), value),
             None => _ = self.records.remove(&(table, key)),
@@ -148,7 +148,7 @@ impl SimulatedLog {
 
     /// Checks a response. A query must not show a content older than one that was confirmed to any
     /// client before the query was sent.
-    pub fn verify(
+    pub fn verify_response(
         &mut self,
         conn: ConnKey,
         stream: u32,
@@ -182,7 +182,7 @@ impl SimulatedLog {
         Ok(())
     }
 
-    pub fn names(&self) -> BTreeSet<String> {
+    pub fn data_ids(&self) -> BTreeSet<String> {
         let existing =
             self.versions.iter().filter(|(_, contents)| matches!(contents.last(), Some(Some(_))));
         existing.map(|(data_id, _)| data_id.clone()).collect()
@@ -192,7 +192,7 @@ impl SimulatedLog {
 /// A query response's content: `None` if rejected, `Some(None)` if the config does not exist.
 fn content(read: &DecodedMessage) -> Option<Option<String>> {
     let absent = read.kind == "ConfigQueryResponse" && read.error_code() == 300;
-    (read.is_success() || absent).then(|| read.is_success().then(|| read.text("content")))
+    (read.is_success() || absent).then(|| read.is_success().then(|| read.string_field("content")))
 }
 
 #[derive(Debug, Default)]
@@ -212,7 +212,7 @@ fn tenant(op: &Op) -> Option<&'static str> {
 }
 
 /// Builds the request for a config operation; `None` for other operations.
-pub fn request(op: &Op) -> Option<Request<'static>> {
+pub fn to_config_request(op: &Op) -> Option<Request<'static>> {
     let text = |text: &str| Some(text.to_owned().into());
     let tenant = tenant(op).and_then(text);
     let context = |data_id: &String, content: &Option<String>| wire::ListenContext {
@@ -315,7 +315,7 @@ pub fn on_response(online: &mut Session, op: &Op, decoded: &DecodedMessage) -> V
 pub fn on_push(online: &mut Session, decoded: &DecodedMessage) -> Result<Option<Vec<Op>>, String> {
     match decoded.kind {
         "ConfigChangeNotifyRequest" => {
-            let data_id = decoded.text("dataId");
+            let data_id = decoded.string_field("dataId");
             let is_pending = online.calls.values().any(|op| {
                 matches!(op, Op::ConfigListen(id, _) | Op::ConfigUnlisten(id)
                     if *id == data_id)
@@ -328,7 +328,7 @@ pub fn on_push(online: &mut Session, decoded: &DecodedMessage) -> Result<Option<
             }
         }
         "ConfigFuzzyWatchSyncRequest" => {
-            let pattern = decoded.text("groupKeyPattern");
+            let pattern = decoded.string_field("groupKeyPattern");
             let names = &mut online.configs.names;
             if let Some((_, known)) = names.iter_mut().find(|(key, _)| **key == pattern) {
                 for (name, is_added) in contexts(decoded) {
@@ -342,7 +342,7 @@ pub fn on_push(online: &mut Session, decoded: &DecodedMessage) -> Result<Option<
             Ok(Some(Vec::new()))
         }
         "ConfigFuzzyWatchChangeNotifyRequest" => {
-            let name = parse_data_id(&decoded.text("groupKey"));
+            let name = parse_data_id(&decoded.string_field("groupKey"));
             let is_added = decoded.json["changeType"] == "CONFIG_CHANGED";
             for (pattern, known) in &mut online.configs.names {
                 if matches_data_id(pattern, &name) {
@@ -389,7 +389,7 @@ pub fn verify_client(online: &Session, log: &SimulatedLog) -> Result<(), String>
     }
     for (pattern, known) in &online.configs.names {
         let expected: BTreeSet<_> =
-            log.names().into_iter().filter(|name| matches_data_id(pattern, name)).collect();
+            log.data_ids().into_iter().filter(|name| matches_data_id(pattern, name)).collect();
         if *known != expected {
             return Err(format!("knows configs {known:?} of {pattern}, but there is {expected:?}"));
         }
@@ -398,7 +398,7 @@ pub fn verify_client(online: &Session, log: &SimulatedLog) -> Result<(), String>
 }
 
 /// The shard's message for an input of the Raft core; `None` for other inputs.
-pub fn message(input: &Input) -> Option<Message<'static>> {
+pub fn to_raft_core_message(input: &Input) -> Option<Message<'static>> {
     match input {
         Input::Applied { changes, slots } => {
             let (changes, slots) = (changes.clone(), slots.clone());
@@ -414,7 +414,7 @@ pub fn message(input: &Input) -> Option<Message<'static>> {
     }
 }
 
-pub fn next(online: &Session, number: u64, serial: &mut u16, random: &mut Random) -> Op {
+pub fn next_op(online: &Session, number: u64, serial: &mut u16, random: &mut Random) -> Op {
     let data_id = format!("c{}", random.below(4));
     let listened: Vec<_> = online.configs.configs.iter().collect();
     match random.below(100) {

@@ -10,7 +10,7 @@ use crate::sim::{oracle, workload};
 
 impl World {
     /// Ends all faults, and adds one more client, the probe, which queries the final state.
-    pub(super) fn heal(&mut self) {
+    pub(super) fn end_faults(&mut self) {
         self.log(|_| "heals".to_owned());
         self.healed = true;
         self.faults.heal();
@@ -19,9 +19,9 @@ impl World {
                 online.is_reading = true;
                 online.frozen = false;
                 let conn = online.conn;
-                self.clock.at(self.clock.now_ms, Event::ResumeClient(client, conn));
+                self.clock.push(self.clock.now_ms, Event::ResumeClient(client, conn));
                 if !online.set_up {
-                    self.set_up(client);
+                    self.send_setup(client);
                 }
             }
         }
@@ -29,7 +29,7 @@ impl World {
         let probe = self.clients.len() - 1;
         self.probe = Some(probe);
         self.connect(probe);
-        self.set_up(probe);
+        self.send_setup(probe);
     }
 
     /// Makes a last change during client churn, so that no later push hides a missed one.
@@ -56,21 +56,21 @@ impl World {
                 _ => continue,
             };
             let at_ms = start_ms + self.random.below(20);
-            self.clock.at(at_ms, Event::ClientAction(client, conn, action));
+            self.clock.push(at_ms, Event::ClientAction(client, conn, action));
         }
     }
 
     /// Stops the node. Its clients are redirected, and their disconnects must not change any list.
     /// One client disconnects before it is notified.
-    pub(super) fn stop(&mut self) {
-        self.stopped = Some(oracle::publications(self));
+    pub(super) fn stop_node(&mut self) {
+        self.stopped = Some(oracle::count_publications(self));
         let now_ms = self.clock.now_ms;
         for core in 0..self.faults.cores {
-            self.clock.at(now_ms, Event::MessageArrival(Core(core), Input::Stopping));
+            self.clock.push(now_ms, Event::MessageArrival(Core(core), Input::Stopping));
         }
         let leaver = self.clients.iter().flatten().next().map(|online| (online.core, online.conn));
         if let Some((core, conn)) = leaver {
-            self.clock.at(now_ms + 1, Event::MessageArrival(core, Input::Disconnected { conn }));
+            self.clock.push(now_ms + 1, Event::MessageArrival(core, Input::Disconnected { conn }));
         }
     }
 
@@ -84,7 +84,7 @@ impl World {
 
     pub(super) fn send_next_probe(&mut self) {
         if let (Some(op), Some(probe)) = (self.probes.front().cloned(), self.probe) {
-            self.call(probe, op);
+            self.send_call(probe, op);
             self.probe_stream = self.clients[probe].as_ref().map(|online| online.stream);
         }
     }

@@ -20,7 +20,7 @@ pub enum CoreMessage {
 }
 
 impl CoreMessage {
-    pub fn message(self, from: Core) -> Message<'static> {
+    pub fn into_message(self, from: Core) -> Message<'static> {
         match self {
             CoreMessage::CoreRequest(core_request) => Message::CoreRequest { from, core_request },
             CoreMessage::CoreReply(core_reply) => Message::CoreReply { from, core_reply },
@@ -35,7 +35,7 @@ impl CoreMessage {
 
 /// Two queues for each ordered pair of shards: one for requests, one for responses and changes.
 #[derive(Debug)]
-pub struct Net {
+pub struct SimulatedQueues {
     limits: QueueLimits,
     cores: usize,
     /// The queues, grouped by destination and then by source; two for each source.
@@ -50,7 +50,7 @@ struct Queue {
     last_ms: u64,
 }
 
-impl Net {
+impl SimulatedQueues {
     pub fn new(map: CoreMap, limits: Option<QueueLimits>) -> Self {
         let limits = limits.unwrap_or(QueueLimits::for_cores(usize::from(map.cores)));
         let cores = usize::from(map.cores);
@@ -99,7 +99,7 @@ impl Net {
     }
 
     /// Takes a message that has arrived at `to`, from a random queue.
-    pub fn take(
+    pub fn receive_random(
         &mut self,
         to: ShardAddr,
         now_ms: u64,

@@ -29,7 +29,7 @@ pub fn pending_work(world: &World) -> Option<String> {
 }
 
 /// Compares what all clients received with the expected state.
-pub fn verify(world: &World) -> Result<(), String> {
+pub fn verify_final_state(world: &World) -> Result<(), String> {
     let online = || world.clients.iter().flatten();
     let truth = ExpectedServices::new(online().map(|online| &online.expected));
     for (number, client) in world.clients.iter().enumerate() {
@@ -82,7 +82,7 @@ fn verify_probe(world: &World, truth: &ExpectedServices) -> Result<(), String> {
     for (op, response) in &world.probe_results {
         match op {
             Op::Query(service, clusters) => {
-                let list = response.list().ok_or("a query response without a list")?;
+                let list = response.instance_list().ok_or("a query response without a list")?;
                 let expected = truth.list(service, clusters);
                 if list.hosts != expected {
                     return Err(format!(
@@ -99,7 +99,7 @@ fn verify_probe(world: &World, truth: &ExpectedServices) -> Result<(), String> {
                     .filter(is_in_group)
                     .map(|name| name.service().to_owned())
                     .collect();
-                if response.names() != expected_names
+                if response.service_names() != expected_names
                     || response.json["count"] != expected_names.len()
                 {
                     return Err(format!(
@@ -141,7 +141,7 @@ fn verify_counts(world: &World, truth: &ExpectedServices) -> Result<(), String> 
     Ok(())
 }
 
-pub fn publications(world: &World) -> usize {
+pub fn count_publications(world: &World) -> usize {
     world.servers.iter().map(|server| server.shard.metrics().owner.publications).sum()
 }
 
@@ -152,7 +152,7 @@ pub fn verify_stopped(world: &World) -> Result<(), String> {
     if connections > 0 {
         return Err(format!("{connections} connections are open after the node stopped"));
     }
-    if world.stopped != Some(publications(world)) {
+    if world.stopped != Some(count_publications(world)) {
         return Err("stopping changed a list".to_owned());
     }
     Ok(())

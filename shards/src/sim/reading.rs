@@ -40,11 +40,11 @@ impl DecodedMessage {
         self.json["requestId"].as_str()?.parse().ok()
     }
 
-    pub fn text(&self, member: &str) -> String {
+    pub fn string_field(&self, member: &str) -> String {
         self.json[member].as_str().unwrap_or_default().to_owned()
     }
 
-    pub fn list(&self) -> Option<List> {
+    pub fn instance_list(&self) -> Option<List> {
         let info = self.json.get("serviceInfo")?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let host = |host: &Value| {
@@ -59,14 +59,14 @@ impl DecodedMessage {
         })
     }
 
-    pub fn names(&self) -> BTreeSet<String> {
+    pub fn service_names(&self) -> BTreeSet<String> {
         let names = self.json["serviceNames"].as_array();
         let name = |name: &Value| name.as_str().unwrap_or_default().to_owned();
         names.into_iter().flatten().map(name).collect()
     }
 
     /// The names in a fuzzy watch message, each with whether it exists.
-    pub fn contexts(&self) -> Vec<(String, bool)> {
+    pub fn fuzzy_changes(&self) -> Vec<(String, bool)> {
         let context = |value: &Value| {
             let name = value["serviceKey"].as_str().unwrap_or_default().to_owned();
             (name, value["changedType"] == "ADD_SERVICE")

@@ -82,8 +82,8 @@ impl Input {
         }
     }
 
-    pub fn message(&self) -> Message<'_> {
-        if let Some(message) = configs::message(self) {
+    pub fn to_message(&self) -> Message<'_> {
+        if let Some(message) = configs::to_raft_core_message(self) {
             return message;
         }
         match self {
@@ -112,7 +112,7 @@ impl Input {
                 app: None,
                 author: None,
                 tag: None,
-                request: Ok(Some(op.request())),
+                request: Ok(Some(op.to_request())),
             },
             Input::Ack { conn, request_id, accepted } => {
                 Message::Ack { conn: *conn, request_id: *request_id, accepted: *accepted }
@@ -134,7 +134,7 @@ pub struct SimulatedCore {
     pub shard: Shard,
     pub inbox: VecDeque<Input>,
     /// Time of the core's next event loop iteration.
-    pub turn_ms: Option<u64>,
+    pub next_run_ms: Option<u64>,
     pub stalled_until_ms: u64,
     /// Duration of a stall that was not yet reported to the shard, in milliseconds.
     pub gap_ms: u64,
@@ -153,7 +153,7 @@ impl SimulatedCore {
             addr: ShardAddr { node: 0, core },
             shard,
             inbox: VecDeque::new(),
-            turn_ms: None,
+            next_run_ms: None,
             stalled_until_ms: 0,
             gap_ms: 0,
             slots: Vec::new(),

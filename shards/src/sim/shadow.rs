@@ -69,7 +69,7 @@ impl ExpectedServices {
                     || clusters.split(',').any(|cluster| cluster == instance.cluster))
         };
         let instances = self.instances.get(service).into_iter().flatten();
-        instances.filter(is_listed).map(Instance::text).collect()
+        instances.filter(is_listed).map(Instance::id).collect()
     }
 
     /// Services with a publisher, even if it publishes no instances.

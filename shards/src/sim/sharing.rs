@@ -27,7 +27,7 @@ use crate::message::config::{Poll, PollItem};
 use crate::message::result::CallResult;
 use crate::message::{self, Message};
 use bytes::Bytes;
-use model::{GROUPS, Model, NAMES, NAMESPACES, parts};
+use model::{GROUPS, Model, NAMES, NAMESPACES, name_parts};
 use nacre_proto::request::Kind as Request;
 use node::Node;
 use serde_json::{Value, json};
@@ -65,7 +65,7 @@ pub fn run(seed: u64) -> [usize; 2] {
     for _ in 0..12 {
         let polls = world.start_polls();
         for _ in 0..world.node.random.between(1, 24) {
-            world.random_action();
+            world.run_random_action();
             let pause_ms = world.node.random.pick(&[0, 0, 1, 3, 600]);
             world.advance(pause_ms);
         }
@@ -78,7 +78,7 @@ pub fn run(seed: u64) -> [usize; 2] {
         for client in world.clients.values() {
             crossed[0] += usize::from(client.ports.iter().any(|port| port / 10 != client.name));
             crossed[1] +=
-                usize::from(client.content.iter().any(|it| source_name(it) != client.name));
+                usize::from(client.content.iter().any(|it| publisher_index(it) != client.name));
         }
     }
     world.check_cleanup();
@@ -89,8 +89,8 @@ pub fn run(seed: u64) -> [usize; 2] {
 pub fn run_failover(seed: u64) {
     let mut world = World::new(seed);
     let header = |namespace| examples::header(Kind::Service, [namespace, "r", "*", "*"]);
-    world.edit(examples::export(header("b"), &["a"]));
-    world.edit(Edit::PutLink { link: examples::link(header("a"), &[["b", ""]]) });
+    world.apply_edit(examples::export(header("b"), &["a"]));
+    world.apply_edit(Edit::PutLink { link: examples::link(header("a"), &[["b", ""]]) });
     let (own, base) = (1, 41);
     world.set_instance(0, Some(true));
     world.advance(900);
@@ -117,7 +117,7 @@ pub fn run_failover(seed: u64) {
 }
 
 /// Returns the index of the name under which this config content was published.
-fn source_name(content: &str) -> usize {
+fn publisher_index(content: &str) -> usize {
     content.split(':').next().and_then(|name| name.parse().ok()).expect("a published content")
 }
 
@@ -128,7 +128,7 @@ fn ports(list: &Value) -> BTreeSet<usize> {
 
 /// The fields that name a service or config in any request.
 fn name_fields(name: usize) -> Value {
-    let [namespace, group, item] = parts(name);
+    let [namespace, group, item] = name_parts(name);
     json!({
         "namespace": namespace, "groupName": group, "serviceName": item, "clusters": "",
         "tenant": namespace, "group": group, "dataId": item, "subscribe": true,
@@ -155,11 +155,11 @@ impl World {
         let conn = self.node.connect();
         self.clients.insert(conn, Client { name, ..Client::default() });
         let listen = json!({ "listen": true, "configListenContexts": [name_fields(name)] });
-        self.node.request(conn, Request::ConfigBatchListen, &listen);
+        self.node.send_request(conn, Request::ConfigBatchListen, &listen);
         for kind in
             [Request::SubscribeService, Request::NamingFuzzyWatch, Request::ConfigFuzzyWatch]
         {
-            self.node.request(conn, kind, &name_fields(name));
+            self.node.send_request(conn, kind, &name_fields(name));
         }
         conn
     }
@@ -171,12 +171,12 @@ impl World {
         }
     }
 
-    fn random_action(&mut self) {
+    fn run_random_action(&mut self) {
         let at = self.node.random.below(self.conns.len() as u64) as usize;
         match self.node.random.below(10) {
             0..=3 => {
                 let edit = self.random_edit();
-                self.edit(edit);
+                self.apply_edit(edit);
             }
             4..=6 => {
                 let health =
@@ -227,7 +227,7 @@ impl World {
         }
     }
 
-    fn edit(&mut self, edit: Edit) {
+    fn apply_edit(&mut self, edit: Edit) {
         if let CommandReply::Done { .. } = self.node.commit(&sharing::command(None, edit.clone())) {
             self.model.apply(edit);
             self.record_allowed_sources();
@@ -239,7 +239,7 @@ impl World {
         body["type"] = health.map_or("deregisterInstance", |_| "registerInstance").into();
         body["instance"] =
             json!({ "ip": "192.0.2.1", "port": port, "healthy": health == Some(true) });
-        self.node.request(self.conns[at], Request::Instance, &body);
+        self.node.send_request(self.conns[at], Request::Instance, &body);
         self.model.instances.remove(&port);
         self.model.instances.extend(health.map(|healthy| (port, healthy)));
     }
@@ -262,7 +262,7 @@ impl World {
                 self.model.formal.remove(&name);
             }
         }
-        self.node.request(self.conns[name], kind, &body);
+        self.node.send_request(self.conns[name], kind, &body);
     }
 
     fn advance(&mut self, ms: u64) {
@@ -279,7 +279,7 @@ impl World {
         let Some(client) = self.clients.get_mut(&conn) else { return };
         let text = String::from_utf8(body.json.chunks().concat()).expect("text");
         let json: Value = serde_json::from_str(&text).expect("JSON");
-        let (name, [namespace, group, item]) = (client.name, parts(client.name));
+        let (name, [namespace, group, item]) = (client.name, name_parts(client.name));
         let allows = |kind: &str, from| self.allowed.contains(&(kind, name, from));
         if let (Some(list), Json::Shared { shared, .. }) = (json.get("serviceInfo"), &body.json) {
             assert_eq!([&list["groupName"], &list["name"]], [group, item], "S4");
@@ -299,7 +299,7 @@ impl World {
         if body.kind == "ConfigQueryResponse" {
             client.content = json["content"].as_str().map(str::to_owned);
             assert!(
-                client.content.iter().all(|it| allows("config", source_name(it))),
+                client.content.iter().all(|it| allows("config", publisher_index(it))),
                 "S1, S3: {json}"
             );
         } else {
@@ -315,16 +315,16 @@ impl World {
                 [namespace, group, item],
                 "S4"
             );
-            self.node.request(conn, Request::ConfigQuery, &name_fields(name));
+            self.node.send_request(conn, Request::ConfigQuery, &name_fields(name));
         }
     }
 
     /// Starts a long poll of each name. Returns its ticket and the client's content.
     fn start_polls(&mut self) -> Vec<(u32, Option<String>)> {
         let start = |name| {
-            let content = self.model.content(name).cloned();
+            let content = self.model.expected_content(name).cloned();
             let md5 = content.as_ref().map(|it| Md5::digest(it).to_hex());
-            let key = ConfigKey::from_valid(config_name(parts(name)));
+            let key = ConfigKey::from_valid(config_name(name_parts(name)));
             let items =
                 vec![PollItem { key, md5: md5.unwrap_or_default().into(), with_tenant: true }];
             let poll =
@@ -341,15 +341,15 @@ impl World {
         for client @ Client { name, ports, content, .. } in self.clients.values() {
             let is_allowed = |port: &usize| self.allowed.contains(&("service", *name, port / 10));
             assert!(ports.iter().all(is_allowed), "S1: {client:?}");
-            assert!(ports.is_superset(&self.model.ports(*name)), "S6: {client:?}");
-            assert_eq!(content.as_ref(), self.model.content(*name), "S6: {client:?}");
+            assert!(ports.is_superset(&self.model.expected_ports(*name)), "S6: {client:?}");
+            assert_eq!(content.as_ref(), self.model.expected_content(*name), "S6: {client:?}");
             let (ticket, polled) = &polls[*name];
             assert!(polled == content || self.node.results.contains_key(ticket), "S6: poll {name}");
         }
     }
 
-    fn list(&mut self, name: usize, needs: ExistenceCheck) -> BTreeSet<usize> {
-        let [namespace, group, service] = parts(name).map(str::to_owned);
+    fn query_ports(&mut self, name: usize, needs: ExistenceCheck) -> BTreeSet<usize> {
+        let [namespace, group, service] = name_parts(name).map(str::to_owned);
         let (name, clusters) = (RawName { namespace, group, service }, String::new());
         let ticket =
             self.node.call(Call::List { name, clusters, healthy_only: false, needs, poller: None });
@@ -365,21 +365,21 @@ impl World {
     fn check_final_state(&mut self) {
         for name in 0..NAMES {
             assert_eq!(
-                self.list(name, ExistenceCheck::OwnOrEmpty),
+                self.query_ports(name, ExistenceCheck::OwnOrEmpty),
                 self.model.own_ports(name),
                 "S2"
             );
             assert_eq!(
-                self.list(name, ExistenceCheck::Nothing),
-                self.model.ports(name),
+                self.query_ports(name, ExistenceCheck::Nothing),
+                self.model.expected_ports(name),
                 "query {name}"
             );
-            let stored = self.node.state.tables().get(config_name(parts(name)));
+            let stored = self.node.state.tables().get(config_name(name_parts(name)));
             let stored = stored.and_then(|it| Some(it.formal.as_ref()?.content().into_owned()));
             assert_eq!(stored.as_ref(), self.model.formal.get(&name), "S2");
         }
         for client @ Client { name, ports, .. } in self.clients.values() {
-            assert_eq!(*ports, self.model.ports(*name), "S6: {client:?}");
+            assert_eq!(*ports, self.model.expected_ports(*name), "S6: {client:?}");
             let layers = self.model.name_and_sources(Kind::Config, *name);
             let has_config = layers.iter().any(|it| self.model.formal.contains_key(it));
             assert_eq!(client.exists, [!ports.is_empty(), has_config], "S6: watch {client:?}");

@@ -44,14 +44,14 @@ pub fn next_action(
     random: &mut Random,
 ) -> Action {
     if random.percent(configs) {
-        return Action::Call(configs::next(online, number, ports, random));
+        return Action::Call(configs::next_op(online, number, ports, random));
     }
     let service = random.pick(services);
     let op = match random.below(100) {
-        0..25 => Op::Register(service, instance(number, ports, random)),
+        0..25 => Op::Register(service, random_instance(number, ports, random)),
         25..32 => {
             let count = random.below(4);
-            Op::Batch(service, (0..count).map(|_| instance(number, ports, random)).collect())
+            Op::Batch(service, (0..count).map(|_| random_instance(number, ports, random)).collect())
         }
         32..44 => Op::Deregister(pick_service(online.expected.published.keys(), service, random)),
         44..58 => Op::Subscribe(service, random.pick(&FILTERS)),
@@ -63,7 +63,7 @@ pub fn next_action(
             let (namespace, group) = random.pick(&SERVICE_GROUPS);
             Op::List(namespace, group)
         }
-        76..82 => watch(online, random),
+        76..82 => random_fuzzy_watch(online, random),
         82..84 => Op::Cancel(random.pick(&PATTERNS)),
         84..90 => return Action::SetReading(!online.is_reading),
         90..93 => return Action::Freeze(random.pick(&[500, 3_000, 30_000])),
@@ -73,7 +73,7 @@ pub fn next_action(
     Action::Call(op)
 }
 
-fn watch(online: &Session, random: &mut Random) -> Op {
+fn random_fuzzy_watch(online: &Session, random: &mut Random) -> Op {
     let pattern = random.pick(&PATTERNS);
     let known = online.known_names.get(pattern).filter(|_| random.percent(50));
     Op::Watch(pattern, known.map(|known| known.iter().cloned().collect()))
@@ -89,7 +89,7 @@ fn pick_service<'a>(
     if own.is_empty() || random.percent(10) { other } else { random.pick(&own).clone() }
 }
 
-fn instance(number: u64, ports: &mut u16, random: &mut Random) -> Instance {
+fn random_instance(number: u64, ports: &mut u16, random: &mut Random) -> Instance {
     *ports += 1;
     Instance {
         ip: format!("10.1.0.{number}"),

@@ -9,7 +9,7 @@ use crate::sim::client::{Op, ServerMessage, Session};
 use crate::sim::clock::Clock;
 use crate::sim::configs::{Proposal, SimulatedLog};
 use crate::sim::faults::Faults;
-use crate::sim::net::{CoreMessage, Net, ShardAddr};
+use crate::sim::net::{CoreMessage, ShardAddr, SimulatedQueues};
 use crate::sim::random::Random;
 use crate::sim::reading::DecodedMessage;
 use crate::sim::server::{Input, SimulatedCore};
@@ -48,7 +48,7 @@ pub struct World {
     pub random: Random,
     pub faults: Faults,
     pub clock: Clock<Event>,
-    pub net: Net,
+    pub net: SimulatedQueues,
     pub log: SimulatedLog,
     pub servers: Vec<SimulatedCore>,
     pub clients: Vec<Option<Session>>,
@@ -86,7 +86,7 @@ impl World {
         };
         Self {
             servers: (0..faults.cores).map(server).collect(),
-            net: Net::new(map, faults.settings.queues),
+            net: SimulatedQueues::new(map, faults.settings.queues),
             log,
             clients: (0..faults.clients).map(|_| None).collect(),
             services: workload::services(faults.services),
@@ -115,16 +115,16 @@ impl World {
         self.log(|world| format!("{:?}", world.faults));
         let start_ms = self.random.below(200);
         for core in 0..self.faults.cores {
-            self.clock.at(start_ms, Event::MessageArrival(Core(core), Input::Started));
+            self.clock.push(start_ms, Event::MessageArrival(Core(core), Input::Started));
         }
         let replayed_ms = start_ms + self.random.below(300);
-        self.clock.at(replayed_ms, Event::Load);
+        self.clock.push(replayed_ms, Event::Load);
         for client in 0..self.clients.len() {
             let first_ms = self.random.below(500);
-            self.clock.at(first_ms, Event::ClientStep(client));
+            self.clock.push(first_ms, Event::ClientStep(client));
         }
         self.run_until(self.faults.chaos_ms)?;
-        self.heal();
+        self.end_faults();
         self.make_last_change();
         let mut until = self.clock.now_ms.max(QUIESCE_MS_MIN) + 10_000;
         loop {
@@ -143,8 +143,8 @@ impl World {
         // too short to trigger idle detection.
         self.health_checks_off = true;
         self.run_until(until + 5_500)?;
-        oracle::verify(self)?;
-        self.stop();
+        oracle::verify_final_state(self)?;
+        self.stop_node();
         self.run_until(until + 10_000)?;
         oracle::verify_stopped(self)
     }
@@ -176,7 +176,7 @@ impl World {
     }
 
     fn run_until(&mut self, until_ms: u64) -> Result<(), String> {
-        while let Some(event) = self.clock.next(until_ms) {
+        while let Some(event) = self.clock.next_event(until_ms) {
             self.dispatch(event)?;
         }
         Ok(())
@@ -186,8 +186,8 @@ impl World {
         match event {
             Event::Turn(core) => {
                 let server = &mut self.servers[usize::from(core.0)];
-                if server.turn_ms == Some(self.clock.now_ms) {
-                    server.turn_ms = None;
+                if server.next_run_ms == Some(self.clock.now_ms) {
+                    server.next_run_ms = None;
                     return self.step_core(core);
                 }
                 Ok(())
@@ -204,8 +204,8 @@ impl World {
             Event::ClientAction(client, conn, action) => {
                 match action {
                     _ if self.session_mut(client, conn).is_none() => {}
-                    Action::Call(op) => self.call(client, op),
-                    action => self.perform(client, action),
+                    Action::Call(op) => self.send_call(client, op),
+                    action => self.perform_action(client, action),
                 }
                 Ok(())
             }
@@ -219,9 +219,9 @@ impl World {
                 }
                 self.read_backlog(client)
             }
-            Event::Deliver(client, conn, wire) => self.deliver(client, conn, wire),
-            Event::Commit => self.commit(),
-            Event::Load => self.load(),
+            Event::Deliver(client, conn, wire) => self.deliver_to_client(client, conn, wire),
+            Event::Commit => self.commit_batch(),
+            Event::Load => self.reload_state(),
             Event::DelayedReply(conn, stream, decoded) => {
                 self.send_to_client(conn, ServerMessage::Reply(stream, *decoded));
                 Ok(())
@@ -240,9 +240,9 @@ impl World {
     pub(super) fn wake(&mut self, core: Core, at_ms: u64) {
         let server = &mut self.servers[usize::from(core.0)];
         let at_ms = at_ms.max(server.stalled_until_ms).max(self.clock.now_ms);
-        if server.turn_ms.is_none_or(|planned| at_ms < planned) {
-            server.turn_ms = Some(at_ms);
-            self.clock.at(at_ms, Event::Turn(core));
+        if server.next_run_ms.is_none_or(|planned| at_ms < planned) {
+            server.next_run_ms = Some(at_ms);
+            self.clock.push(at_ms, Event::Turn(core));
         }
     }
 
@@ -307,26 +307,27 @@ impl World {
         let now = self.now();
         let at = usize::from(core.0);
         let outside_first = self.random.percent(50);
-        if outside_first && self.take_input(core, effects) {
+        if outside_first && self.handle_next_input(core, effects) {
             return true;
         }
         let addr = self.servers[at].addr;
-        let Some((from, message)) = self.net.take(addr, now.tick_ms, &mut self.random) else {
-            return !outside_first && self.take_input(core, effects);
+        let Some((from, message)) = self.net.receive_random(addr, now.tick_ms, &mut self.random)
+        else {
+            return !outside_first && self.handle_next_input(core, effects);
         };
         self.log(|_| format!("{core:?} takes {message:?}"));
-        self.servers[at].shard.handle(now, message.message(from.core), effects);
+        self.servers[at].shard.handle(now, message.into_message(from.core), effects);
         true
     }
 
-    fn take_input(&mut self, core: Core, effects: &mut Effects) -> bool {
+    fn handle_next_input(&mut self, core: Core, effects: &mut Effects) -> bool {
         let now = self.now();
         let server = &mut self.servers[usize::from(core.0)];
         let Some(input) = server.inbox.pop_front() else { return false };
         if input.conn().is_some_and(|conn| server.client_of(conn).is_none()) {
             return true;
         }
-        server.shard.handle(now, input.message(), effects);
+        server.shard.handle(now, input.to_message(), effects);
         if let Input::Disconnected { conn } = input {
             server.release(conn);
         }
@@ -348,17 +349,17 @@ impl World {
                     self.send_to_core(core, to.0, CoreMessage::CoreReply(core_reply))?
                 }
                 Effect::Reply { conn, stream, body, delay_ms } => {
-                    self.client_of(conn, &body)?;
+                    self.require_client(conn, &body)?;
                     let decoded = Box::new(DecodedMessage::new(&body));
                     if delay_ms == 0 {
                         self.send_to_client(conn, ServerMessage::Reply(stream, *decoded));
                     } else {
                         let at_ms = self.clock.now_ms + u64::from(delay_ms);
-                        self.clock.at(at_ms, Event::DelayedReply(conn, stream, decoded));
+                        self.clock.push(at_ms, Event::DelayedReply(conn, stream, decoded));
                     }
                 }
                 Effect::Push { conn, body } => {
-                    self.client_of(conn, &body)?;
+                    self.require_client(conn, &body)?;
                     if self.stopped.is_some() && body.kind != "ConnectResetRequest" {
                         return Err(format!("{} after the node began to stop", body.kind));
                     }
@@ -376,7 +377,7 @@ impl World {
                     self.send_to_client(conn, ServerMessage::Lost);
                     let closed_ms = self.clock.now_ms + self.random.below(50);
                     self.clock
-                        .at(closed_ms, Event::MessageArrival(core, Input::Disconnected { conn }));
+                        .push(closed_ms, Event::MessageArrival(core, Input::Disconnected { conn }));
                 }
             }
         }
@@ -393,30 +394,30 @@ impl World {
         }
         if self.log.is_idle() {
             let at_ms = self.clock.now_ms + self.random.between(0, self.faults.log_ms_max);
-            self.clock.at(at_ms, Event::Commit);
+            self.clock.push(at_ms, Event::Commit);
         }
         self.log.propose(proposal);
         Ok(())
     }
 
-    fn commit(&mut self) -> Result<(), String> {
+    fn commit_batch(&mut self) -> Result<(), String> {
         for input in self.log.commit(self.faults.reject_percent, &mut self.random) {
-            self.clock.at(self.clock.now_ms, Event::MessageArrival(self.raft_core(), input));
+            self.clock.push(self.clock.now_ms, Event::MessageArrival(self.raft_core(), input));
         }
         if !self.log.is_idle() {
             let at_ms = self.clock.now_ms + self.random.between(0, self.faults.log_ms_max);
-            self.clock.at(at_ms, Event::Commit);
+            self.clock.push(at_ms, Event::Commit);
         }
         if self.random.percent(self.faults.reopen_percent) {
-            self.clock.at(self.clock.now_ms, Event::Load);
+            self.clock.push(self.clock.now_ms, Event::Load);
         }
         Ok(())
     }
 
-    fn load(&mut self) -> Result<(), String> {
-        let (changes, slots) = self.log.load()?;
+    fn reload_state(&mut self) -> Result<(), String> {
+        let (changes, slots) = self.log.reload_state()?;
         let input = Input::Applied { changes, slots };
-        self.clock.at(self.clock.now_ms, Event::MessageArrival(self.raft_core(), input));
+        self.clock.push(self.clock.now_ms, Event::MessageArrival(self.raft_core(), input));
         Ok(())
     }
 
@@ -428,7 +429,7 @@ impl World {
         Ok(())
     }
 
-    fn client_of(&self, conn: ConnKey, body: &Body) -> Result<usize, String> {
+    fn require_client(&self, conn: ConnKey, body: &Body) -> Result<usize, String> {
         let server = &self.servers[usize::from(conn.home.0.0)];
         let client = server.client_of(conn);
         client.ok_or_else(|| format!("{} for {conn:?}, which is gone", body.kind))

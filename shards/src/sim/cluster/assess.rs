@@ -6,12 +6,12 @@ use crate::sim::cluster::node::Phase;
 use crate::sim::cluster::world::World;
 
 impl World {
-    pub(super) fn assess(&mut self, host: usize) {
+    pub(super) fn assess_cluster(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = &self.hosts[host].node else { return };
         let voter = |other: usize| {
-            let is_cut =
-                self.links[host][other].is_cut(now_ms) || self.links[other][host].is_cut(now_ms);
+            let is_cut = self.control_links[host][other].is_cut(now_ms)
+                || self.control_links[other][host].is_cut(now_ms);
             let other_host = &self.hosts[other];
             let peer = other_host
                 .node

@@ -22,7 +22,7 @@ pub struct Client {
     pub is_switching: bool,
     /// The client does not register again before this time.
     redo_ms: u64,
-    pub at: Option<NodeRun>,
+    pub node_run: Option<NodeRun>,
     pub online: Option<Session>,
     /// Unique number of the current connection.
     pub session: u64,
@@ -73,7 +73,7 @@ impl Client {
         let published = &online.expected.published;
         for (service, instance) in &self.desired {
             let is_published = published.get(service).is_some_and(|existing| {
-                existing.iter().any(|existing| existing.text() == instance.text())
+                existing.iter().any(|existing| existing.id() == instance.id())
             });
             if !is_published && !is_pending(service) && now_ms >= self.redo_ms {
                 return Some(Op::Register(service.clone(), instance.clone()));
@@ -100,30 +100,30 @@ impl Client {
 impl World {
     pub(super) fn perform_next_action(&mut self, client: usize) {
         let pause_ms = self.random.between(1, self.faults.pause_ms_max);
-        self.clock.at(self.clock.now_ms + pause_ms, Event::ClientStep(client));
+        self.clock.push(self.clock.now_ms + pause_ms, Event::ClientStep(client));
         if !self.healed && self.clients[client].watched_host.is_none() {
-            self.change_at_random(client);
+            self.change_desired_state(client);
         }
         self.send_requests(client);
     }
 
     pub(super) fn send_requests(&mut self, client: usize) {
         while let Some(op) = self.clients[client].next_op(self.clock.now_ms) {
-            self.call(client, op);
+            self.send_call(client, op);
         }
     }
 
-    fn change_at_random(&mut self, client: usize) {
+    fn change_desired_state(&mut self, client: usize) {
         let service = self.random.pick(&self.services);
         match self.random.below(100) {
-            0..14 => self.publish(client, &service),
-            14..20 => self.unpublish(client, &service),
+            0..14 => self.add_instance(client, &service),
+            14..20 => self.remove_instance(client, &service),
             20..35 => self.clients[client].subscribe(service),
             35..39 => _ = self.clients[client].subscriptions.remove(&service),
             39..41 => {
                 self.log(|_| format!("client {client} ends"));
                 for service in self.services.clone() {
-                    self.unpublish(client, &service);
+                    self.remove_instance(client, &service);
                 }
                 self.clients[client].subscriptions.clear();
                 self.disconnect(client);
@@ -135,17 +135,17 @@ impl World {
     }
 
     /// Gives a client a new instance of the service to register, replacing its previous one.
-    pub(super) fn publish(&mut self, client: usize, service: &ServiceKey) {
-        self.unpublish(client, service);
+    pub(super) fn add_instance(&mut self, client: usize, service: &ServiceKey) {
+        self.remove_instance(client, service);
         self.ports += 1;
         let ip = format!("10.1.0.{client}");
         let instance = Instance { ip, port: self.ports, cluster: "DEFAULT", enabled: true };
         self.clients[client].desired.insert(service.clone(), instance);
     }
 
-    pub(super) fn unpublish(&mut self, client: usize, service: &ServiceKey) {
+    pub(super) fn remove_instance(&mut self, client: usize, service: &ServiceKey) {
         if let Some(instance) = self.clients[client].desired.remove(service) {
-            self.oracle.record_withdrawal(&instance.text());
+            self.oracle.record_withdrawal(&instance.id());
         }
     }
 
@@ -162,7 +162,7 @@ impl World {
         let serving: Vec<usize> = serving.collect();
         let now_ms = self.clock.now_ms;
         if serving.is_empty() {
-            return self.clock.at(now_ms + 200, Event::Connect(client));
+            return self.clock.push(now_ms + 200, Event::Connect(client));
         }
         let host = self.random.pick(&serving);
         let Some(node) = &mut self.hosts[host].node else { return };
@@ -171,23 +171,23 @@ impl World {
         let conn = node.servers[usize::from(core.0)].accept(client);
         self.sessions += 1;
         let state = &mut self.clients[client];
-        (state.at, state.session, state.last_call_ms) = (Some(at), self.sessions, now_ms);
+        (state.node_run, state.session, state.last_call_ms) = (Some(at), self.sessions, now_ms);
         let mut online = Session::new(conn, core, now_ms);
         online.set_up = true;
         state.online = Some(online);
         if !state.confirmed.is_empty() && state.sdk != Sdk::FastReconnect {
             state.redo_ms = state.sdk.redo_at_ms(client, now_ms);
-            self.clock.at(state.redo_ms, Event::Redo(client));
+            self.clock.push(state.redo_ms, Event::Redo(client));
         }
         let client_version = state.sdk.client_version();
         let id_ms = EPOCH_MS + self.sessions;
         self.log(|_| format!("client {client} connects to node {host}"));
-        self.clock.at(now_ms, Event::Input { at, core, input: Input::Connected { conn, id_ms } });
+        self.clock.push(now_ms, Event::Input { at, core, input: Input::Connected { conn, id_ms } });
         self.send_input(client, Input::Setup { conn, abilities: false, client_version });
         self.send_requests(client);
     }
 
-    fn call(&mut self, client: usize, op: Op) {
+    fn send_call(&mut self, client: usize, op: Op) {
         let state = &mut self.clients[client];
         let Some(online) = &mut state.online else { return };
         state.last_call_ms = self.clock.now_ms;
@@ -202,10 +202,10 @@ impl World {
     fn send_input(&mut self, client: usize, input: Input) {
         let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.link_ms_max);
         let state = &mut self.clients[client];
-        let Some((online, at)) = state.online.as_mut().zip(state.at) else { return };
+        let Some((online, at)) = state.online.as_mut().zip(state.node_run) else { return };
         online.to_server_ms = online.to_server_ms.max(arrives_ms);
         let core = online.core;
-        self.clock.at(online.to_server_ms, Event::Input { at, core, input });
+        self.clock.push(online.to_server_ms, Event::Input { at, core, input });
     }
 
     pub(super) fn disconnect(&mut self, client: usize) {
@@ -223,13 +223,13 @@ impl World {
             state
                 .desired
                 .values()
-                .for_each(|instance| self.oracle.mark_lost(&instance.text(), now_ms));
+                .for_each(|instance| self.oracle.mark_lost(&instance.id(), now_ms));
             let at_ms = now_ms + self.reconnect_delay_ms(client);
-            self.clock.at(at_ms, Event::Connect(client));
+            self.clock.push(at_ms, Event::Connect(client));
         }
     }
 
-    pub(super) fn deliver(
+    pub(super) fn deliver_to_client(
         &mut self,
         client: usize,
         session: u64,
@@ -249,9 +249,9 @@ impl World {
             ServerMessage::Push(read) => (read, None),
         };
         let conn = online.conn;
-        let reaction = online.read(wire, &self.services);
+        let reaction = online.handle(wire, &self.services);
         let reaction = reaction.map_err(|text| format!("client {client}: {text}"))?;
-        let list = read.list().and_then(|list| {
+        let list = read.instance_list().and_then(|list| {
             let service = state.subscriptions.iter().find(|name| name.grouped() == list.grouped)?;
             Some((service.clone(), list))
         });
@@ -277,10 +277,10 @@ impl World {
     }
 
     fn on_confirmed(&mut self, client: usize, op: &Op) {
-        let (now_ms, lag_ms) = (self.clock.now_ms, self.lag_ms());
+        let (now_ms, lag_ms) = (self.clock.now_ms, self.replication_lag_ms());
         match op {
             Op::Register(service, instance) => {
-                let text = instance.text();
+                let text = instance.id();
                 self.summary.registrations += 1;
                 let propagation_ms = self.propagation_ms();
                 self.oracle.record_registration(&text, now_ms, propagation_ms);

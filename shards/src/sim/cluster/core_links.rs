@@ -72,27 +72,27 @@ impl World {
     fn transmit(&mut self, connection: Connection, packet: Packet) {
         let (now_ms, Connection { from, to, slots, .. }) = (self.clock.now_ms, connection);
         let (source, target) = if packet.is_for_receiver() { (from, to) } else { (to, from) };
-        let is_cut = self.links[source.host][target.host].is_cut(now_ms)
-            || self.links[from.host][to.host].is_cut_for(slots, now_ms);
+        let is_cut = self.control_links[source.host][target.host].is_cut(now_ms)
+            || self.control_links[from.host][to.host].is_cut_for(slots, now_ms);
         let delay_ms = self.random.between(0, self.faults.link_ms_max);
         if !is_cut && self.random.below(10_000) >= self.faults.losses_per_10k {
-            return self.schedule(now_ms + delay_ms, connection, packet);
+            return self.schedule_packet(now_ms + delay_ms, connection, packet);
         }
         self.summary.broken_links += 1;
         let mut noticed_ms = now_ms + if is_cut { PEER_TIMEOUT_MS } else { delay_ms };
         let is_setup = matches!(packet, Packet::Request | Packet::Accepted | Packet::Rejected);
         let failure = if is_setup { Packet::Rejected } else { Packet::Broken };
-        self.schedule(noticed_ms, connection, failure);
+        self.schedule_packet(noticed_ms, connection, failure);
         if matches!(packet, Packet::Message(_)) && !is_cut && self.random.percent(50) {
             noticed_ms += self.random.between(1, PEER_TIMEOUT_MS);
-            self.schedule(noticed_ms, connection, packet);
+            self.schedule_packet(noticed_ms, connection, packet);
         }
-        self.schedule(noticed_ms + 1, connection, Packet::Ended);
+        self.schedule_packet(noticed_ms + 1, connection, Packet::Ended);
     }
 
-    fn schedule(&mut self, at_ms: u64, connection: Connection, packet: Packet) {
+    fn schedule_packet(&mut self, at_ms: u64, connection: Connection, packet: Packet) {
         let at = if packet.is_for_receiver() { connection.to } else { connection.from };
-        self.clock.at(at_ms, Event::Packet { at, connection, packet });
+        self.clock.push(at_ms, Event::Packet { at, connection, packet });
     }
 
     pub(super) fn reset_link(&mut self, connection: Connection, packet: &Packet) {
@@ -107,7 +107,7 @@ impl World {
     pub(super) fn receive_packet(&mut self, at: NodeRun, connection: Connection, packet: Packet) {
         let (now_ms, Connection { number, link, slots, run, .. }) = (self.clock.now_ms, connection);
         self.log(|_| {
-            format!("node {}, link {number} for {slots:?}: {}", at.host, describe(&packet))
+            format!("node {}, link {number} for {slots:?}: {}", at.host, describe_packet(&packet))
         });
         let Some(node) = self.hosts[at.host].node.as_mut() else { return };
         let (tick_ms, core) = (node.tick_ms(now_ms), node.map.core_of_slot(slots.first.into()));
@@ -136,12 +136,12 @@ impl World {
             Packet::Broken => Some(LinkRequest::Close { link }),
         };
         if let Some(request) = request {
-            self.request_link(at.host, core, connection, request);
+            self.send_link_request(at.host, core, connection, request);
         }
         self.run_peer_actions(at.host);
     }
 
-    fn request_link(
+    fn send_link_request(
         &mut self,
         host: usize,
         core: Core,
@@ -151,7 +151,7 @@ impl World {
         self.request(host, Requester::Link { connection, core, request: Request::Link(request) });
     }
 
-    pub(super) fn link_replied(&mut self, at: NodeRun, connection: Connection, reply: LinkReply) {
+    pub(super) fn on_link_reply(&mut self, at: NodeRun, connection: Connection, reply: LinkReply) {
         let packet = match (reply, at == connection.from) {
             (LinkReply::Send(message), true) => Packet::Message(message),
             (LinkReply::Send(response), false) => Packet::Response(response),
@@ -163,9 +163,9 @@ impl World {
     }
 }
 
-fn describe(packet: &Packet) -> String {
+fn describe_packet(packet: &Packet) -> String {
     match packet {
-        Packet::Message(message) => super::rpc::describe(message),
+        Packet::Message(message) => super::rpc::describe_message(message),
         other => format!("{other:?}"),
     }
 }

@@ -91,13 +91,13 @@ impl Faults {
         }
     }
 
-    pub fn pause_ms(&self, random: &mut Random) -> u64 {
+    pub fn next_pause_ms(&self, random: &mut Random) -> u64 {
         // The minimum pause exceeds the time that clients need to reconnect to another node.
         let min_ms = if self.allows_reconnect_time { 18_000 } else { 100 };
         random.between(min_ms, self.fault_ms_max.max(min_ms))
     }
 
-    pub fn next(&self, random: &mut Random) -> Fault {
+    pub fn next_fault(&self, random: &mut Random) -> Fault {
         let ms = random.between(100, if self.allows_reconnect_time { 6_000 } else { 25_000 });
         match random.below(100) {
             0..7 => Fault::Redirect,

@@ -64,7 +64,7 @@ impl HttpClient {
     }
 
     /// Registers the same address in another cluster, so that each version is unique in the run.
-    fn change(&mut self) {
+    fn change_cluster(&mut self) {
         if let Some(cluster) = CLUSTERS.get(self.changes + 1) {
             self.changes += 1;
             self.instance.cluster = cluster;
@@ -98,7 +98,7 @@ impl World {
         let now_ms = self.clock.now_ms;
         let is_clear = self.faults.clocks_agree || now_ms >= self.disrupted_until_ms;
         let state = &mut self.http_clients[client];
-        let before = state.instance.text();
+        let before = state.instance.id();
         if !state.has_response {
             self.oracle.mark_lost(&before, now_ms);
             if !state.is_registered {
@@ -109,18 +109,18 @@ impl World {
             match self.random.below(100) {
                 0..6 if state.wants_registration => state.wants_registration = false,
                 0..40 if state.is_registered == state.wants_registration && is_clear => {
-                    state.change()
+                    state.change_cluster()
                 }
                 _ => {}
             }
-            if !state.wants_registration || state.instance.text() != before {
+            if !state.wants_registration || state.instance.id() != before {
                 self.oracle.record_withdrawal(&before);
             }
         }
         let (call, is_heartbeat) =
             (state.next_call(), state.is_registered && state.wants_registration);
         let pause_ms = if is_heartbeat { HEARTBEAT_MS } else { RETRY_MS };
-        self.clock.at(now_ms + pause_ms, Event::HttpCall(client));
+        self.clock.push(now_ms + pause_ms, Event::HttpCall(client));
         let serving: Vec<usize> = (0..self.hosts.len())
             .filter(|host| self.hosts[*host].node.as_ref().is_some_and(|node| node.is_serving()))
             .collect();
@@ -142,7 +142,7 @@ impl World {
         (state.attempt, state.preferred_host) = ((host, 0), state.preferred_host.and(Some(host)));
         let Some(node) = &self.hosts[host].node else { return };
         let at = NodeRun { host, incarnation: node.run.incarnation };
-        self.clock.at(now_ms + late_ms, Event::Call { at, client, number, call });
+        self.clock.push(now_ms + late_ms, Event::Call { at, client, number, call });
     }
 
     /// Repeats a failed heartbeat on the next server, as SDKs do.
@@ -158,7 +158,7 @@ impl World {
                     (NodeRun { host, incarnation: node.run.incarnation }, state.call);
                 return self
                     .clock
-                    .at(self.clock.now_ms + 1, Event::Call { at, client, number, call });
+                    .push(self.clock.now_ms + 1, Event::Call { at, client, number, call });
             }
         }
     }
@@ -178,12 +178,12 @@ impl World {
             _ => return self.fail_over(client),
         }
         state.has_response = true;
-        let text = state.instance.text();
+        let text = state.instance.id();
         let now_confirmed = state.is_registered.then(|| text.clone());
         let before = std::mem::replace(&mut state.confirmed, now_confirmed);
         let (is_registered, wants_registration) = (state.is_registered, state.wants_registration);
         let (now_ms, lag_ms, propagation_ms) =
-            (self.clock.now_ms, self.lag_ms(), self.propagation_ms());
+            (self.clock.now_ms, self.replication_lag_ms(), self.propagation_ms());
         if *result == CallResult::Done && wants_registration {
             self.http_clients[client].replicated_ms =
                 self.disrupted_until_ms.max(now_ms + propagation_ms);

@@ -8,7 +8,7 @@ use crate::sim::random::Random;
 pub const PEER_TIMEOUT_MS: u64 = 3_000;
 
 #[derive(Debug, Clone, Default)]
-pub struct Link {
+pub struct ControlLink {
     /// The connection in use; 0 if there is none.
     pub connection: u64,
     /// The incarnation of the node that accepted the connection.
@@ -29,7 +29,7 @@ pub enum SendOutcome {
     Lost { detected_ms: u64, late_ms: Option<u64> },
 }
 
-impl Link {
+impl ControlLink {
     /// Returns the connection to this incarnation of the other node, opening one if needed.
     pub fn connect(&mut self, incarnation: u64, connections: &mut u64) -> u64 {
         if self.connection == 0 || self.incarnation != incarnation {
@@ -40,7 +40,7 @@ impl Link {
     }
 
     /// Breaks the connection. Returns its number, and when the other node detects that.
-    pub fn end(&mut self, now_ms: u64) -> Option<(u64, u64)> {
+    pub fn disconnect(&mut self, now_ms: u64) -> Option<(u64, u64)> {
         let connection = std::mem::take(&mut self.connection);
         let silence_ms = if self.is_cut(now_ms) { PEER_TIMEOUT_MS } else { 0 };
         (connection != 0).then_some((connection, self.last_ms.max(now_ms + silence_ms) + 1))

@@ -28,17 +28,17 @@ impl World {
         self.run_until(SETUP_MS)?;
         self.oracle.is_strict = true;
         for _ in 0..DISRUPTIONS_PER_RUN {
-            self.disrupt()?;
+            self.run_random_disruption()?;
             let pause_ms = self.random.between(1_000, 20_000);
-            self.pause(pause_ms)?;
+            self.run_for(pause_ms)?;
         }
         // Wait until the instances retained for departed clients have expired.
         let until_ms = self.clock.now_ms + SLOW_REDO_MS + 30_000;
-        while let Err(text) = self.verify() {
+        while let Err(text) = self.verify_convergence() {
             if self.clock.now_ms >= until_ms {
                 return Err(text);
             }
-            self.pause(5_000)?;
+            self.run_for(5_000)?;
         }
         Ok(())
     }
@@ -57,94 +57,94 @@ impl World {
                 Sdk::Python,
                 Sdk::FastReconnect,
             ]);
-            self.publish(client, service);
+            self.add_instance(client, service);
         }
         for (http_client, service) in http_services.iter().enumerate() {
             self.http_clients[http_client] = HttpClient::new(service.clone(), http_client as u64);
             let host = self.random.below(self.hosts.len() as u64) as usize;
             self.http_clients[http_client].preferred_host = self.random.pick(&[None, Some(host)]);
-            self.clock.at(self.random.between(3_000, 5_000), Event::HttpCall(http_client));
+            self.clock.push(self.random.between(3_000, 5_000), Event::HttpCall(http_client));
         }
         for host in 0..self.hosts.len() {
-            self.clock.at(self.random.below(500), Event::Start { host });
+            self.clock.push(self.random.below(500), Event::Start { host });
             self.clients.push(Client::new_watcher(host, services.iter().cloned().collect()));
         }
         for client in 0..self.clients.len() {
-            self.clock.at(2_000, Event::Connect(client));
-            self.clock.at(2_000, Event::ClientStep(client));
+            self.clock.push(2_000, Event::Connect(client));
+            self.clock.push(2_000, Event::ClientStep(client));
         }
     }
 
-    fn disrupt(&mut self) -> Result<(), String> {
+    fn run_random_disruption(&mut self) -> Result<(), String> {
         let hosts = self.hosts.len();
         let host = self.random.below(hosts as u64) as usize;
         match self.random.below(100) {
             0..35 => {
                 for next in 0..self.random.between(3, 6) as usize {
-                    self.inject((host + next) % hosts, Fault::Stop);
-                    self.pause(RESTART_MS)?;
+                    self.inject_fault((host + next) % hosts, Fault::Stop);
+                    self.run_for(RESTART_MS)?;
                 }
             }
-            35..55 => self.inject(host, Fault::Redirect),
+            35..55 => self.inject_fault(host, Fault::Redirect),
             55..65 => {
                 let down_ms = self.random.below(40_000);
-                self.inject(host, Fault::Kill { down_ms });
-                self.pause(down_ms)?;
+                self.inject_fault(host, Fault::Kill { down_ms });
+                self.run_for(down_ms)?;
             }
-            65..80 => self.cut_links()?,
-            _ => self.partition(host)?,
+            65..80 => self.cut_core_links()?,
+            _ => self.partition_node(host)?,
         }
         // A provider deregisters, possibly before it has re-registered after the disruption.
         if self.random.percent(50) {
             let delay_ms = self.random.below(5_000);
-            self.pause(delay_ms)?;
+            self.run_for(delay_ms)?;
             let client = self.random.below(self.faults.clients) as usize;
-            self.unpublish(client, &self.services[client].clone());
+            self.remove_instance(client, &self.services[client].clone());
         }
         Ok(())
     }
 
     /// Partitions a node. Meanwhile clients may be redirected, or a node may restart.
-    fn partition(&mut self, host: usize) -> Result<(), String> {
+    fn partition_node(&mut self, host: usize) -> Result<(), String> {
         let ms = self.random.pick(&[20_000, 50_000, PARTITION_MS_MAX]);
         let ms = self.random.between(ms / 2, ms);
-        self.inject(host, Fault::Partition { sends: true, receives: true, ms });
-        self.pause(ms / 2)?;
+        self.inject_fault(host, Fault::Partition { sends: true, receives: true, ms });
+        self.run_for(ms / 2)?;
         let other = self.random.below(self.hosts.len() as u64) as usize;
         match self.random.below(3) {
-            0 => self.inject(other, Fault::Redirect),
-            1 => self.inject(other, Fault::Stop),
+            0 => self.inject_fault(other, Fault::Redirect),
+            1 => self.inject_fault(other, Fault::Stop),
             _ => {}
         }
-        self.pause(ms / 2)
+        self.run_for(ms / 2)
     }
 
     /// Makes a provider lose its node while the other nodes cannot replicate its service's slot.
-    fn cut_links(&mut self) -> Result<(), String> {
+    fn cut_core_links(&mut self) -> Result<(), String> {
         let client = self.random.below(self.faults.clients) as usize;
-        let Some(lost) = self.clients[client].at.map(|at| at.host) else { return Ok(()) };
+        let Some(lost) = self.clients[client].node_run.map(|at| at.host) else { return Ok(()) };
         let (slot, ms) = (self.services[client].slot() as u16, self.random.between(50_000, 70_000));
         for host in (0..self.hosts.len()).filter(|host| *host != lost) {
-            self.inject(host, Fault::CutLinks { slot, ms });
+            self.inject_fault(host, Fault::CutLinks { slot, ms });
         }
-        self.pause(RESTART_MS)?;
+        self.run_for(RESTART_MS)?;
         let fault = self.random.pick(&[Fault::Redirect, Fault::Stop, Fault::Kill { down_ms: 50 }]);
-        self.inject(lost, fault);
-        self.pause(ms)
+        self.inject_fault(lost, fault);
+        self.run_for(ms)
     }
 
-    fn pause(&mut self, ms: u64) -> Result<(), String> {
+    fn run_for(&mut self, ms: u64) -> Result<(), String> {
         self.run_until(self.clock.now_ms + ms)
     }
 
     /// Makes a node redirect all of its clients, as an unready node does.
-    pub(super) fn redirect(&mut self, host: usize) {
+    pub(super) fn redirect_clients(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.node(host).filter(|node| node.is_serving()) else { return };
         for core in (0..node.map.cores).map(Core) {
-            node.redirect(core, now_ms);
+            node.redirect_clients(core, now_ms);
         }
         self.summary.redirects += 1;
-        self.schedule_turns(host);
+        self.schedule_wakeups(host);
     }
 }

@@ -13,7 +13,7 @@ use crate::message::reset::{Redirect, RedirectScope};
 use crate::settings::{PlantedBug, Settings};
 use crate::shard::{DrainLimits, Shard};
 use crate::sim::cluster::core_links::Connection;
-use crate::sim::net::{CoreMessage, Net, ShardAddr};
+use crate::sim::net::{CoreMessage, ShardAddr, SimulatedQueues};
 use crate::sim::random::Random;
 use crate::sim::server::{Input, SimulatedCore};
 use crate::sim::world::EPOCH_MS;
@@ -67,14 +67,14 @@ pub struct FileTask {
 
 pub struct Node {
     pub run: RunId,
-    began_ms: u64,
+    started_ms: u64,
     pub ahead_ms: u64,
     pub map: CoreMap,
     pub servers: Vec<SimulatedCore>,
-    net: Net,
+    net: SimulatedQueues,
     pub peers: Peers,
     pub assessment: Assessment,
-    pub uses_links: bool,
+    pub uses_core_links: bool,
     pub phase: Phase,
     /// The expiry state of the last run's instances, while any are still listed.
     pub last_run: Option<Departure>,
@@ -107,14 +107,14 @@ impl Node {
         };
         Self {
             run,
-            began_ms,
+            started_ms: began_ms,
             ahead_ms,
             map,
             servers: (0..cores).map(server).collect(),
-            net: Net::new(map, None),
+            net: SimulatedQueues::new(map, None),
             peers,
             assessment: Assessment::default(),
-            uses_links: false,
+            uses_core_links: false,
             phase: Phase::Loading,
             last_run: None,
             serving_since_ms: 0,
@@ -128,11 +128,11 @@ impl Node {
 
     /// Converts simulated time to the node's monotonic and wall clocks.
     pub fn now(&self, now_ms: u64) -> Now {
-        Now { tick_ms: now_ms - self.began_ms, unix_ms: EPOCH_MS + now_ms + self.ahead_ms }
+        Now { tick_ms: now_ms - self.started_ms, unix_ms: EPOCH_MS + now_ms + self.ahead_ms }
     }
 
     pub fn tick_ms(&self, now_ms: u64) -> u64 {
-        now_ms - self.began_ms
+        now_ms - self.started_ms
     }
 
     pub fn is_serving(&self) -> bool {
@@ -145,7 +145,7 @@ impl Node {
     }
 
     /// Sends a call like the server's tasks do: via the Raft core, or via the core of a link.
-    pub fn call(&mut self, requester: Requester, call: Call, now_ms: u64) {
+    pub fn send_call(&mut self, requester: Requester, call: Call, now_ms: u64) {
         self.last_ticket += 1;
         let ticket = self.last_ticket;
         let core = if let Requester::Link { core, .. } = requester {
@@ -158,7 +158,7 @@ impl Node {
     }
 
     /// Starts loading the instances of the last run. Returns false if there are none.
-    pub fn load(&mut self, pages: Vec<Items>, now_ms: u64) -> bool {
+    pub fn load_last_run(&mut self, pages: Vec<Items>, now_ms: u64) -> bool {
         let mut task = FileTask::default();
         let peer = PeerId::PREVIOUS_RUN;
         if pages.iter().any(|items| !items.is_empty()) {
@@ -175,13 +175,13 @@ impl Node {
         }
         let has_steps = !task.steps.is_empty();
         self.file_task = has_steps.then_some(task);
-        self.next_step(now_ms);
+        self.advance_file_task(now_ms);
         has_steps
     }
 
-    pub fn redirect(&mut self, core: Core, now_ms: u64) {
+    pub fn redirect_clients(&mut self, core: Core, now_ms: u64) {
         let reset = Box::new(Redirect { clients: RedirectScope::Any(usize::MAX), to: None });
-        self.call(Requester::Redirect, Call::Reset { core, reset }, now_ms);
+        self.send_call(Requester::Redirect, Call::Reset { core, reset }, now_ms);
     }
 
     /// Begins to purge the expired instances of the last run.
@@ -201,26 +201,31 @@ impl Node {
         let steps = (0..self.map.cores).map(|core| (Core(core), purge.clone())).collect();
         self.file_task = Some(FileTask { steps, ..FileTask::default() });
         self.last_run = self.last_run.filter(|_| scope != PurgeScope::All);
-        self.next_step(now_ms);
+        self.advance_file_task(now_ms);
     }
 
-    pub fn save(&mut self, now_ms: u64) {
+    pub fn save_instances(&mut self, now_ms: u64) {
         let read = |core| (Core(core), Request::Published { from: 0 });
         let steps = (0..self.map.cores).map(read).collect();
         self.file_task = Some(FileTask { steps, writes: true, ..FileTask::default() });
-        self.next_step(now_ms);
+        self.advance_file_task(now_ms);
     }
 
-    fn next_step(&mut self, now_ms: u64) {
+    fn advance_file_task(&mut self, now_ms: u64) {
         let step = self.file_task.as_mut().and_then(|task| task.steps.pop_front());
         if let Some((core, request)) = step {
             let call = Call::Distro { core, request: Box::new(request.clone()) };
-            self.call(Requester::FileTask { core, request }, call, now_ms);
+            self.send_call(Requester::FileTask { core, request }, call, now_ms);
         }
     }
 
     /// Handles a core's reply to the file task. Returns the task if it is complete.
-    pub fn file_task_replied(&mut self, core: Core, reply: Reply, now_ms: u64) -> Option<FileTask> {
+    pub fn on_file_task_reply(
+        &mut self,
+        core: Core,
+        reply: Reply,
+        now_ms: u64,
+    ) -> Option<FileTask> {
         let task = self.file_task.as_mut()?;
         match reply {
             Reply::Slots { items, next } => {
@@ -251,12 +256,12 @@ impl Node {
         if task.steps.is_empty() {
             return self.file_task.take();
         }
-        self.next_step(now_ms);
+        self.advance_file_task(now_ms);
         None
     }
 
     /// Runs one event-loop iteration, in the reactor's order. Returns the effects leaving the node.
-    pub fn turn(
+    pub fn run_core_iteration(
         &mut self,
         core: Core,
         now_ms: u64,
@@ -270,13 +275,13 @@ impl Node {
         }
         for _ in 0..TURN_INPUTS {
             let server = &mut self.servers[at];
-            if let Some((from, message)) = self.net.take(server.addr, now_ms, random) {
-                server.shard.handle(now, message.message(from.core), &mut effects);
+            if let Some((from, message)) = self.net.receive_random(server.addr, now_ms, random) {
+                server.shard.handle(now, message.into_message(from.core), &mut effects);
             } else if let Some(input) = server.inbox.pop_front() {
                 if input.conn().is_some_and(|conn| server.client_of(conn).is_none()) {
                     continue;
                 }
-                server.shard.handle(now, input.message(), &mut effects);
+                server.shard.handle(now, input.to_message(), &mut effects);
                 if let Input::Disconnected { conn } = input {
                     server.release(conn);
                 }
@@ -306,7 +311,7 @@ impl Node {
     fn schedule_wake(&mut self, core: Core, now_ms: u64) {
         let server = &self.servers[usize::from(core.0)];
         let busy = !server.inbox.is_empty() || server.shard.has_work();
-        let wake_ms = server.shard.next_wake_ms().map(|tick_ms| tick_ms + self.began_ms);
+        let wake_ms = server.shard.next_wake_ms().map(|tick_ms| tick_ms + self.started_ms);
         let next = [busy.then_some(now_ms), wake_ms, self.net.next_arrival_ms(server.addr)];
         if let Some(next_ms) = next.into_iter().flatten().min() {
             self.wakeups.push((core, next_ms.max(now_ms + 1)));

@@ -43,24 +43,24 @@ impl World {
         self.summary.nodes = self.hosts.len() as u64;
         for host in 0..self.hosts.len() {
             let at_ms = self.random.below(2_000);
-            self.clock.at(at_ms, Event::Start { host });
+            self.clock.push(at_ms, Event::Start { host });
         }
         for client in 0..self.clients.len() {
             let at_ms = self.random.below(3_000);
-            self.clock.at(at_ms, Event::Connect(client));
-            self.clock.at(at_ms, Event::ClientStep(client));
+            self.clock.push(at_ms, Event::Connect(client));
+            self.clock.push(at_ms, Event::ClientStep(client));
         }
         for http_client in 0..self.http_clients.len() {
             let at_ms = self.random.below(5_000);
-            self.clock.at(at_ms, Event::HttpCall(http_client));
+            self.clock.push(at_ms, Event::HttpCall(http_client));
         }
         let first_ms = self.random.between(FIRST_FAULT_MS, 2 * FIRST_FAULT_MS);
-        self.clock.at(first_ms, Event::Fault);
+        self.clock.push(first_ms, Event::Fault);
         self.run_until(self.faults.chaos_ms)?;
-        self.heal();
+        self.end_faults();
         let healed_ms = self.clock.now_ms;
         self.run_until(healed_ms + SETTLE_MS)?;
-        while let Err(text) = self.verify() {
+        while let Err(text) = self.verify_convergence() {
             if self.clock.now_ms >= healed_ms + SETTLE_MS_MAX {
                 return Err(text);
             }
@@ -68,8 +68,8 @@ impl World {
         }
         let (client, service) = (0, self.random.pick(&self.services));
         self.log(|_| "a last change".to_owned());
-        self.publish(client, &service);
-        self.clock.at(self.clock.now_ms, Event::ClientStep(client));
+        self.add_instance(client, &service);
+        self.clock.push(self.clock.now_ms, Event::ClientStep(client));
         self.run_until(self.clock.now_ms + PROPAGATION_MS + 6 * self.faults.link_ms_max)?;
         self.verify_lists().map_err(|text| format!("after a last change: {text}"))
     }
@@ -79,12 +79,12 @@ impl World {
         let is_disrupted = self.clock.now_ms < self.disrupted_until_ms;
         match self.faults.losses_per_10k > 0 || is_disrupted {
             true => REPAIR_MS,
-            false => self.lag_ms(),
+            false => self.replication_lag_ms(),
         }
     }
 
     /// How long the other nodes may need to learn of a registration when there are no faults.
-    pub(super) fn lag_ms(&self) -> u64 {
+    pub(super) fn replication_lag_ms(&self) -> u64 {
         200 + 4 * self.faults.link_ms_max
     }
 
@@ -93,32 +93,32 @@ impl World {
             return;
         }
         let now_ms = self.clock.now_ms;
-        let next_ms = now_ms + self.faults.pause_ms(&mut self.random);
-        self.clock.at(next_ms, Event::Fault);
+        let next_ms = now_ms + self.faults.next_pause_ms(&mut self.random);
+        self.clock.push(next_ms, Event::Fault);
         let host = self.random.below(self.hosts.len() as u64) as usize;
-        let fault = self.faults.next(&mut self.random);
-        self.inject(host, fault);
+        let fault = self.faults.next_fault(&mut self.random);
+        self.inject_fault(host, fault);
     }
 
-    pub(super) fn inject(&mut self, host: usize, fault: Fault) {
+    pub(super) fn inject_fault(&mut self, host: usize, fault: Fault) {
         let now_ms = self.clock.now_ms;
         self.log(|_| format!("node {host}: {fault:?}"));
         let mut duration_ms = 0;
         match fault {
             Fault::Kill { down_ms } => {
                 duration_ms = down_ms;
-                self.kill(host);
-                self.clock.at(now_ms + down_ms, Event::Start { host });
+                self.kill_node(host);
+                self.clock.push(now_ms + down_ms, Event::Start { host });
             }
             Fault::KillAll => {
                 for host in 0..self.hosts.len() {
-                    self.kill(host);
+                    self.kill_node(host);
                     let down_ms = self.random.below(1_000);
-                    self.clock.at(now_ms + down_ms, Event::Start { host });
+                    self.clock.push(now_ms + down_ms, Event::Start { host });
                 }
             }
-            Fault::Redirect => self.redirect(host),
-            Fault::Stop => self.stop(host),
+            Fault::Redirect => self.redirect_clients(host),
+            Fault::Stop => self.stop_node(host),
             // An ongoing stall is left unchanged, or later events would overtake deferred ones.
             Fault::Stall { .. } if now_ms < self.hosts[host].stalled_until_ms => {}
             Fault::Stall { ms } => {
@@ -134,17 +134,17 @@ impl World {
                 self.summary.partitions += 1;
                 for other in (0..self.hosts.len()).filter(|other| *other != host) {
                     if sends {
-                        self.links[host][other].cut_until_ms = now_ms + ms;
+                        self.control_links[host][other].cut_until_ms = now_ms + ms;
                     }
                     if receives {
-                        self.links[other][host].cut_until_ms = now_ms + ms;
+                        self.control_links[other][host].cut_until_ms = now_ms + ms;
                     }
                 }
             }
             Fault::CutLinks { slot, ms } => {
                 duration_ms = ms;
                 let cut = (SlotRange { first: slot, end: slot + 1 }, now_ms + ms);
-                self.links[host].iter_mut().for_each(|link| link.cut_slots = Some(cut));
+                self.control_links[host].iter_mut().for_each(|link| link.cut_slots = Some(cut));
             }
             Fault::ClockJump { ms } => {
                 self.summary.clock_jumps += 1;
@@ -158,7 +158,7 @@ impl World {
         self.disrupted_until_ms = self.disrupted_until_ms.max(until_ms);
     }
 
-    fn kill(&mut self, host: usize) {
+    fn kill_node(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.hosts[host].crash(&mut self.random) else { return };
         self.summary.crashes += 1;
@@ -174,24 +174,24 @@ impl World {
         }
         for client in 0..self.clients.len() {
             let entry = &self.clients[client];
-            if entry.at != Some(at) || entry.online.is_none() {
+            if entry.node_run != Some(at) || entry.online.is_none() {
                 continue;
             }
             entry
                 .desired
                 .values()
-                .for_each(|instance| self.oracle.mark_lost(&instance.text(), now_ms));
+                .for_each(|instance| self.oracle.mark_lost(&instance.id(), now_ms));
             let after_ms = self.random.pick(&[0, 50, DETECTION_MS_MAX]);
             let after_ms = self.random.between(0, after_ms);
             let (session, wire) = (entry.session, ServerMessage::Lost);
-            self.clock.at(now_ms + after_ms, Event::Deliver { client, session, wire });
+            self.clock.push(now_ms + after_ms, Event::Deliver { client, session, wire });
         }
         for other in 0..self.hosts.len() {
-            let ended = self.links[host][other].end(now_ms);
+            let ended = self.control_links[host][other].disconnect(now_ms);
             let incarnation = self.node(other).map(|node| node.run.incarnation);
             if let Some(((connection, at_ms), incarnation)) = ended.zip(incarnation) {
                 let at = NodeRun { host: other, incarnation };
-                self.clock.at(at_ms, Event::PeerDisconnected { at, run, connection });
+                self.clock.push(at_ms, Event::PeerDisconnected { at, run, connection });
             }
         }
         let calls: Vec<u64> = self
@@ -204,7 +204,7 @@ impl World {
         self.calls.retain(|_, entry| entry.from != at);
     }
 
-    fn stop(&mut self, host: usize) {
+    fn stop_node(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.node(host).filter(|node| node.is_serving()) else { return };
         node.phase = Phase::Stopping;
@@ -214,31 +214,31 @@ impl World {
         }
         let at = NodeRun { host, incarnation: node.run.incarnation };
         self.summary.stops += 1;
-        self.clock.at(now_ms + DRAIN_MS, Event::End { at });
+        self.clock.push(now_ms + DRAIN_MS, Event::End { at });
         self.run_peer_actions(host);
     }
 
     pub(super) fn exit_and_restart(&mut self, host: usize) {
-        self.kill(host);
+        self.kill_node(host);
         let down_ms = self.random.below(2_000);
-        self.clock.at(self.clock.now_ms + down_ms, Event::Start { host });
+        self.clock.push(self.clock.now_ms + down_ms, Event::Start { host });
     }
 
     /// Ends all faults, and adds a client to each node that watches all services.
-    fn heal(&mut self) {
+    fn end_faults(&mut self) {
         self.log(|_| "heals".to_owned());
         let now_ms = self.clock.now_ms;
         self.healed = true;
         self.faults.heal();
-        for link in self.links.iter_mut().flatten() {
+        for link in self.control_links.iter_mut().flatten() {
             link.cut_until_ms = link.cut_until_ms.min(now_ms);
             link.cut_slots = None;
         }
         for host in 0..self.hosts.len() {
-            self.clock.at(now_ms + PEER_TIMEOUT_MS, Event::Start { host });
+            self.clock.push(now_ms + PEER_TIMEOUT_MS, Event::Start { host });
             self.clients.push(Client::new_watcher(host, self.services.iter().cloned().collect()));
-            self.clock.at(now_ms, Event::Connect(self.clients.len() - 1));
-            self.clock.at(now_ms, Event::ClientStep(self.clients.len() - 1));
+            self.clock.push(now_ms, Event::Connect(self.clients.len() - 1));
+            self.clock.push(now_ms, Event::ClientStep(self.clients.len() - 1));
         }
     }
 
@@ -249,10 +249,10 @@ impl World {
             .iter()
             .filter(|http| http.wants_registration && http.service == *service);
         let instances = clients.chain(http_clients.map(|http_client| &http_client.instance));
-        instances.map(|instance| instance.text()).collect()
+        instances.map(|instance| instance.id()).collect()
     }
 
-    pub(super) fn verify(&self) -> Result<(), String> {
+    pub(super) fn verify_convergence(&self) -> Result<(), String> {
         for (number, host) in self.hosts.iter().enumerate() {
             let node = host.node.as_ref().filter(|node| node.is_serving());
             let Some(node) = node else { return Err(format!("node {number} does not serve")) };
@@ -277,7 +277,7 @@ impl World {
                     return Err(format!(
                         "client {number} on node {:?} was last told {seen:?} of {service:?}, but \
                          there is {published:?}",
-                        client.at.map(|at| at.host)
+                        client.node_run.map(|at| at.host)
                     ));
                 }
                 let notified = client.notified.get(service);

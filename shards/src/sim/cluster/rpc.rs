@@ -36,30 +36,31 @@ impl World {
         self.calls.insert(call, PendingCall { from, to, awaited_response });
         self.summary.messages += 1;
         let Some(incarnation) = self.node(to).map(|node| node.run.incarnation) else {
-            let is_cut = self.links[host][to].is_cut(now_ms) || self.links[to][host].is_cut(now_ms);
+            let is_cut = self.control_links[host][to].is_cut(now_ms)
+                || self.control_links[to][host].is_cut(now_ms);
             return self.fail_call(call, now_ms + if is_cut { PEER_TIMEOUT_MS } else { 1 });
         };
         let is_call = matches!(awaited_response, AwaitedResponse::Call { .. });
         self.fail_call(call, now_ms + if is_call { FORWARD_TIMEOUT_MS } else { TIMEOUT_MS });
         let delay_ms = self.random.between(0, self.faults.link_ms_max);
         let is_lost = self.random.below(10_000) < self.faults.losses_per_10k;
-        let link = &mut self.links[host][to];
+        let link = &mut self.control_links[host][to];
         let connection = link.connect(incarnation, &mut self.connections);
         let (at, address) = (NodeRun { host: to, incarnation }, SimHost::address(host));
         let from = MessageSource { run, address, connection };
         match link.send(now_ms, delay_ms, is_lost, &mut self.random) {
             SendOutcome::Arrives { at_ms } => {
-                self.clock.at(at_ms, Event::MessageArrival { at, from, call, request });
+                self.clock.push(at_ms, Event::MessageArrival { at, from, call, request });
             }
             SendOutcome::Lost { detected_ms, late_ms } => {
                 self.summary.lost += 1;
                 self.fail_call(call, detected_ms);
                 if let Some(late_ms) = late_ms {
                     self.summary.late += 1;
-                    self.clock.at(late_ms, Event::MessageArrival { at, from, call, request });
+                    self.clock.push(late_ms, Event::MessageArrival { at, from, call, request });
                 }
                 let left_ms = late_ms.unwrap_or(now_ms).max(detected_ms) + 1;
-                self.clock.at(left_ms, Event::PeerDisconnected { at, run, connection });
+                self.clock.push(left_ms, Event::PeerDisconnected { at, run, connection });
             }
         }
     }
@@ -67,7 +68,7 @@ impl World {
     /// Schedules the failure of a call that gets no response by `at_ms`.
     pub(super) fn fail_call(&mut self, call: u64, at_ms: u64) {
         if let Some(pending) = self.calls.get(&call) {
-            self.clock.at(at_ms, Event::CallFailed { at: pending.from, call });
+            self.clock.push(at_ms, Event::CallFailed { at: pending.from, call });
         }
     }
 
@@ -87,7 +88,7 @@ impl World {
                     from.address,
                     from.run.incarnation,
                     from.connection,
-                    describe(message)
+                    describe_message(message)
                 )
             };
             self.log(line);
@@ -108,8 +109,8 @@ impl World {
         else {
             return;
         };
-        if self.links[host][from.host].is_cut(now_ms) {
-            self.links[from.host][host].connection = 0;
+        if self.control_links[host][from.host].is_cut(now_ms) {
+            self.control_links[from.host][host].connection = 0;
             return self.fail_call(call, now_ms + PEER_TIMEOUT_MS);
         }
         let Some(node) = self.node(host) else { return };
@@ -121,7 +122,7 @@ impl World {
             AwaitedResponse::Call { .. } => Reply::Call(response),
         };
         let at_ms = now_ms + self.random.between(0, self.faults.link_ms_max);
-        self.clock.at(at_ms, Event::Response { at: from, call, response });
+        self.clock.push(at_ms, Event::Response { at: from, call, response });
     }
 
     /// Handles the response to a node's call; `None` if the call failed.
@@ -151,7 +152,7 @@ impl World {
 }
 
 /// Formats a message's changes for the replay trace.
-pub(super) fn describe(message: &Bytes) -> String {
+pub(super) fn describe_message(message: &Bytes) -> String {
     let Some((items, digests)) = message::decode(message.clone()) else {
         return "what it cannot read".to_owned();
     };

@@ -47,17 +47,17 @@ impl World {
     pub(super) fn on_redirect(&mut self, client: usize) {
         match self.clients[client].sdk {
             Sdk::FastReconnect => self.disconnect(client),
-            Sdk::Java => self.switch_later(client),
+            Sdk::Java => self.schedule_switch(client),
             Sdk::Python => {}
         }
     }
 
     /// Runs a client's redo task, which registers its instances again.
-    pub(super) fn redo(&mut self, client: usize) {
+    pub(super) fn run_redo_task(&mut self, client: usize) {
         self.send_requests(client);
         let state = &self.clients[client];
         if state.sdk == Sdk::Python && state.online.is_some() && self.random.percent(10) {
-            self.switch_later(client);
+            self.schedule_switch(client);
         }
     }
 
@@ -68,19 +68,19 @@ impl World {
         self.random.between(1, longest_ms)
     }
 
-    pub(super) fn switch_later(&mut self, client: usize) {
+    pub(super) fn schedule_switch(&mut self, client: usize) {
         self.clients[client].is_switching = true;
         let at_ms = self.clock.now_ms + self.random.between(JAVA_CONNECT_MS.0, JAVA_CONNECT_MS.1);
-        self.clock.at(at_ms, Event::Switch(client));
+        self.clock.push(at_ms, Event::Switch(client));
     }
 
-    pub(super) fn switch(&mut self, client: usize) {
+    pub(super) fn switch_connection(&mut self, client: usize) {
         self.clients[client].is_switching = false;
         let was_closed = self.clients[client].online.is_none();
         self.disconnect(client);
         self.connect(client);
         if was_closed && self.clients[client].sdk == Sdk::Java {
-            self.switch_later(client);
+            self.schedule_switch(client);
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::sim::cluster::events::{AwaitedResponse, Event, NodeRun, PeerRequest};
 use crate::sim::cluster::faults::Faults;
 use crate::sim::cluster::host::Host;
 use crate::sim::cluster::http_clients::HttpClient;
-use crate::sim::cluster::links::Link;
+use crate::sim::cluster::links::ControlLink;
 use crate::sim::cluster::node::{FileTask, Node, Phase, Requester};
 use crate::sim::cluster::truth::Oracle;
 use crate::sim::random::Random;
@@ -47,7 +47,7 @@ pub struct World {
     pub clock: Clock<Event>,
     pub hosts: Vec<Host>,
     /// The control connections, indexed by sender and then by receiver.
-    pub links: Vec<Vec<Link>>,
+    pub control_links: Vec<Vec<ControlLink>>,
     pub connections: u64,
     pub calls: BTreeMap<u64, PendingCall>,
     pub last_call: u64,
@@ -78,7 +78,7 @@ impl World {
             hosts.map(|(number, cores)| Host::new(number, *cores, random.pick(ahead_ms))).collect();
         let http_numbers = 0..faults.http_clients;
         Self {
-            links: vec![vec![Link::default(); hosts.len()]; hosts.len()],
+            control_links: vec![vec![ControlLink::default(); hosts.len()]; hosts.len()],
             hosts,
             clients: (0..faults.clients).map(|_| Client::default()).collect(),
             http_clients: http_numbers
@@ -113,7 +113,7 @@ impl World {
     }
 
     pub(super) fn run_until(&mut self, until_ms: u64) -> Result<(), String> {
-        while let Some(event) = self.clock.next(until_ms) {
+        while let Some(event) = self.clock.next_event(until_ms) {
             self.dispatch(event)?;
         }
         Ok(())
@@ -128,43 +128,43 @@ impl World {
         if let Some(at) = event.target() {
             let host = &self.hosts[at.host];
             if host.node.as_ref().is_none_or(|node| node.run.incarnation != at.incarnation) {
-                self.reject(event);
+                self.drop_event_for_dead_node(event);
                 return Ok(());
             }
             if now_ms < host.stalled_until_ms {
-                self.clock.at(host.stalled_until_ms, event);
+                self.clock.push(host.stalled_until_ms, event);
                 return Ok(());
             }
         }
         match event {
-            Event::Turn { at, core } => return self.turn(at, core),
+            Event::Turn { at, core } => return self.run_core(at, core),
             Event::Input { at, core, input } => {
                 if let Some(node) = self.node(at.host) {
                     node.enqueue(core, input, now_ms);
                 }
-                self.schedule_turns(at.host);
+                self.schedule_wakeups(at.host);
             }
-            Event::Tick { at } => self.tick(at),
+            Event::Tick { at } => self.tick_node(at),
             Event::Save { at } => {
-                self.clock.at(now_ms + SAVE_MS, Event::Save { at });
+                self.clock.push(now_ms + SAVE_MS, Event::Save { at });
                 let node = self.node(at.host).filter(|node| node.file_task.is_none());
                 if let Some(node) = node.filter(|node_state| {
                     matches!(node_state.phase, Phase::Serving | Phase::Stopping)
                 }) {
-                    node.save(now_ms);
+                    node.save_instances(now_ms);
                 }
-                self.schedule_turns(at.host);
+                self.schedule_wakeups(at.host);
             }
             Event::Retry { at, requester } => {
                 self.request(at.host, requester);
-                self.schedule_turns(at.host);
+                self.schedule_wakeups(at.host);
             }
             Event::End { at } => self.exit_and_restart(at.host),
             Event::Call { at, client: client_index, number, call } => {
                 if let Some(node) = self.node(at.host) {
-                    node.call(Requester::HttpClient(client_index, number), call, now_ms);
+                    node.send_call(Requester::HttpClient(client_index, number), call, now_ms);
                 }
-                self.schedule_turns(at.host);
+                self.schedule_wakeups(at.host);
             }
             Event::MessageArrival { at, from, call, request } => {
                 self.on_peer_request(at, &from, call, request)
@@ -178,21 +178,21 @@ impl World {
             }
             Event::Response { at, call, response } => self.on_response(at, call, Some(response)),
             Event::CallFailed { at, call } => self.on_response(at, call, None),
-            Event::Start { host } => self.start(host),
+            Event::Start { host } => self.start_node(host),
             Event::Fault => self.inject_next_fault(),
             Event::ClientStep(client) => self.perform_next_action(client),
             Event::Connect(client) => self.connect(client),
-            Event::Switch(client) => self.switch(client),
-            Event::Redo(client) => self.redo(client),
+            Event::Switch(client) => self.switch_connection(client),
+            Event::Redo(client) => self.run_redo_task(client),
             Event::HttpCall(client_index) => self.send_http_call(client_index),
             Event::Deliver { client, session, wire } => {
-                return self.deliver(client, session, &wire);
+                return self.deliver_to_client(client, session, &wire);
             }
         }
         Ok(())
     }
 
-    fn reject(&mut self, event: Event) {
+    fn drop_event_for_dead_node(&mut self, event: Event) {
         match event {
             Event::MessageArrival { call, .. } => self.fail_call(call, self.clock.now_ms + 1),
             Event::Packet { connection, packet, .. } => self.reset_link(connection, &packet),
@@ -200,33 +200,33 @@ impl World {
         }
     }
 
-    pub(super) fn schedule_turns(&mut self, host: usize) {
+    pub(super) fn schedule_wakeups(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[host].node else { return };
         let at = NodeRun { host, incarnation: node.run.incarnation };
         for (core, at_ms) in std::mem::take(&mut node.wakeups) {
             let server = &mut node.servers[usize::from(core.0)];
             let at_ms = at_ms.max(now_ms);
-            if server.turn_ms.is_none_or(|planned| at_ms < planned) {
-                server.turn_ms = Some(at_ms);
-                self.clock.at(at_ms, Event::Turn { at, core });
+            if server.next_run_ms.is_none_or(|planned| at_ms < planned) {
+                server.next_run_ms = Some(at_ms);
+                self.clock.push(at_ms, Event::Turn { at, core });
             }
         }
     }
 
-    fn turn(&mut self, at: NodeRun, core: Core) -> Result<(), String> {
+    fn run_core(&mut self, at: NodeRun, core: Core) -> Result<(), String> {
         let now_ms = self.clock.now_ms;
         let Some(node) = &mut self.hosts[at.host].node else { return Ok(()) };
         let server = &mut node.servers[usize::from(core.0)];
         // Skip this event if an earlier wake-up has superseded it.
-        if server.turn_ms.is_none_or(|planned| planned > now_ms) {
+        if server.next_run_ms.is_none_or(|planned| planned > now_ms) {
             return Ok(());
         }
-        server.turn_ms = None;
-        for effect in node.turn(core, now_ms, &mut self.random)? {
+        server.next_run_ms = None;
+        for effect in node.run_core_iteration(core, now_ms, &mut self.random)? {
             self.apply_effect(at, core, effect)?;
         }
-        self.schedule_turns(at.host);
+        self.schedule_wakeups(at.host);
         Ok(())
     }
 
@@ -246,7 +246,7 @@ impl World {
                 self.log(|_| format!("node {} closes {conn:?}: {reason:?}", at.host));
                 self.send_to_client(at, conn, ServerMessage::Lost);
                 let input = Input::Disconnected { conn };
-                self.clock.at(self.clock.now_ms + 1, Event::Input { at, core, input });
+                self.clock.push(self.clock.now_ms + 1, Event::Input { at, core, input });
             }
             Effect::ApiReply { ticket, result } => self.on_call_result(at, ticket, result),
             other => return Err(format!("node {}: {other:?}, which nobody wants", at.host)),
@@ -260,7 +260,7 @@ impl World {
         conn: ConnKey,
         decoded: &DecodedMessage,
     ) -> Result<(), String> {
-        let Some(list) = decoded.list() else { return Ok(()) };
+        let Some(list) = decoded.instance_list() else { return Ok(()) };
         let service = self.services.iter().find(|name| name.grouped() == list.grouped);
         let Some(service) = service else { return Ok(()) };
         self.summary.lists += 1;
@@ -281,7 +281,7 @@ impl World {
         let client = node.servers[usize::from(conn.home.0.0)].client_of(conn);
         let Some(client) = client else { return };
         let state = &mut self.clients[client];
-        let is_same_run = state.at == Some(at);
+        let is_same_run = state.node_run == Some(at);
         let Some(online) =
             state.online.as_mut().filter(|online| is_same_run && online.conn == conn)
         else {
@@ -289,7 +289,7 @@ impl World {
         };
         online.to_client_ms = online.to_client_ms.max(self.clock.now_ms + delay_ms);
         let event = Event::Deliver { client, session: state.session, wire };
-        self.clock.at(online.to_client_ms, event);
+        self.clock.push(online.to_client_ms, event);
     }
 
     /// Sends a request to a core of a node, or retries it.
@@ -303,7 +303,7 @@ impl World {
         };
         let call = Call::Distro { core: *core, request: Box::new(request.clone()) };
         if let Some(node) = self.node(host) {
-            node.call(requester, call, now_ms);
+            node.send_call(requester, call, now_ms);
         }
     }
 
@@ -329,18 +329,18 @@ impl World {
                 self.run_peer_actions(at.host);
             }
             (Some(Requester::FileTask { core, .. }), CallResult::Distro(reply)) => {
-                if let Some(task) = node.file_task_replied(core, *reply, now_ms) {
-                    self.file_task_done(at.host, task);
+                if let Some(task) = node.on_file_task_reply(core, *reply, now_ms) {
+                    self.on_file_task_done(at.host, task);
                 }
             }
             (Some(Requester::Link { connection, .. }), CallResult::Distro(reply)) => {
                 if let Reply::Link(reply) = *reply {
-                    self.link_replied(at, connection, reply);
+                    self.on_link_reply(at, connection, reply);
                 }
             }
             (Some(Requester::Redirect), _) => {}
             (Some(requester), _) => {
-                self.clock.at(now_ms + BUSY_RETRY_MS, Event::Retry { at, requester })
+                self.clock.push(now_ms + BUSY_RETRY_MS, Event::Retry { at, requester })
             }
             (None, _) => {}
         }
@@ -400,10 +400,10 @@ impl World {
                 }
             }
         }
-        self.schedule_turns(host);
+        self.schedule_wakeups(host);
     }
 
-    fn start(&mut self, host: usize) {
+    fn start_node(&mut self, host: usize) {
         if self.hosts[host].node.is_some() {
             return;
         }
@@ -412,14 +412,14 @@ impl World {
         let state = &mut self.hosts[host];
         let file = state.file.clone();
         let node = state.start(incarnation, now_ms, bug);
-        let loads = node.load(file, now_ms);
+        let loads = node.load_last_run(file, now_ms);
         self.log(|_| format!("node {host} starts, life {incarnation}"));
         let at = NodeRun { host, incarnation };
-        self.clock.at(now_ms + SAVE_MS, Event::Save { at });
+        self.clock.push(now_ms + SAVE_MS, Event::Save { at });
         if !loads {
             self.start_sync(host);
         }
-        self.schedule_turns(host);
+        self.schedule_wakeups(host);
     }
 
     /// Begins the initial sync with the peers, once the instances of the last run are loaded.
@@ -433,27 +433,27 @@ impl World {
         node.peers.start(node.run.node);
         node.peers.set_addresses(since_ms, &others);
         let at = NodeRun { host, incarnation: node.run.incarnation };
-        self.clock.at(now_ms + TICK_MS, Event::Tick { at });
-        self.check_version(host);
+        self.clock.push(now_ms + TICK_MS, Event::Tick { at });
+        self.apply_cluster_version(host);
         self.run_peer_actions(host);
     }
 
     /// Enables core links once the node applies the new cluster version. Each node does so later
     /// than the previous one.
-    fn check_version(&mut self, host: usize) {
+    fn apply_cluster_version(&mut self, host: usize) {
         let applied_ms = self.faults.links_from_ms.saturating_add(host as u64 * VERSION_LAG_MS);
         let Some(node) = self.hosts[host].node.as_mut() else { return };
-        if self.clock.now_ms >= applied_ms && !std::mem::replace(&mut node.uses_links, true) {
+        if self.clock.now_ms >= applied_ms && !std::mem::replace(&mut node.uses_core_links, true) {
             node.peers.enable_core_links();
             self.summary.switches += u64::from(node.is_serving());
         }
     }
 
-    fn tick(&mut self, at: NodeRun) {
-        self.check_version(at.host);
-        self.assess(at.host);
+    fn tick_node(&mut self, at: NodeRun) {
+        self.apply_cluster_version(at.host);
+        self.assess_cluster(at.host);
         let now_ms = self.clock.now_ms;
-        self.clock.at(now_ms + TICK_MS, Event::Tick { at });
+        self.clock.push(now_ms + TICK_MS, Event::Tick { at });
         let Some(node) = self.node(at.host) else { return };
         let tick_ms = node.tick_ms(now_ms);
         node.peers.tick(tick_ms);
@@ -464,7 +464,7 @@ impl World {
                 node.phase = Phase::Clearing;
                 node.purge_last_run(PurgeScope::All, now_ms);
             } else {
-                self.serve(at.host, instances);
+                self.start_serving(at.host, instances);
             }
         } else if node.is_serving() && node.file_task.is_none() {
             node.expire_last_run(now_ms);
@@ -472,7 +472,7 @@ impl World {
         self.run_peer_actions(at.host);
     }
 
-    fn serve(&mut self, host: usize, instances: InstanceSync) {
+    fn start_serving(&mut self, host: usize, instances: InstanceSync) {
         let now_ms = self.clock.now_ms;
         self.log(|_| format!("node {host} serves"));
         let Some(node) = self.node(host) else { return };
@@ -484,11 +484,11 @@ impl World {
         }
     }
 
-    fn file_task_done(&mut self, host: usize, task: FileTask) {
+    fn on_file_task_done(&mut self, host: usize, task: FileTask) {
         let phase = self.node(host).map(|node| node.phase);
         match phase {
             Some(Phase::Loading) => self.start_sync(host),
-            Some(Phase::Clearing) => self.serve(host, InstanceSync::Complete),
+            Some(Phase::Clearing) => self.start_serving(host, InstanceSync::Complete),
             _ if task.writes => self.hosts[host].file = task.pages,
             _ => {}
         }

@@ -10,7 +10,7 @@ pub const GROUPS: [&str; 2] = ["G", "H"];
 /// Number of distinct service and config names. An instance's port / 10 is the index of its name.
 pub const NAMES: usize = 12;
 
-pub fn parts(name: usize) -> Parts<'static> {
+pub fn name_parts(name: usize) -> Parts<'static> {
     [NAMESPACES[name / 4], GROUPS[name / 2 % 2], ["x", "y"][name % 2]]
 }
 
@@ -36,9 +36,9 @@ impl Model {
         self.records.push(edit);
     }
 
-    fn link(&self, kind: Kind, name: usize) -> Option<&Link> {
+    fn matching_link(&self, kind: Kind, name: usize) -> Option<&Link> {
         let links = self.records.iter().filter_map(|record| match record {
-            Edit::PutLink { link } if covers(&link.header, kind, parts(name)) => Some(link),
+            Edit::PutLink { link } if covers(&link.header, kind, name_parts(name)) => Some(link),
             _ => None,
         });
         links.max_by_key(|link| (link.header.pattern != "*", link.header.group != "*"))
@@ -46,8 +46,8 @@ impl Model {
 
     /// Returns the index of the name, followed by those of the sources that are exported to it.
     pub fn name_and_sources(&self, kind: Kind, name: usize) -> Vec<usize> {
-        let ([consumer, group, item], mut layers) = (parts(name), vec![name]);
-        for source in self.link(kind, name).iter().flat_map(|link| &link.sources) {
+        let ([consumer, group, item], mut layers) = (name_parts(name), vec![name]);
+        for source in self.matching_link(kind, name).iter().flat_map(|link| &link.sources) {
             let group = if source.group.is_empty() { group } else { &source.group };
             let source = [&source.namespace, group, item];
             let consents = |record: &Edit| {
@@ -55,7 +55,7 @@ impl Model {
                 covers(&export.header, kind, source) && export.consumers.contains(&consumer.into())
             };
             if self.records.iter().any(consents) {
-                layers.extend((0..NAMES).find(|other| parts(*other) == source));
+                layers.extend((0..NAMES).find(|other| name_parts(*other) == source));
             }
         }
         layers
@@ -65,8 +65,9 @@ impl Model {
         self.instances.keys().copied().filter(|port| port / 10 == name).collect()
     }
 
-    pub fn ports(&self, name: usize) -> BTreeSet<usize> {
-        let fallback = self.link(Kind::Service, name).filter(|link| link.mode == Mode::Fallback);
+    pub fn expected_ports(&self, name: usize) -> BTreeSet<usize> {
+        let fallback =
+            self.matching_link(Kind::Service, name).filter(|link| link.mode == Mode::Fallback);
         let mut ports = BTreeSet::new();
         for layer in self.name_and_sources(Kind::Service, name) {
             let healthy = ports.iter().filter(|port| self.instances[*port]).count();
@@ -77,7 +78,7 @@ impl Model {
         ports
     }
 
-    pub fn content(&self, name: usize) -> Option<&String> {
+    pub fn expected_content(&self, name: usize) -> Option<&String> {
         let layers = self.name_and_sources(Kind::Config, name);
         layers.iter().find_map(|layer| self.beta.get(layer).or(self.formal.get(layer)))
     }

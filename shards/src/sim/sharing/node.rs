@@ -12,7 +12,7 @@ use crate::message::effect::{Effect, Effects};
 use crate::message::result::CallResult;
 use crate::settings::Settings;
 use crate::shard::{DrainLimits, Shard};
-use crate::sim::net::{CoreMessage, Net, ShardAddr};
+use crate::sim::net::{CoreMessage, ShardAddr, SimulatedQueues};
 use crate::sim::random::Random;
 use crate::sim::server::Input;
 use crate::time::Now;
@@ -29,7 +29,7 @@ pub struct Node {
     /// Responses and pushes that their clients have not read.
     pub received: VecDeque<(ConnKey, Body)>,
     pub results: BTreeMap<u32, CallResult>,
-    net: Net,
+    net: SimulatedQueues,
     /// The messages from the Raft group to the Raft core.
     applied: VecDeque<Message<'static>>,
     last_id: u32,
@@ -56,7 +56,7 @@ impl Node {
             state: ReplicatedState::new(tables.clone()),
             received: VecDeque::new(),
             results: BTreeMap::new(),
-            net: Net::new(map, queues),
+            net: SimulatedQueues::new(map, queues),
             applied: VecDeque::new(),
             last_id: 0,
         };
@@ -79,12 +79,12 @@ impl Node {
         let conn = ConnKey { home: Home(self.random_core()), slot: self.last_id, generation: 1 };
         let setup =
             Input::Setup { conn, abilities: false, client_version: "Nacos-Java-Client:v3.1.1" };
-        self.handle(conn.home.0, Input::Connected { conn, id_ms: conn.slot.into() }.message());
-        self.handle(conn.home.0, setup.message());
+        self.handle(conn.home.0, Input::Connected { conn, id_ms: conn.slot.into() }.to_message());
+        self.handle(conn.home.0, setup.to_message());
         conn
     }
 
-    pub fn request(&mut self, conn: ConnKey, kind: Kind, body: &Value) {
+    pub fn send_request(&mut self, conn: ConnKey, kind: Kind, body: &Value) {
         let body = body.to_string();
         let request = Ok(Request::parse(kind, body.as_bytes()).expect("a valid request"));
         let call = Message::Call { conn, stream: 1, app: None, tag: None, author: None, request };
@@ -109,7 +109,7 @@ impl Node {
     pub fn handle(&mut self, core: Core, message: Message<'_>) {
         let (now, mut effects) = (self.now(), Effects::default());
         self.shards[usize::from(core.0)].handle(now, message, &mut effects);
-        self.execute(core, effects);
+        self.apply_effects(core, effects);
     }
 
     /// Runs one loop iteration on some cores. As in the server, a core without work sleeps.
@@ -129,9 +129,9 @@ impl Node {
                 self.handle(core, message);
             }
             while let Some((from, message)) =
-                self.net.take(addr(core), now.tick_ms, &mut self.random)
+                self.net.receive_random(addr(core), now.tick_ms, &mut self.random)
             {
-                self.handle(core, message.message(from.core));
+                self.handle(core, message.into_message(from.core));
             }
             let capacity = |to| self.net.change_capacity(addr(core), addr(Core(to as u16)));
             let changes: Vec<_> = (0..self.shards.len()).map(capacity).collect();
@@ -140,11 +140,11 @@ impl Node {
                 shard.tick(now, &mut effects);
                 shard.drain(now, DrainLimits { changes: &changes, pushes: 16 }, &mut effects);
             }
-            self.execute(core, effects);
+            self.apply_effects(core, effects);
         }
     }
 
-    fn execute(&mut self, core: Core, effects: Effects) {
+    fn apply_effects(&mut self, core: Core, effects: Effects) {
         for effect in effects.list {
             match effect {
                 Effect::CoreRequest { to, core_request } => {
