@@ -19,7 +19,7 @@ fn main() -> ExitCode {
     if cfg!(target_feature = "crt-static") {
         names::use_built_in_name_services();
     }
-    match serve() {
+    match run_command() {
         Ok(code) => code,
         Err(failure) => {
             eprintln!("nacre: {}", nacre_runtime::escape::output(&failure.text));
@@ -28,7 +28,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn serve() -> Result<ExitCode, FatalError> {
+fn run_command() -> Result<ExitCode, FatalError> {
     let command = Command::parse();
     let environment = source::environment();
     if let Some(subcommand) = &command.subcommand {
