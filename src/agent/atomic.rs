@@ -20,16 +20,16 @@ const ACL_BYTES_MAX: usize = 64 << 10;
 
 /// The mode and owner of a file. Unset fields are copied from the replaced file.
 #[derive(Debug, Clone, Copy)]
-pub struct Attributes {
+pub struct FileAttributes {
     pub mode: Option<u32>,
     pub owner: Option<(u32, u32)>,
 }
 
-pub struct Replacement {
+pub struct FileReplacement {
     pub target: PathBuf,
     content: Vec<u8>,
-    requested: Attributes,
-    old: Attributes,
+    requested: FileAttributes,
+    old: FileAttributes,
 }
 
 /// A fully written and synced temporary file, ready to replace the target.
@@ -72,15 +72,19 @@ pub fn parent_dir(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
 }
 
-impl Replacement {
+impl FileReplacement {
     /// Returns `None` if the target already has this content and these attributes.
-    pub fn new(target: &Path, content: Vec<u8>, requested: Attributes) -> io::Result<Option<Self>> {
+    pub fn new(
+        target: &Path,
+        content: Vec<u8>,
+        requested: FileAttributes,
+    ) -> io::Result<Option<Self>> {
         let target = resolve(target)?;
         let metadata = fs::metadata(&target).ok();
         if metadata.as_ref().is_some_and(|old| !old.is_file()) {
             return Err(io::Error::other("the path is not a regular file"));
         }
-        let old = Attributes {
+        let old = FileAttributes {
             mode: metadata.as_ref().map(|old| old.mode() & 0o777),
             owner: metadata.as_ref().map(|old| (old.uid(), old.gid())),
         };
@@ -91,7 +95,7 @@ impl Replacement {
         Ok((!is_equal).then_some(Self { target, content, requested, old }))
     }
 
-    pub fn write(&self) -> io::Result<PreparedFile> {
+    pub fn prepare(&self) -> io::Result<PreparedFile> {
         let (target, directory) = (self.target.clone(), parent_dir(&self.target));
         fs::create_dir_all(directory)?;
         let mut options = File::options();
@@ -104,13 +108,13 @@ impl Replacement {
                 (options.create_new(true).open(&path)?, Some(TempPath(path)))
             }
         };
-        self.fill(&file, Some(&target))?;
+        self.write_to(&file, Some(&target))?;
         file.sync_all()?;
         Ok(PreparedFile { file, name, target })
     }
 
     /// Gives a new file the content, the owner, the mode, and the ACL of `acl_source`.
-    pub fn fill(&self, mut file: &File, acl_source: Option<&Path>) -> io::Result<()> {
+    pub fn write_to(&self, mut file: &File, acl_source: Option<&Path>) -> io::Result<()> {
         file.write_all(&self.content)?;
         if let Some((user, group)) = self.requested.owner.or(self.old.owner) {
             // Only root may keep another user as the owner, but a group member may keep the group.
@@ -184,7 +188,7 @@ impl Drop for TempPath {
 }
 
 /// Removes the temporary files for `target` that a killed agent has left.
-pub fn remove_leftovers(target: &Path) {
+pub fn remove_stale_temp_files(target: &Path) {
     let Ok(target) = resolve(target) else { return };
     let name = target.file_name().unwrap_or_default().as_encoded_bytes();
     for entry in fs::read_dir(parent_dir(&target)).into_iter().flatten().flatten() {

@@ -1,7 +1,7 @@
 //! The agent's disk cache of configs and services. README.md describes the format.
 
 use crate::LOG;
-use crate::atomic::{self, Attributes, Replacement};
+use crate::atomic::{self, FileAttributes, FileReplacement};
 use crate::backoff::Backoff;
 use crate::context::Context;
 use crate::report::Component;
@@ -76,18 +76,18 @@ fn encode_header(body: &[u8]) -> String {
 /// Returns true if the file is not an agent cache of any version, not even a truncated one.
 pub fn is_unrelated_file(path: &Path) -> bool {
     let (name, mut start) = (MAGIC.trim_end_matches(char::is_numeric).as_bytes(), Vec::new());
-    let read = File::open(path).and_then(|it| it.take(name.len() as u64).read_to_end(&mut start));
-    read.is_ok() && !name.starts_with(&start)
+    let result = File::open(path).and_then(|it| it.take(name.len() as u64).read_to_end(&mut start));
+    result.is_ok() && !name.starts_with(&start)
 }
 
 /// Fills the store from the cache. An unusable cache is reported and ignored.
 pub fn load(context: &Context) {
     let Some(path) = &context.settings.cache else { return };
     let (store, subject) = (&context.store, path.display().to_string());
-    match read(path, &CacheOrigin::new(&context.settings.connection)) {
+    match read_snapshot(path, &CacheOrigin::new(&context.settings.connection)) {
         Ok(snapshot) => {
-            restore(&store.configs, snapshot.configs);
-            restore(&store.services, snapshot.services);
+            restore_slots(&store.configs, snapshot.configs);
+            restore_slots(&store.services, snapshot.services);
             store.accepted.replace(store.values(store.configs.keys(), store.services.keys()));
             store.set_current_at_unix_ms(snapshot.current_at_unix_ms);
             let age_seconds = store.age_seconds();
@@ -100,7 +100,7 @@ pub fn load(context: &Context) {
     }
 }
 
-fn read(
+fn read_snapshot(
     path: &Path,
     origin: &CacheOrigin,
 ) -> Result<Snapshot<Option<Config>, Vec<Instance>>, LoadError> {
@@ -117,7 +117,7 @@ fn read(
     if snapshot.origin.matches(origin) { Ok(snapshot) } else { Err(LoadError::OtherSettings) }
 }
 
-fn restore<T>(slots: &BTreeMap<Key, Slot<T>>, mut values: BTreeMap<String, T>) {
+fn restore_slots<T>(slots: &BTreeMap<Key, Slot<T>>, mut values: BTreeMap<String, T>) {
     for (key, slot) in slots {
         let value = values.remove(&key.to_string());
         slot.send_replace(
@@ -146,14 +146,14 @@ pub async fn save(context: &Context) -> bool {
     let Some(path) = context.settings.cache.clone() else { return true };
     // Hold the lock while writing, so that an older snapshot cannot overwrite a newer one.
     let _permit = context.cache_lock.lock().await;
-    let (subject, body) = (path.display().to_string(), encode(context));
+    let (subject, body) = (path.display().to_string(), encode_snapshot(context));
     let write = move || {
         let body = body?;
         let content = [encode_header(&body).as_bytes(), &body].concat();
         let owner = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
-        let attributes = Attributes { mode: Some(0o600), owner: Some(owner) };
-        Replacement::new(&path, content, attributes)?
-            .map_or(Ok(()), |it| it.write()?.commit()?.sync_all())
+        let attributes = FileAttributes { mode: Some(0o600), owner: Some(owner) };
+        FileReplacement::new(&path, content, attributes)?
+            .map_or(Ok(()), |it| it.prepare()?.commit()?.sync_all())
     };
     let result = atomic::run_blocking(write).await;
     match &result {
@@ -165,7 +165,7 @@ pub async fn save(context: &Context) -> bool {
 
 /// Serializes the cache. Data that feeds files or the environment is stored as last accepted, so
 /// that the application can start even if the current data is invalid or deleted.
-fn encode(context: &Context) -> serde_json::Result<Vec<u8>> {
+fn encode_snapshot(context: &Context) -> serde_json::Result<Vec<u8>> {
     let (settings, store) = (&context.settings, &context.store);
     let (config_inputs, service_inputs) = (settings.config_inputs(), settings.service_inputs());
     let Values { mut configs, mut services } = store.values(

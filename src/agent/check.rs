@@ -68,12 +68,12 @@ pub async fn run_checks(context: Rc<Context>, index: usize) {
         tokio::select! {
             biased;
             () = until(&context.is_active, |is_active| !is_active) => {}
-            () = monitor(&context, index) => {}
+            () = monitor_health(&context, index) => {}
         }
     }
 }
 
-async fn monitor(context: &Context, index: usize) {
+async fn monitor_health(context: &Context, index: usize) {
     let service = &context.settings.services[index];
     let (mut successes, mut failures, mut is_healthy) = (0_u32, 0_u32, None);
     loop {

@@ -36,12 +36,12 @@ pub async fn supervise(
     loop {
         // Keep the last good environment if its config was deleted or is invalid.
         environment = current_environment(context, child).unwrap_or(environment);
-        let process = start(context, child, &environment)?;
+        let process = spawn_child(context, child, &environment)?;
         let status = tokio::select! {
             biased;
             status = process.wait() => Some(status),
             () = signals.wait_for_stop(1) => None,
-            () = signals.forward(&process) => None,
+            () = signals.forward_to(&process) => None,
             () = wait_for_restart(context, child, &process, &environment) => None,
         };
         let leave = async {
@@ -54,7 +54,7 @@ pub async fn supervise(
             () = leave => {}
             () = signals.wait_for_stop(2) => {}
         }
-        let stopped = stop(child, &process).await;
+        let stopped = stop_child(child, &process).await;
         if status.is_some() || signals.is_stopping() {
             tracing::info!(target: LOG, status = %stopped, "the child has exited");
             let was_stopped =
@@ -77,7 +77,8 @@ async fn wait_for_inputs(context: &Context, child: &ChildSettings) -> Environmen
     }
     // Fall back to the last accepted config: a deleted or invalid one must not be worse than an
     // unreachable server.
-    let accepted = || variables(&context.store.accepted.borrow(), child.env.as_ref()?, child).ok();
+    let accepted =
+        || environment_from(&context.store.accepted.borrow(), child.env.as_ref()?, child).ok();
     loop {
         if let Some(environment) = current_environment(context, child).or_else(accepted) {
             return environment;
@@ -90,7 +91,7 @@ async fn wait_for_inputs(context: &Context, child: &ChildSettings) -> Environmen
 fn current_environment(context: &Context, child: &ChildSettings) -> Option<Environment> {
     let Some(key) = &child.env else { return Some(Environment::new()) };
     let values = context.store.values([key], []);
-    let result = variables(&values, key, child);
+    let result = environment_from(&values, key, child);
     match &result {
         Ok(_) => {
             context.report.clear(Component::Environment, &key.to_string());
@@ -108,7 +109,7 @@ fn current_environment(context: &Context, child: &ChildSettings) -> Option<Envir
     result.ok()
 }
 
-fn variables(
+fn environment_from(
     values: &Values,
     key: &Key,
     child: &ChildSettings,
@@ -118,7 +119,7 @@ fn variables(
     environment::variables(&key.name, config, &child.env_prefix)
 }
 
-fn start(
+fn spawn_child(
     context: &Context,
     child: &ChildSettings,
     environment: &Environment,
@@ -178,7 +179,7 @@ fn wait_for_restart(
 }
 
 /// Stops the child's whole process group, even if the child itself has already exited.
-async fn stop(child: &ChildSettings, process: &Process) -> ExitStatus {
+async fn stop_child(child: &ChildSettings, process: &Process) -> ExitStatus {
     process.signal_group(child.stop_signal);
     let ended = async {
         process.wait().await;

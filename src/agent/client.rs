@@ -103,7 +103,7 @@ impl Client {
         *self.local_ip.get_or_init(|| connection.local_ip)
     }
 
-    pub async fn connection(&self) -> Rc<Connection> {
+    pub async fn wait_for_connection(&self) -> Rc<Connection> {
         let mut current = self.current.subscribe();
         loop {
             if let Some(connection) = current.borrow_and_update().clone() {
@@ -166,7 +166,7 @@ impl Client {
         accepts_unready: bool,
     ) -> Result<std::convert::Infallible, CallError> {
         let authority = self.servers()[connection.server_index].endpoint.authority();
-        match self.health(&connection).await? {
+        match self.check_health(&connection).await? {
             Health::NotServing if !accepts_unready => return Err(CallError::NotServing),
             Health::NoQuorum if !accepts_unready => {
                 timeout(FAILOVER_PROBE_TIMEOUT, self.fail_if_other_has_quorum(&connection))
@@ -182,7 +182,7 @@ impl Client {
         let (mut next_probe, mut backoff) = (Instant::now(), Backoff::long());
         loop {
             sleep(KEEPALIVE_INTERVAL).await;
-            let health = self.health(&connection).await?;
+            let health = self.check_health(&connection).await?;
             let is_usable = health != Health::NotServing && !connection.has_failed_call.get();
             if !is_usable && self.servers().len() > 1 {
                 return Err(CallError::NotServing);
@@ -203,7 +203,7 @@ impl Client {
     /// Returns an error, which triggers a failover, if another server has a quorum.
     async fn fail_if_other_has_quorum(&self, current: &Connection) -> Result<(), CallError> {
         for server in (0..self.servers().len()).filter(|it| *it != current.server_index) {
-            let probe = self.with_connection(server, async |other| self.health(&other).await);
+            let probe = self.with_connection(server, async |other| self.check_health(&other).await);
             if probe.await.is_ok_and(|health| health == Health::Serving) {
                 return Err(CallError::NoQuorum);
             }
@@ -211,7 +211,7 @@ impl Client {
         Ok(())
     }
 
-    async fn health(&self, connection: &Connection) -> Result<Health, CallError> {
+    async fn check_health(&self, connection: &Connection) -> Result<Health, CallError> {
         let if_serving = match self.is_serving(connection, QUORUM_SERVICE).await {
             Ok(true) => return Ok(Health::Serving),
             Ok(false) => Health::NoQuorum,
@@ -274,7 +274,7 @@ impl Client {
     }
 
     /// Passes the responses of a streaming call to `read` until the call fails.
-    pub async fn stream(
+    pub async fn call_streaming(
         &self,
         connection: &Connection,
         path: &'static str,

@@ -18,14 +18,14 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
-use writer::Writer;
+use writer::FileUpdater;
 
 /// Starts a task for each file and for each distinct reload command.
-pub fn start(context: &Rc<Context>) -> Vec<Rc<Reloader>> {
+pub fn spawn_file_tasks(context: &Rc<Context>) -> Vec<Rc<Reloader>> {
     let mut reloaders: Vec<Rc<Reloader>> = Vec::new();
     for (index, file) in context.settings.files.iter().enumerate() {
-        atomic::remove_leftovers(&file.path);
-        staging::remove_leftovers(&file.path);
+        atomic::remove_stale_temp_files(&file.path);
+        staging::remove_stale_directories(&file.path);
         let reloader = file.reload.as_ref().map(|command| {
             reloaders.iter().find(|it| it.command == *command).cloned().unwrap_or_else(|| {
                 let subject = file.path.display().to_string();
@@ -35,9 +35,9 @@ pub fn start(context: &Rc<Context>) -> Vec<Rc<Reloader>> {
                 reloader
             })
         });
-        let is_due = reload::is_due(&file.path) && *context.is_active.borrow();
+        let is_due = reload::has_reload_marker(&file.path) && *context.is_active.borrow();
         if let Some(reloader) = reloader.as_ref().filter(|_| is_due) {
-            reloader.request(&file.path);
+            reloader.request_reload(&file.path);
         }
         let changes = Rc::new(Notify::new());
         // The first update compares the file with the cache, before a server has responded.
@@ -71,7 +71,7 @@ async fn keep_updated(
 ) {
     let (file, reloader) = (&context.settings.files[index], reloader.as_deref());
     let (subject, mut backoff) = (file.path.display().to_string(), Backoff::long());
-    let (mut writer, mut retry_delay) = (Writer::new(&context, file, reloader), Duration::MAX);
+    let (mut writer, mut retry_delay) = (FileUpdater::new(&context, file, reloader), Duration::MAX);
     loop {
         let has_changed = timeout(retry_delay, changes.notified()).await.is_ok();
         let _update = reloader.map(Reloader::begin_update);

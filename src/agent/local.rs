@@ -25,7 +25,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Timeout for a client to send a request or to read a response.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub fn start(context: &Rc<Context>) -> Result<(), Error> {
+pub fn start_listeners(context: &Rc<Context>) -> Result<(), Error> {
     let (local, permits) = (&context.settings.local, Arc::new(Semaphore::new(CONNECTIONS_MAX)));
     if let Some(address) = local.http {
         listen(context, address, &permits, |context, stream| http::serve(context, stream, true))?;
@@ -86,7 +86,7 @@ fn listen<F: Future + 'static>(
 }
 
 /// Returns a slot's value. Waits briefly if it has none yet, as a client may start with the agent.
-async fn load<T>(context: &Context, slot: &Slot<T>) -> Option<Rc<T>> {
+async fn wait_for_value<T>(context: &Context, slot: &Slot<T>) -> Option<Rc<T>> {
     let arrival = async {
         tokio::select! {
             () = until(slot, Option::is_some) => {}

@@ -60,6 +60,6 @@ pub fn flush() {
     }
 }
 
-pub fn take_dropped() -> u64 {
+pub fn take_dropped_count() -> u64 {
     DROPPED_LINES.swap(0, Ordering::Relaxed)
 }

@@ -59,16 +59,16 @@ pub fn is_registered(context: &Context, index: usize) -> bool {
 
 pub async fn keep_registered(context: Rc<Context>, index: usize) {
     loop {
-        let connection = context.client.connection().await;
+        let connection = context.client.wait_for_connection().await;
         tokio::select! {
             biased;
             () = context.client.wait_replaced(&connection) => {}
-            () = maintain_on_connection(&context, index, &connection) => {}
+            () = maintain_registration(&context, index, &connection) => {}
         }
     }
 }
 
-async fn maintain_on_connection(context: &Context, index: usize, connection: &Connection) {
+async fn maintain_registration(context: &Context, index: usize, connection: &Connection) {
     let (service, state) = (&context.settings.services[index], &context.registrations[index]);
     let mut instance = service.instance.clone();
     if instance.ip.is_empty() {

@@ -121,7 +121,7 @@ impl Report {
     }
 
     /// Renders the metrics as OpenMetrics text. `gauges` are extra (name, help, value) entries.
-    pub fn metrics(&self, gauges: &[(&str, &str, i64)]) -> String {
+    pub fn render_metrics(&self, gauges: &[(&str, &str, i64)]) -> String {
         let mut registry = Registry::with_prefix("nacre_agent");
         let problems = Family::<Labels, Gauge>::default();
         for component in Component::ALL {
@@ -137,7 +137,7 @@ impl Report {
             self.limits.get_or_create(&vec![("limit", limit.name())]).inc_by(0);
         }
         let log_lines = vec![("limit", Limit::LogLines.name())];
-        self.limits.get_or_create(&log_lines).inc_by(log::take_dropped());
+        self.limits.get_or_create(&log_lines).inc_by(log::take_dropped_count());
         registry.register("problems", "Current problems", problems);
         registry.register("errors", "Failed operations", self.errors.clone());
         registry.register("events", "Completed operations", self.events.clone());

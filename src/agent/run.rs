@@ -50,7 +50,7 @@ async fn run_tasks(mut settings: Settings) -> Result<u8, Error> {
     start_client(&context)?;
     let settings = &context.settings;
     if let Some(path) = settings.cache.as_ref().filter(|_| !settings.is_dry_run) {
-        atomic::remove_leftovers(path);
+        atomic::remove_stale_temp_files(path);
         spawn_local(cache::save_on_change(context.clone()));
     }
     let result = match settings.once {
@@ -85,8 +85,8 @@ fn start_client(context: &Rc<Context>) -> io::Result<()> {
 }
 
 async fn run_until_stopped(context: &Rc<Context>, signals: &Signals) -> Result<u8, Error> {
-    local::start(context)?;
-    files::start(context);
+    local::start_listeners(context)?;
+    files::spawn_file_tasks(context);
     for index in 0..context.settings.services.len() {
         spawn_local(check::run_checks(context.clone(), index));
         spawn_local(registration::keep_registered(context.clone(), index));
@@ -109,7 +109,7 @@ async fn run_once(context: &Rc<Context>, limit: Duration, signals: &Signals) -> 
         if context.settings.is_dry_run {
             return print_files(context).await;
         }
-        let reloaders = files::start(context);
+        let reloaders = files::spawn_file_tasks(context);
         let is_done = |state: &FileState| matches!(state, FileState::Current | FileState::Cached);
         until(&context.files, |states| states.iter().all(is_done)).await;
         for reloader in reloaders {
@@ -138,7 +138,7 @@ async fn print_files(context: &Context) -> Result<(), Error> {
     for file in files {
         let content = loop {
             if render::least_reliable_source(context, file) != Source::Cache {
-                match render::content(context, file, &render::inputs(context, file)).await {
+                match render::render_content(context, file, &render::inputs(context, file)).await {
                     Err(FileError::NotReceived(_)) => {}
                     result => break result,
                 }

@@ -90,7 +90,7 @@ impl Settings {
             debounce,
             debounce_max: options.debounce_max.map_or(debounce * 10, |it| it.0),
             command_timeout: options.command_timeout.map_or(Duration::from_secs(30), |it| it.0),
-            local: parse_local(&options, group)?,
+            local: parse_local_ports(&options, group)?,
             child: parse_child(&options, group)?,
         };
         settings.validate()?;
@@ -178,15 +178,16 @@ fn parse_files(options: &Options, group: &str) -> Result<Vec<File>, String> {
     if !has_files && options.file_options != FileOptions::default() {
         return Err("flags such as --reload apply to --file and --template; add one".into());
     }
-    let at =
+    let options_for =
         |path: &PathBuf| FileOptions { path: Some(path.clone()), ..options.file_options.clone() };
     let plain = options.file.iter();
-    let plain = plain.map(|(name, path)| FileOptions { config: Some(name.clone()), ..at(path) });
+    let plain =
+        plain.map(|(name, path)| FileOptions { config: Some(name.clone()), ..options_for(path) });
     let rendered = options.template.iter().map(|(template, path)| FileOptions {
         template: Some(template.clone()),
         configs: options.config.clone(),
         services: options.watch.clone(),
-        ..at(path)
+        ..options_for(path)
     });
     let listed = options.files.iter().map(|item| (Some(item.line), item.value.clone()));
     let mut files: Vec<File> = Vec::new();
@@ -201,7 +202,7 @@ fn parse_files(options: &Options, group: &str) -> Result<Vec<File>, String> {
     Ok(files)
 }
 
-fn parse_local(options: &Options, group: &str) -> Result<LocalSettings, String> {
+fn parse_local_ports(options: &Options, group: &str) -> Result<LocalSettings, String> {
     let keys = |names: &[Name]| names.iter().map(|it| it.key(group)).collect::<BTreeSet<_>>();
     let configs = keys(&options.config);
     let data_ids: BTreeSet<_> = configs.iter().map(|key| &key.name).collect();

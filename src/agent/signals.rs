@@ -42,7 +42,7 @@ impl Signals {
         *self.stop_count.borrow() > 0
     }
 
-    pub async fn forward(&self, process: &Process) {
+    pub async fn forward_to(&self, process: &Process) {
         let mut signals = self.forwarded.subscribe();
         loop {
             if let Ok(signal) = signals.recv().await {

@@ -52,10 +52,10 @@ impl Watch {
     }
 
     /// Repeats `attempt` whenever it fails or the connection changes.
-    async fn run(&self, attempt: impl AsyncFn(&Connection) -> Result<(), CallError>) {
+    async fn run_with_retries(&self, attempt: impl AsyncFn(&Connection) -> Result<(), CallError>) {
         let client = &self.context.client;
         loop {
-            let connection = client.connection().await;
+            let connection = client.wait_for_connection().await;
             let result = tokio::select! {
                 biased;
                 () = client.wait_replaced(&connection) => Ok(()),
@@ -63,7 +63,7 @@ impl Watch {
             };
             self.mark_stale();
             if let Err(error) = result {
-                self.fail(error);
+                self.report_failure(error);
                 let delay = self.backoff.borrow_mut().next_delay();
                 sleep(delay).await;
             }
@@ -78,7 +78,7 @@ impl Watch {
         self.backoff.replace(Backoff::short());
     }
 
-    fn fail(&self, error: impl Display) {
+    fn report_failure(&self, error: impl Display) {
         self.mark_stale();
         self.context.report.fail(self.component, &self.key.to_string(), error);
     }

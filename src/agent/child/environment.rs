@@ -43,10 +43,12 @@ pub fn variables(
     let mut builder = Builder { prefix, variables: Environment::new(), bytes: 0 };
     let format = detect_format(data_id, &config.r#type);
     match &*format {
-        "properties" if is_structured(text) => return Err(EnvironmentError::NotProperties),
+        "properties" if is_json_or_nested_yaml(text) => {
+            return Err(EnvironmentError::NotProperties);
+        }
         "properties" => {
             let entries = properties::parse_map(text).map_err(EnvironmentError::Properties)?;
-            entries.iter().try_for_each(|(key, value)| builder.add(key, value))?;
+            entries.iter().try_for_each(|(key, value)| builder.add_variable(key, value))?;
         }
         "yaml" | "yml" | "json" if text.len() > ENVIRONMENT_DOCUMENT_BYTES_MAX => {
             return Err(EnvironmentError::TooLarge);
@@ -75,7 +77,7 @@ fn detect_format(data_id: &str, r#type: &str) -> String {
 }
 
 /// Detects a JSON object or nested YAML, which the properties parser would wrongly accept.
-fn is_structured(text: &str) -> bool {
+fn is_json_or_nested_yaml(text: &str) -> bool {
     let has_nested_node = || match yaml::parse(text) {
         Ok(Node::Map(entries)) => {
             entries.iter().any(|(_, node)| matches!(node.value, Node::Map(_) | Node::List(_)))
@@ -94,7 +96,7 @@ struct Builder<'a> {
 }
 
 impl Builder<'_> {
-    fn add(&mut self, key: &str, value: &str) -> Result<(), EnvironmentError> {
+    fn add_variable(&mut self, key: &str, value: &str) -> Result<(), EnvironmentError> {
         let upper =
             |it: char| if it.is_ascii_alphanumeric() { it.to_ascii_uppercase() } else { '_' };
         // Spring's `hosts[0]` gets the same name as the first item of a YAML list.
@@ -128,7 +130,7 @@ impl Builder<'_> {
             Node::List(items) if !items.is_empty() => {
                 items.iter().enumerate().try_for_each(|(at, node)| nested(&at.to_string(), node))
             }
-            _ => self.add(key, yaml::scalar_text(node, document)),
+            _ => self.add_variable(key, yaml::scalar_text(node, document)),
         }
     }
 }

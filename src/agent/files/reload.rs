@@ -40,7 +40,7 @@ pub fn marker_path(path: &Path) -> PathBuf {
 }
 
 /// Whether an earlier run left a reload marker. Also migrates a marker of release 0.1.0c.
-pub fn is_due(path: &Path) -> bool {
+pub fn has_reload_marker(path: &Path) -> bool {
     let marker = marker_path(path);
     let _ = fs::rename(marker.with_extension(""), &marker);
     marker.exists()
@@ -65,7 +65,7 @@ impl Reloader {
         UpdateGuard(self)
     }
 
-    pub fn request(&self, path: &Path) {
+    pub fn request_reload(&self, path: &Path) {
         self.state.send_if_modified(|state| state.due.insert(path.to_owned()));
     }
 

@@ -37,7 +37,7 @@ pub fn least_reliable_source(context: &Context, file: &File) -> Source {
     configs.chain(services).flatten().min().unwrap_or(Source::Confirmed)
 }
 
-pub async fn content(
+pub async fn render_content(
     context: &Context,
     file: &File,
     values: &Values,

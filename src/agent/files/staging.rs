@@ -5,14 +5,14 @@
 //! sits beside symlinks to the target's siblings, so that a validator recognizes its format and
 //! resolves relative includes.
 
-use crate::atomic::{self, Replacement};
+use crate::atomic::{self, FileReplacement};
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
 /// A private directory that holds a new file for validation. Removed on drop.
-pub struct Staging {
+pub struct StagingDir {
     directory: PathBuf,
     pub candidate: PathBuf,
 }
@@ -27,8 +27,8 @@ fn directory_prefix(target: &Path) -> String {
     format!("nacre-validate-{:08x}-", crc32c::crc32c(target.as_os_str().as_encoded_bytes()))
 }
 
-impl Staging {
-    pub fn new(replacement: &Replacement) -> io::Result<Self> {
+impl StagingDir {
+    pub fn new(replacement: &FileReplacement) -> io::Result<Self> {
         let (target, source) = (&replacement.target, atomic::parent_dir(&replacement.target));
         let name = format!("{}{:016x}", directory_prefix(target), rand::random::<u64>());
         let directory = temp_directories()
@@ -40,7 +40,7 @@ impl Staging {
             })?;
         let name = target.file_name().unwrap_or_default();
         let staging = Self { candidate: directory.join(name), directory };
-        replacement.fill(&File::create_new(&staging.candidate)?, None)?;
+        replacement.write_to(&File::create_new(&staging.candidate)?, None)?;
         for entry in fs::read_dir(source).into_iter().flatten().flatten() {
             if entry.file_name() != name {
                 symlink(entry.path(), staging.directory.join(entry.file_name()))?;
@@ -50,14 +50,14 @@ impl Staging {
     }
 }
 
-impl Drop for Staging {
+impl Drop for StagingDir {
     fn drop(&mut self) {
         // `remove_dir_all` does not follow symlinks, so the target's siblings are safe.
         let _ = fs::remove_dir_all(&self.directory);
     }
 }
 
-pub fn remove_leftovers(target: &Path) {
+pub fn remove_stale_directories(target: &Path) {
     let Ok(prefix) = atomic::resolve(target).map(|target| directory_prefix(&target)) else {
         return;
     };

@@ -17,7 +17,7 @@ const DATA_FILTERS: &str =
 /// Maximum nesting of a value, which can contain itself. JSON configs have at most 128 levels.
 const DEPTH_MAX: usize = 160;
 
-pub fn install(environment: &mut Environment<'static>) {
+pub fn install_strict_output(environment: &mut Environment<'static>) {
     let builtins = Arc::new(environment.clone());
     environment.set_formatter(|output, state, value| {
         let value = to_printable(state, value, true, 0)?;

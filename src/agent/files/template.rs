@@ -73,9 +73,9 @@ impl Template {
         environment.add_filter("from_yaml", from_yaml);
         // Debug mode lets an error name the undefined expression.
         environment.set_debug(true);
-        strict::install(&mut environment);
+        strict::install_strict_output(&mut environment);
         let directory = Path::new(&name).with_file_name("");
-        environment.set_loader(move |name| load(&directory, name));
+        environment.set_loader(move |name| load_included_template(&directory, name));
         let syntax = SyntaxConfig::builder().keep_trailing_newline(true).build();
         let result = syntax.and_then(|syntax| {
             environment.set_syntax(syntax);
@@ -114,7 +114,7 @@ fn from_yaml(text: Cow<'_, str>) -> Result<Value, Error> {
     yaml::parse(&text).map_err(|error| InputError(format!("from_yaml: {error}")).into())
 }
 
-fn load(directory: &Path, name: &str) -> Result<Option<String>, Error> {
+fn load_included_template(directory: &Path, name: &str) -> Result<Option<String>, Error> {
     let is_inside = |part| matches!(part, Component::Normal(_) | Component::CurDir);
     let path = directory.join(name);
     if !Path::new(name).components().all(is_inside) {

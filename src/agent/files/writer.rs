@@ -2,8 +2,8 @@
 
 use super::reload::{self, Reloader};
 use super::render::{self, FileError};
-use super::staging::Staging;
-use crate::atomic::{self, Replacement};
+use super::staging::StagingDir;
+use crate::atomic::{self, FileReplacement};
 use crate::context::{Context, FileState};
 use crate::process;
 use crate::report::Event;
@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// too.
 const CANDIDATE_VARIABLE: &str = "NACRE_FILE";
 
-pub struct Writer<'a> {
+pub struct FileUpdater<'a> {
     context: &'a Context,
     file: &'a File,
     reloader: Option<&'a Reloader>,
@@ -27,7 +27,7 @@ pub struct Writer<'a> {
     written_inputs: Values,
 }
 
-impl<'a> Writer<'a> {
+impl<'a> FileUpdater<'a> {
     pub fn new(context: &'a Context, file: &'a File, reloader: Option<&'a Reloader>) -> Self {
         Self { context, file, reloader, written_inputs: Values::default() }
     }
@@ -50,7 +50,7 @@ impl<'a> Writer<'a> {
         if source == Source::Cache && !may_fall_back {
             return Ok(FileState::Pending);
         }
-        self.write(render::content(context, file, &inputs).await?).await?;
+        self.replace_file(render::render_content(context, file, &inputs).await?).await?;
         if source != Source::Cache {
             context.store.accept(inputs.clone());
         }
@@ -61,34 +61,34 @@ impl<'a> Writer<'a> {
     /// Creates a missing file from the last accepted inputs. Fails if there are none.
     pub async fn fall_back(&mut self) -> Result<(), FileError> {
         let inputs = self.context.store.accepted.borrow().clone();
-        let content = render::content(self.context, self.file, &inputs).await?;
+        let content = render::render_content(self.context, self.file, &inputs).await?;
         if !self.file.path.exists() {
-            self.write(content).await?;
+            self.replace_file(content).await?;
             self.written_inputs = inputs;
         }
         Ok(())
     }
 
     async fn matches_file(&self, inputs: &Values) -> bool {
-        let Ok(content) = render::content(self.context, self.file, inputs).await else {
+        let Ok(content) = render::render_content(self.context, self.file, inputs).await else {
             return false;
         };
         let path = self.file.path.clone();
         atomic::run_blocking(move || fs::read(path)).await.is_ok_and(|old| old == content)
     }
 
-    async fn write(&self, content: Vec<u8>) -> Result<(), FileError> {
+    async fn replace_file(&self, content: Vec<u8>) -> Result<(), FileError> {
         let (context, file) = (self.context, self.file);
         let (path, attributes) = (file.path.clone(), file.attributes);
         let replacement =
-            atomic::run_blocking(move || Replacement::new(&path, content, attributes));
+            atomic::run_blocking(move || FileReplacement::new(&path, content, attributes));
         let Some(replacement) = replacement.await?.map(Arc::new) else { return Ok(()) };
         if let Some(command) = &file.validate {
             let replacement = replacement.clone();
-            let staging = atomic::run_blocking(move || Staging::new(&replacement)).await?;
+            let staging = atomic::run_blocking(move || StagingDir::new(&replacement)).await?;
             self.validate(command, &staging.candidate).await?;
         }
-        let written = atomic::run_blocking(move || replacement.write()).await?;
+        let written = atomic::run_blocking(move || replacement.prepare()).await?;
         // A child that is about to start reads the file anyway.
         let is_read = context.settings.child.is_none() || *context.is_active.borrow();
         let reloader = self.reloader.filter(|_| is_read);
@@ -98,7 +98,7 @@ impl<'a> Writer<'a> {
         }
         let directory = written.commit()?;
         if let Some(reloader) = reloader {
-            reloader.request(&file.path);
+            reloader.request_reload(&file.path);
         }
         context.file_replaced.send_replace(());
         context.report.record_event(Event::FileWritten, &file.path.display().to_string());

@@ -1,6 +1,6 @@
 //! Nacos' read-only HTTP paths, and the status paths.
 
-use super::{CLIENT_TIMEOUT, load, status};
+use super::{CLIENT_TIMEOUT, status, wait_for_value};
 use crate::context::Context;
 use crate::store::{Instance, Key};
 use bytes::Bytes;
@@ -64,7 +64,7 @@ fn ok(content_type: &'static str, body: String) -> Response {
     respond(StatusCode::OK, content_type, body)
 }
 
-fn envelope(data: Value) -> Response {
+fn json_envelope(data: Value) -> Response {
     ok(JSON, json!({"code": 0, "message": "success", "data": data}).to_string())
 }
 
@@ -79,7 +79,7 @@ async fn route(
     }
     let path = request.uri().path();
     match path {
-        "/status" => return Ok(ok(JSON, status::status(context).to_string())),
+        "/status" => return Ok(ok(JSON, status::status_json(context).to_string())),
         "/metrics" => return Ok(ok(OPEN_METRICS, status::metrics(context))),
         "/ready" if status::is_ready(context) => return Ok(ok(TEXT, "ready".to_owned())),
         "/ready" => return Err((StatusCode::SERVICE_UNAVAILABLE, "not ready; see /status")),
@@ -91,7 +91,7 @@ async fn route(
     }
     let query = request.uri().query().unwrap_or_default();
     let query = Query(form_urlencoded::parse(query.as_bytes()).collect());
-    if query.get(&["namespaceId", "tenant"]).unwrap_or("public")
+    if query.first_non_empty(&["namespaceId", "tenant"]).unwrap_or("public")
         != context.settings.connection.namespace
     {
         return Err(NOT_LISTED);
@@ -122,14 +122,14 @@ struct Query<'a>(HashMap<Cow<'a, str>, Cow<'a, str>>);
 
 impl Query<'_> {
     /// Returns the value of the first of these parameters that is not empty.
-    fn get(&self, names: &[&str]) -> Option<&str> {
+    fn first_non_empty(&self, names: &[&str]) -> Option<&str> {
         names.iter().filter_map(|name| self.0.get(*name)).map(|it| &**it).find(|it| !it.is_empty())
     }
 
     fn key(&self, parameter: &str) -> Result<Key, Rejection> {
-        let name = self.get(&[parameter]);
+        let name = self.first_non_empty(&[parameter]);
         let name = name.ok_or((StatusCode::BAD_REQUEST, "dataId or serviceName is missing"))?;
-        let group = self.get(&["groupName", "group"]).unwrap_or("DEFAULT_GROUP");
+        let group = self.first_non_empty(&["groupName", "group"]).unwrap_or("DEFAULT_GROUP");
         let (group, name) = name.split_once("@@").unwrap_or((group, name));
         Ok(Key { group: group.to_owned(), name: name.to_owned() })
     }
@@ -142,13 +142,13 @@ async fn serve_config(
 ) -> Result<Response, Rejection> {
     let key = query.key("dataId")?;
     let key = context.settings.local.configs.get(&key).ok_or(NOT_LISTED)?;
-    let config = load(context, &context.store.configs[key]).await.ok_or(NO_DATA)?;
+    let config = wait_for_value(context, &context.store.configs[key]).await.ok_or(NO_DATA)?;
     let config =
         config.as_ref().as_ref().ok_or((StatusCode::NOT_FOUND, "config data not exist"))?;
     Ok(match version {
         Version::V1 => ok(TEXT, config.content.clone()),
-        Version::V2 => envelope(json!(config.content)),
-        Version::V3 => envelope(json!({
+        Version::V2 => json_envelope(json!(config.content)),
+        Version::V3 => json_envelope(json!({
             "resultCode": 200,
             "errorCode": 0,
             "success": true,
@@ -166,10 +166,10 @@ async fn serve_instances(
 ) -> Result<Response, Rejection> {
     let key = query.key("serviceName")?;
     let key = context.settings.local.services.get(&key).ok_or(NOT_LISTED)?;
-    let instances = load(context, &context.store.services[key]).await.ok_or(NO_DATA)?;
-    let clusters = query.get(&["clusters", "clusterName"]);
+    let instances = wait_for_value(context, &context.store.services[key]).await.ok_or(NO_DATA)?;
+    let clusters = query.first_non_empty(&["clusters", "clusterName"]);
     let is_healthy_only =
-        query.get(&["healthyOnly"]).is_some_and(|it| it.eq_ignore_ascii_case("true"));
+        query.first_non_empty(&["healthyOnly"]).is_some_and(|it| it.eq_ignore_ascii_case("true"));
     let is_selected = |instance: &&Instance| {
         (instance.healthy || !is_healthy_only)
             && clusters.is_none_or(|names| list::entries(names).any(|it| it == instance.cluster))
@@ -177,7 +177,7 @@ async fn serve_instances(
     let hosts =
         Value::from_iter(instances.iter().filter(is_selected).map(|it| instance_json(key, it)));
     if version == Version::V3 {
-        return Ok(envelope(hosts));
+        return Ok(json_envelope(hosts));
     }
     let service = json!({
         "name": key.to_string(),
@@ -187,7 +187,7 @@ async fn serve_instances(
         "hosts": hosts,
         "valid": true,
     });
-    Ok(if version == Version::V1 { ok(JSON, service.to_string()) } else { envelope(service) })
+    Ok(if version == Version::V1 { ok(JSON, service.to_string()) } else { json_envelope(service) })
 }
 
 fn instance_json(service: &Key, instance: &Instance) -> Value {

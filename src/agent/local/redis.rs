@@ -1,6 +1,6 @@
 //! The read-only subset of Redis that Dapr's configuration store uses. Keys are data IDs.
 
-use super::{CLIENT_TIMEOUT, load};
+use super::{CLIENT_TIMEOUT, wait_for_value};
 use crate::context::Context;
 use crate::limits::{REDIS_COMMAND_BYTES_MAX, REDIS_SUBSCRIPTIONS_MAX};
 use crate::report::{Component, Limit};
@@ -66,10 +66,10 @@ pub async fn serve(
                 buffer.copy_within(used..length, 0);
                 length -= used;
                 if words[0].eq_ignore_ascii_case("QUIT") {
-                    return send(&mut stream, &[ok()]).await;
+                    return send(&mut stream, &[ok_frame()]).await;
                 }
                 // Flush pending notifications first, so a new subscription does not get them.
-                let mut frames = session.notifications();
+                let mut frames = session.take_notifications();
                 frames.extend(session.execute(&words[0].to_ascii_uppercase(), &words[1..]).await);
                 frames
             }
@@ -81,7 +81,7 @@ pub async fn serve(
                         continue;
                     }
                 },
-                _ = changes.changed() => session.notifications(),
+                _ = changes.changed() => session.take_notifications(),
             },
             Ok(None) => {
                 context.report.count_limit(Limit::RedisCommandBytes);
@@ -112,11 +112,11 @@ async fn send(stream: &mut TcpStream, frames: &[Frame]) -> io::Result<()> {
     Ok(())
 }
 
-fn ok() -> Frame {
+fn ok_frame() -> Frame {
     Frame::SimpleString(b"OK".to_vec())
 }
 
-fn bulk(text: &str) -> Frame {
+fn bulk_string(text: &str) -> Frame {
     Frame::BulkString(text.into())
 }
 
@@ -138,29 +138,30 @@ fn notification((is_pattern, name): &(bool, String), key: &Key, version: &str) -
         false if *name == channel => vec!["message", &channel, event],
         _ => return None,
     };
-    Some(Frame::Array(words.into_iter().map(bulk).collect()))
+    Some(Frame::Array(words.into_iter().map(bulk_string).collect()))
 }
 
 impl Session<'_> {
     async fn execute(&mut self, command: &str, arguments: &[String]) -> Vec<Frame> {
         let is = |word: &String, expected: &str| word.eq_ignore_ascii_case(expected);
         let frame = match (command, arguments) {
-            ("PING", [] | [_]) if !self.subscriptions.is_empty() => {
-                Frame::Array(vec![bulk("pong"), bulk(arguments.first().map_or("", |it| it))])
-            }
+            ("PING", [] | [_]) if !self.subscriptions.is_empty() => Frame::Array(vec![
+                bulk_string("pong"),
+                bulk_string(arguments.first().map_or("", |it| it)),
+            ]),
             ("PING", []) => Frame::SimpleString(b"PONG".to_vec()),
-            ("PING", [text]) => bulk(text),
-            ("INFO", _) => bulk(INFO),
-            ("SELECT", [database]) if database == "0" => ok(),
+            ("PING", [text]) => bulk_string(text),
+            ("INFO", _) => bulk_string(INFO),
+            ("SELECT", [database]) if database == "0" => ok_frame(),
             ("SELECT", _) => error("ERR DB index is out of range"),
             ("AUTH", _) => error("ERR the agent has no password; remove redisPassword"),
             ("CLIENT", [subcommand, ..])
                 if is(subcommand, "SETNAME") || is(subcommand, "SETINFO") =>
             {
-                ok()
+                ok_frame()
             }
             ("CONFIG", [set, key, _]) if is(set, "SET") && is(key, "notify-keyspace-events") => {
-                ok()
+                ok_frame()
             }
             ("GET", [key]) => self.get(key).await,
             ("KEYS", [pattern]) => self.keys(pattern).await,
@@ -174,7 +175,8 @@ impl Session<'_> {
     async fn get(&self, name: &str) -> Frame {
         let listed = &self.context.settings.local.configs;
         let Some(key) = listed.iter().find(|key| key.name == name) else { return Frame::Null };
-        let Some(config) = load(self.context, &self.context.store.configs[key]).await else {
+        let Some(config) = wait_for_value(self.context, &self.context.store.configs[key]).await
+        else {
             return error("LOADING no server has sent this config yet");
         };
         let version = config.as_ref().as_ref().map(|it| it.md5.clone()).unwrap_or_default();
@@ -189,8 +191,8 @@ impl Session<'_> {
         match &*config {
             None => Frame::Null,
             // Omit the version, or Dapr would split at the trailing `|` of the content.
-            Some(config) if config.content.ends_with('|') => bulk(&config.content),
-            Some(config) => bulk(&[&config.content, SEPARATOR, &config.md5].concat()),
+            Some(config) if config.content.ends_with('|') => bulk_string(&config.content),
+            Some(config) => bulk_string(&[&config.content, SEPARATOR, &config.md5].concat()),
         }
     }
 
@@ -199,8 +201,8 @@ impl Session<'_> {
         for key in
             self.context.settings.local.configs.iter().filter(|it| matches(pattern, &it.name))
         {
-            match load(self.context, &self.context.store.configs[key]).await.as_deref() {
-                Some(Some(_)) => names.push(bulk(&key.name)),
+            match wait_for_value(self.context, &self.context.store.configs[key]).await.as_deref() {
+                Some(Some(_)) => names.push(bulk_string(&key.name)),
                 Some(None) => {}
                 None => return error("LOADING no server has sent all configs yet"),
             }
@@ -211,8 +213,8 @@ impl Session<'_> {
     fn subscription_reply(&self, command: &str, name: Option<&str>) -> Frame {
         let count = Frame::Integer(self.subscriptions.len() as i64);
         Frame::Array(vec![
-            bulk(&command.to_ascii_lowercase()),
-            name.map_or(Frame::Null, bulk),
+            bulk_string(&command.to_ascii_lowercase()),
+            name.map_or(Frame::Null, bulk_string),
             count,
         ])
     }
@@ -251,7 +253,7 @@ impl Session<'_> {
         names.iter().map(remove).collect()
     }
 
-    fn notifications(&mut self) -> Vec<Frame> {
+    fn take_notifications(&mut self) -> Vec<Frame> {
         let before = std::mem::replace(&mut self.notified, current_versions(self.context));
         let mut frames = Vec::new();
         for (key, version) in self.notified.iter().filter(|(key, it)| before.get(key) != Some(it)) {

@@ -14,7 +14,7 @@ pub fn is_ready(context: &Context) -> bool {
         && local.services.iter().all(|key| store.services[key].borrow().is_some())
 }
 
-pub fn status(context: &Context) -> Value {
+pub fn status_json(context: &Context) -> Value {
     let settings = &context.settings;
     let services = settings.services.iter().enumerate().map(|(index, service)| {
         json!({
@@ -50,7 +50,7 @@ pub fn status(context: &Context) -> Value {
 pub fn metrics(context: &Context) -> String {
     let registered = (0..context.registrations.len()).filter(|at| is_registered(context, *at));
     let age = context.store.age_seconds().map_or(-1, |seconds| seconds as i64);
-    context.report.metrics(&[
+    context.report.render_metrics(&[
         ("ready", "Whether the agent is ready", is_ready(context).into()),
         ("connected", "Whether a server is connected", context.client.server().is_some().into()),
         ("registered_instances", "Registered instances", registered.count() as i64),

@@ -7,19 +7,19 @@ use tokio::time::sleep;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// `CLOCK_BOOTTIME`, rounded down to 10 ms.
-fn read() -> Option<Duration> {
+fn read_uptime() -> Option<Duration> {
     let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
     Duration::try_from_secs_f64(uptime.split(' ').next()?.parse().ok()?).ok()
 }
 
 /// The time since boot. Zero if the clock cannot be read, so derived deadlines count as expired.
 pub fn now() -> Duration {
-    read().unwrap_or_default()
+    read_uptime().unwrap_or_default()
 }
 
 /// The time left until `deadline`. Zero if the clock cannot be read.
 pub fn until(deadline: Duration) -> Duration {
-    read().map_or(Duration::ZERO, |now| deadline.saturating_sub(now))
+    read_uptime().map_or(Duration::ZERO, |now| deadline.saturating_sub(now))
 }
 
 /// Sleeps until `deadline`, which is re-read periodically because a renewal may extend it.

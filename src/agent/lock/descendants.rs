@@ -70,7 +70,7 @@ fn children_by_parent() -> io::Result<HashMap<Pid, Vec<Pid>>> {
     for entry in fs::read_dir("/proc")? {
         if let Some(name) = entry?.file_name().to_str()
             && let Some(pid) = parse(name)
-            && let Some(parent) = proc_stat(name).get(1).and_then(|parent| parse(parent))
+            && let Some(parent) = read_proc_stat(name).get(1).and_then(|parent| parse(parent))
         {
             children.entry(parent).or_default().push(pid);
         }
@@ -80,7 +80,7 @@ fn children_by_parent() -> io::Result<HashMap<Pid, Vec<Pid>>> {
 
 /// The state, parent, process group, session, terminal and foreground group of a process. Empty
 /// if the process does not exist.
-pub fn proc_stat(pid: &str) -> Vec<String> {
+pub fn read_proc_stat(pid: &str) -> Vec<String> {
     // The name before these fields may contain any bytes.
     let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
     let fields = stat.rsplit(|&byte| byte == b')').next().unwrap_or_default();

@@ -104,7 +104,7 @@ impl Lock {
     async fn acquire_until(&self, end: Option<Instant>) -> Result<Grant, Error> {
         let (mut backoff, mut was_granted) = (Backoff::short(), false);
         loop {
-            let connection = self.client.connection().await;
+            let connection = self.client.wait_for_connection().await;
             let wait_ms = end.map_or(u32::MAX, |end| (end - Instant::now()).as_millis() as u32);
             let (key, owner, lease_ms) = (self.key(), self.owner.clone(), self.lease_ms());
             let request = AcquireLockRequest { key, owner, lease_ms, wait_ms };
@@ -128,7 +128,7 @@ impl Lock {
                 }
                 Ok(_) => sleep(backoff.next_delay()).await,
                 Err(error) => {
-                    if let Some(rejection) = self.fatal_error(&error) {
+                    if let Some(rejection) = self.to_fatal_error(&error) {
                         self.is_in_doubt.set(was_in_doubt);
                         return Err(rejection);
                     }
@@ -140,7 +140,7 @@ impl Lock {
     }
 
     /// Converts a call error into a fatal error. Returns `None` if a retry may succeed.
-    fn fatal_error(&self, error: &CallError) -> Option<Error> {
+    fn to_fatal_error(&self, error: &CallError) -> Option<Error> {
         let CallError::Status(code, message) = error else { return None };
         let name = self.name.clone();
         match *code {
@@ -174,7 +174,7 @@ impl Lock {
         let mut due = grant.sent_at + interval;
         loop {
             clock::sleep_until(|| due).await;
-            let (connection, sent_at) = (self.client.connection().await, clock::now());
+            let (connection, sent_at) = (self.client.wait_for_connection().await, clock::now());
             match self.call(&connection, RENEW, &request, Duration::ZERO).await {
                 Ok(RenewLockResponse { lease_ms, .. }) => {
                     grant.deadline.set(kill_deadline(sent_at, lease_ms));
@@ -198,7 +198,7 @@ impl Lock {
         let request = ReleaseLockRequest { key, owner, fencing_token: 0 };
         let mut backoff = Backoff::short();
         loop {
-            let connection = self.client.connection().await;
+            let connection = self.client.wait_for_connection().await;
             match self.call(&connection, RELEASE, &request, Duration::ZERO).await {
                 Ok(()) => return,
                 Err(error) => self.report_error(error),

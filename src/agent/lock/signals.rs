@@ -1,6 +1,6 @@
 //! The signals that `nacre lock` forwards to the command.
 
-use super::descendants::proc_stat;
+use super::descendants::read_proc_stat;
 use rustix::process::Signal;
 use std::future::poll_fn;
 use std::task::Poll;
@@ -39,5 +39,5 @@ impl Signals {
 /// foreground process group, which includes the command.
 pub fn is_from_terminal(signal: Signal) -> bool {
     [Signal::INT, Signal::QUIT].contains(&signal)
-        && matches!(&proc_stat("self")[..], [_, _, group, _, _, foreground] if group == foreground)
+        && matches!(&read_proc_stat("self")[..], [_, _, group, _, _, foreground] if group == foreground)
 }

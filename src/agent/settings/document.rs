@@ -12,7 +12,7 @@ pub fn parse(path: &Path) -> Result<Options, String> {
         let (location, error) = (error.location(), error.original_error());
         let key = location
             .filter(|_| !matches!(error, Error::SerdeUnknownField { .. }))
-            .and_then(|location| key_at(&yaml::parse(&text).ok()?, &location));
+            .and_then(|location| key_path_at(&yaml::parse(&text).ok()?, &location));
         let key = key.map(|key| format!("`{key}`: ")).unwrap_or_default();
         let line = location.map_or(1, |it| it.line());
         format!("{}:{line}: {key}{}", path.display(), describe_error(error))
@@ -20,17 +20,18 @@ pub fn parse(path: &Path) -> Result<Options, String> {
 }
 
 /// Returns the dotted path of the innermost key whose value is at `location`.
-fn key_at(node: &Node, location: &Location) -> Option<String> {
+fn key_path_at(node: &Node, location: &Location) -> Option<String> {
     let precedes = |it: &Location| (it.line(), it.column()) <= (location.line(), location.column());
     match node {
         Node::List(items) => {
-            key_at(&items.iter().rfind(|item| precedes(&item.referenced))?.value, location)
+            key_path_at(&items.iter().rfind(|item| precedes(&item.referenced))?.value, location)
         }
         Node::Map(entries) => {
             let entries = entries.iter().filter(|(key, _)| precedes(&key.referenced));
             let (key, value) = entries.max_by_key(|(key, _)| key.referenced.span().offset())?;
             // A block mapping begins where its first key does.
-            let inner = key_at(&value.value, location).filter(|_| value.referenced != *location);
+            let inner =
+                key_path_at(&value.value, location).filter(|_| value.referenced != *location);
             Some(inner.map_or(key.value.clone(), |inner| format!("{}.{inner}", key.value)))
         }
         _ => None,

@@ -3,7 +3,7 @@
 use super::input;
 use super::options::FileOptions;
 use super::value::{CommandLine, Name};
-use crate::atomic::Attributes;
+use crate::atomic::FileAttributes;
 use crate::files::template::Template;
 use crate::store::Key;
 use std::path::{self, PathBuf};
@@ -19,7 +19,7 @@ pub struct File {
     pub configs: Vec<(String, Key)>,
     pub services: Vec<(String, Key)>,
     pub min_instances: usize,
-    pub attributes: Attributes,
+    pub attributes: FileAttributes,
     pub validate: Option<CommandLine>,
     pub reload: Option<CommandLine>,
 }
@@ -58,7 +58,7 @@ impl File {
             configs: keys(&configs),
             services: keys(&options.services),
             min_instances: options.min_instances.map_or(1, |it| it.0),
-            attributes: Attributes {
+            attributes: FileAttributes {
                 mode: options.mode.map(|mode| mode.0),
                 owner: options.owner.map(|owner| (owner.0, owner.1)),
             },

@@ -1,8 +1,9 @@
 //! The command-line flags. The settings file uses the same names as keys.
 
 use super::value::{
-    Address, CommandLine, Delay, FileMode, FileOwner, Lease, Loopback, Name, NonNegative, OnChange,
-    Period, Port, Probe, SignalName, Switch, Threshold, Weight, parse_key_value, parse_mapping,
+    Address, BoolValue, CommandLine, Delay, FileMode, FileOwner, Lease, LoopbackAddress, Name,
+    NonNegative, OnChange, Period, Port, Probe, SignalName, Threshold, Weight, parse_key_value,
+    parse_mapping,
 };
 use crate::yaml::Node;
 use clap::Args;
@@ -112,16 +113,16 @@ pub struct Options {
     pub(super) watch: Vec<Name>,
     /// Loopback address for Nacos' read-only HTTP paths and the paths of --status
     #[arg(long, value_name = "IP:PORT", help_heading = "Local ports")]
-    pub(super) http: Option<Loopback>,
+    pub(super) http: Option<LoopbackAddress>,
     /// Loopback address for DNS
     #[arg(long, value_name = "IP:PORT", help_heading = "Local ports")]
-    pub(super) dns: Option<Loopback>,
+    pub(super) dns: Option<LoopbackAddress>,
     /// DNS zone (default nacos)
     #[arg(long, value_name = "ZONE", help_heading = "Local ports")]
     pub(super) dns_zone: Option<String>,
     /// Loopback address for Dapr's Redis configuration store
     #[arg(long, value_name = "IP:PORT", help_heading = "Local ports")]
-    pub(super) redis: Option<Loopback>,
+    pub(super) redis: Option<LoopbackAddress>,
     /// Address for /status, /ready and /metrics
     #[arg(long, value_name = "IP:PORT", help_heading = "Local ports")]
     pub(super) status: Option<Address>,
@@ -296,7 +297,7 @@ fn or_empty<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
 }
 
 fn deserialize_switch<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
-    Ok(Option::<Switch>::deserialize(deserializer)?.is_some_and(|it| it.0))
+    Ok(Option::<BoolValue>::deserialize(deserializer)?.is_some_and(|it| it.0))
 }
 
 /// Deserializes a comma-separated string, as for `--server`, or a list of addresses.

@@ -107,9 +107,9 @@ pub struct NonNegative(pub usize);
 
 parsed!(NonNegative, "a whole number, at least 0", |text| text.parse().ok().map(Self));
 
-pub struct Switch(pub bool);
+pub struct BoolValue(pub bool);
 
-parsed!(Switch, "true or false", |text| match &*text.to_ascii_lowercase() {
+parsed!(BoolValue, "true or false", |text| match &*text.to_ascii_lowercase() {
     "true" | "yes" | "y" | "on" => Some(Self(true)),
     "false" | "no" | "n" | "off" => Some(Self(false)),
     _ => None,
@@ -182,9 +182,9 @@ parsed!(
 
 /// A listen address that must be loopback, because its port serves data without authentication.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Loopback(pub SocketAddr);
+pub struct LoopbackAddress(pub SocketAddr);
 
-parsed!(Loopback, "a loopback address and a port, such as 127.0.0.1:8600", |text| {
+parsed!(LoopbackAddress, "a loopback address and a port, such as 127.0.0.1:8600", |text| {
     text.parse::<SocketAddr>().ok().filter(|address| address.ip().is_loopback()).map(Self)
 });
 

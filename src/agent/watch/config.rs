@@ -39,7 +39,7 @@ pub(super) async fn watch_config(watch: Watch) {
         let cached_md5 = md5().filter(|_| is_confirmed).unwrap_or_else(|| UNKNOWN_MD5.to_owned());
         // Without `after_md5`, the first response is immediate and shows that the watch is live.
         let request = WatchConfigRequest { key: key.clone(), after_md5: String::new(), cached_md5 };
-        let result = context.client.stream(connection, WATCH_CONFIG, &request, &read).await;
+        let result = context.client.call_streaming(connection, WATCH_CONFIG, &request, &read).await;
         let is_rejected = matches!(result, Err(CallError::Status(UNAVAILABLE, _)));
         // Query only if nothing is known. If the config is known to be absent, even from the cache,
         // this server could return stale content.
@@ -58,5 +58,5 @@ pub(super) async fn watch_config(watch: Watch) {
         }
         result
     };
-    watch.run(attempt).await;
+    watch.run_with_retries(attempt).await;
 }

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 /// Service names are polled, because the server has no stream for them.
 const LIST_INTERVAL: Duration = Duration::from_secs(2);
 
-struct Group {
+struct GroupWatch {
     watch: Watch,
     members: RefCell<BTreeMap<String, Member>>,
     /// Whether the server's list of service names has been applied; until then some may be missing.
@@ -36,13 +36,13 @@ impl Drop for Member {
 }
 
 pub(super) async fn watch_group(watch: Watch) {
-    let group = Group { watch, members: RefCell::default(), is_complete: Cell::new(false) };
+    let group = GroupWatch { watch, members: RefCell::default(), is_complete: Cell::new(false) };
     let (watch, store) = (&group.watch, &group.watch.context.store);
     let cached = store::get(&store.services[&watch.key]).unwrap_or_default();
     for instances in cached.chunk_by(|a, b| a.service == b.service).take(group.remaining_watches())
     {
         let entry = Entry { value: Rc::new(instances.to_vec()), source: Source::Cache };
-        group.add(instances[0].service.clone(), Some(entry));
+        group.add_member(instances[0].service.clone(), Some(entry));
     }
     let poll = async |connection: &Connection| -> Result<(), CallError> {
         group.set_names(service::list_names(watch, connection, 1).await?);
@@ -55,18 +55,18 @@ pub(super) async fn watch_group(watch: Watch) {
     let merge = async {
         let mut changes = store.changes.subscribe();
         while changes.changed().await.is_ok() {
-            group.publish();
+            group.store_merged_list();
         }
     };
-    tokio::join!(watch.run(poll), merge);
+    tokio::join!(watch.run_with_retries(poll), merge);
 }
 
-impl Group {
+impl GroupWatch {
     fn remaining_watches(&self) -> usize {
         WATCHES_MAX.saturating_sub(self.watch.context.store.watches.get())
     }
 
-    fn add(&self, name: String, entry: Option<Entry<Vec<Instance>>>) {
+    fn add_member(&self, name: String, entry: Option<Entry<Vec<Instance>>>) {
         let key = Key { group: self.watch.key.group.clone(), name: name.clone() };
         let (watch, slot) =
             (Watch::new(&self.watch.context, Component::Service, &key), Slot::new(entry));
@@ -82,15 +82,15 @@ impl Group {
         names.retain(|name| !self.members.borrow().contains_key(name));
         if names.len() > self.remaining_watches() {
             self.watch.context.report.count_limit(Limit::Watches);
-            return self.watch.fail(format!(
+            return self.watch.report_failure(format!(
                 "the group has too many services: an agent watches at most {WATCHES_MAX} configs \
                  and services"
             ));
         }
-        names.into_iter().for_each(|name| self.add(name, None));
+        names.into_iter().for_each(|name| self.add_member(name, None));
         self.watch.mark_live();
         if !self.is_complete.replace(true) {
-            self.publish();
+            self.store_merged_list();
         }
     }
 
@@ -106,7 +106,7 @@ impl Group {
 
     /// Stores the merged instance list. The first update waits for all services; later updates do
     /// not wait for a new service, and a confirmed list includes only confirmed ones.
-    fn publish(&self) {
+    fn store_merged_list(&self) {
         let (store, members) = (&self.watch.context.store, self.members.borrow());
         let slot = &store.services[&self.watch.key];
         let sources = members.values().map(|member| store::source(&member.slot));

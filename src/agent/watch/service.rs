@@ -41,7 +41,7 @@ pub(super) async fn watch_service(watch: Watch, slot: Slot<Vec<Instance>>) {
                 && let Some(list) = last_list()
                 && !is_listed(&watch, connection).await?
             {
-                watch.fail(LIST_RETAINED_ERROR);
+                watch.report_failure(LIST_RETAINED_ERROR);
                 // No server has a more complete list, so render the files without waiting.
                 context.store.update(&slot, list.to_vec(), Source::Confirmed);
                 let deadline = retained_until.get().unwrap_or(Instant::now() + retention);
@@ -66,7 +66,7 @@ pub(super) async fn watch_service(watch: Watch, slot: Slot<Vec<Instance>>) {
             require_current: true,
             ..SubscribeRequest::default()
         };
-        let result = context.client.stream(connection, SUBSCRIBE, &request, read).await;
+        let result = context.client.call_streaming(connection, SUBSCRIBE, &request, read).await;
         let is_rejected = matches!(result, Err(CallError::Status(UNAVAILABLE, _)));
         if is_rejected && store::source(&slot).is_none() {
             let request = QueryInstancesRequest { service: request.service, ..Default::default() };
@@ -76,7 +76,7 @@ pub(super) async fn watch_service(watch: Watch, slot: Slot<Vec<Instance>>) {
         }
         result
     };
-    watch.run(attempt).await;
+    watch.run_with_retries(attempt).await;
 }
 
 /// Whether the server lists the service; false if the agent may not list the group.
