@@ -11,7 +11,9 @@ use crate::cache::Entry;
 use crate::lifecycle::{ResourceType, Resources};
 use crate::record::{Record, Version};
 use crate::store::{ConfigFile, Key, Store};
-use crate::{Context, Document, Error, Response, Result, Route, Rpc, document, search, work};
+use crate::{
+    Context, Error, PartlyCachedJson, Response, Result, Route, Rpc, document, search, work,
+};
 use card::{CardContent, RegistrationType};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -27,7 +29,7 @@ pub fn rpcs() -> Vec<Rpc> {
             query_rpc,
         ),
         Rpc::new("ReleaseAgentCardRequest", "ReleaseAgentCardResponse", Write, NAME, release_card),
-        Rpc::new("AgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::handle_single)
+        Rpc::new("AgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::handle_endpoint_request)
             .ephemeral(),
         Rpc::new("BatchAgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::handle_batch)
             .ephemeral(),
@@ -48,7 +50,7 @@ pub fn routes() -> Vec<Route> {
     named
         .into_iter()
         .map(|route| route.name_param("agentName"))
-        .chain([list.login_only()])
+        .chain([list.authn_only()])
         .collect()
 }
 
@@ -68,7 +70,7 @@ impl ResourceType for Agent {
         Ok(vec![layout::card_file(record, version, content)])
     }
 
-    /// Always true: `layout::check_key_conflicts` already detects foreign configs by their content.
+    /// Always true: `layout::check_keys` already detects foreign configs by their content.
     fn owns_index(_: &Record) -> bool {
         true
     }
@@ -121,11 +123,11 @@ async fn query_card(
     cx: &Context,
     requested: Option<&str>,
     registration: Option<&str>,
-) -> Result<Document> {
+) -> Result<PartlyCachedJson> {
     let (name, resources) = (cx.required("agentName")?, Resources::<Agent>::new(cx));
     let registration = registration.map(RegistrationType::parse).transpose()?;
     let record = resources.get(name).await?;
-    let version = record.resolve(requested, None).ok_or_else(|| {
+    let version = record.resolve_online(requested, None).ok_or_else(|| {
         let version = requested.unwrap_or("latest");
         Error::not_found(format!("version `{version}` of agent `{name}` not found"))
     })?;
@@ -133,21 +135,21 @@ async fn query_card(
         // Fill in missing fields again: a card stored by an older release may lack 0.x or 1.0
         // fields.
         let mut card = CardContent::new(content.card, content.registration)?.into_json();
-        let names = endpoints::ADDRESS_MEMBERS.into_iter().chain(["registrationType"]);
-        let variable = names.map(|name| (name, document::remove(&mut card, name))).collect();
+        let names = endpoints::ADDRESS_FIELDS.into_iter().chain(["registrationType"]);
+        let variable = names.map(|name| (name, document::take_field(&mut card, name))).collect();
         Ok(Entry::new(work::encode(b"", &card, b"")?, variable))
     };
-    let entry = resources.cached_derivation((&record, version), "card", encode).await?;
+    let entry = resources.derive_cached((&record, version), "card", encode).await?;
     let mut card = entry.copy_tree()?;
     let stored = || RegistrationType::parse(card["registrationType"].as_str().unwrap_or_default());
     if registration.map_or_else(stored, Ok)? == RegistrationType::Service {
         endpoints::inject_endpoints(cx, name, &version.version, &mut card).await?;
     }
     card["latestVersion"] = record.latest().is_some_and(|it| it.version == version.version).into();
-    Document::new(&entry.encoded, &card)
+    PartlyCachedJson::new(&entry.encoded, &card)
 }
 
-async fn query_rpc(cx: &Context) -> Result<Document> {
+async fn query_rpc(cx: &Context) -> Result<PartlyCachedJson> {
     let (mut version, mut registration) = (cx.param("version"), cx.param("registrationType"));
     // `get_agent_card` of the Python SDK 3.2.0 swaps these two parameters.
     let is_registration = |text: &str| RegistrationType::parse(text).is_ok();
@@ -189,7 +191,7 @@ async fn release_card(cx: &Context) -> Result<Value> {
         CardContent::from_request(cx, registration_param(cx)?.unwrap_or(RegistrationType::Service))
             .await?;
     let (name, version) = (content.name().to_owned(), content.version().to_owned());
-    let as_latest = cx.flag("setAsLatest")?.unwrap_or(false);
+    let as_latest = cx.bool_param("setAsLatest")?.unwrap_or(false);
     match add_version(cx, content, as_latest, |_| Ok(())).await {
         Err(error) if error.is_conflict() => {
             let record = Resources::<Agent>::new(cx).find(&name).await?;
@@ -204,7 +206,7 @@ async fn create(cx: &Context) -> Result<Response> {
     let content =
         CardContent::from_request(cx, registration_param(cx)?.unwrap_or(RegistrationType::Url))
             .await?;
-    let check = |record: &Record| match record.is_new() {
+    let check = |record: &Record| match record.is_absent() {
         true => Ok(()),
         false => Err(Error::conflict(format!("agent `{}` already exists", record.name))),
     };
@@ -216,12 +218,12 @@ async fn create(cx: &Context) -> Result<Response> {
 async fn update(cx: &Context) -> Result<Response> {
     let mut content = CardContent::from_request(cx, RegistrationType::Url).await?;
     let (name, version) = (content.name().to_owned(), content.version().to_owned());
-    let as_latest = cx.flag("setAsLatest")?.unwrap_or(false);
+    let as_latest = cx.bool_param("setAsLatest")?.unwrap_or(false);
     let resources = Resources::<Agent>::new(cx);
     let record = resources.get(&name).await?;
     let existing = record.version(&version);
     let base = existing.or(record.latest()).ok_or_else(|| Agent::not_found(&name))?;
-    let base = resources.content(&record, base).await?;
+    let base = resources.read_content(&record, base).await?;
     content.registration = registration_param(cx)?.unwrap_or(base.registration);
     if existing.is_none() {
         add_version(cx, content, as_latest, |_| Ok(())).await?;
@@ -263,12 +265,12 @@ async fn list_versions(cx: &Context) -> Result<Response> {
 }
 
 async fn list(cx: &Context) -> Result<Response> {
-    let (page, records) = (cx.page(100)?, search::filter_records::<Agent>(cx).await?);
+    let (page, records) = (cx.page_params(100)?, search::filter_records::<Agent>(cx).await?);
     let resources = Resources::<Agent>::new(cx);
     let (total, mut items) = (records.len(), Vec::new());
     for record in page.slice(records) {
         if let Some(latest) = record.latest() {
-            items.push(layout::summary(&record, &resources.content(&record, latest).await?));
+            items.push(layout::summary(&record, &resources.read_content(&record, latest).await?));
         }
     }
     Ok(Response::page(total, page, items))

@@ -20,12 +20,12 @@ pub struct AgentSpec;
 
 pub fn routes() -> Vec<Route> {
     let mut routes = vec![
-        Route::client(Get, "/agentspecs", get)
+        Route::client(Get, "/agentspecs", get_agentspec)
             .name_param("name")
             .allow_anonymous()
             .parameters("name! version label md5"),
         Route::client(Get, "/agentspecs/search", search)
-            .login_only()
+            .authn_only()
             .parameters("keyword tagsAll pageNo:i pageSize:i"),
         Route::admin(Get, "/agentspecs/version/meta", get_version_metadata)
             .name_param("agentSpecName")
@@ -35,11 +35,11 @@ pub fn routes() -> Vec<Route> {
     routes
 }
 
-async fn get(cx: &Context) -> Result<Response> {
+async fn get_agentspec(cx: &Context) -> Result<Response> {
     let record = Resources::<AgentSpec>::new(cx).get(cx.required("name")?).await?;
     let version = read::resolve_version(cx, &record)?;
     let headers = ["x-nacos-agentspec-md5", "x-nacos-agentspec-resolved-version"];
-    let card = read::card::<AgentSpec>(cx, &record, version, true);
+    let card = read::card_response::<AgentSpec>(cx, &record, version, true);
     read::respond_if_changed(cx, version, headers, card).await
 }
 
@@ -50,8 +50,13 @@ async fn search(cx: &Context) -> Result<Response> {
 /// Returns a version's card without the content of its resources.
 async fn get_version_metadata(cx: &Context) -> Result<Response> {
     let record = Resources::<AgentSpec>::new(cx).get(cx.required("agentSpecName")?).await?;
-    read::card::<AgentSpec>(cx, &record, read::select_version(&record, cx.param("version"))?, false)
-        .await
+    read::card_response::<AgentSpec>(
+        cx,
+        &record,
+        read::select_version(&record, cx.param("version"))?,
+        false,
+    )
+    .await
 }
 
 fn index_key(record: &Record) -> Key {
@@ -111,7 +116,7 @@ impl ResourceType for AgentSpec {
 
     /// Builds the index config, which the Java client 3.2 reads and listens to.
     fn index_files(record: &Record, latest: Option<&Bundle>) -> Result<Vec<ConfigFile>> {
-        let (Some(version), Some(bundle)) = (record.resolve(None, None), latest) else {
+        let (Some(version), Some(bundle)) = (record.resolve_online(None, None), latest) else {
             return Ok(Vec::new());
         };
         let mut files = vec![MANIFEST_RESOURCE.to_owned()];
@@ -168,14 +173,14 @@ impl BundleType for AgentSpec {
         })
     }
 
-    fn main_text(text: String, name: &str, description: &str) -> String {
+    fn build_main_file(text: String, name: &str, description: &str) -> String {
         if !text.trim().is_empty() {
             return text;
         }
         format!("{:#}\n", json!({"description": description, "worker": {"suggested_name": name}}))
     }
 
-    fn config_bytes(path: &str, bundle: &Bundle) -> usize {
+    fn stored_config_size(path: &str, bundle: &Bundle) -> usize {
         match bundle.files.get(path) {
             Some(file) if path != Self::MAIN_FILE => file.to_resource(path).to_string().len(),
             _ => encode_main_config(bundle).map_or(0, |config| config.len()),

@@ -45,9 +45,9 @@ pub trait BundleType: ResourceType<Content = Bundle> {
     fn parse_manifest(text: &str, files: &Files) -> Result<Manifest>;
 
     /// Builds the main file from a card, whose `text` may lack the name and description.
-    fn main_text(text: String, name: &str, description: &str) -> String;
+    fn build_main_file(text: String, name: &str, description: &str) -> String;
 
-    fn config_bytes(path: &str, bundle: &Bundle) -> usize;
+    fn stored_config_size(path: &str, bundle: &Bundle) -> usize;
 }
 
 pub fn body_limit<T: BundleType>() -> usize {
@@ -66,7 +66,7 @@ pub fn routes<T: BundleType>() -> Vec<Route> {
             .name_param(name)
             .parameters(format!("{name}!").leak()),
         Route::admin(Get, &path("/list"), read::list::<T>)
-            .login_only()
+            .authn_only()
             .allow_anonymous()
             .parameters(list.leak()),
         Route::admin(Get, &path("/version"), read::get_version::<T>)
@@ -76,17 +76,17 @@ pub fn routes<T: BundleType>() -> Vec<Route> {
             .name_param(name)
             .parameters(format!("{name}! version").leak()),
         Route::admin(Post, &path("/draft"), draft::create::<T>)
-            .login_only()
+            .authn_only()
             .large_body()
             .parameters(
                 format!("&{name} &{card} &basedOnVersion &targetVersion &commitMsg").leak(),
             ),
         Route::admin(Put, &path("/draft"), draft::update::<T>)
-            .login_only()
+            .authn_only()
             .large_body()
             .parameters(format!("&{card}! &{name} &version &commitMsg").leak()),
         Route::admin(Post, &path("/upload"), upload::upload_one::<T>)
-            .login_only()
+            .authn_only()
             .body_limit(body_limit::<T>())
             .parameters("%file! overwrite:b targetVersion commitMsg uploadAction"),
     ];

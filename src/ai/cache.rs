@@ -32,7 +32,7 @@ pub struct Entry {
 impl Entry {
     pub fn new(mut encoded: Vec<u8>, tree: Value) -> Self {
         encoded.shrink_to_fit();
-        let tree_bytes = work::tree_bytes(tree.to_string().as_bytes());
+        let tree_bytes = work::estimate_tree_bytes(tree.to_string().as_bytes());
         Self { encoded: encoded.into(), tree, tree_bytes }
     }
 

@@ -90,7 +90,7 @@ impl AuthorizedRequest {
         let start = move |core: CoreHandle| -> LocalBoxFuture<'static, Result<T>> {
             Box::pin(async move {
                 // A write keeps copies of its parameters while it waits for the log.
-                let _reservation = work::reserve(parameters.bytes() * work::TREE_COPIES_MAX)?;
+                let _reservation = work::reserve(parameters.total_bytes() * work::TREE_COPIES_MAX)?;
                 let store = store(core);
                 let shared = RequestState { caller, has_policy_service, action, parameters, store };
                 handler(Context { namespace, shared: Rc::new(shared) }).await
@@ -131,8 +131,8 @@ impl Context {
     }
 
     /// Whether the parameters are large enough to be processed in a background job.
-    pub fn is_large(&self) -> bool {
-        self.shared.parameters.bytes() > work::INLINE_BYTES_MAX
+    pub fn has_large_params(&self) -> bool {
+        self.shared.parameters.total_bytes() > work::INLINE_BYTES_MAX
     }
 
     pub fn param(&self, name: &str) -> Option<&str> {
@@ -148,7 +148,7 @@ impl Context {
         self.param(name).ok_or_else(|| Error::missing(name))
     }
 
-    pub fn flag(&self, name: &str) -> Result<Option<bool>> {
+    pub fn bool_param(&self, name: &str) -> Result<Option<bool>> {
         let Some(text) = self.shared.parameters.get_any(name) else { return Ok(None) };
         match text.trim().to_ascii_lowercase().as_str() {
             "true" | "on" | "yes" | "1" => Ok(Some(true)),
@@ -157,14 +157,14 @@ impl Context {
         }
     }
 
-    pub fn integer(&self, name: &str) -> Result<Option<i64>> {
+    pub fn int_param(&self, name: &str) -> Result<Option<i64>> {
         let Some(text) = self.shared.parameters.get_any(name) else { return Ok(None) };
         let invalid = |_| Error::invalid(format!("parameter '{name}' must be an integer"));
         text.trim().parse().map(Some).map_err(invalid)
     }
 
     /// Parses a JSON form field or a member of the gRPC request. `null` counts as absent.
-    pub async fn json<T: DeserializeOwned + Send + 'static>(
+    pub async fn json_param<T: DeserializeOwned + Send + 'static>(
         &self,
         name: &'static str,
     ) -> Result<Option<T>> {
@@ -172,7 +172,7 @@ impl Context {
         let is_large = text.len() > work::INLINE_BYTES_MAX;
         let parse = move || {
             let (bytes, bytes_max) =
-                (work::tree_bytes(text.as_bytes()), heap::limit() / MEMORY_DIVISOR);
+                (work::estimate_tree_bytes(text.as_bytes()), heap::limit() / MEMORY_DIVISOR);
             if bytes as u64 > bytes_max {
                 metrics::count_limit_reached("parsed_bytes");
                 return Err(Error::too_large(format!(
@@ -188,18 +188,18 @@ impl Context {
                 Error::invalid(format!("parameter '{name}' is invalid: {reason}"))
             })
         };
-        work::compute(is_large, parse).await?
+        work::offload(is_large, parse).await?
     }
 
     pub async fn required_json<T: DeserializeOwned + Send + 'static>(
         &self,
         name: &'static str,
     ) -> Result<T> {
-        self.json(name).await?.ok_or_else(|| Error::missing(name))
+        self.json_param(name).await?.ok_or_else(|| Error::missing(name))
     }
 
-    pub fn page(&self, default_size: usize) -> Result<Page> {
-        let positive = |name: &str, default: usize| match self.integer(name)? {
+    pub fn page_params(&self, default_size: usize) -> Result<Page> {
+        let positive = |name: &str, default: usize| match self.int_param(name)? {
             None => Ok(default),
             Some(value @ 1..) => Ok(value as usize),
             Some(value) => Err(Error::invalid(format!(
@@ -210,7 +210,7 @@ impl Context {
         Ok(Page { number: positive("pageNo", 1)?, size })
     }
 
-    pub fn file(&self, name: &str) -> Option<&MultipartPart> {
+    pub fn uploaded_file(&self, name: &str) -> Option<&MultipartPart> {
         self.shared.parameters.files.iter().find(|part| part.name == name)
     }
 
@@ -228,7 +228,7 @@ impl Context {
         }
     }
 
-    async fn check(&self, action: Action, resource: &Resource<'_>) -> Result<()> {
+    async fn authorize_resource(&self, action: Action, resource: &Resource<'_>) -> Result<()> {
         self.check_permissions(action, resource)?;
         let (&Resource::Item { namespace, group, kind, name }, true) =
             (resource, self.shared.has_policy_service)
@@ -245,7 +245,7 @@ impl Context {
 
     /// Checks the caller's permissions, then the policy service. An empty name means all names.
     pub async fn authorize(&self, action: Action, name: &str) -> Result<()> {
-        self.check(action, &for_ai(&self.namespace, name)).await
+        self.authorize_resource(action, &for_ai(&self.namespace, name)).await
     }
 
     /// Rejects a caller with no write permission in the namespace. Call it before parsing a
@@ -270,7 +270,7 @@ impl Context {
 
     pub async fn authorize_service(&self, action: Action, service: &Service) -> Result<()> {
         let key = service.to_name().required_key()?;
-        self.check(action, &for_service(&key)).await
+        self.authorize_resource(action, &for_service(&key)).await
     }
 
     /// A private resource is visible only to its owner and to administrators.

@@ -53,10 +53,10 @@ impl JsonType {
         }
     }
 
-    pub async fn read(self, cx: &Context, name: &'static str) -> Result<Option<Value>> {
-        let Some(mut value) = cx.json::<Value>(name).await? else { return Ok(None) };
+    pub async fn parse_param(self, cx: &Context, name: &'static str) -> Result<Option<Value>> {
+        let Some(mut value) = cx.json_param::<Value>(name).await? else { return Ok(None) };
         let conform = move || self.validate(name, &mut value).map(|()| Some(value));
-        work::compute(cx.is_large(), conform).await?
+        work::offload(cx.has_large_params(), conform).await?
     }
 }
 
@@ -68,7 +68,7 @@ pub fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-pub fn remove(object: &mut Value, name: &str) -> Value {
+pub fn take_field(object: &mut Value, name: &str) -> Value {
     object.as_object_mut().and_then(|object| object.remove(name)).unwrap_or_default()
 }
 
@@ -85,7 +85,7 @@ pub fn without_nulls(members: Value) -> Value {
     object
 }
 
-pub fn pick_members(object: &Value, names: &[&str]) -> Value {
+pub fn pick_fields(object: &Value, names: &[&str]) -> Value {
     without_nulls(names.iter().map(|name| (*name, object[name].clone())).collect())
 }
 

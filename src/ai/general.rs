@@ -10,7 +10,7 @@ pub const RAD_UNSUPPORTED: &str =
 
 pub fn routes() -> Vec<Route> {
     let mut routes = vec![
-        Route::client(Get, "/capabilities", get_capabilities).login_only(),
+        Route::client(Get, "/capabilities", get_capabilities).authn_only(),
         Route::admin(Get, "/pipelines/list", list_pipelines)
             .name_param("resourceName")
             .parameters("resourceType! resourceName version pageNo:i pageSize:i"),
@@ -25,7 +25,7 @@ pub fn routes() -> Vec<Route> {
     ];
     // Require only authentication, because a 403 would make the client log in again.
     let unsupported = |path| Route::client(Any, path, reject_discovery).action(crate::Action::Read);
-    routes.extend(rad_paths.map(|path| unsupported(path).login_only()));
+    routes.extend(rad_paths.map(|path| unsupported(path).authn_only()));
     routes
 }
 
@@ -38,7 +38,7 @@ async fn get_capabilities(_: &Context) -> Result<Response> {
 /// Always returns an empty page, because this server has no review pipeline.
 async fn list_pipelines(cx: &Context) -> Result<Response> {
     cx.required("resourceType")?;
-    Ok(Response::page(0, cx.page(100)?, Vec::<Value>::new()))
+    Ok(Response::page(0, cx.page_params(100)?, Vec::<Value>::new()))
 }
 
 async fn get_pipeline(cx: &Context) -> Result<Response> {

@@ -88,7 +88,7 @@ fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: Paylo
     let backend = backend.clone();
     // Detached: a write continues if its client disconnects.
     executor::spawn(async move {
-        let body = match handle(backend, request).await {
+        let body = match handle_request(backend, request).await {
             Ok(json) => Body::new(rpc.response, json),
             Err(error) => error_body(rpc.response, &error),
         };
@@ -99,7 +99,7 @@ fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: Paylo
 }
 
 /// Authenticates a request before reading its body, and authorizes it before parsing any value.
-async fn handle(backend: Backend, request: Request) -> Result<Json> {
+async fn handle_request(backend: Backend, request: Request) -> Result<Json> {
     let Request { rpc, body, credentials, peer, client_ip, connection } = request;
     let (authenticator, credentials) = (backend.authenticator.clone(), credentials.borrowed());
     let authenticated = match authenticator.is_enabled_for(Scope::Clients) {
@@ -112,7 +112,7 @@ async fn handle(backend: Backend, request: Request) -> Result<Json> {
     let mut parameters = Parameters::default();
     if denial.is_none() {
         let is_large = body.len() > INLINE_BYTES_MAX;
-        let split = pin!(work::compute(is_large, move || Parameters::from_json(&body)));
+        let split = pin!(work::offload(is_large, move || Parameters::from_json(&body)));
         parameters = Tenant::new(user, "").scope(split).await??;
     }
     let [namespace, name] =

@@ -71,7 +71,7 @@ async fn fetch_tools(cx: &Context, transport: &str, base: &str) -> Result<Vec<Va
     }
     let allowed = settings.tool_import_allowed.iter().filter_map(|range| Network::parse(range));
     let list = move |client: &fetch::Client| {
-        tools::list(client, transport, &client.server.url(), token.as_deref())
+        tools::list_server_tools(client, transport, &client.server.url(), token.as_deref())
     };
     Ok(fetch::run(server, Some(allowed.collect()), list).await?)
 }

@@ -44,7 +44,7 @@ use error::{Error, Result};
 use nacre_api::http_api::extension;
 use nacre_api::http_api::route::Verb;
 use nacre_shards::auth::Action;
-use response::{Document, Response};
+use response::{PartlyCachedJson, Response};
 use route::{Route, Rpc};
 use settings::settings;
 
@@ -58,7 +58,7 @@ pub fn install(settings: &Settings) {
 }
 
 /// The routes that [`install`] adds to the main port.
-pub fn rows() -> Vec<nacre_api::http_api::route::Route> {
+pub fn http_routes() -> Vec<nacre_api::http_api::route::Route> {
     route::build_route_tables(routes()).0
 }
 

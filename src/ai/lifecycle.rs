@@ -16,7 +16,7 @@ pub use routes::{parse_tags, routes, summary_fields};
 
 use crate::cache::{self, Entry};
 use crate::record::{LATEST, Record, Scope, Version};
-use crate::store::{ConfigFile, FixedService, Key, Service, Store};
+use crate::store::{ConfigFile, FixedAddressService, Key, Service, Store};
 use crate::{Action, Context, Error, Result, metrics, work};
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
 use nacre_shards::config::layout::resource_key;
@@ -60,7 +60,7 @@ pub trait ResourceType: 'static {
     ) -> Result<Vec<ConfigFile>>;
 
     /// The service that holds a published version's fixed address, in the record's namespace.
-    fn version_service(_: &Record, _: &Version, _: &Self::Content) -> Option<FixedService> {
+    fn version_service(_: &Record, _: &Version, _: &Self::Content) -> Option<FixedAddressService> {
         None
     }
 
@@ -71,7 +71,7 @@ pub trait ResourceType: 'static {
     /// Whether the configs at [`ResourceType::index_keys`] belong to this resource. If not, they
     /// belong to an application and are neither replaced nor removed.
     fn owns_index(record: &Record) -> bool {
-        record.resolve(None, None).is_some()
+        record.resolve_online(None, None).is_some()
     }
 
     /// Every key that [`ResourceType::index_files`] may return.
@@ -110,7 +110,7 @@ pub trait ResourceType: 'static {
         Err(Error::internal(format!("version {version} of {name} has no content")))
     }
 
-    fn transition_data(_record: &Record, version: &str, transition: Transition) -> Value {
+    fn transition_response(_record: &Record, version: &str, transition: Transition) -> Value {
         if transition == Transition::Submit { version } else { "ok" }.into()
     }
 
@@ -141,7 +141,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         check_name::<T>(name)?;
         self.cx.authorize(self.cx.action(), name).await?;
         let record = self.load(name)?.record;
-        Ok((!record.is_new() && self.cx.is_visible(&record)).then_some(record))
+        Ok((!record.is_absent() && self.cx.is_visible(&record)).then_some(record))
     }
 
     pub async fn get(&self, name: &str) -> Result<Record> {
@@ -154,13 +154,13 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         self.cx.authorize(Action::Write, name).await?;
         let record = self.load(name)?.record;
         self.check_name_free(&record)?;
-        Ok((!record.is_new()).then_some(record))
+        Ok((!record.is_absent()).then_some(record))
     }
 
     fn check_name_free(&self, record: &Record) -> Result<()> {
         let taken =
             || Error::forbidden(format!("the name {} belongs to another user", record.name));
-        let is_free = record.is_new() && !T::HAS_ENDPOINTS;
+        let is_free = record.is_absent() && !T::HAS_ENDPOINTS;
         (is_free || self.cx.is_visible(record)).then_some(()).ok_or_else(taken)
     }
 
@@ -171,8 +171,9 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         let keys = store.list_prefix(namespace, AI_RECORD_GROUP, &format!("{}.", T::KIND));
         for (index, key) in keys.iter().enumerate() {
             // Skip tombstones, because looking each one up would scan all configs in Nacos' layout.
-            if let Some(Snapshot { record, .. }) = ignore_if_damaged(self.read(key))?.flatten()
-                && !record.is_new()
+            if let Some(Snapshot { record, .. }) =
+                ignore_if_damaged(self.read_stored_record(key))?.flatten()
+                && !record.is_absent()
                 && let Some(record) = ignore_if_damaged(self.merge_foreign(record))?
             {
                 records.insert(record.name.clone(), record);
@@ -195,7 +196,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         let records = self.all_records().await?;
         let is_all_allowed = self.is_allowed("").await?;
         let mut visible = Vec::new();
-        for record in records.into_values().filter(|it| !it.is_new() && self.cx.is_visible(it)) {
+        for record in records.into_values().filter(|it| !it.is_absent() && self.cx.is_visible(it)) {
             if is_all_allowed || self.is_allowed(&record.name).await? {
                 visible.push(record);
             }
@@ -210,7 +211,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         }
     }
 
-    pub async fn content(&self, record: &Record, version: &Version) -> Result<T::Content> {
+    pub async fn read_content(&self, record: &Record, version: &Version) -> Result<T::Content> {
         match &version.content {
             Some(blob) => self.read_blob(record, blob).await,
             None => T::foreign_content(self.cx.store(), record, version),
@@ -219,7 +220,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
 
     /// Applies `derive` to a version's content, and caches the result until the content changes.
     /// `purpose` is part of the cache key, so it must identify `derive` and all its other inputs.
-    pub async fn cached_derivation(
+    pub async fn derive_cached(
         &self,
         (record, version): (&Record, &Version),
         purpose: &str,
@@ -233,27 +234,28 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         let sources: Vec<_> = keys.iter().map(|key| (key, store.md5(namespace, key))).collect();
         let key = format!("{purpose:?} {namespace} {sources:?}");
         let compute_entry = async {
-            let content = self.content(record, version).await?;
+            let content = self.read_content(record, version).await?;
             let bytes = version.content.as_ref().map(|blob| blob.bytes);
             let derive = move || {
                 let _reservation = work::reserve(2 * bytes.unwrap_or(0))?;
                 derive(content)
             };
-            work::compute(bytes.is_none_or(|it| it > work::INLINE_BYTES_MAX), derive).await?
+            work::offload(bytes.is_none_or(|it| it > work::INLINE_BYTES_MAX), derive).await?
         };
         cache::get_or_compute(key, Box::pin(compute_entry)).await
     }
 
     /// The current state of a resource; a record without versions if it does not exist.
     fn load(&self, name: &str) -> Result<Snapshot> {
-        let Snapshot { record, md5 } = self.read(&record_key::<T>(name))?.unwrap_or_else(|| {
-            let namespace = self.cx.namespace().to_owned();
-            Snapshot { record: Record { namespace, ..Record::new(name) }, md5: None }
-        });
+        let Snapshot { record, md5 } =
+            self.read_stored_record(&record_key::<T>(name))?.unwrap_or_else(|| {
+                let namespace = self.cx.namespace().to_owned();
+                Snapshot { record: Record { namespace, ..Record::new(name) }, md5: None }
+            });
         Ok(Snapshot { record: self.merge_foreign(record)?, md5 })
     }
 
-    fn read(&self, key: &Key) -> Result<Option<Snapshot>> {
+    fn read_stored_record(&self, key: &Key) -> Result<Option<Snapshot>> {
         let namespace = self.cx.namespace();
         let Some(stored) = self.cx.store().get(namespace, key) else { return Ok(None) };
         let _reservation = work::reserve(stored.content.len() * RECORD_EXPANSION)?;
@@ -282,10 +284,10 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         if record.pending.is_some() {
             return Ok(record);
         }
-        let existing = Some(&record).filter(|record| !record.is_new());
+        let existing = Some(&record).filter(|record| !record.is_absent());
         let foreign = T::foreign_record(self.cx.store(), &record.namespace, &record.name, existing);
         let foreign = foreign.map(|it| it.filter(|foreign| !self.is_index_stale(foreign, &record)));
-        if record.is_new() {
+        if record.is_absent() {
             return Ok(match foreign? {
                 Some(foreign) => {
                     let Record { namespace, revision, owner, scope, .. } = record;

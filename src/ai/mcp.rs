@@ -13,8 +13,8 @@ use crate::cache::Entry;
 use crate::document::{self, format_date};
 use crate::lifecycle::{ResourceType, Resources, Transition};
 use crate::record::{Record, Version};
-use crate::store::{ConfigFile, FixedService, Key, Service, Store};
-use crate::{Context, Document, Error, Result, Route, work};
+use crate::store::{ConfigFile, FixedAddressService, Key, Service, Store};
+use crate::{Context, Error, PartlyCachedJson, Result, Route, work};
 use nacre_proto::code::Code;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -52,7 +52,7 @@ impl ResourceType for Mcp {
         record: &Record,
         version: &Version,
         content: &Content,
-    ) -> Option<FixedService> {
+    ) -> Option<FixedAddressService> {
         endpoints::fixed_service(record, version, content)
     }
 
@@ -75,7 +75,7 @@ impl ResourceType for Mcp {
     }
 
     fn foreign_names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
-        layout::names(store, namespace)
+        layout::server_names(store, namespace)
     }
 
     fn foreign_keys(store: &Store, record: &Record, version: &Version) -> Result<Vec<Key>> {
@@ -95,7 +95,7 @@ impl ResourceType for Mcp {
         layout::read_content(store, record, version)
     }
 
-    fn transition_data(record: &Record, version: &str, _: Transition) -> Value {
+    fn transition_response(record: &Record, version: &str, _: Transition) -> Value {
         record.version(version).map_or(Value::Null, |version| version_summary(record, version))
     }
 
@@ -148,7 +148,7 @@ fn version_summary(record: &Record, version: &Version) -> Value {
 /// Describes a server in the format of Nacos' `McpServerBasicInfo`.
 fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
     let mut info = content.server.clone();
-    let mut detail = document::without_nulls(document::remove(&mut info, "versionDetail"));
+    let mut detail = document::without_nulls(document::take_field(&mut info, "versionDetail"));
     document::merge(&mut detail, version_detail(record, version));
     let members = json!({
         "namespaceId": record.namespace,
@@ -166,7 +166,7 @@ fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
 pub(crate) async fn outline(cx: &Context, record: &Record, version: &Version) -> Result<Content> {
     let derive = |content: Content| Ok(Entry::from_tree(content.server));
     let entry =
-        Resources::<Mcp>::new(cx).cached_derivation((record, version), "server", derive).await?;
+        Resources::<Mcp>::new(cx).derive_cached((record, version), "server", derive).await?;
     Ok(Content { server: entry.copy_tree()?, tools: None, resources: None, address: None })
 }
 
@@ -184,7 +184,7 @@ async fn server_detail(
     record: &Record,
     version: &Version,
     unset: UnsetFields,
-) -> Result<Document> {
+) -> Result<PartlyCachedJson> {
     let encode = move |content: Content| {
         let mut members = json!({});
         for (name, part) in [("toolSpec", content.tools), ("resourceSpec", content.resources)] {
@@ -199,10 +199,10 @@ async fn server_detail(
     };
     let purpose = format!("detail {unset:?}");
     let entry =
-        Resources::<Mcp>::new(cx).cached_derivation((record, version), &purpose, encode).await?;
+        Resources::<Mcp>::new(cx).derive_cached((record, version), &purpose, encode).await?;
     let content = Content::new(entry.copy_tree()?, None, None);
     let mut info = basic_info(record, version, &content);
-    if !content.is_local() {
+    if !content.is_stdio() {
         let (backend, frontend) = endpoints::list_endpoints(cx, record, &content).await?;
         (info["backendEndpoints"], info["frontendEndpoints"]) = (backend.into(), frontend.into());
     }
@@ -210,5 +210,5 @@ async fn server_detail(
     if unset == UnsetFields::Null {
         nulls::add_detail_nulls(&mut info);
     }
-    Document::new(&entry.encoded, &info)
+    PartlyCachedJson::new(&entry.encoded, &info)
 }

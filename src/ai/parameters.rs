@@ -45,7 +45,7 @@ impl Parameters {
         structured.map(|(_, value)| value).or_else(|| self.get(name))
     }
 
-    pub fn bytes(&self) -> usize {
+    pub fn total_bytes(&self) -> usize {
         self.values.iter().chain(&self.structured).map(|(_, value)| value.len()).sum()
     }
 }

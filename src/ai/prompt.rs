@@ -52,7 +52,7 @@ pub fn routes() -> Vec<Route> {
     let page = "pageNo:i pageSize:i";
     let content = "&variables &commitMsg &description &bizTags";
     let named = [
-        Route::client(Get, "/prompt", read::get).parameters("promptKey! version label md5"),
+        Route::client(Get, "/prompt", read::get_prompt).parameters("promptKey! version label md5"),
         Route::admin(Delete, "/prompt", write::delete).parameters("promptKey!"),
         Route::admin(Get, "/prompt/governance", read::describe_prompt).parameters("promptKey!"),
         Route::admin(Get, "/prompt/versions", read::list_versions)
@@ -82,10 +82,10 @@ pub fn routes() -> Vec<Route> {
     ];
     let mut routes = vec![
         Route::client(Get, "/prompt/search", read::search)
-            .login_only()
+            .authn_only()
             .parameters(format!("query tagsAll {page}").leak()),
         Route::admin(Get, "/prompt/list", read::list)
-            .login_only()
+            .authn_only()
             .parameters(format!("promptKey search bizTags {page}").leak()),
     ];
     routes.extend(named.map(|route| route.name_param(KEY)));
@@ -94,7 +94,7 @@ pub fn routes() -> Vec<Route> {
 }
 
 /// The key of the config that holds the latest version, for clients that read prompts as configs.
-fn mirror_key(record: &Record) -> Key {
+fn latest_version_key(record: &Record) -> Key {
     layout::index_key(Prompt::KIND, &record.name)
 }
 
@@ -115,14 +115,17 @@ impl ResourceType for Prompt {
     }
 
     fn index_keys(record: &Record) -> Vec<Key> {
-        vec![mirror_key(record)]
+        vec![latest_version_key(record)]
     }
 
     fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<ConfigFile>> {
         let mirror = |(version, content): (&Version, &Content)| {
-            ConfigFile::json(mirror_key(record), content.to_json(record, version).to_string())
+            ConfigFile::json(
+                latest_version_key(record),
+                content.to_json(record, version).to_string(),
+            )
         };
-        Ok(record.resolve(None, None).zip(latest).map(mirror).into_iter().collect())
+        Ok(record.resolve_online(None, None).zip(latest).map(mirror).into_iter().collect())
     }
 }
 

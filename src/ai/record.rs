@@ -2,7 +2,7 @@
 //!
 //! The format is described in the README, and `testdata/record.json` is its fixture.
 
-use crate::store::{FixedService, Key};
+use crate::store::{FixedAddressService, Key};
 use crate::{Error, Result, metrics, version};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -145,8 +145,8 @@ pub struct ServiceRef {
     pub addresses: Vec<(String, u16)>,
 }
 
-impl From<&FixedService> for ServiceRef {
-    fn from(FixedService { service, metadata, instances }: &FixedService) -> Self {
+impl From<&FixedAddressService> for ServiceRef {
+    fn from(FixedAddressService { service, metadata, instances }: &FixedAddressService) -> Self {
         let marker = metadata.first().map_or("", |(key, _)| key).to_owned();
         let addresses = instances.iter().map(|it| (it.ip.clone(), it.port)).collect();
         Self { group: service.group.clone(), name: service.name.clone(), marker, addresses }
@@ -231,15 +231,15 @@ impl Record {
     /// A copy without pending work, in the state with the longest encoding that disabling, hiding
     /// or taking versions offline can produce.
     pub fn with_largest_encoding(&self) -> Self {
-        let mut widest = self.clone();
-        (widest.revision, widest.enabled, widest.scope) = (u64::MAX, false, Scope::Private);
-        widest.pending = None;
-        widest.labels.insert(LATEST.to_owned(), "0".repeat(NAME_CHARS_MAX));
-        widest.versions.iter_mut().for_each(|version| version.status = Status::Offline);
-        widest
+        let mut largest = self.clone();
+        (largest.revision, largest.enabled, largest.scope) = (u64::MAX, false, Scope::Private);
+        largest.pending = None;
+        largest.labels.insert(LATEST.to_owned(), "0".repeat(NAME_CHARS_MAX));
+        largest.versions.iter_mut().for_each(|version| version.status = Status::Offline);
+        largest
     }
 
-    pub fn is_new(&self) -> bool {
+    pub fn is_absent(&self) -> bool {
         self.versions.is_empty()
     }
 
@@ -280,7 +280,7 @@ impl Record {
     }
 
     /// Selects the online version to serve: by `version`, else by `label`, else the latest.
-    pub fn resolve(&self, version: Option<&str>, label: Option<&str>) -> Option<&Version> {
+    pub fn resolve_online(&self, version: Option<&str>, label: Option<&str>) -> Option<&Version> {
         let labelled = || self.labels.get(label.unwrap_or(LATEST)).map(String::as_str);
         let resolved = self.version(version.or_else(labelled)?)?;
         (self.enabled && resolved.status == Status::Online).then_some(resolved)
@@ -294,7 +294,7 @@ impl Record {
         format!("{major}.{minor}.{}", patch.saturating_add(1))
     }
 
-    fn add(&mut self, version: &str, status: Status) -> Result<&mut Version> {
+    fn push_version(&mut self, version: &str, status: Status) -> Result<&mut Version> {
         check_name("version", version)?;
         if self.version(version).is_some() {
             let message = format!("version {version} of {} already exists", self.name);
@@ -317,13 +317,13 @@ impl Record {
                 self.name, working.version
             )));
         }
-        self.add(version, Status::Draft)
+        self.push_version(version, Status::Draft)
     }
 
     /// Adds a version that is online immediately. It becomes the latest if there is none.
     pub fn add_online(&mut self, version: &str, as_latest: bool) -> Result<&mut Version> {
         let index = self.versions.len();
-        self.add(version, Status::Online)?;
+        self.push_version(version, Status::Online)?;
         if as_latest || self.latest().is_none() {
             self.labels.insert(LATEST.to_owned(), version.to_owned());
         }
@@ -435,7 +435,7 @@ mod tests {
     #[test]
     fn record_round_trips_through_json() {
         let record = Record::parse(FIXTURE).unwrap();
-        assert_eq!(record.resolve(None, Some("stable")).unwrap().version, "1.0.0");
+        assert_eq!(record.resolve_online(None, Some("stable")).unwrap().version, "1.0.0");
         assert_eq!(record.draft().unwrap().version, "1.1.0");
         let expected: Value = serde_json::from_str(FIXTURE).unwrap();
         assert_eq!(serde_json::to_value(&record).unwrap(), expected);

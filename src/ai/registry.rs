@@ -57,7 +57,7 @@ fn requested_namespaces(cx: &Context) -> Vec<String> {
 }
 
 fn is_served(record: &Record) -> bool {
-    record.scope == Scope::Public && record.resolve(None, None).is_some()
+    record.scope == Scope::Public && record.resolve_online(None, None).is_some()
 }
 
 /// Encodes a version as a registry entry. `None` if it is deleted and the request excludes those.
@@ -71,7 +71,8 @@ async fn encode_entry(
     work::check_memory()?;
     let content = mcp::outline(cx, record, version).await?;
     // By default, `updated_since` includes deleted versions, so that syncing clients see deletions.
-    let has_deleted = cx.flag("include_deleted")?.unwrap_or(cx.param("updated_since").is_some());
+    let has_deleted =
+        cx.bool_param("include_deleted")?.unwrap_or(cx.param("updated_since").is_some());
     if content.server["status"] == server_json::DELETED && !has_deleted {
         return Ok(None);
     }
@@ -108,7 +109,7 @@ fn updated_since_ms(cx: &Context) -> Result<Option<i64>> {
 }
 
 async fn list(cx: &Context, api: Api) -> Result<Response> {
-    let limit = cx.integer("limit")?.unwrap_or(LIMIT_DEFAULT);
+    let limit = cx.int_param("limit")?.unwrap_or(LIMIT_DEFAULT);
     if limit < 1 {
         return Err(Error::invalid("`limit` must be at least 1"));
     }
@@ -181,7 +182,7 @@ fn not_found() -> Error {
     Error::not_found("Server not found")
 }
 
-async fn find(cx: &Context) -> Result<Record> {
+async fn find_served_record(cx: &Context) -> Result<Record> {
     let name = cx.required("name")?;
     for namespace in requested_namespaces(cx) {
         let record = Resources::<Mcp>::new(&cx.in_namespace(&namespace)).find(name).await?;
@@ -197,7 +198,7 @@ async fn find(cx: &Context) -> Result<Record> {
 }
 
 async fn list_versions(cx: &Context, api: Api) -> Result<Response> {
-    let (record, mut servers) = (find(cx).await?, Vec::new());
+    let (record, mut servers) = (find_served_record(cx).await?, Vec::new());
     for version in versions_newest_first(&record) {
         servers.extend(encode_entry(cx, api, &record, version).await?);
     }
@@ -206,8 +207,8 @@ async fn list_versions(cx: &Context, api: Api) -> Result<Response> {
 }
 
 async fn get_version(cx: &Context, api: Api) -> Result<Response> {
-    let record = find(cx).await?;
+    let record = find_served_record(cx).await?;
     let requested = cx.param("version").filter(|version| *version != "latest");
-    let version = record.resolve(requested, None).ok_or_else(not_found)?;
+    let version = record.resolve_online(requested, None).ok_or_else(not_found)?;
     encode_entry(cx, api, &record, version).await?.map(Response::json).ok_or_else(not_found)
 }

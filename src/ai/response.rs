@@ -16,12 +16,12 @@ const JSON: &str = "application/json";
 pub const ENVELOPE: &[u8] = br#"{"code":0,"message":"success","data":"#;
 
 #[derive(Debug)]
-pub struct Document {
+pub struct PartlyCachedJson {
     cached: Bytes,
     uncached: Vec<u8>,
 }
 
-impl Document {
+impl PartlyCachedJson {
     /// Joins two JSON objects that have no field in common. `uncached` must not be empty.
     pub fn new(cached: &Bytes, uncached: &Value) -> Result<Self> {
         let mut uncached = work::encode(b"", uncached, b"")?;
@@ -32,7 +32,7 @@ impl Document {
         Ok(Self { cached: cached.slice(..cached.len() - 1), uncached })
     }
 
-    pub fn into_message(mut self, member: &str) -> Json {
+    pub fn into_grpc_json(mut self, member: &str) -> Json {
         self.uncached.extend_from_slice(br#","resultCode":200,"errorCode":0,"success":true}"#);
         let before = InlineBytes::concat(&["{\"", member, "\":"]);
         Json::Shared { before, shared: self.cached, after: self.uncached.into() }

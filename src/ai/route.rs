@@ -3,7 +3,7 @@
 use crate::context::{AuthorizedRequest, Caller};
 use crate::parameters::Parameters;
 use crate::worker::Session;
-use crate::{Action, Context, Document, Error, Response, Result, Verb, settings, work};
+use crate::{Action, Context, Error, PartlyCachedJson, Response, Result, Verb, settings, work};
 use nacre_api::http_api::extension::{self, HttpRequest};
 use nacre_api::http_api::operation::{Operation, Requirement, Target};
 use nacre_api::http_api::route::{self as http, Scope};
@@ -27,7 +27,7 @@ fn boxed<T: 'static>(handler: impl HandlerFn<T>) -> Handler<T> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Surface {
+enum ApiKind {
     Client,
     Admin,
     Console,
@@ -35,7 +35,7 @@ enum Surface {
 }
 
 pub struct Route {
-    surfaces: &'static [Surface],
+    surfaces: &'static [ApiKind],
     verb: Verb,
     path: String,
     action: Action,
@@ -51,7 +51,7 @@ pub struct Route {
 
 impl Route {
     fn new(
-        surfaces: &'static [Surface],
+        surfaces: &'static [ApiKind],
         verb: Verb,
         path: &str,
         handler: impl HandlerFn<Response>,
@@ -73,24 +73,24 @@ impl Route {
     }
 
     pub fn client(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
-        Self::new(&[Surface::Client], verb, path, handler)
+        Self::new(&[ApiKind::Client], verb, path, handler)
     }
 
     pub fn admin(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
-        Self::new(&[Surface::Admin, Surface::Console], verb, path, handler)
+        Self::new(&[ApiKind::Admin, ApiKind::Console], verb, path, handler)
     }
 
     pub fn admin_only(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
-        Self::new(&[Surface::Admin], verb, path, handler)
+        Self::new(&[ApiKind::Admin], verb, path, handler)
     }
 
     pub fn console_only(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
-        Self::new(&[Surface::Console], verb, path, handler)
+        Self::new(&[ApiKind::Console], verb, path, handler)
     }
 
     /// A route on the registry port, where every caller is anonymous.
     pub fn registry(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
-        let route = Self::new(&[Surface::Registry], verb, path, handler);
+        let route = Self::new(&[ApiKind::Registry], verb, path, handler);
         Self { requirement: Requirement::Nothing, ..route }
     }
 
@@ -115,7 +115,7 @@ impl Route {
 
     /// Requires only authentication. Suits handlers that expose no resource, or that access
     /// resources only through `Resources`, which authorizes each name.
-    pub fn login_only(self) -> Self {
+    pub fn authn_only(self) -> Self {
         Self { requirement: Requirement::Authentication, ..self }
     }
 
@@ -137,7 +137,7 @@ impl Route {
         Self { body_bytes_max, ..self }
     }
 
-    async fn serve(&'static self, surface: Surface, request: Result<AuthorizedRequest>) -> Reply {
+    async fn serve(&'static self, surface: ApiKind, request: Result<AuthorizedRequest>) -> Reply {
         let handle = async {
             let request = request?;
             let accepted = extension::decodable_encodings(&request.parameters.headers);
@@ -148,7 +148,7 @@ impl Route {
             request.handle(handler).await
         };
         let response = handle.await.unwrap_or_else(|error| match surface {
-            Surface::Registry => Response::registry_error(&error),
+            ApiKind::Registry => Response::registry_error(&error),
             _ => Response::error(&error),
         });
         response.into_reply()
@@ -156,7 +156,7 @@ impl Route {
 
     fn authorized_request(
         &self,
-        surface: Surface,
+        surface: ApiKind,
         request: HttpRequest<'_>,
     ) -> Result<AuthorizedRequest> {
         let HttpRequest { backend, input, is_anonymous } = request;
@@ -170,7 +170,7 @@ impl Route {
         values.extend(input.form.iter().map(|(name, value)| (name.to_owned(), value.into())));
         let (claims, source) = (input.claims.clone(), input.source);
         let is_client_read =
-            self.action == Action::Read && !matches!(surface, Surface::Admin | Surface::Console);
+            self.action == Action::Read && !matches!(surface, ApiKind::Admin | ApiKind::Console);
         Ok(AuthorizedRequest {
             session: Session { backend, claims, source, connection: None, is_client_read },
             caller,
@@ -185,12 +185,12 @@ impl Route {
         })
     }
 
-    fn operation(&'static self, surface: Surface) -> Operation {
+    fn to_operation(&'static self, surface: ApiKind) -> Operation {
         let (prefix, scope) = match surface {
-            Surface::Client => ("/v3/client/ai", Scope::Open),
-            Surface::Admin => ("/v3/admin/ai", Scope::Admin),
-            Surface::Console => ("/v3/console/ai", Scope::Console),
-            Surface::Registry => ("", Scope::Open),
+            ApiKind::Client => ("/v3/client/ai", Scope::Open),
+            ApiKind::Admin => ("/v3/admin/ai", Scope::Admin),
+            ApiKind::Console => ("/v3/console/ai", Scope::Console),
+            ApiKind::Registry => ("", Scope::Open),
         };
         let action = match self.action {
             Action::Read => http::Action::Read,
@@ -234,8 +234,8 @@ pub fn build_route_tables(routes: Vec<Route>) -> (Vec<http::Route>, Vec<http::Ro
     let routes: &'static [Route] = routes.leak();
     for route in routes {
         for &surface in route.surfaces {
-            let table = if surface == Surface::Registry { &mut registry_rows } else { &mut rows };
-            table.extend(Box::leak(Box::new(route.operation(surface))).routes());
+            let table = if surface == ApiKind::Registry { &mut registry_rows } else { &mut rows };
+            table.extend(Box::leak(Box::new(route.to_operation(surface))).routes());
         }
     }
     (rows, registry_rows)
@@ -271,9 +271,10 @@ impl Rpc {
         [request, response]: [&'static str; 2],
         name_field: &'static str,
         member: &'static str,
-        handler: impl HandlerFn<Document>,
+        handler: impl HandlerFn<PartlyCachedJson>,
     ) -> Self {
-        let handler = boxed(async move |cx: &Context| Ok(handler(cx).await?.into_message(member)));
+        let handler =
+            boxed(async move |cx: &Context| Ok(handler(cx).await?.into_grpc_json(member)));
         Self { request, response, action: Action::Read, name_field, is_durable: false, handler }
     }
 

@@ -18,7 +18,7 @@ pub fn routes() -> Vec<Route> {
     let parameters = "query resourceTypes tagsAll capabilitiesAny cursor limit:i";
     vec![
         Route::client(Get, "/resources/search", search_resources)
-            .login_only()
+            .authn_only()
             .parameters(parameters),
     ]
 }
@@ -84,7 +84,7 @@ pub async fn search_online<T: ResourceType>(cx: &Context, query_name: &str) -> R
         let text =
             format!("{} {} {}", record.name, client_description(record), record.biz_tags.join(" "));
         let text = text.to_lowercase();
-        record.resolve(None, None).is_some()
+        record.resolve_online(None, None).is_some()
             && tags.iter().all(|tag| record.biz_tags.iter().any(|biz_tag| biz_tag == tag))
             && query.split_whitespace().all(|word| text.contains(word))
     });
@@ -92,7 +92,7 @@ pub async fn search_online<T: ResourceType>(cx: &Context, query_name: &str) -> R
 }
 
 pub async fn search_page<T: ResourceType>(cx: &Context, query_name: &str) -> Result<Response> {
-    let (page, records) = (cx.page(100)?, search_online::<T>(cx, query_name).await?);
+    let (page, records) = (cx.page_params(100)?, search_online::<T>(cx, query_name).await?);
     let total = records.len();
     let item = |record: &Record| {
         json!({
@@ -138,7 +138,7 @@ async fn search_resources(cx: &Context) -> Result<Response> {
     if cx.param("capabilitiesAny").is_some() {
         return Err(Error::unsupported("capabilitiesAny is not supported in resource searches"));
     }
-    let limit = cx.integer("limit")?.unwrap_or(RESULTS_DEFAULT);
+    let limit = cx.int_param("limit")?.unwrap_or(RESULTS_DEFAULT);
     if !(1..=RESULTS_MAX).contains(&limit) {
         return Err(Error::invalid(format!("limit must be between 1 and {RESULTS_MAX}")));
     }

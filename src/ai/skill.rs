@@ -32,14 +32,14 @@ pub fn routes() -> Vec<Route> {
             .allow_anonymous()
             .parameters("name! version label md5"),
         Route::client(Get, "/skills/search", search)
-            .login_only()
+            .authn_only()
             .parameters("query tagsAll pageNo:i pageSize:i"),
         Route::admin(Post, "/skills/upload/precheck", bundle::precheck::<Skill>)
-            .login_only()
+            .authn_only()
             .body_limit(limit)
             .parameters("%file!"),
         Route::admin(Post, "/skills/upload/batch", bundle::upload_batch::<Skill>)
-            .login_only()
+            .authn_only()
             .body_limit(limit)
             .parameters("%file! overwrite:b commitMsg"),
     ];
@@ -151,7 +151,7 @@ impl BundleType for Skill {
         Ok(Manifest { name: present(front.name), description, versions, tags: Vec::new() })
     }
 
-    fn main_text(text: String, name: &str, description: &str) -> String {
+    fn build_main_file(text: String, name: &str, description: &str) -> String {
         match front_matter::parse(text.trim_start_matches('\u{feff}')) {
             Err(FrontMatterError::Missing) => {
                 let (name, description) = (json!(name), json!(description));
@@ -161,7 +161,7 @@ impl BundleType for Skill {
         }
     }
 
-    fn config_bytes(path: &str, bundle: &Bundle) -> usize {
+    fn stored_config_size(path: &str, bundle: &Bundle) -> usize {
         bundle.files.get(path).map_or(0, |file| file.content.len())
     }
 }

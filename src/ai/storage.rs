@@ -60,7 +60,7 @@ fn describe_entry(entry: &Entry, with_content: bool) -> Option<Value> {
 
 /// Lists the record configs or the blob configs of a namespace, sorted by data ID.
 async fn list(cx: &Context) -> Result<Response> {
-    let (group, page) = (cx.required("groupName")?, cx.page(100)?);
+    let (group, page) = (cx.required("groupName")?, cx.page_params(100)?);
     if !INTERNAL_GROUPS.contains(&group) {
         return Err(Error::invalid(format!("groupName must be {}", INTERNAL_GROUPS.join(" or "))));
     }
@@ -69,7 +69,8 @@ async fn list(cx: &Context) -> Result<Response> {
     if group == AI_RECORD_GROUP && cx.param("excludeDeleted") == Some("true") {
         // Search the text first, to avoid parsing large records that cannot be tombstones.
         let is_tombstone = |record: &str| {
-            record.contains(r#""versions":[]"#) && Record::parse(record).is_ok_and(|it| it.is_new())
+            record.contains(r#""versions":[]"#)
+                && Record::parse(record).is_ok_and(|it| it.is_absent())
         };
         keys.retain(|key| store.get(namespace, key).is_some_and(|it| !is_tombstone(&it.content)));
     }

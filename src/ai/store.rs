@@ -5,7 +5,7 @@
 
 mod services;
 
-pub use services::{FixedService, Instance, Service};
+pub use services::{FixedAddressService, Instance, Service};
 
 use crate::worker::{CoreHandle, Session};
 use crate::{Error, Result, cache, document, metrics, work};
@@ -178,8 +178,8 @@ impl Store {
     }
 
     /// Reads a config as JSON. Invalid JSON becomes null.
-    pub fn json(&self, namespace: &str, key: &Key) -> Result<Option<Value>> {
-        self.read(namespace, key, parse).transpose()
+    pub fn get_json(&self, namespace: &str, key: &Key) -> Result<Option<Value>> {
+        self.read(namespace, key, parse_variant_json).transpose()
     }
 
     /// The fields of a JSON config that describe a resource in Nacos' layout. Cached, because every
@@ -200,7 +200,7 @@ impl Store {
             if let Some(entry) = cache::get(&key) {
                 return entry.copy_tree();
             }
-            let outline = document::pick_members(&parse(formal)?, MEMBERS);
+            let outline = document::pick_fields(&parse_variant_json(formal)?, MEMBERS);
             cache::put(key, cache::Entry::from_tree(outline)).copy_tree()
         };
         self.read(namespace, key, outline).transpose()
@@ -218,7 +218,7 @@ impl Store {
         self.read(namespace, key, |formal| formal.details().tags.to_owned())
     }
 
-    fn names(&self, group: &str) -> Arc<NameIndex> {
+    fn name_index(&self, group: &str) -> Arc<NameIndex> {
         let tables = &self.tables;
         if is_internal_group(group) { tables.internal_names() } else { tables.names() }
     }
@@ -229,15 +229,15 @@ impl Store {
     }
 
     pub fn list_prefix(&self, namespace: &str, group: &str, prefix: &str) -> Vec<Key> {
-        let names = self.names(group);
+        let names = self.name_index(group);
         let range = names.data_id_range(namespace, group, prefix);
         let mut scan = names.scan(range.start);
         let next = |_| Some(Key::new(group, String::from_utf8_lossy(scan.next_name()?.data_id())));
         range.map_while(next).collect()
     }
 
-    pub fn namespaces(&self, group: &str) -> Vec<String> {
-        let names = self.names(group);
+    pub fn namespaces_with_group(&self, group: &str) -> Vec<String> {
+        let names = self.name_index(group);
         let (mut result, mut index) = (Vec::new(), 0);
         while let Some(key) = names.get(index) {
             let namespace = key.name().namespace;
@@ -262,7 +262,7 @@ impl Store {
     }
 
     /// Runs the checks of a write that do not depend on other configs.
-    pub fn validate(&self, namespace: &str, file: &ConfigFile) -> Result<()> {
+    pub fn validate_write(&self, namespace: &str, file: &ConfigFile) -> Result<()> {
         let (name, bytes_max) = (&file.key.data_id, self.content_bytes_max(namespace));
         if file.content.len() > bytes_max {
             metrics::count_limit_reached("content_bytes");
@@ -366,7 +366,7 @@ fn unexpected_response() -> Error {
     Error::internal("internal error: unexpected response type")
 }
 
-fn parse(formal: &Variant) -> Result<Value> {
+fn parse_variant_json(formal: &Variant) -> Result<Value> {
     let _reservation = work::reserve(formal.escaped.len())?;
     Ok(work::parse(formal.content().as_bytes())?.unwrap_or_default())
 }

@@ -54,14 +54,14 @@ thread_local! {
 /// Runs a background job, one per tenant at a time, so that one tenant cannot fill the job queue.
 pub async fn run_job<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Result<R> {
     let lock = TENANT_LOCKS.with(|locks| locks.get(&format!("{:?}", Tenant::current())));
-    let _turn = with_timeout(QUEUE_TIMEOUT, lock.lock()).await.ok_or_else(|| {
+    let _guard = with_timeout(QUEUE_TIMEOUT, lock.lock()).await.ok_or_else(|| {
         metrics::count_limit_reached("job_wait");
         JobError::WaitTimeout
     })?;
     Ok(jobs::run("ai", work).await?)
 }
 
-pub async fn compute<R: Send + 'static>(
+pub async fn offload<R: Send + 'static>(
     is_large: bool,
     work: impl FnOnce() -> R + Send + 'static,
 ) -> Result<R> {
@@ -82,7 +82,7 @@ pub fn check_memory() -> Result<()> {
 }
 
 /// An upper bound on the memory that `json` needs once it is parsed into a `Value`.
-pub fn tree_bytes(json: &[u8]) -> usize {
+pub fn estimate_tree_bytes(json: &[u8]) -> usize {
     let (mut bytes, mut at) = (json.len(), 0);
     while at < json.len() {
         at += 1;
@@ -114,7 +114,7 @@ fn string_end(json: &[u8], mut at: usize) -> usize {
 
 /// Parses JSON if [`TREE_COPIES_MAX`] copies fit in memory. The inner error is the parser's.
 pub fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<serde_json::Result<T>> {
-    let _reservation = reserve(tree_bytes(json).saturating_mul(TREE_COPIES_MAX))?;
+    let _reservation = reserve(estimate_tree_bytes(json).saturating_mul(TREE_COPIES_MAX))?;
     Ok(serde_json::from_slice(json))
 }
 
@@ -162,10 +162,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tree_bytes_ignores_punctuation_in_strings() {
+    fn tree_size_estimate_ignores_punctuation_in_strings() {
         let json = br#"[{"a{":"\\"},"\"[,"]"#;
         let structure = ARRAY_BYTES + OBJECT_BYTES + MEMBER_BYTES + ELEMENT_BYTES;
-        assert_eq!(tree_bytes(json), json.len() + structure);
-        assert_eq!(tree_bytes(br#""{\"#), 3);
+        assert_eq!(estimate_tree_bytes(json), json.len() + structure);
+        assert_eq!(estimate_tree_bytes(br#""{\"#), 3);
     }
 }

@@ -14,7 +14,7 @@ fn every_route_requires_its_permission() {
     let reader = node.user(0, "matrix-reader", &[("matrix:*:ai/*", "r")]);
     let other = [("matrix:*:config/*", "rw"), ("matrix:*:naming/*", "rw"), ("dev:*:*", "rw")];
     let unauthorized = node.user(0, "matrix-stranger", &other);
-    let rows = nacre_ai::rows();
+    let rows = nacre_ai::http_routes();
     assert!(rows.len() > 150, "{}", rows.len());
     for row in rows {
         let name_field = if let Target::Ai(field) = row.target { field } else { "" };

@@ -116,7 +116,7 @@ fn path_row(row: &Route) -> String {
 
 #[test]
 fn paths_doc_is_up_to_date() {
-    let mut rows = nacre_ai::rows();
+    let mut rows = nacre_ai::http_routes();
     rows.sort_by_key(|row| (row.path, row.verb.allowed_methods()));
     for pair in rows.windows(2) {
         assert_ne!((pair[0].path, pair[0].verb), (pair[1].path, pair[1].verb), "defined twice");

@@ -18,7 +18,8 @@ const TIMER_TOLERANCE: Duration = Duration::from_millis(20);
 
 /// The built-in routes and the AI registry's routes, excluding the console's AI routes.
 pub fn routes_with_ai() -> Vec<Route> {
-    let ai = nacre_ai::rows().into_iter().filter(|row| !row.path.starts_with("/v3/console/"));
+    let ai =
+        nacre_ai::http_routes().into_iter().filter(|row| !row.path.starts_with("/v3/console/"));
     nacre_api::http_api::rows().iter().copied().chain(ai).collect()
 }
 

@@ -88,7 +88,8 @@ pub struct CardContent {
 
 impl CardContent {
     pub async fn from_request(cx: &Context, registration: RegistrationType) -> Result<Self> {
-        let card = CARD.read(cx, "agentCard").await?.ok_or_else(|| Error::missing("agentCard"))?;
+        let card =
+            CARD.parse_param(cx, "agentCard").await?.ok_or_else(|| Error::missing("agentCard"))?;
         let name = text(&card["name"]).ok_or_else(|| Error::missing("agentCard.name"))?;
         let version = text(&card["version"]).ok_or_else(|| Error::missing("agentCard.version"))?;
         check_name(name)?;
@@ -99,18 +100,18 @@ impl CardContent {
         // Filling in both A2A formats duplicates the interfaces and security schemes, so reserve
         // extra memory.
         let complete = move || {
-            let bytes = work::tree_bytes(card.to_string().as_bytes());
+            let bytes = work::estimate_tree_bytes(card.to_string().as_bytes());
             let _reservation = work::reserve(bytes.saturating_mul(2 * work::TREE_COPIES_MAX))?;
             Self::new(card, registration)
         };
-        work::compute(cx.is_large(), complete).await?
+        work::offload(cx.has_large_params(), complete).await?
     }
 
     pub fn new(mut card: Value, registration: RegistrationType) -> Result<Self> {
         CARD.validate("agentCard", &mut card)?;
-        document::remove(&mut card, "registrationType");
-        document::remove(&mut card, "latestVersion");
-        complete_interfaces(&mut card)?;
+        document::take_field(&mut card, "registrationType");
+        document::take_field(&mut card, "latestVersion");
+        fill_in_interfaces(&mut card)?;
         set_if_empty(&mut card, "description", json!(""));
         set_if_empty(&mut card, "capabilities", json!({}));
         for name in ["skills", "defaultInputModes", "defaultOutputModes"] {
@@ -128,7 +129,7 @@ impl CardContent {
             set_if_empty(skill, "description", json!(""));
             set_if_empty(skill, "tags", json!([]));
         }
-        security::complete_security(&mut card);
+        security::fill_in_security(&mut card);
         let old = card["supportsAuthenticatedExtendedCard"].clone();
         set_if_empty(&mut card["capabilities"], "extendedAgentCard", old);
         let new = card["capabilities"]["extendedAgentCard"].clone();
@@ -161,7 +162,7 @@ pub fn check_name(name: &str) -> Result<()> {
 }
 
 /// Sets both transport fields of an interface, and applies the card's defaults.
-fn complete_interface(interface: &Value, card: &Value) -> Value {
+fn fill_in_interface(interface: &Value, card: &Value) -> Value {
     let mut interface = interface.clone();
     let transport = [&interface["protocolBinding"], &interface["transport"]]
         .into_iter()
@@ -175,7 +176,7 @@ fn complete_interface(interface: &Value, card: &Value) -> Value {
     interface
 }
 
-fn complete_interfaces(card: &mut Value) -> Result<()> {
+fn fill_in_interfaces(card: &mut Value) -> Result<()> {
     // These fields are copied into every interface, so their size is limited.
     let bytes = |name| text(&card[name]).map_or(0, str::len);
     if bytes("protocolVersion").max(bytes("preferredTransport")) > INHERITED_BYTES_MAX {
@@ -184,12 +185,12 @@ fn complete_interfaces(card: &mut Value) -> Result<()> {
         )));
     }
     let complete = |list: &[Value]| -> Vec<Value> {
-        list.iter().map(|interface| complete_interface(interface, card)).collect()
+        list.iter().map(|interface| fill_in_interface(interface, card)).collect()
     };
     let mut additional = complete(items(&card["additionalInterfaces"]));
     let mut supported = complete(items(&card["supportedInterfaces"]));
     if supported.is_empty() {
-        let main = complete_interface(&json!({"url": card["url"]}), card);
+        let main = fill_in_interface(&json!({"url": card["url"]}), card);
         let others = additional.iter().filter(|interface| **interface != main).cloned();
         supported = [main.clone()].into_iter().chain(others).collect();
     } else if additional.is_empty() {
@@ -210,7 +211,7 @@ fn complete_interfaces(card: &mut Value) -> Result<()> {
     set_if_empty(card, "protocolVersion", main["protocolVersion"].clone());
     // Apply the new defaults to the additional interfaces too, so that this function is idempotent.
     card["additionalInterfaces"] =
-        additional.iter().map(|interface| complete_interface(interface, card)).collect();
+        additional.iter().map(|interface| fill_in_interface(interface, card)).collect();
     card["supportedInterfaces"] = supported.into();
     Ok(())
 }

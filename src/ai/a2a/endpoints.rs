@@ -13,7 +13,7 @@ const BATCH_MAX: usize = 1000;
 /// Memory reserved for the interfaces of one instance.
 const INSTANCE_BYTES: usize = 4_096;
 
-pub const ADDRESS_MEMBERS: [&str; 5] =
+pub const ADDRESS_FIELDS: [&str; 5] =
     ["url", "preferredTransport", "protocolVersion", "supportedInterfaces", "additionalInterfaces"];
 
 const ENDPOINT: JsonType = Object(&[
@@ -59,9 +59,9 @@ fn parse_instance(endpoint: &Value) -> Result<Instance> {
 }
 
 /// Replaces or removes this connection's endpoints of one version.
-pub async fn handle_single(cx: &Context) -> Result<Value> {
+pub async fn handle_endpoint_request(cx: &Context) -> Result<Value> {
     let endpoint =
-        ENDPOINT.read(cx, "endpoint").await?.ok_or_else(|| Error::missing("endpoint"))?;
+        ENDPOINT.parse_param(cx, "endpoint").await?.ok_or_else(|| Error::missing("endpoint"))?;
     let (service, kind) = (endpoint_service(cx, &endpoint)?, cx.required("type")?);
     match kind {
         "registerEndpoint" => {
@@ -79,7 +79,7 @@ pub async fn handle_single(cx: &Context) -> Result<Value> {
 
 /// Replaces this connection's endpoints of one version.
 pub async fn handle_batch(cx: &Context) -> Result<Value> {
-    let endpoints = List(&ENDPOINT).read(cx, "endpoints").await?.unwrap_or_default();
+    let endpoints = List(&ENDPOINT).parse_param(cx, "endpoints").await?.unwrap_or_default();
     let endpoints = items(&endpoints);
     let first = endpoints.first().ok_or_else(|| Error::missing("endpoints"))?;
     if endpoints.len() > BATCH_MAX {
@@ -135,7 +135,9 @@ pub async fn inject_endpoints(
     }
     let preferred = card["preferredTransport"].as_str().unwrap_or_default();
     let is_other = |interface: &Value| {
-        !interface["transport"].as_str().is_some_and(|own| own.eq_ignore_ascii_case(preferred))
+        !interface["transport"]
+            .as_str()
+            .is_some_and(|transport| transport.eq_ignore_ascii_case(preferred))
     };
     // A2A 1.0 clients use the first interface that they support.
     interfaces.sort_by_cached_key(|interface| (is_other(interface), interface.to_string()));

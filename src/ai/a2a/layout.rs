@@ -20,11 +20,11 @@ pub fn encode_name(name: &str) -> String {
     if name.chars().all(is_kept) {
         return name.to_owned();
     }
-    let one = |it: char| match is_kept(it) {
+    let escape = |it: char| match is_kept(it) {
         true => it.to_string(),
         false => format!("_{:03}", u32::from(it)),
     };
-    std::iter::once(ENCODED_PREFIX.to_owned()).chain(name.chars().map(one)).collect()
+    std::iter::once(ENCODED_PREFIX.to_owned()).chain(name.chars().map(escape)).collect()
 }
 
 pub fn index_key(name: &str) -> Key {
@@ -52,7 +52,7 @@ pub fn index_file(record: &Record, latest: &CardContent) -> ConfigFile {
 pub fn summary(record: &Record, latest: &CardContent) -> Value {
     const SUMMARY_FIELDS: &[&str] =
         &["protocolVersion", "name", "description", "version", "iconUrl", "capabilities", "skills"];
-    let mut summary = document::pick_members(&latest.card, SUMMARY_FIELDS);
+    let mut summary = document::pick_fields(&latest.card, SUMMARY_FIELDS);
     summary["latestPublishedVersion"] = latest.version().into();
     summary["versionDetails"] = version_details(record);
     summary["registrationType"] = json!(latest.registration);
@@ -123,7 +123,7 @@ pub fn read_record(store: &Store, namespace: &str, name: &str) -> Result<Option<
 
 pub fn read_content(store: &Store, record: &Record, version: &Version) -> Result<CardContent> {
     let key = card_key(&record.name, &version.version);
-    let card = store.json(&record.namespace, &key)?.unwrap_or_default();
+    let card = store.get_json(&record.namespace, &key)?.unwrap_or_default();
     let registration =
         text(&card["registrationType"]).and_then(|it| RegistrationType::parse(it).ok());
     CardContent::new(card, registration.unwrap_or(RegistrationType::Url)).map_err(|error| {

@@ -19,19 +19,19 @@ const SCHEMES: [(&str, &str); 5] = [
 const FLOWS: [&str; 5] =
     ["authorizationCode", "clientCredentials", "deviceCode", "implicit", "password"];
 
-pub fn complete_security(card: &mut Value) {
+pub fn fill_in_security(card: &mut Value) {
     let schemes = card.get_mut("securitySchemes").and_then(Value::as_object_mut);
-    schemes.into_iter().flat_map(Map::values_mut).for_each(complete_scheme);
-    complete_requirements(card);
-    items_mut(card, "skills").iter_mut().for_each(complete_requirements);
+    schemes.into_iter().flat_map(Map::values_mut).for_each(fill_in_scheme);
+    fill_in_requirements(card);
+    items_mut(card, "skills").iter_mut().for_each(fill_in_requirements);
 }
 
 fn rename_member(object: &mut Value, from: &str, to: &str) {
-    let value = document::remove(object, from);
+    let value = document::take_field(object, from);
     set_if_empty(object, to, value);
 }
 
-fn complete_scheme(scheme: &mut Value) {
+fn fill_in_scheme(scheme: &mut Value) {
     if let Some((kind, member)) = SCHEMES.into_iter().find(|(_, it)| scheme[it].is_object()) {
         let mut old = scheme[member].clone();
         rename_member(&mut old, "location", "in");
@@ -41,10 +41,10 @@ fn complete_scheme(scheme: &mut Value) {
         }
     } else if let Some((_, member)) = SCHEMES.into_iter().find(|(it, _)| scheme["type"] == *it) {
         let mut new = scheme.clone();
-        document::remove(&mut new, "type");
+        document::take_field(&mut new, "type");
         rename_member(&mut new, "in", "location");
         if let Some(flow) = FLOWS.into_iter().find(|flow| new["flows"][flow].is_object()) {
-            new["flows"] = document::pick_members(&new["flows"], &[flow]);
+            new["flows"] = document::pick_fields(&new["flows"], &[flow]);
         }
         scheme[member] = new;
     }
@@ -62,7 +62,7 @@ fn required_scopes(requirement: &Value) -> impl Iterator<Item = (&String, &[Valu
     schemes.into_iter().flatten().map(|(name, it)| (name, items(it.get("list").unwrap_or(it))))
 }
 
-fn complete_requirements(owner: &mut Value) {
+fn fill_in_requirements(owner: &mut Value) {
     let to_old = |requirement: &Value| -> Value { required_scopes(requirement).collect() };
     let to_new = |requirement: &Value| {
         let schemes =

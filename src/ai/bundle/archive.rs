@@ -77,7 +77,7 @@ pub fn entry_error(path: &str, problem: impl Into<String>) -> ArchiveError {
 }
 
 /// Converts a path to its canonical form. Some Windows programs write backslashes.
-pub fn normalize(name: &str) -> Result<String, ArchiveError> {
+pub fn normalize_path(name: &str) -> Result<String, ArchiveError> {
     let reject = |problem: &str| Err(entry_error(name, problem));
     let path = name.replace('\\', "/");
     let parts: Vec<_> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
@@ -99,7 +99,7 @@ pub fn normalize(name: &str) -> Result<String, ArchiveError> {
 }
 
 /// Adds a file. Fails if the path is empty or conflicts with another file or directory.
-pub fn insert(files: &mut Files, path: String, file: File) -> Result<(), ArchiveError> {
+pub fn insert_file(files: &mut Files, path: String, file: File) -> Result<(), ArchiveError> {
     let prefix = format!("{path}/");
     let next = files.range(prefix.clone()..).next();
     let has_children = next.is_some_and(|(other, _)| other.starts_with(&prefix));
@@ -176,7 +176,7 @@ pub fn unpack(bytes: &[u8]) -> Result<Files, ArchiveError> {
             let problem = "has a name that is not UTF-8; rename it, or zip it with UTF-8 names";
             entry_error(&String::from_utf8_lossy(error.as_bytes()), problem)
         })?;
-        let path = normalize(&name)?;
+        let path = normalize_path(&name)?;
         if name.ends_with(['/', '\\']) || is_system_file(&path) {
             continue;
         }
@@ -199,7 +199,7 @@ pub fn unpack(bytes: &[u8]) -> Result<Files, ArchiveError> {
         if bytes.len() as u64 != size {
             return Err(entry_error(&name, "does not have its declared size"));
         }
-        insert(&mut files, path, File { bytes, executable })?;
+        insert_file(&mut files, path, File { bytes, executable })?;
     }
     Ok(files)
 }

@@ -106,7 +106,7 @@ impl Bundle {
         resources
     }
 
-    pub fn card<T: BundleType>(&self, namespace: &str, tags: &str) -> Result<Value> {
+    pub fn to_card<T: BundleType>(&self, namespace: &str, tags: &str) -> Result<Value> {
         let resources = self.resources(T::MAIN_FILE).into_iter();
         let resources: Map<_, _> =
             resources.map(|(id, (path, file))| (id, file.to_resource(path))).collect();
@@ -160,7 +160,7 @@ impl VersionSummary {
         })
     }
 
-    pub fn write(&self, version: &mut Version) {
+    pub fn store_in(&self, version: &mut Version) {
         if let Value::Object(members) = json!(self) {
             version.extra.extend(members);
         }
@@ -216,7 +216,7 @@ impl Package {
         let files = files.into_iter().map(|(path, file)| (path, EncodedFile::new(file))).collect();
         let bundle = Bundle { name, description, files };
         for path in bundle.files.keys() {
-            let bytes = T::config_bytes(path, &bundle);
+            let bytes = T::stored_config_size(path, &bundle);
             if bytes > config_bytes_max {
                 count_limit_reached("content_bytes");
                 let problem =

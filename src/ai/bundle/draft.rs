@@ -41,7 +41,8 @@ impl Resource {
         }
         let prefix = format!("{}/", directory.trim());
         let is_complete = directory.trim().is_empty() || name.starts_with(&prefix);
-        let path = archive::normalize(&if is_complete { name } else { prefix + name.as_str() })?;
+        let path =
+            archive::normalize_path(&if is_complete { name } else { prefix + name.as_str() })?;
         let file = EncodedFile {
             content: self.content.unwrap_or_default(),
             base64: self.metadata["encoding"] == "base64",
@@ -61,15 +62,15 @@ fn parse_card<T: BundleType>(json: &str, name: Option<String>, limit: usize) -> 
     let mut files = Files::new();
     for resource in card.resource.unwrap_or_default().into_values() {
         let (path, file) = resource.into_file()?;
-        archive::insert(&mut files, path, file)?;
+        archive::insert_file(&mut files, path, file)?;
     }
-    let text = T::main_text(
+    let text = T::build_main_file(
         card.skill_md.or(card.content).unwrap_or_default(),
         name.as_deref().or(card_name.as_deref()).unwrap_or_default(),
         description.as_deref().unwrap_or_default(),
     );
     let main = File { bytes: text.into_bytes(), executable: false };
-    archive::insert(&mut files, T::MAIN_FILE.to_owned(), main)?;
+    archive::insert_file(&mut files, T::MAIN_FILE.to_owned(), main)?;
     let mut manifest = content::read_manifest::<T>(&files)?;
     let mut names = [name, card_name, manifest.name.take()].into_iter().flatten();
     let name = names.next().ok_or_else(|| Error::missing(T::NAME_FIELD))?;
@@ -88,7 +89,7 @@ fn parse_card<T: BundleType>(json: &str, name: Option<String>, limit: usize) -> 
     Package::new::<T>(manifest, files, limit)
 }
 
-async fn package_from_card<T: BundleType>(cx: &Context, json: &str) -> Result<Package> {
+async fn bundle_from_card<T: BundleType>(cx: &Context, json: &str) -> Result<Package> {
     match cx.param(T::NAME_FIELD) {
         Some(name) => cx.authorize(Action::Write, name).await?,
         None => cx.authorize_any_write()?,
@@ -99,17 +100,17 @@ async fn package_from_card<T: BundleType>(cx: &Context, json: &str) -> Result<Pa
 }
 
 /// Copies `basedOnVersion` or the latest version. A new resource starts with an empty card.
-async fn package_from_base<T: BundleType>(cx: &Context) -> Result<Package> {
+async fn bundle_from_base_version<T: BundleType>(cx: &Context) -> Result<Package> {
     let (resources, name) = (Resources::<T>::new(cx), cx.required(T::NAME_FIELD)?);
     let base = cx.param("basedOnVersion");
     let record = match resources.find(name).await? {
         Some(record) => record,
         None if base.is_some() => return Err(T::not_found(name)),
-        None => return package_from_card::<T>(cx, "{}").await,
+        None => return bundle_from_card::<T>(cx, "{}").await,
     };
     let version = read::select_version(&record, base)?;
     let (bundle, summary) =
-        (resources.content(&record, version).await?, VersionSummary::from_version(version)?);
+        (resources.read_content(&record, version).await?, VersionSummary::from_version(version)?);
     Ok(Package { bundle, summary, versions: Vec::new(), tags: Vec::new() })
 }
 
@@ -129,7 +130,7 @@ pub async fn save<T: BundleType>(
             record.biz_tags.clone_from(&tags);
         }
         if let Some(version) = record.version_mut(&target) {
-            summary.write(version);
+            summary.store_in(version);
             if let Some(message) = cx.param("commitMsg") {
                 message.clone_into(&mut version.commit_message);
             }
@@ -145,8 +146,8 @@ pub async fn create<T: BundleType>(cx: &Context) -> Result<Response> {
             let message = format!("expected either {} or basedOnVersion", T::CARD_FIELD);
             return Err(Error::invalid(message));
         }
-        (Some(json), None) => package_from_card::<T>(cx, json).await?,
-        (None, _) => package_from_base::<T>(cx).await?,
+        (Some(json), None) => bundle_from_card::<T>(cx, json).await?,
+        (None, _) => bundle_from_base_version::<T>(cx).await?,
     };
     let choose = |record: &mut Record| {
         let target = cx.param("targetVersion").map_or_else(|| record.next_version(), str::to_owned);
@@ -157,9 +158,9 @@ pub async fn create<T: BundleType>(cx: &Context) -> Result<Response> {
 }
 
 pub async fn update<T: BundleType>(cx: &Context) -> Result<Response> {
-    let package = package_from_card::<T>(cx, cx.required(T::CARD_FIELD)?).await?;
+    let package = bundle_from_card::<T>(cx, cx.required(T::CARD_FIELD)?).await?;
     let choose = |record: &mut Record| {
-        if record.is_new() {
+        if record.is_absent() {
             return Err(T::not_found(&record.name));
         }
         record.require_draft(cx.param("version"))

@@ -29,7 +29,7 @@ pub fn select_version<'a>(record: &'a Record, version: Option<&str>) -> Result<&
 /// Selects the online version for a client request: by `version`, else by `label`, else the latest.
 pub fn resolve_version<'a>(cx: &Context, record: &'a Record) -> Result<&'a Version> {
     let (version, label) = (cx.param("version"), cx.param("label"));
-    record.resolve(version, label).ok_or_else(|| {
+    record.resolve_online(version, label).ok_or_else(|| {
         let selector = version.or(label).unwrap_or("latest");
         Error::not_found(format!("{} has no online version for {selector:?}", record.name))
     })
@@ -82,12 +82,12 @@ pub async fn zip<T: BundleType>(
         content::pack(&prefix, &bundle.decode()?, CompressionMethod::Deflated)
             .map(Entry::from_bytes)
     };
-    let archive = Resources::<T>::new(cx).cached_derivation((record, version), "zip", pack).await?;
+    let archive = Resources::<T>::new(cx).derive_cached((record, version), "zip", pack).await?;
     let response = Response::bytes("application/zip", archive.encoded.clone());
     Ok(response.header("content-disposition", &attachment_header(&format!("{}.zip", record.name))))
 }
 
-pub async fn card<T: BundleType>(
+pub async fn card_response<T: BundleType>(
     cx: &Context,
     record: &Record,
     version: &Version,
@@ -98,16 +98,16 @@ pub async fn card<T: BundleType>(
     let encode = move |mut bundle: Bundle| {
         let resources = bundle.files.iter_mut().filter(|(path, _)| *path != T::MAIN_FILE);
         resources.filter(|_| !has_contents).for_each(|(_, file)| file.content.clear());
-        work::encode(ENVELOPE, &bundle.card::<T>(&namespace, &tags)?, b"}").map(Entry::from_bytes)
+        work::encode(ENVELOPE, &bundle.to_card::<T>(&namespace, &tags)?, b"}")
+            .map(Entry::from_bytes)
     };
-    let card =
-        Resources::<T>::new(cx).cached_derivation((record, version), &purpose, encode).await?;
-    Ok(Response::bytes("application/json", card.encoded.clone()))
+    let entry = Resources::<T>::new(cx).derive_cached((record, version), &purpose, encode).await?;
+    Ok(Response::bytes("application/json", entry.encoded.clone()))
 }
 
 pub async fn get_version<T: BundleType>(cx: &Context) -> Result<Response> {
     let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
-    card::<T>(cx, &record, select_version(&record, cx.param("version"))?, true).await
+    card_response::<T>(cx, &record, select_version(&record, cx.param("version"))?, true).await
 }
 
 pub async fn download<T: BundleType>(cx: &Context) -> Result<Response> {
@@ -137,7 +137,7 @@ pub async fn describe_resource<T: BundleType>(cx: &Context) -> Result<Response> 
 }
 
 pub async fn list<T: BundleType>(cx: &Context) -> Result<Response> {
-    let (page, records) = (cx.page(100)?, search::filter_records::<T>(cx).await?);
+    let (page, records) = (cx.page_params(100)?, search::filter_records::<T>(cx).await?);
     let total = records.len();
     let items: Vec<_> =
         page.slice(records).iter().map(|each| lifecycle::summary_fields(cx, each)).collect();

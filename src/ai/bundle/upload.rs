@@ -19,7 +19,7 @@ const BATCH_MAX: usize = 100;
 const NO_PERMISSION: &str = "NO_PERMISSION";
 
 fn archive_bytes<T: BundleType>(cx: &Context) -> Result<Bytes> {
-    let bytes = cx.file("file").ok_or_else(|| Error::missing("file"))?.content.clone();
+    let bytes = cx.uploaded_file("file").ok_or_else(|| Error::missing("file"))?.content.clone();
     let limit = T::upload_bytes_max();
     if bytes.len() > limit {
         count_limit_reached("upload_bytes");
@@ -70,7 +70,7 @@ enum Overwrite {
 impl Overwrite {
     fn from_request(cx: &Context) -> Result<Self> {
         match cx.param("uploadAction") {
-            None if cx.flag("overwrite")? == Some(true) => Ok(Self::Allowed),
+            None if cx.bool_param("overwrite")? == Some(true) => Ok(Self::Allowed),
             None | Some("CREATE_DRAFT") => Ok(Self::Never),
             Some("OVERWRITE_DRAFT" | "DELETE_DRAFT_AND_CREATE") => Ok(Self::Required),
             Some(other) => Err(Error::invalid(format!(
@@ -81,7 +81,11 @@ impl Overwrite {
     }
 }
 
-async fn save<T: BundleType>(cx: &Context, package: Package, overwrite: Overwrite) -> Result<()> {
+async fn save_upload<T: BundleType>(
+    cx: &Context,
+    package: Package,
+    overwrite: Overwrite,
+) -> Result<()> {
     let requested = package.versions.clone();
     let choose = |record: &mut Record| {
         let target = target_version(record, &requested);
@@ -117,7 +121,7 @@ pub async fn upload_one<T: BundleType>(cx: &Context) -> Result<Response> {
     let mut package = work::run_job(unpack).await??;
     package.versions.extend(target.map(str::to_owned));
     let name = package.bundle.name.clone();
-    save::<T>(cx, package, overwrite).await?;
+    save_upload::<T>(cx, package, overwrite).await?;
     Ok(Response::data(name))
 }
 
@@ -181,7 +185,7 @@ pub async fn upload_batch<T: BundleType>(cx: &Context) -> Result<Response> {
         let (name, outcome) = match package {
             Ok(package) => {
                 let name = package.bundle.name.clone();
-                (name, save::<T>(cx, package, overwrite).await.map_err(EntryError::from))
+                (name, save_upload::<T>(cx, package, overwrite).await.map_err(EntryError::from))
             }
             Err(failure) => (directory.trim_end_matches('/').to_owned(), Err(failure)),
         };

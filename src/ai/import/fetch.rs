@@ -175,15 +175,15 @@ impl Client {
         }
     }
 
-    pub fn json(&self, response: Response<Body>) -> Result<Value, FetchError> {
+    pub fn read_json(&self, response: Response<Body>) -> Result<Value, FetchError> {
         let mut bytes = Vec::new();
         self.body(response)?.read_to_end(&mut bytes)?;
-        parse(&bytes, "the body")
+        parse_json(&bytes, "the body")
     }
 }
 
 /// Parses the JSON of a response, if there is memory for its tree.
-pub fn parse(json: &[u8], what: &str) -> Result<Value, FetchError> {
+pub fn parse_json(json: &[u8], what: &str) -> Result<Value, FetchError> {
     let parsed = work::parse(json).map_err(|_| FetchError::Memory)?;
     parsed.map_err(|_| FetchError::Protocol(format!("{what} is not JSON")))
 }

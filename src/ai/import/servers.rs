@@ -1,6 +1,6 @@
 //! The routes that search a registry and copy MCP servers from it.
 
-use super::source::{self, SOURCES, Source};
+use super::source::{self, ImportSource, SOURCES};
 use crate::document::{self, items, text, without_nulls};
 use crate::lifecycle::Resources;
 use crate::mcp::Mcp;
@@ -31,15 +31,15 @@ pub async fn list_sources(cx: &Context) -> Result<Response> {
 }
 
 pub async fn search(cx: &Context) -> Result<Response> {
-    let source = Source::from_request(cx)?;
-    let limit = cx.integer("limit")?.unwrap_or(30).clamp(1, 100);
+    let source = ImportSource::from_request(cx)?;
+    let limit = cx.int_param("limit")?.unwrap_or(30).clamp(1, 100);
     let mut query = vec![("limit", limit.to_string()), ("version", "latest".to_owned())];
     query.extend(cx.param("query").map(|search| ("search", search.to_owned())));
     query.extend(cx.param("cursor").map(|cursor| ("cursor", cursor.to_owned())));
     let page = source.search(query).await?;
     let describe = |entry: &Value| {
         let server = source::entry_server_json(entry);
-        let mut item = document::pick_members(server, &["name", "version", "description"]);
+        let mut item = document::pick_fields(server, &["name", "version", "description"]);
         item["externalId"] = text(&server["name"])?.into();
         item["metadata"] =
             without_nulls(json!({"repository": server["repository"]["url"].as_str()}));
@@ -88,9 +88,9 @@ async fn selected_servers(cx: &Context) -> Result<Vec<(String, String)>> {
 }
 
 async fn plan_import(cx: &Context) -> Result<ImportPlan> {
-    let (source, requested) = (Source::from_request(cx)?, selected_servers(cx).await?);
-    let overwrite = cx.flag("overwriteExisting")?.unwrap_or(false);
-    let servers = source.read(requested.clone()).await?;
+    let (source, requested) = (ImportSource::from_request(cx)?, selected_servers(cx).await?);
+    let overwrite = cx.bool_param("overwriteExisting")?.unwrap_or(false);
+    let servers = source.fetch_servers(requested.clone()).await?;
     let token = crate::naming::sha256_hex(&work::encode(b"", &servers, b"")?);
     let mut items = Vec::new();
     for ((name, version), server) in requested.into_iter().zip(servers) {
@@ -136,7 +136,7 @@ pub async fn validate(cx: &Context) -> Result<Response> {
 }
 
 pub async fn execute(cx: &Context) -> Result<Response> {
-    let skip_invalid = cx.flag("skipInvalid")?.unwrap_or(false);
+    let skip_invalid = cx.bool_param("skipInvalid")?.unwrap_or(false);
     let ImportPlan { items, token } = plan_import(cx).await?;
     if cx.param("validationToken").is_some_and(|param| param != token) {
         return Err(Error::conflict("the selected servers have changed; validate them again"));
@@ -150,8 +150,8 @@ pub async fn execute(cx: &Context) -> Result<Response> {
     let mut results = Vec::new();
     for (mut item, action) in items {
         let (status, reason) = match action {
-            ImportAction::Add(spec) => store(cx, spec, Mode::Release).await,
-            ImportAction::Replace(spec) => store(cx, spec, Mode::Update { as_latest: false }).await,
+            ImportAction::Add(spec) => save(cx, spec, Mode::Release).await,
+            ImportAction::Replace(spec) => save(cx, spec, Mode::Update { as_latest: false }).await,
             ImportAction::Conflict => ("SKIPPED", Some(VERSION_EXISTS.to_owned())),
             ImportAction::Invalid(error) => ("SKIPPED", Some(error.message)),
         };
@@ -169,7 +169,7 @@ pub async fn execute(cx: &Context) -> Result<Response> {
     })))
 }
 
-async fn store(cx: &Context, spec: Specification, mode: Mode) -> (&'static str, Option<String>) {
+async fn save(cx: &Context, spec: Specification, mode: Mode) -> (&'static str, Option<String>) {
     match write::save(cx, spec, mode).await {
         Ok(_) => ("SUCCESS", None),
         Err(error) => ("FAILED", Some(error.message)),

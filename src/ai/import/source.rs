@@ -13,9 +13,9 @@ pub const SOURCES: [(&str, &str); 2] =
 
 const PATH_ESCAPE_SET: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
-pub struct Source(Endpoint);
+pub struct ImportSource(Endpoint);
 
-impl Source {
+impl ImportSource {
     pub fn from_request(cx: &Context) -> Result<Self> {
         let (kind, id) = (cx.required("resourceType")?, cx.required("sourceId")?);
         if kind != "mcp" {
@@ -43,7 +43,10 @@ impl Source {
     }
 
     /// Fetches the `server.json` of each (name, version); `None` if the source does not have it.
-    pub async fn read(self, requested: Vec<(String, String)>) -> Result<Vec<Option<Value>>> {
+    pub async fn fetch_servers(
+        self,
+        requested: Vec<(String, String)>,
+    ) -> Result<Vec<Option<Value>>> {
         let read_all = move |client: &Client| {
             let read = |(name, version): &(String, String)| match get(
                 client,
@@ -95,5 +98,5 @@ fn get(client: &Client, segments: &[&str], query: &[(&str, String)]) -> Result<V
     }
     let request = client.agent()?.get(client.url(&target)).header("accept", "application/json");
     let request = query.iter().fold(request, |request, (name, value)| request.query(name, value));
-    client.json(request.call()?)
+    client.read_json(request.call()?)
 }

@@ -20,7 +20,7 @@ pub enum Transport {
     Streamable,
 }
 
-pub fn list(
+pub fn list_server_tools(
     client: &Client,
     transport: Transport,
     url: &str,
@@ -56,7 +56,7 @@ impl Session<'_> {
             request = request.header(*name, value);
         }
         let mut events = EventStream::new(self.client.body(request.call()?)?);
-        let endpoint = events.next("endpoint")?;
+        let endpoint = events.next_event_data("endpoint")?;
         // The token must not be sent to another server.
         let base = Url::parse(&self.url).ok();
         let url = base.and_then(|base| {
@@ -129,9 +129,9 @@ impl Session<'_> {
         }
         let is_stream = header("content-type").is_some_and(|it| it.contains("text/event-stream"));
         let mut message = match &mut self.events {
-            Some(events) => self.client.body(response).and_then(|_| events.response(id))?,
-            None if is_stream => EventStream::new(self.client.body(response)?).response(id)?,
-            None => self.client.json(response)?,
+            Some(events) => self.client.body(response).and_then(|_| events.read_response(id))?,
+            None if is_stream => EventStream::new(self.client.body(response)?).read_response(id)?,
+            None => self.client.read_json(response)?,
         };
         if let Some(result) = message.get_mut("result") {
             return Ok(result.take());
@@ -155,7 +155,7 @@ impl EventStream {
         Self(BufReader::new(Box::new(source)))
     }
 
-    fn next(&mut self, expected: &str) -> Result<String, FetchError> {
+    fn next_event_data(&mut self, expected: &str) -> Result<String, FetchError> {
         let (mut kind, mut data) = (String::new(), String::new());
         for line in (&mut self.0).lines() {
             let line = line?;
@@ -179,9 +179,10 @@ impl EventStream {
     }
 
     /// Reads the response to request `id`, skipping the server's own requests and notifications.
-    fn response(&mut self, id: u64) -> Result<Value, FetchError> {
+    fn read_response(&mut self, id: u64) -> Result<Value, FetchError> {
         loop {
-            let message = fetch::parse(self.next("message")?.as_bytes(), "an event")?;
+            let message =
+                fetch::parse_json(self.next_event_data("message")?.as_bytes(), "an event")?;
             if message["id"] == id && message.get("method").is_none() {
                 return Ok(message);
             }
@@ -194,12 +195,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn response_skips_unrelated_events() {
+    fn read_response_skips_unrelated_sse_events() {
         let stream = ": ping\r\n\r\nid: 1\ndata:\n\nevent: other\ndata: x\n\n\
             data: {\"id\":2,\"method\":\"ping\"}\n\n\
             event: message\r\ndata: {\"id\":2,\r\ndata:\"result\":7}\r\n\r\n";
         let mut events = EventStream::new(stream.as_bytes());
-        assert_eq!(events.response(2).unwrap()["result"], 7);
-        assert!(matches!(events.response(3), Err(FetchError::Protocol(_))));
+        assert_eq!(events.read_response(2).unwrap()["result"], 7);
+        assert!(matches!(events.read_response(3), Err(FetchError::Protocol(_))));
     }
 }

@@ -2,7 +2,7 @@ use super::projection::ReconcilePass;
 use super::{ResourceType, Resources, yield_periodically};
 use crate::Result;
 use crate::record::{Record, ServiceRef};
-use crate::store::{FixedService, Service};
+use crate::store::{FixedAddressService, Service};
 use nacre_shards::message::result::ErrorKind;
 
 impl<T: ResourceType> Resources<'_, T> {
@@ -10,7 +10,7 @@ impl<T: ResourceType> Resources<'_, T> {
         &self,
         pass: &mut ReconcilePass<'_>,
         version: &str,
-        fixed: &FixedService,
+        fixed: &FixedAddressService,
     ) -> Result<()> {
         let store = self.cx.store();
         pass.desired_services.push(fixed.into());
@@ -75,7 +75,7 @@ impl<T: ResourceType> Resources<'_, T> {
             .collect();
         let mut services = Vec::new();
         for (index, (record, version)) in versions.into_iter().enumerate() {
-            match self.content(record, version).await {
+            match self.read_content(record, version).await {
                 Ok(content) => services.extend(T::referenced_services(record, &content)),
                 Err(error) if error.reason == ErrorKind::Busy => return Err(error),
                 // A damaged version is not served, so its references can be ignored.

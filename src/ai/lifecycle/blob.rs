@@ -80,7 +80,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// The parts of a blob, or `None` if one is still missing after polling.
-    pub(super) async fn blob_parts(&self, record: &Record, blob: &Blob) -> Option<Vec<Arc<Entry>>> {
+    pub(super) async fn load_parts(&self, record: &Record, blob: &Blob) -> Option<Vec<Arc<Entry>>> {
         let store = self.cx.store();
         let entry =
             |part| store.entry(&record.namespace, &blob_key::<T>(&record.name, &blob.id, part));
@@ -96,7 +96,7 @@ impl<T: ResourceType> Resources<'_, T> {
 
     pub(super) async fn read_blob(&self, record: &Record, blob: &Blob) -> Result<T::Content> {
         let key = blob_key::<T>(&record.name, &blob.id, 0);
-        let Some(parts) = self.blob_parts(record, blob).await else {
+        let Some(parts) = self.load_parts(record, blob).await else {
             let current = self.load(&record.name)?.record;
             if current.versions.iter().all(|it| it.content.as_ref() != Some(blob)) {
                 return Err(Error::busy("the version was changed during the request; retry"));
@@ -123,7 +123,7 @@ impl<T: ResourceType> Resources<'_, T> {
             };
             Ok(parsed.map_err(|error| error.to_string()))
         };
-        let decoded = work::compute(bytes > work::INLINE_BYTES_MAX, decode).await??;
+        let decoded = work::offload(bytes > work::INLINE_BYTES_MAX, decode).await??;
         decoded.map_err(|reason| report_unreadable(&record.namespace, &key, &reason))
     }
 }

@@ -4,7 +4,7 @@ use super::projection::is_large;
 use super::{ResourceType, Resources, Snapshot};
 use crate::record::{LATEST, Record, Status};
 use crate::store::Key;
-use crate::work::compute;
+use crate::work::offload;
 use crate::{Error, Result};
 
 impl<T: ResourceType> Resources<'_, T> {
@@ -24,14 +24,14 @@ impl<T: ResourceType> Resources<'_, T> {
         if let Some(fixed) = T::version_service(&published, &version, &content) {
             self.cx.store().validate_service(&fixed).await?;
         }
-        let is_large = T::IS_LARGE || self.cx.is_large() || is_large(&version);
+        let is_large = T::IS_LARGE || self.cx.has_large_params() || is_large(&version);
         let files = move || {
             let files = T::version_files(&published, &version, &content)?;
             Ok::<_, Error>((files, T::index_files(&published, Some(&content))?))
         };
-        let (files, index) = compute(is_large, files).await??;
+        let (files, index) = offload(is_large, files).await??;
         for file in files.iter().chain(&index) {
-            self.cx.store().validate(&record.namespace, file)?;
+            self.cx.store().validate_write(&record.namespace, file)?;
         }
         Ok(files.into_iter().map(|file| file.key).collect())
     }
@@ -39,7 +39,7 @@ impl<T: ResourceType> Resources<'_, T> {
     /// Checks the versions that an update publishes, and the index that it creates.
     pub(super) async fn check_update(&self, old: &Snapshot, new: &Record) -> Result<()> {
         for version in new.online_versions().filter(|it| !is_published(&old.record, &it.version)) {
-            let content = self.content(new, version).await?;
+            let content = self.read_content(new, version).await?;
             let keys = self.check_publishable(new, &version.version, content).await?;
             self.check_version_keys(old, &version.version, &keys)?;
         }

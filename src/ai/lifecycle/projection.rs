@@ -7,8 +7,8 @@
 use super::write::{ATTEMPTS_MAX, contention_error};
 use super::{ResourceType, Resources, Snapshot, record_key};
 use crate::record::{PendingWork, Record, RetiredVersion, ServiceRef, Transition, Version};
-use crate::store::{ConfigFile, FixedService, Key, Service};
-use crate::work::{INLINE_BYTES_MAX, compute};
+use crate::store::{ConfigFile, FixedAddressService, Key, Service};
+use crate::work::{INLINE_BYTES_MAX, offload};
 use crate::{Error, Result, naming};
 use futures_util::future::join_all;
 use nacre_shards::message::result::ErrorKind;
@@ -100,10 +100,10 @@ impl<T: ResourceType> Resources<'_, T> {
             return Ok(self.is_current(snapshot));
         }
         let mut record = Record { pending, ..snapshot.record.clone() };
-        if record.is_new() && record.pending.is_none() && !super::retains_owner::<T>(&record) {
+        if record.is_absent() && record.pending.is_none() && !super::retains_owner::<T>(&record) {
             (record.owner, record.scope) = Default::default();
         }
-        Ok(self.replace(snapshot, record).await?.is_some())
+        Ok(self.compare_and_set_record(snapshot, record).await?.is_some())
     }
 
     pub(super) fn is_current(&self, Snapshot { record, md5 }: &Snapshot) -> bool {
@@ -181,7 +181,7 @@ impl<T: ResourceType> Resources<'_, T> {
 
     async fn write_index(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
         let mut record = pass.snapshot.record.clone();
-        if record.is_new() || !T::owns_index(&record) {
+        if record.is_absent() || !T::owns_index(&record) {
             return Ok(());
         }
         pass.work.stale.extend(T::index_keys(&record));
@@ -197,21 +197,21 @@ impl<T: ResourceType> Resources<'_, T> {
         &self,
         record: &Record,
         version: &Version,
-    ) -> Result<(Vec<HashedFile>, Option<FixedService>)> {
-        let content = self.content(record, version).await?;
+    ) -> Result<(Vec<HashedFile>, Option<FixedAddressService>)> {
+        let content = self.read_content(record, version).await?;
         let service = T::version_service(record, version, &content);
         let (is_large, record, version) = (is_large(version), record.clone(), version.clone());
         let files = move || T::version_files(&record, &version, &content).map(hash_files);
-        Ok((compute(is_large, files).await??, service))
+        Ok((offload(is_large, files).await??, service))
     }
 
     async fn build_index_files(&self, record: &Record) -> Result<Vec<HashedFile>> {
         let content = match record.latest() {
-            Some(latest) => Some(self.content(record, latest).await?),
+            Some(latest) => Some(self.read_content(record, latest).await?),
             None => None,
         };
         let (is_large, record) = (record.latest().is_some_and(is_large), record.clone());
-        compute(is_large, move || T::index_files(&record, content.as_ref()).map(hash_files)).await?
+        offload(is_large, move || T::index_files(&record, content.as_ref()).map(hash_files)).await?
     }
 
     async fn write_files(&self, pass: &mut ReconcilePass<'_>, files: &[HashedFile]) -> Result<()> {
@@ -260,7 +260,7 @@ impl<T: ResourceType> Resources<'_, T> {
         let RetiredVersion { version, extra } = retired;
         let Some(blob) = &version.content else { return Ok(()) };
         let record = Record { extra, ..pass.snapshot.record.clone() };
-        if version.status.is_published() && self.blob_parts(&record, blob).await.is_some() {
+        if version.status.is_published() && self.load_parts(&record, blob).await.is_some() {
             match self.build_version_files(&record, &version).await {
                 Ok((files, service)) => {
                     let keys = files.into_iter().map(|(file, _)| file.key).collect();

@@ -80,7 +80,7 @@ async fn apply_transition<T: ResourceType>(
         Ok(())
     };
     let record = update::<T>(cx, edit).await?;
-    Ok(Response::data(T::transition_data(&record, &applied.take(), transition)))
+    Ok(Response::data(T::transition_response(&record, &applied.take(), transition)))
 }
 
 async fn delete_draft<T: ResourceType>(cx: &Context) -> Result<Response> {
@@ -112,7 +112,7 @@ async fn set_scope<T: ResourceType>(cx: &Context) -> Result<Response> {
 }
 
 async fn set_status<T: ResourceType>(cx: &Context) -> Result<Response> {
-    let enabled = cx.flag("enabled")?.ok_or_else(|| Error::missing("enabled"))?;
+    let enabled = cx.bool_param("enabled")?.ok_or_else(|| Error::missing("enabled"))?;
     update_field::<T>(cx, |record| record.enabled = enabled).await
 }
 

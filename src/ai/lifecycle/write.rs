@@ -7,7 +7,7 @@ use crate::record::{
     Blob, LATEST, PendingWork, Record, RetiredVersion, ServiceRef, Status, Version,
 };
 use crate::store::ConfigFile;
-use crate::work::compute;
+use crate::work::offload;
 use crate::{Action, Error, Result, metrics, naming};
 use nacre_runtime::executor;
 use nacre_shards::message::result::ErrorKind;
@@ -64,7 +64,8 @@ impl<T: ResourceType> Resources<'_, T> {
             let json = serde_json::to_string(&content).map_err(encoding_error)?;
             Ok::<_, Error>((naming::sha256_hex(json.as_bytes()), json, content))
         };
-        let (sha256, json, content) = compute(T::IS_LARGE || self.cx.is_large(), encode).await??;
+        let (sha256, json, content) =
+            offload(T::IS_LARGE || self.cx.has_large_params(), encode).await??;
         let (mut unchecked, mut blob) = (Some(content), None::<Blob>);
         let (mut keys, mut outcome) = (Vec::new(), Err(None));
         for attempt in 0..ATTEMPTS_MAX {
@@ -72,7 +73,7 @@ impl<T: ResourceType> Resources<'_, T> {
             let (mut new, version) = match self.apply_edit(&old.record, may_overwrite, edit) {
                 Ok(edited) => edited,
                 Err(error) => {
-                    let repeated = || interrupted_version(&old.record, &sha256, edit);
+                    let repeated = || find_interrupted_save(&old.record, &sha256, edit);
                     outcome = match error.is_conflict().then(repeated).flatten() {
                         Some(version) => Ok((old, version)),
                         None => Err(Some(error)),
@@ -124,7 +125,7 @@ impl<T: ResourceType> Resources<'_, T> {
         edit: Edit<'_, String>,
     ) -> Result<(Record, String)> {
         let mut new = old.clone();
-        if old.is_new() && !retains_owner::<T>(old) {
+        if old.is_absent() && !retains_owner::<T>(old) {
             new.owner = self.cx.user().to_owned();
             new.scope = T::DEFAULT_SCOPE;
         }
@@ -156,7 +157,7 @@ impl<T: ResourceType> Resources<'_, T> {
                 return Err(T::not_found(name));
             }
             let mut new = old.record.clone();
-            let edited = if new.is_new() { Err(T::not_found(name)) } else { edit(&mut new) };
+            let edited = if new.is_absent() { Err(T::not_found(name)) } else { edit(&mut new) };
             if edited.is_err() || new == old.record && !self.cx.store().may_lag() {
                 // The request may be the retry of one that was interrupted after its commit.
                 let record = self.complete_pending_work(old, &|_| edited.is_ok()).await?;
@@ -197,7 +198,7 @@ impl<T: ResourceType> Resources<'_, T> {
     fn update_timestamps(&self, old: &Record, new: &mut Record) {
         let now_ms = self.cx.now_ms();
         new.update_time = now_ms;
-        if old.is_new() {
+        if old.is_absent() {
             new.create_time = now_ms;
         }
         for version in &mut new.versions {
@@ -220,7 +221,7 @@ impl<T: ResourceType> Resources<'_, T> {
 
     /// Replaces `old` by `new`. Returns `None` if another write came first.
     async fn commit(&self, old: &Snapshot, mut new: Record) -> Result<Option<Snapshot>> {
-        if new.is_new() {
+        if new.is_absent() {
             // A config cannot be removed by CAS, so keep a tombstone. Its scope protects the
             // configs that are still to be removed.
             let Record { namespace, name, owner, scope, .. } = new;
@@ -240,10 +241,10 @@ impl<T: ResourceType> Resources<'_, T> {
             return Err(Error::too_large(message));
         }
         new.pending = Some(self.pending_work(&old.record, &new)?);
-        self.replace(old, new).await
+        self.compare_and_set_record(old, new).await
     }
 
-    pub(super) async fn replace(
+    pub(super) async fn compare_and_set_record(
         &self,
         old: &Snapshot,
         mut new: Record,
@@ -296,7 +297,7 @@ impl<T: ResourceType> Resources<'_, T> {
                 }
             }
         }
-        if !old.is_new() && T::owns_index(old) {
+        if !old.is_absent() && T::owns_index(old) {
             pending.stale.extend(T::index_keys(old));
         }
         Ok(pending)
@@ -304,7 +305,7 @@ impl<T: ResourceType> Resources<'_, T> {
 }
 
 /// Finds the version committed by an earlier, interrupted save of the same content and edit.
-fn interrupted_version(record: &Record, sha256: &str, edit: Edit<'_, String>) -> Option<String> {
+fn find_interrupted_save(record: &Record, sha256: &str, edit: Edit<'_, String>) -> Option<String> {
     let pending = record.pending.as_ref()?;
     let would_add = |version: &str| {
         let mut before = record.clone();
@@ -329,7 +330,7 @@ fn encode(record: &Record) -> Result<String> {
 /// config. These operations then succeed at a full storage quota, which rejects only growth.
 fn encode_padded(record: &Record, bytes_max: usize) -> Result<String> {
     let mut json = encode(record)?;
-    if record.is_new() {
+    if record.is_absent() {
         return Ok(json);
     }
     // The quota measures content as an escaped JSON string.

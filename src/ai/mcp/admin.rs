@@ -20,7 +20,7 @@ pub fn routes() -> Vec<Route> {
     const UPDATE: &str = "&serverSpecification! mcpName &toolSpecification &resourceSpecification \
         &endpointSpecification latest:b";
     let named = [
-        Route::admin(Get, "/mcp", get).parameters(SERVER),
+        Route::admin(Get, "/mcp", get_server).parameters(SERVER),
         Route::admin(Post, "/mcp", create).parameters(CONTENT),
         Route::admin(Put, "/mcp", update).parameters(UPDATE),
         Route::admin(Delete, "/mcp", delete).parameters(SERVER),
@@ -32,7 +32,7 @@ pub fn routes() -> Vec<Route> {
     ];
     let list = Route::admin(Get, "/mcp/list", list)
         .parameters("mcpName search scope owner pageNo:i pageSize:i");
-    named.into_iter().map(|route| route.name_param("mcpName")).chain([list.login_only()]).collect()
+    named.into_iter().map(|route| route.name_param("mcpName")).chain([list.authn_only()]).collect()
 }
 
 /// Looks up the server by `mcpName` or `mcpId`. If both are given, they must agree.
@@ -56,7 +56,7 @@ fn default_version(record: &Record) -> Option<&Version> {
     record.latest().or(record.versions.last())
 }
 
-async fn get(cx: &Context) -> Result<Response> {
+async fn get_server(cx: &Context) -> Result<Response> {
     let (record, requested) = (find_server(cx).await?, cx.param("version"));
     let version = requested.map_or(default_version(&record), |version| record.version(version));
     let version = version.ok_or_else(|| version_not_found(&record, requested))?;
@@ -64,7 +64,7 @@ async fn get(cx: &Context) -> Result<Response> {
 }
 
 async fn list(cx: &Context) -> Result<Response> {
-    let (page, records) = (cx.page(100)?, search::filter_records::<Mcp>(cx).await?);
+    let (page, records) = (cx.page_params(100)?, search::filter_records::<Mcp>(cx).await?);
     let (total, mut items) = (records.len(), Vec::new());
     for record in page.slice(records) {
         let mut item = Value::Object(lifecycle::summary_fields(cx, &record));
@@ -83,7 +83,7 @@ async fn list(cx: &Context) -> Result<Response> {
 /// Parses a request that publishes without a draft. A remote server must have an endpoint.
 async fn parse_direct_publish(cx: &Context) -> Result<Specification> {
     let spec = Specification::from_request(cx).await?;
-    match spec.has_endpoint || spec.content.is_local() {
+    match spec.has_endpoint || spec.content.is_stdio() {
         true => Ok(spec),
         false => Err(Error::missing("endpointSpecification")),
     }
@@ -96,7 +96,7 @@ async fn create(cx: &Context) -> Result<Response> {
 }
 
 async fn update(cx: &Context) -> Result<Response> {
-    let mode = Mode::Update { as_latest: cx.flag("latest")?.unwrap_or(true) };
+    let mode = Mode::Update { as_latest: cx.bool_param("latest")?.unwrap_or(true) };
     write::save(cx, parse_direct_publish(cx).await?, mode).await?;
     Ok(Response::ok())
 }
@@ -116,7 +116,7 @@ async fn delete(cx: &Context) -> Result<Response> {
 }
 
 async fn list_versions(cx: &Context) -> Result<Response> {
-    let (name, page, status) = (cx.required("mcpName")?, cx.page(100)?, cx.param("status"));
+    let (name, page, status) = (cx.required("mcpName")?, cx.page_params(100)?, cx.param("status"));
     let record = Resources::<Mcp>::new(cx).get(name).await?;
     let matches = |version: &&Version| {
         status.is_none_or(|status| status.eq_ignore_ascii_case(version.status.as_str()))
@@ -150,7 +150,7 @@ async fn save_draft(cx: &Context, mode: Mode) -> Result<Response> {
 /// Responds with Nacos' `McpServerVersionDetail`, plus the endpoint specification for editors.
 async fn version_response(cx: &Context, record: &Record, name: &str) -> Result<Response> {
     let version = record.version(name).ok_or_else(|| version_not_found(record, Some(name)))?;
-    let content = Resources::<Mcp>::new(cx).content(record, version).await?;
+    let content = Resources::<Mcp>::new(cx).read_content(record, version).await?;
     let mut detail = version_summary(record, version);
     let members = json!({
         "namespaceId": record.namespace,

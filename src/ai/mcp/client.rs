@@ -12,7 +12,7 @@ use crate::document::{self, items};
 use crate::lifecycle::Resources;
 use crate::record::Record;
 use crate::store::{Instance, Service};
-use crate::{Context, Document, Error, Response, Result, Route, Rpc, search};
+use crate::{Context, Error, PartlyCachedJson, Response, Result, Route, Rpc, search};
 use nacre_proto::code::Code;
 use serde_json::{Value, json};
 
@@ -52,30 +52,31 @@ pub fn routes() -> Vec<Route> {
              &endpointSpecification createDraft:b",
         ),
         Route::client(Get, "/mcp/search", search_servers)
-            .login_only()
+            .authn_only()
             .parameters("query tagsAll protocolsAny capabilitiesAny pageNo:i pageSize:i"),
     ]
 }
 
-async fn query(cx: &Context, unset: UnsetFields) -> Result<Document> {
+async fn query_server(cx: &Context, unset: UnsetFields) -> Result<PartlyCachedJson> {
     let record = Resources::<Mcp>::new(cx).get(cx.required("mcpName")?).await?;
     let requested = cx.param("version");
-    let version =
-        record.resolve(requested, None).ok_or_else(|| version_not_found(&record, requested))?;
+    let version = record
+        .resolve_online(requested, None)
+        .ok_or_else(|| version_not_found(&record, requested))?;
     server_detail(cx, &record, version, unset).await
 }
 
-async fn query_rpc(cx: &Context) -> Result<Document> {
-    query(cx, UnsetFields::Omitted).await
+async fn query_rpc(cx: &Context) -> Result<PartlyCachedJson> {
+    query_server(cx, UnsetFields::Omitted).await
 }
 
 async fn query_http(cx: &Context) -> Result<Response> {
-    query(cx, UnsetFields::Null).await?.into_response()
+    query_server(cx, UnsetFields::Null).await?.into_response()
 }
 
-async fn release(cx: &Context) -> Result<Record> {
+async fn release_server(cx: &Context) -> Result<Record> {
     let mode =
-        if cx.flag("createDraft")? == Some(true) { Mode::CreateDraft } else { Mode::Release };
+        if cx.bool_param("createDraft")? == Some(true) { Mode::CreateDraft } else { Mode::Release };
     let spec = Specification::from_request(cx).await?;
     if mode == Mode::Release
         && let Some(record) = write::find_withdrawn(cx, &spec).await?
@@ -86,17 +87,17 @@ async fn release(cx: &Context) -> Result<Record> {
 }
 
 async fn release_rpc(cx: &Context) -> Result<Value> {
-    Ok(json!({"mcpId": server_id(&release(cx).await?)}))
+    Ok(json!({"mcpId": server_id(&release_server(cx).await?)}))
 }
 
 async fn release_http(cx: &Context) -> Result<Response> {
-    Ok(Response::data(server_id(&release(cx).await?)))
+    Ok(Response::data(server_id(&release_server(cx).await?)))
 }
 
 pub(super) async fn parse_endpoint_request(cx: &Context) -> Result<(Record, Instance)> {
     let name = cx.required("mcpName")?;
     let host = document::parse_host("address", &cx.param("address").into())?;
-    let port = document::parse_port("port", &cx.integer("port")?.into())?;
+    let port = document::parse_port("port", &cx.int_param("port")?.into())?;
     Ok((Resources::<Mcp>::new(cx).get(name).await?, Instance::new(host, port)))
 }
 
@@ -142,7 +143,7 @@ pub(super) async fn prepare_registration(
     let content = outline(cx, record, version).await?;
     let service = endpoints::registration_service(cx.namespace(), &content);
     let service = service.ok_or_else(|| no_service_error(record))?;
-    endpoints::authorize(cx, Write, &record.name, &service).await?;
+    endpoints::authorize_service_access(cx, Write, &record.name, &service).await?;
     instance.metadata.extend(requested.map(|it| ("_mcp_server_version".to_owned(), it.to_owned())));
     Ok(service)
 }
@@ -178,7 +179,7 @@ pub(super) async fn registered_services(
 }
 
 async fn search_servers(cx: &Context) -> Result<Response> {
-    let page = cx.page(100)?;
+    let page = cx.page_params(100)?;
     let [protocols, capabilities] = ["protocolsAny", "capabilitiesAny"].map(|name| cx.params(name));
     if protocols.len().max(capabilities.len()) > FILTER_VALUES_MAX {
         return Err(Error::invalid(format!("a filter has more than {FILTER_VALUES_MAX} values")));

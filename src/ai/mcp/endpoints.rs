@@ -3,7 +3,7 @@
 use super::spec::Content;
 use crate::document::{self, text, without_nulls};
 use crate::record::{Record, Version};
-use crate::store::{FixedService, Instance, Service};
+use crate::store::{FixedAddressService, Instance, Service};
 use crate::{Action, Context, Error, Result, work};
 use nacre_shards::config::class::MCP_SERVICE_GROUP as GROUP;
 use serde_json::{Value, json};
@@ -31,9 +31,9 @@ pub(super) fn attach_endpoint(
     endpoint: &Value,
     content: &mut Content,
 ) -> Result<()> {
-    if content.is_local() {
+    if content.is_stdio() {
         if let Some(config) = content.server.get_mut("remoteServerConfig") {
-            document::remove(config, "serviceRef");
+            document::take_field(config, "serviceRef");
         }
         return Ok(());
     }
@@ -50,7 +50,7 @@ pub(super) fn attach_endpoint(
         // As in Nacos, the namespace in the service reference is ignored.
         Some("REF") => referenced_service(
             namespace,
-            &document::pick_members(data, &["groupName", "serviceName"]),
+            &document::pick_fields(data, &["groupName", "serviceName"]),
         )
         .ok_or_else(|| Error::missing("endpointSpecification.data.serviceName"))?,
         Some(_) => {
@@ -115,7 +115,7 @@ pub(super) fn referenced_services(namespace: &str, content: &Content) -> Vec<Ser
 }
 
 /// Checks the naming permission for a service, unless it belongs to the server `name`.
-pub(super) async fn authorize(
+pub(super) async fn authorize_service_access(
     cx: &Context,
     action: Action,
     name: &str,
@@ -135,7 +135,7 @@ pub(super) async fn authorize_references(
     content: &Content,
 ) -> Result<()> {
     for service in referenced_services(cx.namespace(), content) {
-        authorize(cx, Action::Read, name, &service).await?;
+        authorize_service_access(cx, Action::Read, name, &service).await?;
     }
     Ok(())
 }
@@ -155,15 +155,12 @@ pub(super) fn fixed_service(
     record: &Record,
     version: &Version,
     content: &Content,
-) -> Option<FixedService> {
+) -> Option<FixedAddressService> {
     let service = dedicated_service(&record.namespace, &record.name, &version.version);
     let backend = referenced_service(&record.namespace, content.service_ref())?;
     let instances = content.address.iter().map(|(host, port)| Instance::new(host, *port)).collect();
-    (backend.group == service.group && backend.name == service.name).then_some(FixedService {
-        service,
-        metadata: FIXED_METADATA,
-        instances,
-    })
+    (backend.group == service.group && backend.name == service.name)
+        .then_some(FixedAddressService { service, metadata: FIXED_METADATA, instances })
 }
 
 pub(super) fn endpoint_specification(content: &Content) -> Value {
@@ -196,14 +193,14 @@ pub(crate) async fn list_endpoints(
     content: &Content,
 ) -> Result<(Vec<Value>, Vec<Value>)> {
     let describe = |addresses: Vec<(String, u16)>, common: Value| -> Result<Vec<Value>> {
-        let each = work::tree_bytes(common.to_string().as_bytes());
+        let each = work::estimate_tree_bytes(common.to_string().as_bytes());
         let _reservation = work::reserve(each * addresses.len() * work::TREE_COPIES_MAX)?;
-        let one = |(host, port): (String, u16)| {
+        let to_endpoint = |(host, port): (String, u16)| {
             let mut endpoint = json!({"address": host, "port": port});
             document::merge(&mut endpoint, common.clone());
             endpoint
         };
-        Ok(addresses.into_iter().map(one).collect())
+        Ok(addresses.into_iter().map(to_endpoint).collect())
     };
     let addresses = match referenced_service(&record.namespace, content.service_ref()) {
         Some(service) => healthy_addresses(cx, &service).await?,
@@ -215,7 +212,7 @@ pub(crate) async fn list_endpoints(
     let backend = describe(addresses.clone(), defaults.clone())?;
     let mut frontend = Vec::new();
     for config in content.front_endpoints() {
-        let common = document::pick_members(config, &["type", "protocol", "path", "headers"]);
+        let common = document::pick_fields(config, &["type", "protocol", "path", "headers"]);
         frontend.extend(match FrontendSource::new(&record.namespace, config) {
             Ok(FrontendSource::Service(service)) => {
                 describe(healthy_addresses(cx, &service).await?, common)?

@@ -42,7 +42,7 @@ fn config_file(record: &Record, key: Key, content: &Value) -> ConfigFile {
 pub fn version_files(record: &Record, version: &Version, content: &Content) -> Vec<ConfigFile> {
     let mut server = basic_info(record, version, content);
     // The versions file is authoritative; a copy here would become stale.
-    document::remove(&mut server["versionDetail"], "is_latest");
+    document::take_field(&mut server["versionDetail"], "is_latest");
     let mut files = Vec::new();
     for (group, member, part) in [
         (TOOLS_GROUP, "toolsDescriptionRef", &content.tools),
@@ -70,7 +70,7 @@ pub fn versions_file(record: &Record, latest: &Version, content: &Content) -> Co
 }
 
 fn read_object(store: &Store, namespace: &str, key: &Key) -> Result<Option<Value>> {
-    Ok(store.json(namespace, key)?.filter(Value::is_object))
+    Ok(store.get_json(namespace, key)?.filter(Value::is_object))
 }
 
 pub fn name_by_id(store: &Store, namespace: &str, id: &str) -> Result<Option<String>> {
@@ -107,7 +107,7 @@ fn scan_ids(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
     Ok(cache::put(ids_cache_key(namespace), Entry::from_tree(ids.into())))
 }
 
-pub fn names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
+pub fn server_names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
     let ids = scan_ids(store, namespace)?;
     Ok(ids.tree.as_object().into_iter().flat_map(Map::keys).cloned().collect())
 }
@@ -123,7 +123,7 @@ fn id_by_name(store: &Store, namespace: &str, name: &str) -> Result<Option<Strin
 }
 
 pub fn published_namespaces(store: &Store) -> Vec<String> {
-    store.namespaces(VERSIONS_GROUP)
+    store.namespaces_with_group(VERSIONS_GROUP)
 }
 
 /// Reads the latest version's summary from the index, which is cheaper than reading its content.

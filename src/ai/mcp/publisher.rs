@@ -31,7 +31,7 @@ pub fn routes() -> Vec<Route> {
         // write permission per endpoint.
         Route::client(Put, "/mcp/endpoints/heartbeat", heartbeat)
             .action(Read)
-            .login_only()
+            .authn_only()
             .parameters("@X-Nacos-Client-Id!"),
     ]
 }
@@ -118,7 +118,7 @@ async fn register(cx: &Context) -> Result<Response> {
 async fn deregister(cx: &Context) -> Result<Response> {
     let (index, (record, endpoint)) = (index_service(cx)?, parse_endpoint_request(cx).await?);
     for service in registered_services(cx, &record, &endpoint).await? {
-        super::endpoints::authorize(cx, Write, &record.name, &service).await?;
+        super::endpoints::authorize_service_access(cx, Write, &record.name, &service).await?;
         release_lease(cx, &index, &index_entry(&record.name, &service, &endpoint)).await?;
     }
     Ok(Response::data(()))
@@ -129,7 +129,7 @@ async fn release_lease(cx: &Context, index: &Service, entry: &Instance) -> Resul
     deregister_instance(cx, index, entry).await?;
     let Some((_, service, endpoint)) = parse_index_entry(entry) else { return Ok(()) };
     let (leases, local_lease) = (lease_service(&service, &endpoint), lease_instance(index, entry));
-    if !renew(cx, &leases, &local_lease).await? {
+    if !renew_instance(cx, &leases, &local_lease).await? {
         return Ok(());
     }
     deregister_instance(cx, &leases, &local_lease).await?;
@@ -168,9 +168,9 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
             continue;
         }
         let (leases, lease) = (lease_service(&service, &endpoint), lease_instance(&index, entry));
-        let is_renewed = renew(cx, &leases, &lease).await?
-            && renew(cx, &service, &endpoint).await?
-            && renew(cx, &index, entry).await?;
+        let is_renewed = renew_instance(cx, &leases, &lease).await?
+            && renew_instance(cx, &service, &endpoint).await?
+            && renew_instance(cx, &index, entry).await?;
         if !is_renewed {
             deregister_instance(cx, &index, entry).await?;
             deregister_instance(cx, &leases, &lease).await?;
@@ -185,7 +185,7 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
 }
 
 /// Sends a heartbeat for an instance. Returns false if the instance does not exist.
-async fn renew(cx: &Context, service: &Service, instance: &Instance) -> Result<bool> {
+async fn renew_instance(cx: &Context, service: &Service, instance: &Instance) -> Result<bool> {
     let call =
         Call::Heartbeat { name: service_name(service), address: address(instance), instance: None };
     Ok(!matches!(cx.store().call_shard(call).await?, CallResult::UnknownInstance))

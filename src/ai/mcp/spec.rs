@@ -99,17 +99,17 @@ pub struct Content {
 impl Content {
     pub fn new(mut server: Value, tools: Option<Value>, resources: Option<Value>) -> Self {
         for name in COMPUTED_FIELDS {
-            document::remove(&mut server, name);
+            document::take_field(&mut server, name);
         }
         if let Some(detail) = server.get_mut("versionDetail") {
             for name in ["version", "release_date", "is_latest"] {
-                document::remove(detail, name);
+                document::take_field(detail, name);
             }
         }
         Self { server, tools, resources, address: None }
     }
 
-    pub fn is_local(&self) -> bool {
+    pub fn is_stdio(&self) -> bool {
         self.server["protocol"].as_str().is_some_and(|it| it.eq_ignore_ascii_case("stdio"))
     }
 
@@ -134,7 +134,7 @@ pub struct Specification {
 
 impl Specification {
     pub async fn from_request(cx: &Context) -> Result<Self> {
-        let server = SERVER.read(cx, "serverSpecification").await?;
+        let server = SERVER.parse_param(cx, "serverSpecification").await?;
         let mut server = server.ok_or_else(|| Error::missing("serverSpecification"))?;
         if let Some(version) = text(&server["versionDetail"]["version"]) {
             server["version"] = json!(version);
@@ -149,9 +149,9 @@ impl Specification {
                 _ => {}
             }
         }
-        let tools = TOOLS.read(cx, "toolSpecification").await?;
-        let resources = RESOURCES.read(cx, "resourceSpecification").await?;
-        let endpoint = ENDPOINT.read(cx, "endpointSpecification").await?.unwrap_or_default();
+        let tools = TOOLS.parse_param(cx, "toolSpecification").await?;
+        let resources = RESOURCES.parse_param(cx, "resourceSpecification").await?;
+        let endpoint = ENDPOINT.parse_param(cx, "endpointSpecification").await?.unwrap_or_default();
         Self::new(cx.namespace(), server, tools, resources, &endpoint)
     }
 

@@ -29,7 +29,7 @@ pub enum Mode {
 pub async fn find_withdrawn(cx: &Context, spec: &Specification) -> Result<Option<Record>> {
     let resources = Resources::<Mcp>::new(cx);
     let Some(record) = resources.find(&spec.name).await? else { return Ok(None) };
-    let is_hidden = record.resolve(Some(&spec.version), None).is_none();
+    let is_hidden = record.resolve_online(Some(&spec.version), None).is_none();
     let version = record.version(&spec.version).filter(|it| is_hidden && it.status.is_published());
     // If work is pending, this is a retry of an interrupted release, which `save` must complete.
     let Some(version) = version.filter(|_| record.pending.is_none()) else { return Ok(None) };
@@ -38,7 +38,8 @@ pub async fn find_withdrawn(cx: &Context, spec: &Specification) -> Result<Option
         let names: BTreeSet<_> = tools.map(|tool| tool["name"].to_string()).collect();
         (content.server["protocol"].clone(), names)
     };
-    let is_same = identity(&resources.content(&record, version).await?) == identity(&spec.content);
+    let is_same =
+        identity(&resources.read_content(&record, version).await?) == identity(&spec.content);
     Ok(is_same.then_some(record))
 }
 
@@ -50,7 +51,7 @@ async fn keep_address(cx: &Context, record: &Record, spec: &mut Specification) -
         && spec.content.address.is_none()
         && endpoints::fixed_service(record, version, &spec.content).is_some()
     {
-        match Resources::<Mcp>::new(cx).content(record, version).await {
+        match Resources::<Mcp>::new(cx).read_content(record, version).await {
             Ok(stored) => spec.content.address = stored.address,
             Err(error) if error.reason == ErrorKind::Busy => return Err(error),
             // Ignore a damaged version: the update repairs it.
@@ -76,7 +77,7 @@ pub async fn save(cx: &Context, mut spec: Specification, mode: Mode) -> Result<R
     let Specification { name, version, enabled, content, .. } = spec;
     let description = content.server["description"].as_str().unwrap_or_default().to_owned();
     let change = |record: &mut Record| {
-        let is_new = record.is_new();
+        let is_new = record.is_absent();
         add_version(record, &version, mode)?;
         if server_id(record).is_empty() {
             record.extra.insert("id".to_owned(), new_id.as_str().into());
@@ -101,10 +102,10 @@ fn add_version(record: &mut Record, version: &str, mode: Mode) -> Result<()> {
     let name = &record.name;
     let status = record.version(version).map(|version| version.status);
     match (mode, status) {
-        (Mode::Update { .. } | Mode::UpdateDraft, _) if record.is_new() => {
+        (Mode::Update { .. } | Mode::UpdateDraft, _) if record.is_absent() => {
             Err(Mcp::not_found(name))
         }
-        (Mode::Create, _) if !record.is_new() => {
+        (Mode::Create, _) if !record.is_absent() => {
             Err(Error::conflict(format!("MCP server `{name}` already exists; update it instead")))
         }
         (Mode::Release | Mode::CreateDraft, Some(_)) => {

@@ -3,7 +3,7 @@ use crate::bundle::read::{attachment_header, resolve_version, select_version, ve
 use crate::cache::Entry;
 use crate::lifecycle::{self, Resources};
 use crate::record::{Record, Version};
-use crate::{Context, Document, Error, Response, Result, search, work};
+use crate::{Context, Error, PartlyCachedJson, Response, Result, search, work};
 use serde_json::{Value, json};
 
 async fn requested_record(cx: &Context) -> Result<Record> {
@@ -15,16 +15,16 @@ async fn prompt_document(
     record: &Record,
     version: &Version,
     mut members: Value,
-) -> Result<Document> {
+) -> Result<PartlyCachedJson> {
     let encode = |content: Content| work::encode(b"", &content, b"").map(Entry::from_bytes);
     let content =
-        Resources::<Prompt>::new(cx).cached_derivation((record, version), "json", encode).await?;
+        Resources::<Prompt>::new(cx).derive_cached((record, version), "json", encode).await?;
     members["md5"] = version_md5(version).into();
-    Document::new(&content.encoded, &members)
+    PartlyCachedJson::new(&content.encoded, &members)
 }
 
 /// Returns the prompt for a client, or a not-modified error if the client's MD5 is current.
-pub async fn query(cx: &Context) -> Result<Document> {
+pub async fn query(cx: &Context) -> Result<PartlyCachedJson> {
     let record = requested_record(cx).await?;
     let version = resolve_version(cx, &record)?;
     if cx.param("md5") == Some(version_md5(version).as_str()) {
@@ -34,7 +34,7 @@ pub async fn query(cx: &Context) -> Result<Document> {
         .await
 }
 
-pub async fn get(cx: &Context) -> Result<Response> {
+pub async fn get_prompt(cx: &Context) -> Result<Response> {
     query(cx).await?.into_response()
 }
 
@@ -67,7 +67,7 @@ fn version_summaries(record: &Record) -> Vec<Value> {
 }
 
 fn page_response(cx: &Context, records: Vec<Record>) -> Result<Response> {
-    let (page, total) = (cx.page(100)?, records.len());
+    let (page, total) = (cx.page_params(100)?, records.len());
     let items: Vec<_> = page.slice(records).iter().map(|record| summary_json(cx, record)).collect();
     Ok(Response::page(total, page, items))
 }
@@ -89,13 +89,13 @@ pub async fn describe_prompt(cx: &Context) -> Result<Response> {
 }
 
 pub async fn list_versions(cx: &Context) -> Result<Response> {
-    let (record, page) = (requested_record(cx).await?, cx.page(100)?);
+    let (record, page) = (requested_record(cx).await?, cx.page_params(100)?);
     let items = page.slice(version_summaries(&record));
     Ok(Response::page(record.versions.len(), page, items))
 }
 
 async fn version_detail(cx: &Context, record: &Record, version: &Version) -> Result<Value> {
-    let content = Resources::<Prompt>::new(cx).content(record, version).await?;
+    let content = Resources::<Prompt>::new(cx).read_content(record, version).await?;
     let mut detail = version_summary(record, version);
     detail["template"] = content.template.into();
     detail["variables"] = json!(content.variables);

@@ -12,9 +12,9 @@ use serde_json::json;
 /// Bytes reserved in a prompt's config for its key, version and MD5.
 const ENVELOPE_BYTES: usize = 2_048;
 
-async fn from_request(cx: &Context) -> Result<Content> {
+async fn content_from_request(cx: &Context) -> Result<Content> {
     let template = cx.required("template")?.to_owned();
-    let variables: Vec<Variable> = cx.json("variables").await?.unwrap_or_default();
+    let variables: Vec<Variable> = cx.json_param("variables").await?.unwrap_or_default();
     if variables.iter().any(|variable| variable.name.trim().is_empty()) {
         return Err(Error::invalid("a variable has no name"));
     }
@@ -65,10 +65,10 @@ pub async fn create_draft(cx: &Context) -> Result<Response> {
         (Some(_), Some(_)) => {
             return Err(Error::invalid("expected either template or basedOnVersion"));
         }
-        (_, None) => from_request(cx).await?,
+        (_, None) => content_from_request(cx).await?,
         (None, base) => {
             let record = resources.get(cx.required(KEY)?).await?;
-            resources.content(&record, select_version(&record, base)?).await?
+            resources.read_content(&record, select_version(&record, base)?).await?
         }
     };
     let choose = |record: &mut Record| {
@@ -81,12 +81,12 @@ pub async fn create_draft(cx: &Context) -> Result<Response> {
 
 pub async fn update_draft(cx: &Context) -> Result<Response> {
     let choose = |record: &mut Record| {
-        if record.is_new() {
+        if record.is_absent() {
             return Err(Prompt::not_found(&record.name));
         }
         record.require_draft(cx.param("version"))
     };
-    save(cx, from_request(cx).await?, choose).await?;
+    save(cx, content_from_request(cx).await?, choose).await?;
     Ok(Response::ok())
 }
 
@@ -96,7 +96,7 @@ pub async fn publish(cx: &Context) -> Result<Response> {
         record.add_online(version, true)?;
         Ok(version.to_owned())
     };
-    save(cx, from_request(cx).await?, choose).await?;
+    save(cx, content_from_request(cx).await?, choose).await?;
     Ok(Response::data(true))
 }
 

@@ -33,9 +33,9 @@ const RENAMED: [(&str, &str); 16] = [
     ("mime_type", "mimeType"),
 ];
 
-pub fn rename_old_members(value: &mut Value) {
+pub fn rename_legacy_fields(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(rename_old_members),
+        Value::Array(items) => items.iter_mut().for_each(rename_legacy_fields),
         Value::Object(members) => {
             members.retain(|_, member| !member.is_null());
             for (old, new) in RENAMED {
@@ -51,9 +51,9 @@ pub fn rename_old_members(value: &mut Value) {
                 match (name.as_str(), member) {
                     ("_meta", _) => {}
                     ("variables", Value::Object(variables)) => {
-                        variables.values_mut().for_each(rename_old_members);
+                        variables.values_mut().for_each(rename_legacy_fields);
                     }
-                    (_, member) => rename_old_members(member),
+                    (_, member) => rename_legacy_fields(member),
                 }
             }
         }
@@ -66,9 +66,9 @@ pub fn conform_to_schema(server: &mut Value) {
     set_if_empty(server, "$schema", SCHEMA.into());
     set_if_empty(server, "description", server["name"].clone());
     let url = |value: &Value| Url::parse(value.as_str()?).ok();
-    keep_if(server, "title", |title| text(title).is_some());
-    keep_if(server, "websiteUrl", |website| url(website).is_some());
-    keep_if(server, "repository", |repository| url(&repository["url"]).is_some());
+    retain_if(server, "title", |title| text(title).is_some());
+    retain_if(server, "websiteUrl", |website| url(website).is_some());
+    retain_if(server, "repository", |repository| url(&repository["url"]).is_some());
     if let Some(repository) = server.get_mut("repository") {
         let host = url(&repository["url"]).and_then(|url| url.host_str().map(str::to_owned));
         set_if_empty(
@@ -81,8 +81,8 @@ pub fn conform_to_schema(server: &mut Value) {
     for icon in items_mut(server, "icons") {
         const TYPES: [&str; 5] =
             ["image/png", "image/jpeg", "image/jpg", "image/svg+xml", "image/webp"];
-        keep_if(icon, "sizes", Value::is_array);
-        keep_if(icon, "mimeType", |kind| TYPES.iter().any(|it| kind == it));
+        retain_if(icon, "sizes", Value::is_array);
+        retain_if(icon, "mimeType", |kind| TYPES.iter().any(|it| kind == it));
     }
     items_mut(server, "packages").iter_mut().for_each(conform_package);
     let is_complete = |it: &Value| {
@@ -94,15 +94,15 @@ pub fn conform_to_schema(server: &mut Value) {
 }
 
 fn conform_package(package: &mut Value) {
-    let name = document::remove(package, "name");
+    let name = document::take_field(package, "name");
     set_if_empty(package, "identifier", name);
-    keep_if(package, "version", |version| text(version).is_some_and(|it| it != "latest"));
-    keep_if(package, "registryBaseUrl", |url| text(url).is_some());
-    keep_if(package, "fileSha256", |digest| text(digest).is_some());
+    retain_if(package, "version", |version| text(version).is_some_and(|it| it != "latest"));
+    retain_if(package, "registryBaseUrl", |url| text(url).is_some());
+    retain_if(package, "fileSha256", |digest| text(digest).is_some());
     if let Some(Value::String(digest)) = package.get_mut("fileSha256") {
         digest.make_ascii_lowercase();
     }
-    keep_if(package, "transport", |transport| text(&transport["type"]).is_some());
+    retain_if(package, "transport", |transport| text(&transport["type"]).is_some());
     set_if_empty(package, "transport", json!({"type": "stdio"}));
     conform_inputs(package, "environmentVariables");
     if let Some(transport) = package.get_mut("transport") {
@@ -112,7 +112,7 @@ fn conform_package(package: &mut Value) {
         for argument in items_mut(package, list) {
             conform_input(argument);
             let is_named = has_name(argument);
-            keep_if(argument, "type", |kind| kind == "positional" || kind == "named" && is_named);
+            retain_if(argument, "type", |kind| kind == "positional" || kind == "named" && is_named);
             let kind = if is_named { "named" } else { "positional" };
             set_if_empty(argument, "type", kind.into());
             // A positional argument needs a value or a hint, and secret values have been removed.
@@ -130,7 +130,7 @@ fn conform_inputs(object: &mut Value, list: &str) {
 
 fn conform_input(input: &mut Value) {
     const FORMATS: [&str; 4] = ["string", "number", "boolean", "filepath"];
-    keep_if(input, "format", |format| format.as_str().is_some_and(|it| FORMATS.contains(&it)));
+    retain_if(input, "format", |format| format.as_str().is_some_and(|it| FORMATS.contains(&it)));
     for (name, member) in input.as_object_mut().into_iter().flatten() {
         match (name.as_str(), &*member) {
             ("isRequired" | "isRepeated" | "isSecret", Value::String(flag)) => {
@@ -148,9 +148,9 @@ fn has_name(input: &Value) -> bool {
     text(&input["name"]).is_some()
 }
 
-fn keep_if(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> bool) {
+fn retain_if(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> bool) {
     if !is_valid(&object[name]) {
-        document::remove(object, name);
+        document::take_field(object, name);
     }
 }
 

@@ -35,7 +35,7 @@ pub fn registry_entry(
     frontend: &[Value],
 ) -> Value {
     let mut server = json!({"name": record.name, "version": version.version, "description": ""});
-    document::merge(&mut server, document::pick_members(&content.server, COMMON_MEMBERS));
+    document::merge(&mut server, document::pick_fields(&content.server, COMMON_MEMBERS));
     let native = find_transport(&content.server["protocol"]);
     // Prefer frontend endpoints: the backend behind a translating gateway does not speak MCP.
     let (endpoints, default) = match frontend.is_empty() {
@@ -52,7 +52,7 @@ pub fn registry_entry(
     if !remotes.is_empty() {
         server["remotes"] = remotes.into();
     }
-    schema::rename_old_members(&mut server);
+    schema::rename_legacy_fields(&mut server);
     secrets::remove_secrets(&mut server);
     schema::conform_to_schema(&mut server);
     let status = text(&content.server["status"]).filter(|it| ["deprecated", DELETED].contains(it));
@@ -86,14 +86,14 @@ pub fn to_specification(namespace: &str, mut server: Value) -> Result<Specificat
     if !server.is_object() {
         return Err(Error::invalid("the source's entry is not a JSON object"));
     }
-    schema::rename_old_members(&mut server);
+    schema::rename_legacy_fields(&mut server);
     let version = server["versionDetail"]["version"].clone();
     document::set_if_empty(&mut server, "version", version);
     // Drop Nacos-specific fields from the input; only this conversion may set them.
     for name in ["id", "enabled", "versionDetail", "remoteServerConfig", "localServerConfig"] {
-        document::remove(&mut server, name);
+        document::take_field(&mut server, name);
     }
-    let remotes = document::remove(&mut server, "remotes");
+    let remotes = document::take_field(&mut server, "remotes");
     let remotes: Vec<_> = items(&remotes).iter().filter_map(Remote::new).collect();
     let (protocol, endpoint) = match remotes.first() {
         Some(first) => {

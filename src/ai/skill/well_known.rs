@@ -35,7 +35,7 @@ pub fn routes() -> Vec<Route> {
 /// The version to serve. Skips invalid names, which older releases accepted but clients reject.
 fn served_version(record: &Record) -> Option<&Version> {
     let is_valid = Skill::check_name(&record.name).is_ok();
-    record.resolve(None, None).filter(|_| record.scope == Scope::Public && is_valid)
+    record.resolve_online(None, None).filter(|_| record.scope == Scope::Public && is_valid)
 }
 
 async fn index_entries(
@@ -91,7 +91,7 @@ async fn get_file(cx: &Context) -> Result<Response> {
     let version = served_version(&record).ok_or_else(|| Skill::not_found(name))?;
     let Some(path) = path else {
         let pack = |bundle: Bundle| registry_archive(&bundle.decode()?).map(Entry::from_bytes);
-        let archive = resources.cached_derivation((&record, version), "archive", pack).await?;
+        let archive = resources.derive_cached((&record, version), "archive", pack).await?;
         let response = Response::bytes("application/zip", archive.encoded.clone());
         return Ok(response.header("content-disposition", &attachment_header(requested)));
     };
@@ -104,7 +104,7 @@ async fn get_file(cx: &Context) -> Result<Response> {
         let is_binary = file.base64;
         Ok(Entry::new(file.decode(&owned_path)?.bytes, is_binary.into()))
     };
-    let file = resources.cached_derivation((&record, version), &purpose, extract).await?;
+    let file = resources.derive_cached((&record, version), &purpose, extract).await?;
     // Never serve a content type that a browser would execute.
     let content_type = match file.tree == true {
         true => "application/octet-stream",
@@ -115,7 +115,7 @@ async fn get_file(cx: &Context) -> Result<Response> {
 }
 
 async fn search(cx: &Context) -> Result<Response> {
-    let limit = cx.integer("limit")?.unwrap_or(RESULTS_DEFAULT).clamp(1, RESULTS_MAX);
+    let limit = cx.int_param("limit")?.unwrap_or(RESULTS_DEFAULT).clamp(1, RESULTS_MAX);
     let namespace = cx.required("ns")?;
     let scheme = if cx.header("x-forwarded-proto") == Some("https") { "https" } else { "http" };
     let host = cx.header("host").unwrap_or("localhost");

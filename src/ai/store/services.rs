@@ -49,7 +49,7 @@ impl Service {
 
 /// A persistent service without health checks, for the fixed address of a version.
 #[derive(Debug, Clone)]
-pub struct FixedService {
+pub struct FixedAddressService {
     pub service: Service,
     /// The service's metadata. The first key marks the service as the registry's; unmarked services
     /// are never removed.
@@ -135,7 +135,7 @@ impl Store {
         Ok(self.tables.services().get(&key))
     }
 
-    fn is_fixed(&self, service: &Service, marker: &str) -> bool {
+    fn is_marked_persistent(&self, service: &Service, marker: &str) -> bool {
         let entry = self.replicated_entry(service).ok().flatten();
         entry.as_ref().and_then(|entry| entry.explicit.as_ref()).is_some_and(|explicit| {
             let metadata = serde_json::from_str::<Value>(&explicit.settings.metadata);
@@ -153,7 +153,8 @@ impl Store {
         let entry = self.replicated_entry(service).ok()??;
         let host = &entry.instances.first()?.host;
         let address = (host.ip().to_owned(), u16::try_from(host.port()).ok()?);
-        (entry.instances.len() == 1 && self.is_fixed(service, marker)).then_some(address)
+        (entry.instances.len() == 1 && self.is_marked_persistent(service, marker))
+            .then_some(address)
     }
 
     /// Whether a service is persistent; `None` if absent. Fails if it has ephemeral instances.
@@ -183,7 +184,7 @@ impl Store {
     }
 
     /// Fails if the name of a fixed service is in use by ephemeral instances.
-    pub async fn validate_service(&self, fixed: &FixedService) -> Result<()> {
+    pub async fn validate_service(&self, fixed: &FixedAddressService) -> Result<()> {
         if !fixed.instances.is_empty() {
             self.is_persistent(&fixed.service).await?;
         }
@@ -191,7 +192,7 @@ impl Store {
     }
 
     /// Adds the addresses of a fixed service, and keeps its other instances. Idempotent.
-    pub async fn put_service(&self, fixed: &FixedService) -> Result<()> {
+    pub async fn put_service(&self, fixed: &FixedAddressService) -> Result<()> {
         for attempt in 1..PUT_ATTEMPTS_MAX {
             match self.try_put_service(fixed).await {
                 Err(error) if error.reason == ErrorKind::Invalid => {}
@@ -203,8 +204,8 @@ impl Store {
         self.try_put_service(fixed).await
     }
 
-    async fn try_put_service(&self, fixed: &FixedService) -> Result<()> {
-        let FixedService { service, metadata, instances } = fixed;
+    async fn try_put_service(&self, fixed: &FixedAddressService) -> Result<()> {
+        let FixedAddressService { service, metadata, instances } = fixed;
         let is_persistent = self.is_persistent(service).await?;
         if is_persistent == Some(false) {
             // An ephemeral service outlives its last instance, and accepts no persistent one.
@@ -239,7 +240,8 @@ impl Store {
 
     pub fn is_unused(&self, service: &Service, marker: &str) -> bool {
         let entry = self.replicated_entry(service).ok().flatten();
-        entry.is_some_and(|entry| entry.instances.is_empty()) && self.is_fixed(service, marker)
+        entry.is_some_and(|entry| entry.instances.is_empty())
+            && self.is_marked_persistent(service, marker)
     }
 
     /// Removes a service. Succeeds without effect if it is absent or has instances again.
