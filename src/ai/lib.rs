@@ -53,7 +53,7 @@ use settings::settings;
 pub fn install(settings: &Settings) {
     if settings::set(settings) {
         let (rows, registry_rows) = route::build_route_tables(routes());
-        extension::install(rows, registry_rows);
+        extension::install_routes(rows, registry_rows);
     }
 }
 

@@ -119,12 +119,15 @@ impl Store {
     ) -> Result<Box<dyn FnOnce(CoreHandle) -> Self + Send>> {
         let backend = &session.backend;
         validate::read::check_ready(&backend.tables)?;
-        validate::config::http_name([Some("d"), Some("g"), Some(namespace)], backend.rules())
-            .map_err(CallError::from)?;
+        validate::config::http_name(
+            [Some("d"), Some("g"), Some(namespace)],
+            backend.config_settings(),
+        )
+        .map_err(CallError::from)?;
         if is_write || backend.read_barrier.as_ref().is_some_and(|barrier| barrier.is_active()) {
             catch_up(session).await?;
         }
-        let (tables, rules) = (Arc::clone(&backend.tables), backend.rules().clone());
+        let (tables, rules) = (Arc::clone(&backend.tables), backend.config_settings().clone());
         let (has_database, source) = (backend.has_database(), session.source);
         let started = (backend.authenticator.now(), executor::now());
         let user = session.claims.as_ref().map(|it| it.user.name.clone()).unwrap_or_default();
@@ -336,7 +339,7 @@ impl Store {
             // prompts and skills stay available.
             if session.is_client_read
                 && matches!(call, Call::List { .. })
-                && let Err(rejection) = session.backend.check_lists()
+                && let Err(rejection) = session.backend.check_lists_ready()
             {
                 return CallResult::Rejected(rejection);
             }

@@ -3,7 +3,7 @@
 //! States and policies are checked when a command is applied. Each command carries the digest of
 //! the items that were authorized here, so that a concurrent edit cannot add unauthorized items.
 
-use crate::denial::denial_rejection;
+use crate::denial::denial_to_error;
 use bytes::Bytes;
 use nacre_auth::Authenticator;
 use nacre_auth::ext_authz::Protocol;
@@ -38,7 +38,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-pub struct Draft {
+pub struct ChangeDraft {
     pub replaces: Option<ChangeRef>,
     pub comment: String,
     pub plan: Option<Plan>,
@@ -59,7 +59,7 @@ pub struct ChangeSession<'a> {
     pub namespace: &'a str,
 }
 
-fn resource(ConfigName { data_id, group, namespace }: ConfigName<'_>) -> Resource<'_> {
+fn config_resource(ConfigName { data_id, group, namespace }: ConfigName<'_>) -> Resource<'_> {
     Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id }
 }
 
@@ -129,15 +129,15 @@ fn over_limit_error(metrics: &metrics::CoreMetricsHandle, text: String) -> CallE
 
 impl ChangeSession<'_> {
     /// Checks that the caller may perform `action` on at least a part of the namespace.
-    pub async fn open(self, action: Action) -> Result<Self, CallError> {
-        let all = resource(ConfigName { data_id: "", group: "", namespace: self.namespace });
+    pub async fn authorize_namespace(self, action: Action) -> Result<Self, CallError> {
+        let all = config_resource(ConfigName { data_id: "", group: "", namespace: self.namespace });
         let identities = self.tables.identities().load_full();
         let granted = self.claims.as_ref().map(|claims| identities.permissions_of(&claims.user));
         let is_granted =
             granted.is_none_or(|granted| granted.may_access_namespace(action, self.namespace));
-        self.record(&all, if is_granted { Ok(()) } else { Err(Denial::Forbidden) })?;
+        self.audit(&all, if is_granted { Ok(()) } else { Err(Denial::Forbidden) })?;
         let claims = self.claims.as_deref();
-        self.record(
+        self.audit(
             &all,
             self.authenticator.check_policy(claims, (action, &all), self.origin).await,
         )?;
@@ -167,9 +167,9 @@ impl ChangeSession<'_> {
     }
 
     /// Passes the result of an authorization to the audit log.
-    fn record(&self, resource: &Resource<'_>, result: Result<(), Denial>) -> Result<(), CallError> {
+    fn audit(&self, resource: &Resource<'_>, result: Result<(), Denial>) -> Result<(), CallError> {
         audit::current().inspect(|it| it.set_authorization(self.user(), resource, result.err()));
-        result.map_err(denial_rejection)
+        result.map_err(denial_to_error)
     }
 
     fn check_permission(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
@@ -178,7 +178,7 @@ impl ChangeSession<'_> {
     }
 
     fn is_permitted(&self, action: Action, change: &Change) -> bool {
-        change.names().all(|name| self.check_permission(action, &resource(name)).is_ok())
+        change.names().all(|name| self.check_permission(action, &config_resource(name)).is_ok())
     }
 
     fn is_administrator(&self) -> bool {
@@ -186,10 +186,10 @@ impl ChangeSession<'_> {
     }
 
     async fn authorize(&self, action: Action, names: Vec<ConfigName<'_>>) -> Result<(), CallError> {
-        for resource in &names.into_iter().map(resource).collect::<Vec<_>>() {
-            self.record(resource, self.check_permission(action, resource))?;
+        for resource in &names.into_iter().map(config_resource).collect::<Vec<_>>() {
+            self.audit(resource, self.check_permission(action, resource))?;
             let (claims, check) = (self.claims.as_deref(), (action, resource));
-            self.record(
+            self.audit(
                 resource,
                 self.authenticator.check_policy(claims, check, self.origin).await,
             )?;
@@ -279,8 +279,8 @@ impl ChangeSession<'_> {
         }
     }
 
-    pub async fn save(&self, draft: Draft) -> Result<Arc<StoredChange>, CallError> {
-        let Draft { replaces, comment, plan, mut batch } = draft;
+    pub async fn save_draft(&self, draft: ChangeDraft) -> Result<Arc<StoredChange>, CallError> {
+        let ChangeDraft { replaces, comment, plan, mut batch } = draft;
         self.authorize(Action::Write, batch.items.iter().map(|it| it.name()).collect()).await?;
         if let Some(ChangeRef { id, digest }) = replaces {
             let old = self.find(id, Some(digest)).await?;
@@ -319,7 +319,7 @@ impl ChangeSession<'_> {
 
     /// Applies an action and returns the resulting change: a new one for a revert, none for a
     /// deletion.
-    pub async fn act(
+    pub async fn apply(
         &self,
         id: u64,
         action: ChangeAction,
@@ -330,7 +330,7 @@ impl ChangeSession<'_> {
         let change = &stored.change;
         self.authorize(self.required_permission(action, change), change.names().collect()).await?;
         if action == ChangeAction::Delete && !self.is_administrator() {
-            self.record(&Resource::Named("console/changes"), Err(Denial::Forbidden))?;
+            self.audit(&Resource::Named("console/changes"), Err(Denial::Forbidden))?;
         }
         if action == ChangeAction::Approve {
             self.authorize(Action::Read, change.names().collect()).await?;

@@ -42,16 +42,13 @@ pub fn serve_page(path: &str, context_path: &str, browser: BrowserHeaders<'_>) -
     }
     if INDEX_PATHS.contains(&rest) {
         if browser.if_none_match == Some(TAG) {
-            return Some(with_cache_and_security(
-                reply::text(StatusCode::NOT_MODIFIED, ""),
-                "no-cache",
-            ));
+            return Some(with_cache_and_csp(reply::text(StatusCode::NOT_MODIFIED, ""), "no-cache"));
         }
         let reply = with_header(serve_file("index.html", browser)?, header::ETAG, TAG);
-        return Some(with_cache_and_security(reply, "no-cache"));
+        return Some(with_cache_and_csp(reply, "no-cache"));
     }
     // All other files have a hash of their content in their names.
-    Some(with_cache_and_security(serve_file(rest, browser)?, "public, max-age=31536000, immutable"))
+    Some(with_cache_and_csp(serve_file(rest, browser)?, "public, max-age=31536000, immutable"))
 }
 
 /// Redirects to a relative URL, because a proxy may serve this server under a path prefix.
@@ -74,7 +71,7 @@ fn serve_file(name: &str, browser: BrowserHeaders<'_>) -> Option<Reply> {
     Some(reply::with_type(StatusCode::OK, kind, plain))
 }
 
-fn with_cache_and_security(reply: Reply, cache_control: &'static str) -> Reply {
+fn with_cache_and_csp(reply: Reply, cache_control: &'static str) -> Reply {
     let reply = with_header(reply, header::CACHE_CONTROL, cache_control);
     let reply = with_header(reply, header::CONTENT_SECURITY_POLICY, CONTENT_POLICY);
     let reply = with_header(reply, header::REFERRER_POLICY, "no-referrer");

@@ -54,8 +54,8 @@ use bytes::Bytes;
 pub use config::archive;
 pub use console_api::ProblemCache;
 use consul::Handler as ConsulHandler;
+pub use extension::all_routes;
 use extension::route_index;
-pub use extension::rows;
 use futures_lite::future::BoxedLocal;
 use http::request::Parts;
 use input::Input;
@@ -90,8 +90,8 @@ use nacre_transport::http1::{ConnectionInfo, Incoming, Method, Request, StatusCo
 use nacre_transport::http1::{gzip, header, limits, pause};
 pub use node_info::{NodeInfo, Ports, Switches};
 use operation::{BoxedHandler, Handler, Inline, Operation};
-use request::{PROXY_HEADERS, collect_parameters, decodable_encodings, header_str, source};
-use route::{CompatibilityLabel, Route, RouteMatch, Routes};
+use request::{PROXY_HEADERS, client_ip, collect_parameters, decodable_encodings, header_str};
+use route::{CompatibilityLabel, Route, RouteMatch, Router};
 use std::io;
 use std::net::TcpListener;
 use std::pin::pin;
@@ -119,7 +119,7 @@ struct RequestLabels {
     start_us: u64,
 }
 
-async fn reject(rejection: CallError, version: route::Version) -> Reply {
+async fn delayed_error_reply(rejection: CallError, version: route::Version) -> Reply {
     if rejection.reason == ErrorKind::Busy {
         // As with gRPC, slow down clients that retry immediately.
         pause(REJECT_DELAY).await;
@@ -132,7 +132,7 @@ async fn reject(rejection: CallError, version: route::Version) -> Reply {
 pub struct Api {
     info: Arc<NodeInfo>,
     tables: Arc<Tables>,
-    routes: Rc<Routes>,
+    routes: Rc<Router>,
     shard_client: ShardClient,
     authenticator: Authenticator,
     /// `None` on a standalone node.
@@ -157,7 +157,7 @@ impl Api {
         (shard_client, authenticator): (ShardClient, Authenticator),
         metrics: (metrics::CoreMetricsHandle, Epoch),
     ) -> Self {
-        let routes = Rc::new(Routes::new(rows(), &info.context_path));
+        let routes = Rc::new(Router::new(all_routes(), &info.context_path));
         let core_query = CoreQuery::new(shard_client.clone(), info.cores);
         let context_path = (*info.context_path).into();
         Self {
@@ -233,7 +233,7 @@ impl Api {
                     (route_index(route), route.operation.histogram.map(Series::Http));
                 let reply = match admission::disabled_module(self.function_mode(), route) {
                     Some(module) => Box::pin(admission::reject_disabled_route(route, module)).await,
-                    None => self.serve(route, conn, &head, body).await,
+                    None => self.serve_route(route, conn, &head, body).await,
                 };
                 memory::enforce_response_budget(reply, &head.method, route)
             }
@@ -288,7 +288,7 @@ impl Api {
 
     /// Clones the API for the console port, with only the console's routes under `context_path`.
     pub fn for_console(&self, context_path: &str) -> Self {
-        let routes = Rc::new(Routes::for_console(rows(), context_path));
+        let routes = Rc::new(Router::for_console(all_routes(), context_path));
         Self { routes, is_console: true, context_path: context_path.into(), ..self.clone() }
     }
 
@@ -302,7 +302,7 @@ impl Api {
         operator::forced_response(&self.tables.switches().load(), request, agent)
     }
 
-    async fn serve(
+    async fn serve_route(
         &self,
         route: &'static Route,
         conn: ConnectionInfo,
@@ -337,7 +337,7 @@ impl Api {
             version,
             path: head.uri.path(),
             deadline: Some(&conn.deadline),
-            source: source(conn.peer.ip().to_canonical(), head, &self.info.trusted_proxies),
+            source: client_ip(conn.peer.ip().to_canonical(), head, &self.info.trusted_proxies),
             agent: header_str(head, header::USER_AGENT)
                 .or_else(|| head.headers.get("client-version")?.to_str().ok())
                 .unwrap_or_default(),
@@ -352,7 +352,8 @@ impl Api {
         let mut allowed =
             permissions::authorize(self, route, &input).await.map(|claims| input.claims = claims);
         if allowed.is_ok() && self.authenticator.ext_authz().is_some() {
-            let scope_filter = Box::pin(permissions::namespace_access(self, route, &input)).await;
+            let scope_filter =
+                Box::pin(permissions::query_namespace_access(self, route, &input)).await;
             allowed = scope_filter.map(|scope_filter| input.namespace_access = scope_filter);
         }
         let audited = audit::start_record(self, (route, &input), conn.peer.ip(), allowed.err());
@@ -363,10 +364,10 @@ impl Api {
                 pause(REJECT_DELAY).await;
             }
             let denied = identity::denial_reply(denial, head.uri.path());
-            self.log_if_watched(&input, &denied);
+            self.log_if_monitored(&input, &denied);
             return denied;
         }
-        self.execute(route, &input, audited).await
+        self.execute_and_log(route, &input, audited).await
     }
 
     async fn read_body(
@@ -384,15 +385,15 @@ impl Api {
         })
     }
 
-    async fn execute(
+    async fn execute_and_log(
         &self,
         route: &Route,
         input: &Input<'_>,
         audited: Option<Rc<AuditRequest>>,
     ) -> Reply {
-        let mut reply = match scope(audited.clone(), pin!(self.call(route, input))).await {
+        let mut reply = match scope(audited.clone(), pin!(self.call_handler(route, input))).await {
             Ok(reply) => reply,
-            Err(rejection) => reject(rejection, input.version).await,
+            Err(rejection) => delayed_error_reply(rejection, input.version).await,
         };
         // Await a deferred reply here, because the audit and monitoring logs need its status.
         if (audited.is_some() || self.info.limits.monitored.contains(|| Some(input.source)))
@@ -400,12 +401,12 @@ impl Api {
         {
             reply = pending.await;
         }
-        self.log_if_watched(input, &reply);
+        self.log_if_monitored(input, &reply);
         audited.inspect(|audited| audited.finish(reply.status().as_u16()));
         reply
     }
 
-    fn log_if_watched(&self, input: &Input<'_>, reply: &Reply) {
+    fn log_if_monitored(&self, input: &Input<'_>, reply: &Reply) {
         let watched = &self.info.limits.monitored;
         if watched.contains(|| Some(input.source)) {
             let (target, params) =
@@ -415,18 +416,18 @@ impl Api {
         }
     }
 
-    async fn call(&self, route: &Route, input: &Input<'_>) -> Outcome {
+    async fn call_handler(&self, route: &Route, input: &Input<'_>) -> Outcome {
         let operation = route.operation;
         let requires_complete =
             route.is_for_operators() && input.flag(admission::REQUIRE_COMPLETE)? == Some(true);
-        admission::check_lists(self, route, requires_complete)?;
+        admission::check_lists_complete(self, route, requires_complete)?;
         if !operation.parses_off_core {
-            memory::check_elements(self, input)?;
+            memory::check_param_elements(self, input)?;
         }
         match operation.handler {
             Handler::Inline(Inline::InstanceList) => instance::list(self, input).await,
             Handler::Inline(Inline::HostList) => instance::list_hosts(self, input).await,
-            Handler::Inline(Inline::Heartbeat) => instance::heartbeat(self, input).await,
+            Handler::Inline(Inline::Heartbeat) => instance::handle_heartbeat(self, input).await,
             Handler::Inline(Inline::Config(read)) => config::read(self, read, input).await,
             Handler::Boxed(handler) => self.call_boxed(operation, handler, input).await,
             Handler::Unsupported(reason) => Err(unsupported_error(reason)),
@@ -472,7 +473,7 @@ impl Api {
     ) -> Result<Bytes, CallError> {
         let (view, filter) = self.fetch_view(call).await?;
         // Reserve memory for the list and for one copy that is renamed or wrapped in an envelope.
-        let _room = memory::reserve(2 * view.json_len())?;
+        let _reservation = memory::reserve(2 * view.json_len())?;
         Ok(write(&view, &filter))
     }
 
@@ -601,7 +602,7 @@ impl Api {
 
 /// The 501 response that Nacos sends for unknown paths under `/v1/ns`.
 fn no_such_api_reply(method: &Method, path: &str) -> Reply {
-    let text = format!("no such api:{method}:{}", response::truncate_path(path));
+    let text = format!("no such api:{method}:{}", response::truncate_echo(path));
     reply::text(StatusCode::NOT_IMPLEMENTED, text)
 }
 

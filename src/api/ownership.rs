@@ -17,14 +17,14 @@ use nacre_shards::durable::ownership;
 const ATTEMPTS_MAX: usize = 8;
 
 /// Commits a user or role change, together with its effect on ownership and API tokens.
-pub async fn commit<E>(
+pub async fn commit_identity_change<E>(
     tables: &Tables,
     change: IdentityChange<'_>,
-    put: &impl AsyncFn(Bytes) -> Result<CommandReply, E>,
+    propose: &impl AsyncFn(Bytes) -> Result<CommandReply, E>,
 ) -> Result<CommandReply, E> {
     if let IdentityChange::CreateUser { name, .. } = change
         && tables.identities().load().user(name).is_none()
-        && let Some(rejection) = clear_owner(tables, name, put).await?
+        && let Some(rejection) = clear_owner(tables, name, propose).await?
     {
         return Ok(rejection);
     }
@@ -32,13 +32,13 @@ pub async fn commit<E>(
         // Revoke a deleted role's tokens, because its permissions are not deleted with it.
         let identities = tables.identities().load_full();
         for (name, _) in identities.api_tokens().iter().filter(|(_, token)| token.role == role) {
-            put(Command::RevokeToken { name }.encode()).await?;
+            propose(Command::RevokeToken { name }.encode()).await?;
         }
     }
-    let reply = put(Command::Identity(change).encode()).await?;
+    let reply = propose(Command::Identity(change).encode()).await?;
     match (change, &reply) {
         (IdentityChange::DeleteUser { name }, CommandReply::Done { .. }) => {
-            Ok(clear_owner(tables, name, put).await?.unwrap_or(reply))
+            Ok(clear_owner(tables, name, propose).await?.unwrap_or(reply))
         }
         _ => Ok(reply),
     }
@@ -48,12 +48,12 @@ pub async fn commit<E>(
 async fn clear_owner<E>(
     tables: &Tables,
     user: &str,
-    put: &impl AsyncFn(Bytes) -> Result<CommandReply, E>,
+    propose: &impl AsyncFn(Bytes) -> Result<CommandReply, E>,
 ) -> Result<Option<CommandReply>, E> {
     for key in ownership::records_owned_by(tables, user) {
         for attempt in 1..=ATTEMPTS_MAX {
             let Some(command) = ownership::clear_owner_command(tables, &key, user) else { break };
-            let CommandReply::Rejected(rejection) = put(command).await? else { break };
+            let CommandReply::Rejected(rejection) = propose(command).await? else { break };
             if rejection.code != Code::ResourceConflict || attempt == ATTEMPTS_MAX {
                 let (name, reason) = (key.name(), &rejection.text);
                 let text = format!(

@@ -101,7 +101,7 @@ impl Op {
     }
 
     /// The rate limit point of the call, which is that of the equivalent Nacos request.
-    fn point(self) -> Option<Point> {
+    fn rate_limit_point(self) -> Option<Point> {
         Some(match self {
             Op::Register | Op::Deregister | Op::Hold => {
                 Point::RemoteNamingInstanceRegisterDeregister
@@ -167,7 +167,7 @@ pub struct TypedApi {
     pub cores: u16,
 }
 
-type Outcome<T> = Result<T, RpcError>;
+type RpcResult<T> = Result<T, RpcError>;
 
 impl Handler for TypedApi {
     fn method(&self, path: &[u8]) -> Option<Method> {
@@ -185,14 +185,14 @@ impl Handler for TypedApi {
         reply: ReplyHandle,
     ) -> Option<ReplyHandle> {
         let op = METHODS[usize::from(method.id - FIRST_METHOD_ID)].1;
-        let is_limited = || op.point().is_some_and(|point| self.limits.has_rule(point));
+        let is_limited = || op.rate_limit_point().is_some_and(|point| self.limits.has_rule(point));
         let is_inline = matches!(op, Op::Query | Op::Register) && !is_large(message);
-        if !is_inline || self.is_auth_enabled() || is_limited() || self.check_lists(op).is_err() {
+        if !is_inline || self.is_auth_enabled() || is_limited() || self.check_ready(op).is_err() {
             return Some(reply);
         }
         let prepared = match op {
-            Op::Query => naming::list_call(message),
-            _ => naming::registration_call(message),
+            Op::Query => naming::parse_list_call(message),
+            _ => naming::parse_register_call(message),
         };
         match prepared {
             // An audited write needs a task, which attributes it to its caller.
@@ -203,7 +203,7 @@ impl Handler for TypedApi {
             }
             Ok((call, encoder)) => {
                 let api = Rc::clone(&self);
-                let then = move |result| reply.end(to_response(encoder.message(&api, result)));
+                let then = move |result| reply.end(to_response(encoder.encode(&api, result)));
                 self.shard_client.call_then(call, then);
             }
             Err(error) => reply.end(to_response::<EncodedMessage>(Err(error))),
@@ -216,11 +216,11 @@ impl Handler for TypedApi {
         // A future is as large as its largest branch, so each long-lived stream gets its own.
         match op {
             // The server ends a stream only with an error; otherwise the client ends it.
-            Op::Hold => Box::pin(serve(api, op, call, naming::hold)),
-            Op::Subscribe => Box::pin(serve(api, op, call, naming::subscribe)),
-            Op::Watch => Box::pin(serve(api, op, call, config::watch)),
-            Op::Events => Box::pin(serve(api, op, call, events::watch)),
-            _ => Box::pin(serve(api, op, call, async move |caller, message, client| {
+            Op::Hold => Box::pin(serve_call(api, op, call, naming::hold)),
+            Op::Subscribe => Box::pin(serve_call(api, op, call, naming::subscribe)),
+            Op::Watch => Box::pin(serve_call(api, op, call, config::watch)),
+            Op::Events => Box::pin(serve_call(api, op, call, events::watch)),
+            _ => Box::pin(serve_call(api, op, call, async move |caller, message, client| {
                 handle_unary(op, caller, message, client).await
             })),
         }
@@ -230,22 +230,24 @@ impl Handler for TypedApi {
 /// Completes a call with the result of `handler`. This returns an async block because the future of
 /// an `async fn` would store the call twice.
 #[allow(clippy::manual_async_fn, reason = "see above")]
-fn serve<M: Into<EncodedMessage>>(
+fn serve_call<M: Into<EncodedMessage>>(
     api: Rc<TypedApi>,
     op: Op,
     call: Call,
-    work: impl AsyncFnOnce(&Caller<'_>, &[u8], &ClientHandle) -> Outcome<M>,
+    handler: impl AsyncFnOnce(&Caller<'_>, &[u8], &ClientHandle) -> RpcResult<M>,
 ) -> impl Future<Output = ()> {
     async move {
         // Close the inbox, because every method takes exactly one request message.
         drop(call.inbox);
         let now_ms = || api.epoch.unix_ms();
-        if let Some(Err(over)) = op.point().map(|point| api.limits.check(point, now_ms)) {
+        if let Some(Err(exceeded)) =
+            op.rate_limit_point().map(|point| api.limits.check(point, now_ms))
+        {
             sleep(Duration::from_millis(REJECTION_DELAY_MS.into())).await;
-            let (status, text) = (Status::ResourceExhausted, over.to_string());
+            let (status, text) = (Status::ResourceExhausted, exceeded.to_string());
             return call.client.end(CallOutput::Fail { status, text, details: Vec::new() });
         }
-        if let Err(error) = api.check_lists(op) {
+        if let Err(error) = api.check_ready(op) {
             return call.client.end(to_response::<EncodedMessage>(Err(error)));
         }
         let is_stream = call.method.kind == CallKind::Bidi;
@@ -255,17 +257,18 @@ fn serve<M: Into<EncodedMessage>>(
         let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer, grant };
         let audited = audit::start_request(op, call.peer);
         if is_large(&call.message) {
-            let mut check = Box::pin(check_large(op, &caller, &call.message));
+            let mut check = Box::pin(check_large_request(op, &caller, &call.message));
             if let Err(error) = scope(audited.clone(), check.as_mut()).await {
                 let denied = Err::<EncodedMessage, _>(error);
-                audited.inspect(|audited| audit::finish(audited, &denied));
+                audited.inspect(|audited| audit::finish_request(audited, &denied));
                 return call.client.end(to_response(denied));
             }
         }
         // Poll the revocation check first, so that a revoked stream sends nothing more.
-        let work = future::or(caller.until_revoked(), work(&caller, &call.message, &call.client));
-        let result = scope(audited.clone(), pin!(work)).await;
-        audited.inspect(|audited| audit::finish(audited, &result));
+        let handler =
+            future::or(caller.until_revoked(), handler(&caller, &call.message, &call.client));
+        let result = scope(audited.clone(), pin!(handler)).await;
+        audited.inspect(|audited| audit::finish_request(audited, &result));
         call.client.end(to_response(result));
     }
 }
@@ -276,7 +279,7 @@ fn is_large(message: &[u8]) -> bool {
 
 /// Authenticates a large request before it is decoded, and limits its number of fields. Requests
 /// with config content are exempt from the limit, because the content may parse as fields.
-async fn check_large(op: Op, caller: &Caller<'_>, message: &[u8]) -> Outcome<()> {
+async fn check_large_request(op: Op, caller: &Caller<'_>, message: &[u8]) -> RpcResult<()> {
     caller.authenticate().await?;
     if matches!(op, Op::Publish | Op::Batch | Op::SaveChange)
         || !has_more_fields_than(message, ELEMENTS_MAX)
@@ -287,7 +290,7 @@ async fn check_large(op: Op, caller: &Caller<'_>, message: &[u8]) -> Outcome<()>
     Err(RpcError::invalid("", format!("the request has more than {ELEMENTS_MAX} elements")))
 }
 
-fn to_response<M: Into<EncodedMessage>>(result: Outcome<M>) -> CallOutput {
+fn to_response<M: Into<EncodedMessage>>(result: RpcResult<M>) -> CallOutput {
     match result {
         Ok(message) => CallOutput::Reply(message.into()),
         Err(RpcError { status, text, details }) => CallOutput::Fail { status, text, details },
@@ -299,7 +302,7 @@ async fn handle_unary(
     caller: &Caller<'_>,
     message: &[u8],
     client: &ClientHandle,
-) -> Outcome<EncodedMessage> {
+) -> RpcResult<EncodedMessage> {
     match op {
         Op::Register => naming::register(caller, message).await,
         Op::Deregister => naming::deregister(caller, message).await.map(EncodedMessage::from),
@@ -323,14 +326,14 @@ async fn handle_unary(
 }
 
 impl TypedApi {
-    async fn call_shard(&self, call: message::call::Call) -> Outcome<result::CallResult> {
+    async fn call_shard(&self, call: message::call::Call) -> RpcResult<result::CallResult> {
         match self.shard_client.call(call).await {
             result::CallResult::Rejected(rejection) => Err(rejection.into()),
             reply => Ok(reply),
         }
     }
 
-    fn check_lists(&self, op: Op) -> Outcome<()> {
+    fn check_ready(&self, op: Op) -> RpcResult<()> {
         if op.reads_lists() { Ok(self.readiness.check_lists()?) } else { Ok(()) }
     }
 
@@ -346,7 +349,7 @@ impl TypedApi {
 
 /// Decodes a request, if there is memory for the worst case: an element of a repeated field may
 /// have two bytes on the wire and 24 in memory.
-pub fn decode<M: Message + Default>(message: &[u8]) -> Outcome<M> {
+pub fn decode<M: Message + Default>(message: &[u8]) -> RpcResult<M> {
     const DECODED_SIZE_FACTOR: usize = 24;
     let bytes = if is_large(message) { message.len() * DECODED_SIZE_FACTOR } else { 0 };
     let _reservation = heap::reserve_parsed(bytes)
@@ -355,10 +358,10 @@ pub fn decode<M: Message + Default>(message: &[u8]) -> Outcome<M> {
 }
 
 /// Decodes a request that has no repeated fields.
-fn decode_flat<M: Message + Default>(message: &[u8]) -> Outcome<M> {
+fn decode_flat<M: Message + Default>(message: &[u8]) -> RpcResult<M> {
     M::decode(message).map_err(|error| RpcError::invalid("", format!("malformed: {error}")))
 }
 
-fn required<T>(field: &str, value: Option<T>) -> Outcome<T> {
+fn required<T>(field: &str, value: Option<T>) -> RpcResult<T> {
     value.ok_or_else(|| RpcError::invalid(field, format!("{field} is required")))
 }

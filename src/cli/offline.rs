@@ -215,7 +215,7 @@ fn run_node_command(
         }
         NodeCommand::Verify { backup: None } => {
             let data = lock_directory(path)?;
-            Ok(verify::verify(&data.path().join(DIR)))
+            Ok(verify::verify_data_dir(&data.path().join(DIR)))
         }
     }
 }
@@ -286,7 +286,7 @@ fn collect_response(path: &Path, request: &Request) -> Result<(Vec<Value>, Value
 }
 
 fn watch_events(path: &Path, selection: EventSelection, as_json: bool) -> ToolResult {
-    let mut printer = events::Printer::new(io::stdout(), as_json);
+    let mut printer = events::EventPrinter::new(io::stdout(), as_json);
     let result = send_request(path, &Request::Events(selection), &mut printer);
     match result {
         Err(_) if printer.is_closed => Ok((String::new(), EXIT_OK)),
@@ -311,7 +311,7 @@ fn show_list(path: &Path, action: &Inspect, as_json: bool) -> ToolResult {
         Inspect::Clients(rows) => ("clients", rows, Request::Clients(list_request(rows))),
         Inspect::Configs(rows) => ("configs", rows, Request::Configs(list_request(rows))),
         Inspect::Backups { directory } => {
-            let rows = backup::list(directory)?;
+            let rows = backup::list_backups(directory)?;
             let all = serde_json::json!({ "backups": rows });
             return Ok((render(as_json, &all, || backup::format_table(&rows)), EXIT_OK));
         }

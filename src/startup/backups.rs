@@ -1,5 +1,5 @@
 use crate::settings::Settings;
-use nacre_api::local_admin::schedule::{BackupMetrics, Schedule};
+use nacre_api::local_admin::schedule::{BackupMetrics, BackupSchedule};
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_runtime::process::failure::{FatalError, exit};
@@ -14,7 +14,7 @@ pub fn start(
 ) -> Result<MetricsConfig, FatalError> {
     let Some(backup) = &settings.backup else { return Ok(config) };
     let metrics = Arc::new(BackupMetrics::new(backup.interval));
-    let schedule = Schedule {
+    let schedule = BackupSchedule {
         settings: backup.clone(),
         data: settings.data.clone(),
         reserve_bytes: settings.config.reserve_bytes,

@@ -126,7 +126,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let reason = stop.watch(&signals).map_err(|it| startup_error("failed to read signals", &it))?;
     let ended = join_cores(threads);
     webhook.stop();
-    socket::close(&settings.data);
+    socket::remove_socket_file(&settings.data);
     drop((time, key, reserved, data));
     shared.halt.failure().or(start_error).map_or_else(|| exit_result(ended, reason), Err)
 }
@@ -231,7 +231,7 @@ fn metrics_config(
         members: Members::default(),
         readiness: Readiness::new(),
         handshakes: tls.iter().flatten().map(|port| port.handshakes.clone()).collect(),
-        paths: http_api::rows().iter().chain(consul::routes()).map(|row| row.path).collect(),
+        paths: http_api::all_routes().iter().chain(consul::routes()).map(|row| row.path).collect(),
         sources: Vec::new(),
         bounds: ConfiguredLimits {
             connections: u64::from(settings.transport.connections_max),
@@ -299,7 +299,7 @@ fn api_context(
         console_enabled: open.pages,
         hosts: (!is_guarded).then(|| open.hosts.clone()),
         problems: http_api::ProblemCache::default(),
-        push_base: ops::PushBaseline::default(),
+        push_baseline: ops::PushBaseline::default(),
         config: core::config_rules(settings),
         plugins: Arc::new(settings.plugins.clone()),
         limits: Arc::clone(limits),

@@ -222,7 +222,7 @@ fn register_typed_api(reactor: &Reactor, shared: &NodeContext) {
         cores: shared.settings.cores.len() as u16,
     };
     let feeds = typed.feeds.clone();
-    shed_streams_while_incomplete(shared, move |error| feeds.end_all(&error));
+    shed_streams_while_incomplete(shared, move |error| feeds.fail_all_streams(&error));
     reactor.core_state.task_calls.add_handler(typed_api::FIRST_METHOD_ID, Rc::new(typed));
 }
 

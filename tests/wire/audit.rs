@@ -103,7 +103,7 @@ fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
         // Vary the client address, because a single one would hit the rate limit.
         let from = format!("192.0.2.{}", index % 200);
         for method in methods(row.verb) {
-            let target = format!("{}?{QUERY}&username=other", row.path_with("/nacos"));
+            let target = format!("{}?{QUERY}&username=other", row.full_path("/nacos"));
             for (user, token) in [("reader", &reader), ("nacos", &auth.admin)] {
                 let headers = format!("accessToken: {token}\r\nX-Forwarded-For: {from}\r\n");
                 let status = http.request_with(method, &target, &headers, b"").status;

@@ -5,8 +5,8 @@
 
 use crate::wire::auth::{AuthServer, grpc};
 use crate::wire::support::*;
+use nacre_api::http_api::all_routes;
 use nacre_api::http_api::route::{Action, CompatibilityLabel, Route};
-use nacre_api::http_api::rows;
 use nacre_client::Profile;
 use nacre_proto::request::Kind;
 use nacre_testkit::http::Response;
@@ -247,7 +247,7 @@ fn every_http_route_checks_its_permission() {
         (caller, lines, RawConnection::connect(&auth.server))
     });
     let mut checked = 0;
-    for row in rows() {
+    for row in all_routes() {
         for method in methods(row.verb) {
             for (caller, lines, http) in &mut connections {
                 checked += 1;
@@ -256,7 +256,7 @@ fn every_http_route_checks_its_permission() {
                     "/v1/cs/configs/listener" => POLL_PARAMS,
                     _ => "",
                 };
-                let target = format!("{}?{QUERY}{more}", row.path_with("/nacos"));
+                let target = format!("{}?{QUERY}{more}", row.full_path("/nacos"));
                 let response = http.request_with(method, &target, lines, b"");
                 if row.label == CompatibilityLabel::Inner {
                     assert_eq!(response.status, 410, "{method} {target} is internal");

@@ -3,8 +3,8 @@
 use crate::wire::support::*;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use nacre_api::http_api::all_routes;
 use nacre_api::http_api::route::{CompatibilityLabel, Route};
-use nacre_api::http_api::rows;
 use nacre_testkit::http::Response;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::Server;
@@ -112,7 +112,7 @@ pub fn send_bad_bodies(server: &Server) -> Vec<String> {
     let (bodies, frames) = (malformed_bodies(), badly_framed_bodies());
     for row in routes_with_ai().iter().filter(|row| row.label != CompatibilityLabel::Inner) {
         for method in methods(row.verb) {
-            let target = format!("{}?{VALID_PARAMS}", row.path_with("/nacos"));
+            let target = format!("{}?{VALID_PARAMS}", row.full_path("/nacos"));
             for (kind, body) in &bodies {
                 http.begin(method, &target, &format!("content-type: {kind}\r\n"), body);
             }
@@ -160,7 +160,7 @@ fn oversized_bodies_are_rejected_on_config_routes() {
     let form = "content-type: application/x-www-form-urlencoded\r\n";
     let mut content = b"content=".to_vec();
     content.resize(content.len() + LARGE_BYTES, b'x');
-    for row in rows().iter().filter(|row| accepts_config_content(row, methods(row.verb)[0])) {
+    for row in all_routes().iter().filter(|row| accepts_config_content(row, methods(row.verb)[0])) {
         // These routes have no form field `content`.
         if ["/import", "/batch", "/change"].iter().any(|end| row.path.ends_with(end)) {
             continue;

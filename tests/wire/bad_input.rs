@@ -6,9 +6,9 @@
 
 use crate::wire::bad_heads::{RawRequest, send_bad_bodies};
 use crate::wire::support::*;
+use nacre_api::http_api::all_routes;
 use nacre_api::http_api::operation::Handler;
 use nacre_api::http_api::route::{CompatibilityLabel, Route, Verb, Version};
-use nacre_api::http_api::rows;
 use nacre_client::{Client, instance};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{Response, send_ok};
@@ -385,7 +385,7 @@ fn send_bad_queries(server: &Server) -> (Vec<String>, usize) {
             let queries = bad_queries(method);
             requests += queries.len();
             for (_, query) in &queries {
-                http.begin(method, &format!("{}?{query}", row.path_with("/nacos")), "", b"");
+                http.begin(method, &format!("{}?{query}", row.full_path("/nacos")), "", b"");
             }
             for (input, _) in queries {
                 let response = http.response().expect("a response to each request");
@@ -444,9 +444,10 @@ fn every_route_rejects_every_kind_of_bad_input() {
 fn unsupported_methods_are_rejected_with_an_allow_header() {
     let server = shared_server();
     let mut http = RawConnection::connect(&server);
-    for row in rows() {
-        let path = row.path_with("/nacos");
-        let routes: Vec<&Route> = rows().iter().filter(|other| other.path == row.path).collect();
+    for row in all_routes() {
+        let path = row.full_path("/nacos");
+        let routes: Vec<&Route> =
+            all_routes().iter().filter(|other| other.path == row.path).collect();
         for method in ["GET", "POST", "PUT", "DELETE", "PATCH", "TRACE", "PROPFIND", "get"] {
             let is_supported = |row: &&Route| {
                 row.verb == Verb::Any && method == "PATCH" || methods(row.verb).contains(&method)

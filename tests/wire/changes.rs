@@ -1,8 +1,8 @@
 //! Config changes, approval policies and API tokens, over HTTP, Nacos' gRPC and the typed API.
 
 use crate::wire::support::{WAIT, client_as, methods, until, until_metric};
+use nacre_api::http_api::all_routes;
 use nacre_api::http_api::route::Action;
-use nacre_api::http_api::rows;
 use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, Profile};
 use nacre_proto::standard::Message;
@@ -87,7 +87,8 @@ fn every_write_path_enforces_the_approval_policy() {
     set_policy(&node);
     let history = || node.admin_ok("GET", &CONFIG.replace("config?", "history/list?")).data();
     let (before, mut checked, mut unchecked) = (history(), 0, Vec::new());
-    for route in rows().iter().filter(|route| route.operation.module == Some(Module::Config)) {
+    for route in all_routes().iter().filter(|route| route.operation.module == Some(Module::Config))
+    {
         let is_write = matches!(route.access, Some((Action::Write, _)));
         for method in methods(route.verb).iter().filter(|method| is_write && **method != "GET") {
             let responses = attempt_writes(&node, method, route.path, &archive);

@@ -1,7 +1,7 @@
 //! `nacos.functionMode` disables a module's APIs and background work, but keeps its data.
 
 use crate::wire::support::*;
-use nacre_api::http_api::rows;
+use nacre_api::http_api::all_routes;
 use nacre_client::messages::GrpcStream;
 use nacre_client::{ClientError, Profile};
 use nacre_proto::request::{Kind, Module};
@@ -58,13 +58,13 @@ fn http_api_and_its_description_omit_the_disabled_module() {
         let document = send_ok(&server, "GET", "/nacos/openapi.json").json();
         let mut http = RawConnection::connect(&server);
         let mut rejected = 0;
-        for route in rows() {
+        for route in all_routes() {
             let is_described = document["paths"].get(route.path).is_some();
             if route.path.contains(kept) {
                 assert!(is_described, "{}", route.path);
             } else if route.path.contains(part) || other_routes(disabled).contains(&route.path) {
                 assert!(!is_described, "{}", route.path);
-                let response = http.request(methods(route.verb)[0], &route.path_with("/nacos"));
+                let response = http.request(methods(route.verb)[0], &route.full_path("/nacos"));
                 assert_eq!(response.status, 501, "{}: {response:?}", route.path);
                 let reason = format!("the {disabled} module is disabled");
                 assert!(response.text().contains(&reason), "{}: {response:?}", route.path);

@@ -104,9 +104,9 @@ const LAST_SUCCESS: &str = "nacre_backup_last_success_timestamp_seconds";
 fn backdate(backup: &Path, seconds: u64) {
     use nacre_api::local_admin::backup::{MANIFEST, Manifest};
     let file = backup.join(MANIFEST);
-    let mut manifest = Manifest::unseal(&fs::read_to_string(&file).unwrap()).unwrap();
+    let mut manifest = Manifest::parse(&fs::read_to_string(&file).unwrap()).unwrap();
     manifest.made_ms -= seconds * 1_000;
-    fs::write(file, manifest.seal().unwrap()).unwrap();
+    fs::write(file, manifest.to_file_text().unwrap()).unwrap();
     let time = nacre_transport::http1::date::iso_date(manifest.made_ms).replace(['-', ':'], "");
     fs::rename(backup, backup.with_file_name(format!("00000001-{}Z", &time[..15]))).unwrap();
 }

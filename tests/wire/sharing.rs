@@ -120,7 +120,7 @@ impl SharingFixture {
         let variants = ["show=all", "search=blur", "export=true", "exportV2=true"];
         let variants = variants.map(|variant| format!("/nacos/v1/cs/configs?{variant}"));
         let (marker, mut found) = (format!("{name}-marker"), BTreeSet::new());
-        for path in rows.map(|row| row.path_with("/nacos")).chain(consul).chain(variants) {
+        for path in rows.map(|row| row.full_path("/nacos")).chain(consul).chain(variants) {
             let start = path.replace("NAME", name) + if path.contains('?') { "&" } else { "?" };
             for target in
                 [query_string(name), query_string("")].map(|query| format!("{start}{query}"))
@@ -170,10 +170,10 @@ fn writes_never_change_the_source_namespace() {
         ["ConfigQueryRequest", "ServiceQueryRequest"].map(read)
     };
     let before = source();
-    for row in nacre_api::http_api::rows().iter().filter(|row| !row.path.contains("/auth")) {
+    for row in nacre_api::http_api::all_routes().iter().filter(|row| !row.path.contains("/auth")) {
         for method in methods(row.verb).iter().filter(|method| **method != "GET") {
             let target =
-                format!("{}?{}&content=x&weight=3", row.path_with("/nacos"), query_string("lent"));
+                format!("{}?{}&content=x&weight=3", row.full_path("/nacos"), query_string("lent"));
             let response = auth.send(method, &target, "", token);
             assert!(!response.text_lossy().contains("-marker"), "{method} {target}");
             assert_eq!(source(), before, "{method} {target}");

@@ -61,7 +61,7 @@ impl<'a> ListKey<'a> {
     }
 
     fn product_not_found_error(self) -> CallError {
-        let text = format!("product={} not found.", response::truncate_path(self.product));
+        let text = format!("product={} not found.", response::truncate_echo(self.product));
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     }
 
@@ -72,7 +72,7 @@ impl<'a> ListKey<'a> {
             ListLookup::NoProduct => Err(self.product_not_found_error()),
             ListLookup::NoCluster => {
                 let (product, cluster) =
-                    (response::truncate_path(self.product), response::truncate_path(self.cluster));
+                    (response::truncate_echo(self.product), response::truncate_echo(self.cluster));
                 let text = format!("product={product},cluster={cluster} not found.");
                 Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text))
             }
@@ -180,7 +180,7 @@ pub(super) async fn add_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     };
     // Validate first, so that no service is created for instances that would be rejected.
     if !list_key.cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
-        let cluster = response::truncate_path(list_key.cluster);
+        let cluster = response::truncate_echo(list_key.cluster);
         let text = format!(
             "Instance 'clusterName' should be characters with only 0-9a-zA-Z-. (current: {cluster})"
         );
@@ -275,7 +275,7 @@ fn parse_addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply
         return Ok(Ok(addresses));
     }
     let illegal = illegal.join(",");
-    Err(CallError::invalid(format!("illegal ip: {}", response::truncate_path(&illegal))))
+    Err(CallError::invalid(format!("illegal ip: {}", response::truncate_echo(&illegal))))
 }
 
 /// Parses an address with or without a port; IPv6 with a port needs brackets.

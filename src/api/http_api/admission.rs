@@ -25,8 +25,12 @@ pub const REQUIRE_COMPLETE: &str = "requireComplete";
 
 /// Rejects a read of services or instances while this node's lists are incomplete and another
 /// node's are complete. Operator routes are exempt unless they set `requires_complete`.
-pub fn check_lists(api: &Api, route: &Route, requires_complete: bool) -> Result<(), CallError> {
-    match route.reads_lists() && (requires_complete || !route.is_for_operators()) {
+pub fn check_lists_complete(
+    api: &Api,
+    route: &Route,
+    requires_complete: bool,
+) -> Result<(), CallError> {
+    match route.reads_naming_lists() && (requires_complete || !route.is_for_operators()) {
         true => api.info.readiness.check_lists(),
         false => Ok(()),
     }

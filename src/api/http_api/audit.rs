@@ -52,7 +52,7 @@ pub(super) fn record_origin_denial(api: &Api, head: &Parts, peer: IpAddr, reason
         && let RouteMatch::Route(route) = api.routes.find(&head.method, head.uri.path())
         && !matches!(route_effect(route, &head.method), Effect::Read | Effect::Login)
     {
-        let from = super::source(peer.to_canonical(), head, &api.info.trusted_proxies);
+        let from = super::client_ip(peer.to_canonical(), head, &api.info.trusted_proxies);
         let source = request_source(api, route, (&head.method, &head.headers), peer, from);
         Request::new(source, true).finish_with_reason(403, reason);
     }

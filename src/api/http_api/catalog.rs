@@ -5,7 +5,7 @@
 
 use super::input::Input;
 use super::route::Version;
-use super::service::{fetch_encoded, hidden_items, hide_passwords};
+use super::service::{fetch_service_json, hide_passwords, items_hidden_from_caller};
 use super::service_detail::ServiceFormat;
 use super::service_pattern::{self, ServicePattern};
 use super::top::TopK;
@@ -41,11 +41,11 @@ async fn find_services(
 ) -> Result<(usize, Vec<ServiceKey>), CallError> {
     let version = input.version;
     let mut name = RawName {
-        namespace: input.text("namespaceId"),
-        group: input.text("groupNameParam"),
-        service: input.text("serviceNameParam"),
+        namespace: input.string("namespaceId"),
+        group: input.string("groupNameParam"),
+        service: input.string("serviceNameParam"),
     };
-    let (page_no, page_size) = input.page(20, PAGE_SIZE_MAX)?;
+    let (page_no, page_size) = input.paging(20, PAGE_SIZE_MAX)?;
     let skip_param = if version == Version::V3 { "ignoreEmptyService" } else { "hasIpCount" };
     let skips_empty = input.flag(skip_param)?.unwrap_or(false);
     let has_unhealthy = input.flag("hasUnhealthy")?.unwrap_or(false);
@@ -53,7 +53,7 @@ async fn find_services(
         Some(true) => Case::Insensitive,
         _ => Case::Sensitive,
     };
-    let pattern = ServicePattern::take(&mut name, case);
+    let pattern = ServicePattern::take_from(&mut name, case);
     // The search also validates the names, so it runs even if its result is replaced below.
     let search = Call::Search { name: name.clone(), case, page_no, page_size };
     let unfiltered = match api.call_shard(search).await? {
@@ -69,10 +69,10 @@ async fn find_services(
             false => Ok(unfiltered),
         };
     }
-    let _searching = api.searches.acquire()?;
+    let _permit = api.searches.acquire()?;
     let candidates = match by_health {
         true => list_by_health(api, &name, case, has_unhealthy, (0, usize::MAX)).await?.1,
-        false => service_pattern::candidates(api, &name, case).await?,
+        false => service_pattern::fetch_candidates(api, &name, case).await?,
     };
     let mut listed = Vec::new();
     for_each(candidates, |service| {
@@ -82,14 +82,14 @@ async fn find_services(
     })
     .await;
     match pattern {
-        Some(pattern) => pattern.page(listed, from, size).await,
+        Some(pattern) => pattern.filter_page(listed, from, size).await,
         None => Ok((listed.len(), listed.into_iter().skip(from).take(size).collect())),
     }
 }
 
 async fn list_services(api: &Api, input: &Input<'_>, readable_only: bool) -> Outcome {
     let version = input.version;
-    let (page_no, page_size) = input.page(20, PAGE_SIZE_MAX)?;
+    let (page_no, page_size) = input.paging(20, PAGE_SIZE_MAX)?;
     let with_instances = input.flag("withInstances")?.unwrap_or(false);
     let (mut count, mut services) = find_services(api, input, readable_only).await?;
     let form = match (with_instances, version) {
@@ -98,14 +98,14 @@ async fn list_services(api: &Api, input: &Input<'_>, readable_only: bool) -> Out
         (true, Version::V3) => ServiceFormat::Full,
         (true, _) => ServiceFormat::Hosts,
     };
-    if let Some(hidden) = hidden_items(api, input) {
+    if let Some(hidden) = items_hidden_from_caller(api, input) {
         let listed = services.len();
         services.retain(|service| !hidden.has_service(service));
         count -= listed - services.len();
     }
     let encoded = encode_services(api, input, &services, form).await?;
     let bytes = encoded.iter().map(|line| line.len() + 1).sum::<usize>() + 2;
-    let _room = memory::reserve(bytes)?;
+    let _reservation = memory::reserve(bytes)?;
     let mut lines = Vec::with_capacity(bytes);
     lines.push(b'[');
     for line in encoded {
@@ -209,7 +209,7 @@ async fn encode_services(
             match call.await {
                 Ok(CallResult::Service(mut service)) => {
                     hide_passwords(api, input, &mut service);
-                    let line = form.write(&service);
+                    let line = form.encode(&service);
                     bytes += line.len();
                     lines.push(line);
                 }
@@ -232,14 +232,14 @@ fn list_with_count(version: Version, count: usize, key: &str, list: &[u8]) -> su
 
 /// Handles `/catalog/service`.
 pub(super) async fn get_service(api: &Api, input: &Input<'_>) -> Outcome {
-    let json = fetch_encoded(api, input, ServiceFormat::Catalog).await?;
+    let json = fetch_service_json(api, input, ServiceFormat::Catalog).await?;
     Ok(response::versioned_json(input.version, json.into()))
 }
 
 /// Handles the v3 console's page of a service's instances, from all clusters or from one.
 pub(super) async fn get_instance_page(api: &Api, input: &Input<'_>) -> Outcome {
-    let (clusters, name) = (input.text("clusterName"), input.name()?);
-    let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
+    let (clusters, name) = (input.string("clusterName"), input.service_name()?);
+    let (page_no, page_size) = input.paging(100, PAGE_SIZE_MAX)?;
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let call =
         Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Service, poller: None };
@@ -255,7 +255,7 @@ pub(super) async fn get_instances(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V1 => ("list", input.required("clusterName")?),
         _ => ("instances", input.get("clusterName").unwrap_or_default()),
     };
-    let (clusters, name) = (clusters.to_owned(), input.grouped_name()?);
+    let (clusters, name) = (clusters.to_owned(), input.grouped_service_name()?);
     let page_no = input.required_int("pageNo")?;
     let page_size = input.required_int("pageSize")?.min(PAGE_SIZE_MAX);
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);

@@ -10,7 +10,7 @@ use super::document::Document;
 use super::input::Input;
 use super::operation::prelude::*;
 use super::{Api, CallError, memory, permissions};
-use crate::changes::{self, ChangeSession, Draft, parse_action, parse_digest};
+use crate::changes::{self, ChangeDraft, ChangeSession, parse_action, parse_digest};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::Action;
@@ -125,7 +125,7 @@ async fn open_session<'a>(
         origin: permissions::origin(input),
         namespace: namespace(input),
     };
-    session.open(action).await
+    session.authorize_namespace(action).await
 }
 
 fn change_id_param(input: &Input<'_>) -> Result<u64, CallError> {
@@ -148,14 +148,14 @@ async fn save_draft(api: &Api, input: &Input<'_>, is_edit: bool) -> Result<Value
     let DraftBody { items, comment, plan, apply } = input.json_body::<DraftBody>()?;
     let batch = BatchRequest {
         namespace: session.namespace.to_owned(),
-        source: input.text("source"),
+        source: input.string("source"),
         apply: apply.map(ApplyLogEntry::into_request).transpose()?,
         dry_run: false,
         items: items.into_iter().map(|item| item.into_request(session.namespace)).collect(),
     };
     let plan = plan.map(json::PlanJson::into_plan).transpose().map_err(CallError::invalid)?;
-    let draft = Draft { replaces, comment: comment.unwrap_or_default(), plan, batch };
-    Ok(json::detail_json(&session, &session.save(draft).await?.change))
+    let draft = ChangeDraft { replaces, comment: comment.unwrap_or_default(), plan, batch };
+    Ok(json::detail_json(&session, &session.save_draft(draft).await?.change))
 }
 
 async fn get_change(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
@@ -192,7 +192,7 @@ async fn get_change_item(api: &Api, input: &Input<'_>) -> Result<Document, CallE
 
 async fn list_change_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let stored = open_session(api, input, Action::Read).await?.get(change_id_param(input)?).await?;
-    let observed = survey::cluster_listeners(api, &stored.change).await;
+    let observed = survey::observe_cluster_listeners(api, &stored.change).await;
     memory::check_list_memory(observed.listeners.len())?;
     Ok(json::clients_json(&stored.change, &observed))
 }
@@ -206,7 +206,7 @@ async fn apply_action(api: &Api, input: &Input<'_>) -> Result<Value, CallError> 
     let stage = input.get("stage").map(|stage| stage.trim().parse()).transpose();
     let stage = stage.map_err(|_| CallError::invalid("invalid stage: expected a number"))?;
     let stored = session
-        .act(change_id_param(input)?, action?, (digest, stage), &input.text("comment"))
+        .apply(change_id_param(input)?, action?, (digest, stage), &input.string("comment"))
         .await?;
     Ok(stored.map_or(Value::Null, |stored| json::detail_json(&session, &stored.change)))
 }

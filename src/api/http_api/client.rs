@@ -111,7 +111,7 @@ async fn list_clients(api: &Api) -> Result<Document, CallError> {
         addresses.extend(rows.into_iter().map(|row| find::address_client_id(&row.address, true)));
         check_row_limit(api, ids.len() + addresses.len())?;
     }
-    find::for_each_persistent(api, |_, instance| {
+    find::for_each_persistent_instance(api, |_, instance| {
         addresses.insert(find::persistent_client_id(instance));
         check_row_limit(api, ids.len() + addresses.len())
     })
@@ -151,7 +151,7 @@ async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
             "clientPort": 0,
         }),
         _ => {
-            let address = find::parse_id(id).map(|(address, _)| address);
+            let address = find::parse_client_id(id).map(|(address, _)| address);
             let ip = address.as_ref().map(|address| &*address.ip);
             let port = address.as_ref().map(|address| address.port.to_string());
             json!({ "clientIp": ip, "clientPort": port })
@@ -166,7 +166,7 @@ async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 async fn list_publications(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let id = input.required("clientId")?;
     let rows = match find::find_client(api, id, input.version).await? {
-        ClientData::Connection(row) => find::publications(api, row.conn).await?,
+        ClientData::Connection(row) => find::fetch_publications(api, row.conn).await?,
         ClientData::Addresses(rows) => {
             let published = rows.into_iter().filter_map(|row| match row.role {
                 AddressRole::Publishes { cluster } => Some(PublisherRow {
@@ -275,7 +275,7 @@ pub(super) fn get_responsible_server(input: &Input<'_>) -> Outcome {
 }
 
 fn unknown_client_error(id: &str, version: Version) -> CallError {
-    let id = response::truncate_path(id);
+    let id = response::truncate_echo(id);
     let text = match version {
         Version::V3 => format!("Client id {id} not exist."),
         Version::V1 | Version::V2 => format!("clientId [ {id} ] not exist"),

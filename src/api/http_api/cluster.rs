@@ -36,7 +36,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .v1_format(Format::RestResult)
         .legacy_route(Get, "/v1/core/cluster/health", Admin, READ)
         .legacy_route(Get, "/v2/core/cluster/node/self/health", Admin, READ),
-    handler!(|api, input| list(api, input))
+    handler!(|api, input| list_nodes(api, input))
         .v1_format(Format::RestResult)
         .takes(&["23/address 23/state keyword"])
         .route(Get, "/v3/console/core/cluster/nodes", READ_CONSOLE)
@@ -62,7 +62,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .describes_node()
         .v1_format(Format::RestResult)
         .legacy_route(Get, "/v1/ns/raft/leader", Admin, READ),
-    handler!(|_, input| switch_lookup(input))
+    handler!(|_, input| reject_lookup_switch(input))
         .v1_format(Format::RestResult)
         .takes(&["type!"])
         .legacy_route(Post, "/v1/core/cluster/switch/lookup", Admin, WRITE)
@@ -170,13 +170,13 @@ fn node_json(all: &[Node], at: usize) -> Value {
     })
 }
 
-fn list(api: &Api, input: &Input<'_>) -> Outcome {
+fn list_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     const STATES: [&str; 5] = ["STARTING", "UP", "SUSPICIOUS", "DOWN", "ISOLATION"];
     let state_filter = input.get("state").map(str::to_ascii_uppercase);
     if let Some(state_filter) = &state_filter
         && !STATES.contains(&state_filter.as_str())
     {
-        let text = format!("Illegal state: {}", response::truncate_path(state_filter));
+        let text = format!("Illegal state: {}", response::truncate_echo(state_filter));
         return Err(CallError::new(ErrorKind::Invalid, Code::IllegalState, text));
     }
     let prefix = input.get_or_alias("address", "keyword").unwrap_or_default().trim();
@@ -230,7 +230,7 @@ fn update_members(input: &Input<'_>) -> Outcome {
     Ok(response::in_envelope(input.version, &true.into()))
 }
 
-fn switch_lookup(input: &Input<'_>) -> Outcome {
+fn reject_lookup_switch(input: &Input<'_>) -> Outcome {
     const STANDALONE: &str = "member lookup is not available on a standalone node";
     let kind = input.get("type").ok_or_else(|| {
         CallError::new(
@@ -242,7 +242,7 @@ fn switch_lookup(input: &Input<'_>) -> Outcome {
     let error = if ["file", "address-server"].contains(&kind) {
         CallError::new(ErrorKind::NotImplemented, Code::ApiFunctionDisabled, STANDALONE)
     } else {
-        let kind = response::truncate_path(kind);
+        let kind = response::truncate_echo(kind);
         let text =
             format!("The addressing mode exists : {kind}, just support : [file, address-server]");
         CallError::invalid(text)

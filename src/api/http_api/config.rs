@@ -70,7 +70,7 @@ impl IntoOutcome for HandlerResult {
         match self {
             Ok(reply) => Ok(reply),
             Err(HandlerError::Response(reply)) => Ok(*reply),
-            Err(HandlerError::Rejected(error)) => Err(format_rejection(error, input.version)),
+            Err(HandlerError::Rejected(error)) => Err(add_v1_error_prefix(error, input.version)),
         }
     }
 }
@@ -90,7 +90,7 @@ pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outc
     let result = match read {
         _ if is_variant => input.tenant().scope(Box::pin(dispatch_get(api, input)).as_mut()).await,
         ConfigRead::Get | ConfigRead::Content => read::get_content(api, input),
-        ConfigRead::Query => read::client_query(api, input),
+        ConfigRead::Query => read::query_config_v3(api, input),
         ConfigRead::Poll => poll::poll(api, input).await,
     };
     result.into_outcome(input)
@@ -107,7 +107,7 @@ async fn dispatch_get(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str, value: &str| input.get(name) == Some(value);
     if is("search", "accurate") || is("search", "blur") {
         check_compat_switch(api, input)?;
-        return search::list(api, input, is("search", "accurate")).await;
+        return search::list_configs(api, input, is("search", "accurate")).await;
     }
     if is("show", "all") {
         check_compat_switch(api, input)?;
@@ -153,7 +153,7 @@ async fn dispatch_delete(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 /// Prefixes v1 errors with `caused:`, like Nacos' exception chain.
-fn format_rejection(mut rejection: CallError, version: Version) -> CallError {
+fn add_v1_error_prefix(mut rejection: CallError, version: Version) -> CallError {
     if version == Version::V1 && !rejection.is_plain_text && rejection.reason != ErrorKind::Busy {
         rejection.text = format!("caused: {};", rejection.text).into();
     }

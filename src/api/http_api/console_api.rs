@@ -19,7 +19,7 @@ use super::client::subscribers;
 use super::config::own_listeners;
 use super::input::Input;
 use super::{Api, CallError, Outcome, instance, plugin, response, unexpected_reply};
-pub(super) use delivery::{WatchKind, cluster_delivery};
+pub(super) use delivery::{WatchKind, query_delivery};
 use nacre_proto::text::Pairs;
 use nacre_shards::auth::{Action, Resource};
 use nacre_shards::durable::naming::EditMode;
@@ -31,18 +31,18 @@ use serde_json::Value;
 pub use service_problems::ProblemCache;
 use std::collections::BTreeSet;
 
-async fn query_local(api: &Api, query: &NodeQuery) -> Result<Value, CallError> {
+async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallError> {
     match query {
         NodeQuery::Health { service, places } => health::local_health(api, service, places).await,
         NodeQuery::Clients { text, stuck, from, rows } => {
-            clients::local_page(api, text, *stuck, *from, *rows).await
+            clients::list_local_clients(api, text, *stuck, *from, *rows).await
         }
-        NodeQuery::Client { id } => clients::local_detail(api, id).await,
-        NodeQuery::PollReceipts(name) => polls::local_receipts(api, name).await,
+        NodeQuery::Client { id } => clients::get_local_client(api, id).await,
+        NodeQuery::PollReceipts(name) => polls::collect_local_receipts(api, name).await,
         NodeQuery::Delivery { of: target, name } => {
-            delivery::local_delivery(api, *target, name).await
+            delivery::query_local_delivery(api, *target, name).await
         }
-        NodeQuery::Troubles => service_problems::local_report(api).await,
+        NodeQuery::Troubles => service_problems::local_problem_report(api).await,
         NodeQuery::Subscribers { of: target, from, rows } => {
             let page = subscribers::local_page(api, target, *from, *rows).await?;
             serde_json::to_value(page).map_err(|_| unexpected_reply())
@@ -63,7 +63,7 @@ async fn query_local(api: &Api, query: &NodeQuery) -> Result<Value, CallError> {
 /// `removeMetadata` (a JSON array of keys) removes them, which restores the values that the client
 /// registered.
 async fn edit_instances(api: &Api, input: &Input<'_>) -> Outcome {
-    let (name, addresses) = (input.name()?, instance::parse_instances(input)?);
+    let (name, addresses) = (input.service_name()?, instance::parse_instances(input)?);
     if addresses.is_empty() {
         return Err(CallError::invalid("Param 'instances' is illegal: the list is empty"));
     }

@@ -37,9 +37,9 @@ pub struct ConsulSettings {
     pub probes: Policy,
 }
 
-pub type Handler = for<'a> fn(Call<'a>) -> HandlerFuture<'a>;
+pub type Handler = for<'a> fn(ConsulCall<'a>) -> HandlerFuture<'a>;
 
-pub struct Call<'a> {
+pub struct ConsulCall<'a> {
     request: &'a Request<'a>,
     settings: &'a ConsulSettings,
     /// The path parameter, decoded; empty if the route has none.
@@ -74,11 +74,11 @@ static OPERATIONS: &[Operation] = &[
         .point(Point::NamingInstanceDeregister)
         .takes(&["dc"])
         .route(Put, "/v1/agent/service/deregister/{id}", WRITE),
-    consul!(|call| query::service_health(call.request, call.parameter).await)
+    consul!(|call| query::get_service_health(call.request, call.parameter).await)
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc passing:b cached:b tag filter index wait"])
         .route(Get, "/v1/health/service/{name}", READ),
-    consul!(|call| query::health_state(call.request).await)
+    consul!(|call| query::get_health_state(call.request).await)
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc filter index wait"])
         .route(Get, "/v1/health/state/any", READ),
@@ -86,7 +86,7 @@ static OPERATIONS: &[Operation] = &[
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc index wait"])
         .route(Get, "/v1/catalog/services", READ),
-    consul!(|call| query::catalog_service(call.request, call.parameter).await)
+    consul!(|call| query::get_catalog_service(call.request, call.parameter).await)
         .point(Point::NamingServiceSubscribe)
         .takes(&["dc tag index wait"])
         .route(Get, "/v1/catalog/service/{name}", READ),
@@ -134,7 +134,7 @@ pub(super) async fn serve(
         return reply::text(StatusCode::NOT_FOUND, text);
     };
     let Some((index, parameter)) = find_route(path) else { return agent::unsupported_reply() };
-    *number = super::rows().len() + index;
+    *number = super::all_routes().len() + index;
     let route = &ROUTES[index];
     let methods: &[Method] =
         if route.verb == Verb::Get { &[Method::GET, Method::HEAD] } else { &[Method::PUT] };
@@ -151,7 +151,7 @@ pub(super) async fn serve(
         return limited;
     }
     let mut request = Request::new(api, route, &conn, head);
-    let outcome = execute(&mut request, route, settings, (parameter, body)).await;
+    let outcome = authenticate_and_dispatch(&mut request, route, settings, (parameter, body)).await;
     request.finish_audit(&outcome);
     match outcome {
         Ok(reply) => memory::enforce_response_budget(reply, &head.method, route),
@@ -165,7 +165,7 @@ pub(super) async fn serve(
     }
 }
 
-async fn execute(
+async fn authenticate_and_dispatch(
     request: &mut Request<'_>,
     route: &Route,
     settings: &ConsulSettings,
@@ -173,10 +173,10 @@ async fn execute(
 ) -> Outcome {
     request.parse_query()?;
     request.authenticate(STARTUP_PATHS.contains(&route.path)).await?;
-    admission::check_lists(request.api, route, false)?;
+    admission::check_lists_complete(request.api, route, false)?;
     let parameter = request::decode_segment(parameter)?;
     let operation::Handler::Consul(handler) = route.operation.handler else {
         return Err(super::unexpected_reply());
     };
-    handler(Call { request, settings, parameter: &parameter, body }).await
+    handler(ConsulCall { request, settings, parameter: &parameter, body }).await
 }

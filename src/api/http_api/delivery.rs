@@ -1,7 +1,7 @@
 //! Reports which clients have the latest state of a config or service, and their push latency. A
 //! nacre extension for the console.
 
-use super::console_api::{WatchKind, cluster_delivery};
+use super::console_api::{WatchKind, query_delivery};
 use super::input::Input;
 use super::{Api, CallError, Outcome, response, unexpected_reply};
 use nacre_shards::key::{ConfigKey, ServiceKey};
@@ -31,7 +31,7 @@ struct DeliveryReport {
 }
 
 /// Reports which local listeners have a config's latest content (`/v3/console/cs/config/delivery`).
-pub(super) async fn config_delivery(api: &Api, key: ConfigKey) -> Outcome {
+pub(super) async fn local_config_delivery(api: &Api, key: ConfigKey) -> Outcome {
     let entry = api.tables.get(key.name());
     let topics: Vec<_> = api.tables.served_names(key).into_iter().map(Topic::Config).collect();
     let all = collect_delivery(api, &topics, |client| client.md5 == client.served).await?;
@@ -41,12 +41,12 @@ pub(super) async fn config_delivery(api: &Api, key: ConfigKey) -> Outcome {
 }
 
 /// Reports which subscribers have a service's latest revision (`/v3/console/ns/service/delivery`).
-pub(super) async fn service_delivery(api: &Api, input: &Input<'_>) -> Outcome {
-    let name = input.name()?;
+pub(super) async fn get_service_delivery(api: &Api, input: &Input<'_>) -> Outcome {
+    let name = input.service_name()?;
     let key = validated_key(&name, false)?;
     // Rejects invalid names and unknown services.
     api.call_shard(Call::Service { name, with_instances: false }).await?;
-    cluster_delivery(api, WatchKind::Service, [key.namespace(), key.group(), key.service()], false)
+    query_delivery(api, WatchKind::Service, [key.namespace(), key.group(), key.service()], false)
         .await
 }
 
@@ -141,5 +141,5 @@ fn delivery_response(delivery: DeliveryReport) -> super::Reply {
         "md5": md5,
         "rows": rows,
     });
-    response::result(all.to_string().as_bytes())
+    response::ok_envelope(all.to_string().as_bytes())
 }

@@ -22,7 +22,7 @@ pub(super) fn openapi_response(api: &Api) -> Reply {
     static DOCUMENT: OnceLock<Bytes> = OnceLock::new();
     let make = || {
         let is_enabled = |route: &&Route| disabled_module(api.function_mode(), route).is_none();
-        let routes: Vec<Route> = super::rows().iter().filter(is_enabled).copied().collect();
+        let routes: Vec<Route> = super::all_routes().iter().filter(is_enabled).copied().collect();
         document::openapi_document(&routes, &api.info.context_path).to_string().into()
     };
     reply::json(StatusCode::OK, DOCUMENT.get_or_init(make).clone())
@@ -81,7 +81,7 @@ pub struct RouteInput {
 }
 
 /// Parses a route's parameter notation. The parameters are in the order in which they are read.
-pub fn route_input(route: &Route) -> RouteInput {
+pub fn parse_route_input(route: &Route) -> RouteInput {
     let mut input = RouteInput::default();
     let braced = |part: &'static str| part.strip_prefix('{')?.strip_suffix('}');
     for name in route.path.split('/').filter_map(braced) {

@@ -148,13 +148,13 @@ impl Document {
         while out.len() < CHUNK_BYTES
             && let Some(part) = self.parts.pop_front()
         {
-            self.write(part, &mut out);
+            self.write_part(part, &mut out);
         }
         out.into()
     }
 
     /// Writes the start of a part, and requeues the remainder.
-    fn write(&mut self, part: Part, out: &mut Vec<u8>) {
+    fn write_part(&mut self, part: Part, out: &mut Vec<u8>) {
         match part {
             Part::Text(mut text) if text.len() > CHUNK_BYTES => {
                 out.extend_from_slice(&text.split_to(CHUNK_BYTES));
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_long_response_is_streamed() {
+    fn only_response_larger_than_a_chunk_is_streamed() {
         let reply = |items| Document::from(json!(vec![1; items])).into_reply(None).unwrap();
         assert_eq!(reply(2).body().bytes(), b"[1,1]");
         assert!(reply(CHUNK_BYTES).body().is_streamed());

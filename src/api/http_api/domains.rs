@@ -20,9 +20,9 @@ pub(super) async fn list_service_names(api: &Api, input: &Input<'_>) -> Outcome 
 /// The instances of a service of the default group. `valid` is the old name of `healthy`.
 pub(super) async fn list_instances(api: &Api, input: &Input<'_>) -> Outcome {
     let service = input.required("dom")?.to_owned();
-    let name = RawName { namespace: input.text("namespaceId"), group: String::new(), service };
+    let name = RawName { namespace: input.string("namespaceId"), group: String::new(), service };
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
-    let (clusters, needs) = (input.text("clusters"), ExistenceCheck::Nothing);
+    let (clusters, needs) = (input.string("clusters"), ExistenceCheck::Nothing);
     let call = Call::List { name, clusters, healthy_only, needs, poller: None };
     let list = api.encode_instances(call, |view, filter| view.grouped_body(filter)).await?;
     let dom = input.required("dom")?.to_owned();

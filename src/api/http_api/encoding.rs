@@ -88,17 +88,17 @@ mod tests {
     #[test]
     fn decode_errors_report_the_line() {
         let nul = |line| Err(TextError::Nul { line });
-        let other = |line| Err(TextError::Utf8 { line });
+        let not_utf8 = |line| Err(TextError::Utf8 { line });
         // Cases: GBK, three kinds of line breaks, and UTF-16 that lacks a BOM, is truncated, or has
         // an unpaired surrogate.
         for (bytes, expected) in [
-            (&b"a: 1\nb: \xc4\xe3"[..], other(2)),
-            (b"a\r\nb\r\n\xff", other(3)),
-            (b"a\rb\r\xff", other(3)),
+            (&b"a: 1\nb: \xc4\xe3"[..], not_utf8(2)),
+            (b"a\r\nb\r\n\xff", not_utf8(3)),
+            (b"a\rb\r\xff", not_utf8(3)),
             (b"\0\x05\x16\x07", nul(1)),
             (b"a\0\n\0", nul(1)),
-            (b"\xff\xfea", other(1)),
-            (b"\xff\xfe\x00\xd8", other(1)),
+            (b"\xff\xfea", not_utf8(1)),
+            (b"\xff\xfe\x00\xd8", not_utf8(1)),
         ] {
             assert_eq!(decode_text(bytes).map(Cow::into_owned), expected, "{bytes:?}");
         }

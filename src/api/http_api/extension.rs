@@ -3,10 +3,10 @@
 pub use super::encoding::{decode_bom, decode_text};
 pub use super::input::Input;
 pub use super::request::decodable_encodings;
-pub use super::response::{error_envelope, result};
+pub use super::response::{error_envelope, ok_envelope};
 
 use super::operation::{BoxedHandler, Handler, Requirement};
-use super::route::{Route, Routes, Scope};
+use super::route::{Route, Router, Scope};
 use super::{Api, CallError, NodeInfo, REJECT_DELAY, Reply, permissions, table};
 use nacre_auth::Authenticator;
 use nacre_node::reactor::read_barrier::ReadBarrier;
@@ -50,12 +50,12 @@ pub struct Backend {
 }
 
 impl Backend {
-    pub fn rules(&self) -> &ConfigSettings {
+    pub fn config_settings(&self) -> &ConfigSettings {
         &self.info.config
     }
 
     /// Returns an error while this node's instance lists are too incomplete to serve to clients.
-    pub fn check_lists(&self) -> Result<(), CallError> {
+    pub fn check_lists_ready(&self) -> Result<(), CallError> {
         self.info.readiness.check_lists()
     }
 
@@ -66,7 +66,7 @@ impl Backend {
 
 /// Adds routes to the main and console ports, and sets those of the registry port. Call it before
 /// the first [`Api`] is created. Only the first call has an effect.
-pub fn install(rows: Vec<Route>, registry_rows: Vec<Route>) {
+pub fn install_routes(rows: Vec<Route>, registry_rows: Vec<Route>) {
     INSTALLED_ROUTES.get_or_init(|| InstalledRoutes {
         rows: [&table::ROWS[..], &rows].concat(),
         registry_rows,
@@ -74,13 +74,13 @@ pub fn install(rows: Vec<Route>, registry_rows: Vec<Route>) {
 }
 
 /// Every route of the main port, with the permission that it requires.
-pub fn rows() -> &'static [Route] {
+pub fn all_routes() -> &'static [Route] {
     INSTALLED_ROUTES.get().map_or(&table::ROWS[..], |installed| &installed.rows)
 }
 
 /// Returns a route's index in [`all_routes`], or `usize::MAX` for a route of the AI registry port.
 pub(super) fn route_index(route: &'static Route) -> usize {
-    let (rows, address) = (rows().as_ptr_range(), std::ptr::from_ref(route));
+    let (rows, address) = (all_routes().as_ptr_range(), std::ptr::from_ref(route));
     match rows.contains(&address) {
         true => (address.addr() - rows.start.addr()) / size_of::<Route>(),
         false => usize::MAX,
@@ -105,7 +105,7 @@ impl Api {
     /// Returns a copy of the API that serves only the routes of the AI registry port.
     pub fn for_registry(&self) -> Self {
         let rows = INSTALLED_ROUTES.get().map_or(&[][..], |installed| &installed.registry_rows);
-        Self { routes: Rc::new(Routes::new(rows, "")), is_registry: true, ..self.clone() }
+        Self { routes: Rc::new(Router::new(rows, "")), is_registry: true, ..self.clone() }
     }
 }
 

@@ -22,5 +22,5 @@ pub(super) async fn reset(api: &Api) -> Outcome {
     audit::describe("histograms.reset", "histograms".to_owned(), String::new());
     let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.metrics.1);
     run_blocking(move || histogram_log::reset(&metrics, epoch)).await;
-    Ok(response::result(b"null"))
+    Ok(response::ok_envelope(b"null"))
 }

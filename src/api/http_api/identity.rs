@@ -4,7 +4,7 @@ use super::input::Input;
 use super::response;
 use super::route::Version;
 use super::{Api, CallError, Outcome};
-pub(super) use crate::denial::denial_rejection;
+pub(super) use crate::denial::denial_to_error;
 use crate::identity_names;
 use nacre_auth::authenticator::Login;
 use nacre_auth::oidc;
@@ -33,11 +33,11 @@ pub(super) fn denial_reply(denial: Denial, path: &str) -> Reply {
 pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
     let credentials = input.credentials();
     let issue = async || api.authenticator.login(&credentials, input.source).await;
-    let mut login = issue().await.map_err(denial_rejection)?;
+    let mut login = issue().await.map_err(denial_to_error)?;
     if !login.is_stored && api.authenticator.is_ldap_user(&login.user) {
         create_ldap_user(api, &login.user).await;
         // Log in again to bind the token to the new user row. The password is cached by now.
-        login = issue().await.map_err(denial_rejection)?;
+        login = issue().await.map_err(denial_to_error)?;
         if !login.is_stored {
             check_case_conflict(api, &login.user)?;
         }
@@ -93,7 +93,7 @@ async fn create_ldap_user(api: &Api, user: &str) {
 pub(super) async fn create_first_administrator(api: &Api, input: &Input<'_>) -> Outcome {
     let has_token = input.get("token").is_some_and(|token| api.info.bootstrap_token.matches(token));
     if !input.is_local() && !has_token {
-        return Err(denial_rejection(Denial::Forbidden));
+        return Err(denial_to_error(Denial::Forbidden));
     }
     if !api.authenticator.policy().has_local_users() {
         let text = "users are managed by the identity provider; see nacre.auth.oidc.local-users";
@@ -170,14 +170,14 @@ async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
         && *claims.user.name != *name
         && !api.authenticator.is_administrator(&claims.user)
     {
-        return Err(denial_rejection(Denial::Forbidden));
+        return Err(denial_to_error(Denial::Forbidden));
     }
     check_names(&IdentityChange::DeleteUser { name })?;
     require_local_user(api, name)?;
     let hash = hash_password(api, input.required("newPassword")?).await?;
     if let Some(claims) = &input.claims {
         // Recheck the caller, so that a password reset during hashing cannot be undone.
-        api.authenticator.check_not_revoked(&claims.user).map_err(denial_rejection)?;
+        api.authenticator.check_not_revoked(&claims.user).map_err(denial_to_error)?;
     }
     propose(api, IdentityChange::SetPassword { name, hash: Secret(&hash) }).await?;
     Ok(success_reply(input, "update user ok!"))
@@ -233,7 +233,7 @@ pub(super) async fn manage_roles(api: &Api, input: &Input<'_>) -> Outcome {
 
 pub(super) fn list_roles(api: &Api, input: &Input<'_>) -> Outcome {
     let filter = ListFilter::from_input(input, "username")?;
-    let role_filter = ListFilter { text: input.text("role"), ..filter.clone() };
+    let role_filter = ListFilter { text: input.string("role"), ..filter.clone() };
     let all = api.authenticator.identities().load_full();
     let rows =
         all.bindings().filter(|(role, user)| filter.matches(user) && role_filter.matches(role));
@@ -266,7 +266,7 @@ pub(super) async fn manage_permissions(api: &Api, input: &Input<'_>) -> Outcome 
             let exists =
                 api.authenticator.identities().load().has_permission(role, resource, actions);
             let exists: &[u8] = if exists { b"true" } else { b"false" };
-            return Ok(response::result(exists));
+            return Ok(response::ok_envelope(exists));
         }
         Method::POST => (
             IdentityChange::AddPermission { role, resource, action: actions },
@@ -280,7 +280,7 @@ pub(super) async fn manage_permissions(api: &Api, input: &Input<'_>) -> Outcome 
     };
     check_names(&change)?;
     if input.method == Method::POST {
-        ensure_role(api, role).await?;
+        ensure_oidc_role(api, role).await?;
     }
     propose(api, change).await?;
     Ok(success_reply(input, text))
@@ -289,7 +289,7 @@ pub(super) async fn manage_permissions(api: &Api, input: &Input<'_>) -> Outcome 
 /// Creates a missing role for OIDC users. As in Nacos, permissions can be granted only to a role
 /// that has a user. OIDC users are not in the user table, so a placeholder user with a reserved
 /// name and no password holds their roles.
-async fn ensure_role(api: &Api, role: &str) -> Result<(), CallError> {
+async fn ensure_oidc_role(api: &Api, role: &str) -> Result<(), CallError> {
     let name = oidc::PREFIX;
     let all = api.authenticator.identities().load_full();
     if api.authenticator.policy().oidc.is_none() || all.has_role(role) {
@@ -327,7 +327,7 @@ impl ListFilter {
         let number = input.required_int("pageNo")?.max(1) as usize;
         let size = input.required_int("pageSize")?.clamp(1, PAGE_ENTRIES_MAX as i64) as usize;
         let part = input.get("search") == Some("blur");
-        Ok(Self { text: input.text(name), is_substring: part, page_no: number, page_size: size })
+        Ok(Self { text: input.string(name), is_substring: part, page_no: number, page_size: size })
     }
 
     fn matches(&self, name: &str) -> bool {
@@ -380,7 +380,7 @@ async fn hash_password(api: &Api, password: &str) -> Result<String, CallError> {
         .authenticator
         .hash_password(Password(password.to_owned()))
         .await
-        .map_err(denial_rejection)?;
+        .map_err(denial_to_error)?;
     hashed.ok_or_else(|| CallError::invalid("password is illegal"))
 }
 
@@ -391,7 +391,7 @@ async fn propose(api: &Api, change: IdentityChange<'_>) -> Result<(), CallError>
         CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted)),
         other => Err(super::unexpected_result(&other)),
     };
-    match Box::pin(crate::ownership::commit(&api.tables, change, &submit)).await? {
+    match Box::pin(crate::ownership::commit_identity_change(&api.tables, change, &submit)).await? {
         answer::CommandReply::Done { .. } | answer::CommandReply::Lock(_) => Ok(()),
         answer::CommandReply::Rejected(rejection) => {
             let reason = match rejection.code {

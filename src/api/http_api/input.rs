@@ -102,7 +102,7 @@ impl Input<'_> {
         self.get(name).or_else(|| self.get(alias))
     }
 
-    pub fn text(&self, name: &str) -> String {
+    pub fn string(&self, name: &str) -> String {
         self.get(name).unwrap_or_default().to_owned()
     }
 
@@ -131,7 +131,7 @@ impl Input<'_> {
     /// # Errors
     /// Either value is below 1. Only v3 fails, because other versions have no format for this
     /// error.
-    pub fn page(&self, default_size: i64, size_max: i64) -> Result<(i64, i64), CallError> {
+    pub fn paging(&self, default_size: i64, size_max: i64) -> Result<(i64, i64), CallError> {
         let (page_no, page_size) =
             (self.integer("pageNo", 1)?, self.integer("pageSize", default_size)?);
         for (name, value) in [("pageNo", page_no), ("pageSize", page_size)] {
@@ -161,18 +161,18 @@ impl Input<'_> {
     }
 
     /// The service name. In v1, `serviceName` may be `group@@service`, which overrides `groupName`.
-    pub fn name(&self) -> Result<RawName, CallError> {
-        self.parse_name(self.version == Version::V1)
+    pub fn service_name(&self) -> Result<RawName, CallError> {
+        self.parse_service_name(self.version == Version::V1)
     }
 
     /// The name of a service, for a route that accepts `group@@service` in every version.
-    pub fn grouped_name(&self) -> Result<RawName, CallError> {
-        self.parse_name(true)
+    pub fn grouped_service_name(&self) -> Result<RawName, CallError> {
+        self.parse_service_name(true)
     }
 
-    fn parse_name(&self, may_be_grouped: bool) -> Result<RawName, CallError> {
+    fn parse_service_name(&self, may_be_grouped: bool) -> Result<RawName, CallError> {
         let service = self.required("serviceName")?;
-        let (namespace, group) = (self.text("namespaceId"), self.text("groupName"));
+        let (namespace, group) = (self.string("namespaceId"), self.string("groupName"));
         if !may_be_grouped {
             return Ok(RawName { namespace, group, service: service.to_owned() });
         }
@@ -191,7 +191,7 @@ impl Input<'_> {
     }
 
     /// The address of an instance; v1 also accepts `cluster` for `clusterName`.
-    pub fn address(&self) -> Result<RawAddress, CallError> {
+    pub fn instance_address(&self) -> Result<RawAddress, CallError> {
         let ip = self.required("ip")?.trim().to_owned();
         let port = self.required_int("port")?;
         let cluster = self.get_or_alias("clusterName", "cluster").unwrap_or_default().to_owned();
@@ -261,7 +261,8 @@ mod tests {
     }
 
     fn name(query: &'static str, version: Version) -> Result<(String, String), String> {
-        let name = test_input(query, version).name().map_err(|error| error.text.into_owned())?;
+        let name =
+            test_input(query, version).service_name().map_err(|error| error.text.into_owned())?;
         Ok((name.group, name.service))
     }
 
@@ -313,9 +314,13 @@ mod tests {
             ("pageNo=-1&pageSize=-1", Version::V1, Some((-1, -1))),
             ("pageNo=x", Version::V1, None),
         ] {
-            assert_eq!(test_input(query, version).page(20, 500).ok(), page, "{query} {version:?}");
+            assert_eq!(
+                test_input(query, version).paging(20, 500).ok(),
+                page,
+                "{query} {version:?}"
+            );
         }
-        let error = test_input("pageNo=-1", Version::V3).page(20, 500).unwrap_err();
+        let error = test_input("pageNo=-1", Version::V3).paging(20, 500).unwrap_err();
         let text = "Required parameter 'pageNo' should be positive integer, current is -1";
         assert_eq!((error.reason, &*error.text), (ErrorKind::Invalid, text));
     }

@@ -27,14 +27,14 @@ use std::net::SocketAddr;
 type Outcome = Result<Reply, CallError>;
 
 pub(super) async fn register(api: &Api, input: &Input<'_>) -> Outcome {
-    let (name, instance) = (input.name()?, instance_from_params(api, input)?);
+    let (name, instance) = (input.service_name()?, instance_from_params(api, input)?);
     api.call_write(Call::Register { name, instance }).await?;
     Ok(response::ok_reply(input.version))
 }
 
 /// The instance that the parameters describe. v1 also accepts `enable` and `cluster`.
 fn instance_from_params(api: &Api, input: &Input<'_>) -> Result<Instance<'static>, CallError> {
-    let RawAddress { ip, port, cluster } = input.address()?;
+    let RawAddress { ip, port, cluster } = input.instance_address()?;
     let enabled = match input.flag("enabled")? {
         Some(enabled) => Some(enabled),
         None => input.flag("enable")?,
@@ -53,7 +53,7 @@ fn instance_from_params(api: &Api, input: &Input<'_>) -> Result<Instance<'static
 }
 
 pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
-    let (name, address) = (input.name()?, input.address()?);
+    let (name, address) = (input.service_name()?, input.instance_address()?);
     let ephemeral = is_ephemeral(api, input)?;
     let call = match input.flag("mirrorOnly")? {
         Some(true) => Call::DeregisterMirror { name, address },
@@ -65,7 +65,7 @@ pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// Replaces weight, enabled and metadata; absent fields are set to their defaults.
 pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
-    let (name, address) = (input.name()?, input.address()?);
+    let (name, address) = (input.service_name()?, input.instance_address()?);
     let Instance { weight, enabled, metadata, .. } = instance_from_params(api, input)?;
     let edit = Edit { weight: Some(weight), enabled: Some(enabled), metadata: Some(metadata) };
     api.call_write(Call::Edit { name, address, edit, mode: EditMode::Replace }).await?;
@@ -73,7 +73,7 @@ pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
-    let (name, address) = (input.name()?, input.address()?);
+    let (name, address) = (input.service_name()?, input.instance_address()?);
     let enabled = match input.flag("enabled")? {
         Some(enabled) => Some(enabled),
         None => input.flag("enable")?,
@@ -85,7 +85,7 @@ pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 pub(super) async fn get_instance(api: &Api, input: &Input<'_>) -> Outcome {
-    let (name, address) = (input.name()?, input.address()?);
+    let (name, address) = (input.service_name()?, input.instance_address()?);
     let (service, host) = match api.call_shard(Call::GetInstance { name, address }).await? {
         CallResult::Instance { service, host } => (service, host),
         other => return Err(super::unexpected_result(&other)),
@@ -101,11 +101,11 @@ pub(super) async fn get_instance(api: &Api, input: &Input<'_>) -> Outcome {
 
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     let clusters = match input.version {
-        Version::V1 => input.text("clusters"),
-        Version::V2 | Version::V3 => input.text("clusterName"),
+        Version::V1 => input.string("clusters"),
+        Version::V2 | Version::V3 => input.string("clusterName"),
     };
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
-    let (name, poller) = (input.name()?, udp_subscriber(input)?);
+    let (name, poller) = (input.service_name()?, udp_subscriber(input)?);
     let call = Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Nothing, poller };
     let quirks = Quirks::new(input.agent);
     let list = api
@@ -134,8 +134,8 @@ fn udp_subscriber(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
 
 /// Lists a service's instances for the v3 client API. Uses the default cluster if none is given.
 pub(super) async fn list_hosts(api: &Api, input: &Input<'_>) -> Outcome {
-    let name = input.name()?;
-    let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
+    let name = input.service_name()?;
+    let clusters = cluster_or_default(&input.string("clusterName")).to_owned();
     let call = Call::List {
         name,
         clusters,
@@ -150,8 +150,8 @@ pub(super) async fn list_hosts(api: &Api, input: &Input<'_>) -> Outcome {
 /// v3 admin API: like [`list_hosts`], plus disabled instances. Responds with 404 to an unknown
 /// service or cluster.
 pub(super) async fn list_all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
-    let name = input.name()?;
-    let clusters = cluster_or_default(&input.text("clusterName")).to_owned();
+    let name = input.service_name()?;
+    let clusters = cluster_or_default(&input.string("clusterName")).to_owned();
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (needs, poller) = (ExistenceCheck::Service, None);
     let call = Call::List { name, clusters, healthy_only, needs, poller };
@@ -160,11 +160,11 @@ pub(super) async fn list_all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 /// Registers an instance for the v3 client API, or with `heartBeat=true` only renews it.
-pub(super) async fn client_register(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn register_or_heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
     if !input.flag("heartBeat")?.unwrap_or(false) {
         return register(api, input).await;
     }
-    let (name, address) = (input.name()?, input.address()?);
+    let (name, address) = (input.service_name()?, input.instance_address()?);
     match api.call_shard(Call::Heartbeat { name, address, instance: None }).await? {
         CallResult::UnknownInstance => {
             Ok(response::error_envelope(StatusCode::OK, Code::InstanceNotFound, None))
@@ -173,8 +173,8 @@ pub(super) async fn client_register(api: &Api, input: &Input<'_>) -> Outcome {
     }
 }
 
-pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
-    let name = input.name()?;
+pub(super) async fn handle_heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
+    let name = input.service_name()?;
     let cluster = input.get_or_alias("clusterName", "cluster").unwrap_or_default().to_owned();
     let parsed = match input.get("beat") {
         Some(text) => HeartbeatParam::parse(text)
@@ -197,7 +197,7 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
             (RawAddress { ip, port: instance.port, cluster }, Some(instance))
         }
         None => {
-            let (ip, port) = (input.text("ip"), input.integer("port", 0)?);
+            let (ip, port) = (input.string("ip"), input.integer("port", 0)?);
             (RawAddress { ip, port, cluster }, None)
         }
     };
@@ -205,13 +205,13 @@ pub(super) async fn heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
     // If this node is isolated, the quorum never sees the heartbeat. An error makes the SDK fail
     // over.
     if matches!(reply, CallResult::Heartbeat { .. }) {
-        check_isolation(api, input)?;
+        require_quorum_for_sdk(api, input)?;
     }
     Ok(heartbeat_response(api, &reply))
 }
 
 /// Rejects an SDK's request while this node is partitioned from a quorum that may still be running.
-pub(super) fn check_isolation(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
+pub(super) fn require_quorum_for_sdk(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     if input.is_from_sdk() { require_quorum(api) } else { Ok(()) }
 }
 
@@ -250,7 +250,7 @@ fn heartbeat_response(api: &Api, result: &CallResult) -> Reply {
 
 /// Adds the keys of `metadata` to instances, or removes them (`http-api.md` 3.1).
 pub(super) async fn edit_metadata(api: &Api, input: &Input<'_>, mode: EditMode) -> Outcome {
-    let name = input.name()?;
+    let name = input.service_name()?;
     input.required("metadata")?;
     let metadata = input.metadata()?.unwrap_or_default();
     let ephemeral = match input.get("consistencyType") {
@@ -310,14 +310,14 @@ pub(super) async fn set_health(api: &Api, input: &Input<'_>) -> Outcome {
     let healthy = healthy.ok_or_else(|| {
         CallError::new(ErrorKind::Invalid, Code::HealthyParamMiss, "Param 'healthy' is required.")
     })?;
-    let (name, address) = (input.name()?, input.address()?);
+    let (name, address) = (input.service_name()?, input.instance_address()?);
     api.call_write(Call::SetHealth { name, address, healthy }).await?;
     Ok(response::ok_reply(input.version))
 }
 
 /// v3's partial update. Absent metadata is kept; absent weight and enabled revert to defaults.
 pub(super) async fn partial_update(api: &Api, input: &Input<'_>) -> Outcome {
-    let (name, address) = (input.name()?, input.address()?);
+    let (name, address) = (input.service_name()?, input.instance_address()?);
     let Instance { weight, enabled, .. } = instance_from_params(api, input)?;
     let edit = Edit { weight: Some(weight), enabled: Some(enabled), metadata: input.metadata()? };
     api.call_write(Call::Edit { name, address, edit, mode: EditMode::Patch }).await?;

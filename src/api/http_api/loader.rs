@@ -32,7 +32,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .v2_format(Format::Json)
         .legacy_route(Get, "/v2/core/loader/current", Admin, READ)
         .route(Get, "/v3/admin/core/loader/current", READ_ADMIN),
-    handler!(|api, input| json_response(input, &cluster_load(api, input)))
+    handler!(|api, input| json_response(input, &cluster_load_json(api, input)))
         .search()
         .v2_format(Format::Json)
         .legacy_route(Get, "/v2/core/loader/cluster", Admin, READ)
@@ -75,14 +75,14 @@ fn smart_reload(input: &Input<'_>) -> Outcome {
 
 fn json_response(input: &Input<'_>, json: &Value) -> Reply {
     match input.version {
-        Version::V3 => response::result(json.to_string().as_bytes()),
+        Version::V3 => response::ok_envelope(json.to_string().as_bytes()),
         Version::V1 | Version::V2 => reply::json(StatusCode::OK, json.to_string()),
     }
 }
 
 fn success_reply(input: &Input<'_>, text: &'static str) -> Reply {
     match input.version {
-        Version::V3 => response::result(b"null"),
+        Version::V3 => response::ok_envelope(b"null"),
         Version::V1 | Version::V2 => reply::text(StatusCode::OK, text),
     }
 }
@@ -154,7 +154,7 @@ fn connection_json(row: &ConnectionRow, local_port: u16) -> Value {
     })
 }
 
-fn cluster_load(api: &Api, input: &Input<'_>) -> Value {
+fn cluster_load_json(api: &Api, input: &Input<'_>) -> Value {
     let count = |gauges: &[Gauge]| -> u64 {
         gauges.iter().map(|gauge| api.info.metrics.gauge(*gauge)).sum()
     };
@@ -191,7 +191,7 @@ fn cluster_load(api: &Api, input: &Input<'_>) -> Value {
 }
 
 /// The redirect address; `None` lets the clients choose another server.
-fn redirect_address(input: &Input<'_>) -> Result<Option<ServerAddr>, CallError> {
+fn parse_redirect_address(input: &Input<'_>) -> Result<Option<ServerAddr>, CallError> {
     let Some(address) = input.get("redirectAddress") else { return Ok(None) };
     let invalid = || CallError::invalid("Param 'redirectAddress' is illegal, it should be ip:port");
     let (ip, port) = address.trim().rsplit_once(':').ok_or_else(invalid)?;
@@ -207,7 +207,7 @@ async fn redirect_excess_connections(api: &Api, input: &Input<'_>) -> Result<(),
     let keep = input.required_int("count")?;
     let keep = usize::try_from(keep)
         .map_err(|_| CallError::invalid(format!("'count' must not be negative: {keep}")))?;
-    let to = redirect_address(input)?;
+    let to = parse_redirect_address(input)?;
     let mut conns = Vec::new();
     for_each_connection(api, None, |row| {
         if row.source == ClientSource::Sdk {
@@ -221,7 +221,7 @@ async fn redirect_excess_connections(api: &Api, input: &Input<'_>) -> Result<(),
 
 async fn redirect_connection(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     let id = input.required("connectionId")?;
-    let to = redirect_address(input)?;
+    let to = parse_redirect_address(input)?;
     let mut conns = Vec::new();
     for_each_connection(api, Some(id), |row| {
         conns.push(row.conn);

@@ -35,7 +35,7 @@ pub(super) fn always_exceeds_budget(head: &Parts) -> bool {
 
 /// Rejects a parameter with so many elements that parsing would stall the core. `instances` is
 /// exempt: it may list all instances of a service.
-pub(super) fn check_elements(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
+pub(super) fn check_param_elements(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     let is_too_long = |(name, value): &(&str, &str)| {
         value.len() > heap::UNCHECKED_BYTES
             && !CONTENT_PARAMS.contains(name)

@@ -32,11 +32,11 @@ const QUOTA: u32 = 200;
 pub(super) type NamespaceList = Vec<(Box<str>, Namespace, usize)>;
 
 pub(super) static OPERATIONS: &[Operation] = &[
-    handler!(v1_get)
+    handler!(get_or_list_v1)
         .exceeds_target()
         .takes(&["show namespaceId checkNamespaceIdExist:b customNamespaceId"])
         .legacy_route(Get, "/v1/console/namespaces", Console, NO_PERMISSION),
-    handler!(|api, input| list_response(input.version, &masked_list(api, input).await?))
+    handler!(|api, input| list_response(input.version, &list_masked(api, input).await?))
         .on("console/namespaces")
         .exceeds_target()
         .legacy_route(Get, "/v2/console/namespace/list", Console, NO_PERMISSION)
@@ -84,11 +84,11 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Delete, "/v3/admin/core/namespace", WRITE_ADMIN)
         .with_resource("/v3/admin/core/namespace")
         .route(Delete, "/v3/console/core/namespace", WRITE_CONSOLE),
-    handler!(count).on("/v3/admin/core/namespace").exceeds_target().takes(&["namespaceId!"]).route(
-        Get,
-        "/v3/admin/core/namespace/check",
-        READ_ADMIN,
-    ),
+    handler!(count_by_id)
+        .on("/v3/admin/core/namespace")
+        .exceeds_target()
+        .takes(&["namespaceId!"])
+        .route(Get, "/v3/admin/core/namespace/check", READ_ADMIN),
     handler!(is_id_taken).authenticated().exceeds_target().takes(&["customNamespaceId"]).route(
         Get,
         "/v3/console/core/namespace/exist",
@@ -98,7 +98,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
 
 /// Lists the namespaces in which the user may read something. Used by the console.
 async fn list_readable(api: &Api, input: &Input<'_>) -> Outcome {
-    let mut all = masked_list(api, input).await?;
+    let mut all = list_masked(api, input).await?;
     all.retain(|(id, ..)| input.namespace_access.may_read_in(id));
     if let Some(claims) = &input.claims {
         let granted = api.authenticator.identities().load().permissions_of(&claims.user);
@@ -109,15 +109,15 @@ async fn list_readable(api: &Api, input: &Input<'_>) -> Outcome {
 
 async fn get(api: &Api, input: &Input<'_>) -> Outcome {
     let id = input.required("namespaceId")?;
-    detail(&masked_list(api, input).await?, id, input.version)
+    detail_response(&list_masked(api, input).await?, id, input.version)
 }
 
 async fn exists(api: &Api, id: &str) -> Result<bool, CallError> {
-    Ok(contains_id(&all_namespaces(api).await?, id))
+    Ok(contains_id(&load_namespaces(api).await?, id))
 }
 
 /// Returns 1 if the namespace exists, and 0 if it does not or the ID is blank.
-async fn count(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+async fn count_by_id(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     if input.form.get("namespaceId").is_some_and(|id| id.trim().is_empty()) {
         return Ok(0.into());
     }
@@ -134,23 +134,23 @@ fn list_response(version: Version, all: &NamespaceList) -> Reply {
     let json = Value::from(all).to_string();
     match version {
         Version::V1 => response::rest_result(json.as_bytes()),
-        Version::V2 | Version::V3 => response::result(json.as_bytes()),
+        Version::V2 | Version::V3 => response::ok_envelope(json.as_bytes()),
     }
 }
 
-async fn v1_get(api: &Api, input: &Input<'_>) -> Outcome {
+async fn get_or_list_v1(api: &Api, input: &Input<'_>) -> Outcome {
     if input.get("checkNamespaceIdExist") == Some("true") {
         let is_present = match input.get("customNamespaceId") {
-            Some(id) => contains_id(&all_namespaces(api).await?, id),
+            Some(id) => contains_id(&load_namespaces(api).await?, id),
             None => false,
         };
         return Ok(reply::json(StatusCode::OK, is_present.to_string()));
     }
     if input.get("show") == Some("all") {
         let id = input.get("namespaceId").unwrap_or_default();
-        return detail(&masked_list(api, input).await?, id, input.version);
+        return detail_response(&list_masked(api, input).await?, id, input.version);
     }
-    Ok(list_response(input.version, &masked_list(api, input).await?))
+    Ok(list_response(input.version, &list_masked(api, input).await?))
 }
 
 /// Maps a blank ID to the default namespace, whose ID was the empty string in Nacos 1.x and 2.x.
@@ -161,7 +161,7 @@ fn normalize_id(id: &str) -> &str {
     }
 }
 
-fn detail(all: &NamespaceList, id: &str, version: Version) -> Outcome {
+fn detail_response(all: &NamespaceList, id: &str, version: Version) -> Outcome {
     let entry = all.iter().find(|(other, ..)| **other == *normalize_id(id));
     let Some(entry) = entry else {
         let text = format!("namespaceId [ {id} ] not exist");
@@ -185,7 +185,7 @@ fn namespace_json((id, namespace, configs): &(Box<str>, Namespace, usize)) -> Va
     })
 }
 
-pub(super) async fn all_namespaces(api: &Api) -> Result<NamespaceList, CallError> {
+pub(super) async fn load_namespaces(api: &Api) -> Result<NamespaceList, CallError> {
     match api.call_shard(Call::ReadState(Box::new(StateQuery::Namespaces))).await? {
         CallResult::StateReply(reply) => match *reply {
             StateReply::Namespaces(all) => Ok(all),
@@ -196,8 +196,8 @@ pub(super) async fn all_namespaces(api: &Api) -> Result<NamespaceList, CallError
 }
 
 /// Like [`load_namespaces`], with a config count of 0 where the user may not read every config.
-async fn masked_list(api: &Api, input: &Input<'_>) -> Result<NamespaceList, CallError> {
-    let mut all = all_namespaces(api).await?;
+async fn list_masked(api: &Api, input: &Input<'_>) -> Result<NamespaceList, CallError> {
+    let mut all = load_namespaces(api).await?;
     let Some(claims) = &input.claims else { return Ok(all) };
     let granted = api.authenticator.identities().load().permissions_of(&claims.user);
     for (namespace, _, configs) in &mut all {
@@ -286,7 +286,7 @@ fn write_response(input: &Input<'_>, outcome: Result<(), CallError>) -> Outcome 
     let bare = |text: &'static str| -> Reply { reply::json(StatusCode::OK, text) };
     match (outcome, input.version) {
         (Ok(()), Version::V1) => Ok(bare("true")),
-        (Ok(()), _) => Ok(response::result(b"true")),
+        (Ok(()), _) => Ok(response::ok_envelope(b"true")),
         (Err(rejection), Version::V1)
             if rejection.reason != ErrorKind::Busy && !is_missing_param(&rejection) =>
         {

@@ -80,7 +80,7 @@ pub(super) fn server_state_json(api: &Api) -> String {
     state.to_string()
 }
 
-pub(super) fn naming_health(info: &NodeInfo) -> Reply {
+pub(super) fn naming_health_reply(info: &NodeInfo) -> Reply {
     let services = info.metrics.gauge(Gauge::Services);
     let text = format!(
         "Hello! I am Nacos-Naming and healthy! total services: {services}, local port:{}",
@@ -90,7 +90,7 @@ pub(super) fn naming_health(info: &NodeInfo) -> Reply {
 }
 
 /// Reports the naming status, and the metrics too if `onlyStatus` is false.
-pub(super) async fn naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn get_naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
     let info = &api.info;
     let status = match info.readiness.get() {
         State::Up => "UP",

@@ -51,7 +51,7 @@ pub struct NodeInfo {
     pub hosts: Option<Vec<String>>,
     /// The cached scan for services with health problems.
     pub problems: ProblemCache,
-    pub push_base: ops::PushBaseline,
+    pub push_baseline: ops::PushBaseline,
     pub config: ConfigSettings,
     pub plugins: Arc<Plugins>,
     /// The rate and connection limit rules.

@@ -40,7 +40,7 @@ pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
         api.tables.switches().set_local(entry, value).map_err(CallError::invalid)?;
     } else if entry != BASELINES_ENTRY {
         // `BASELINES_ENTRY` has no effect in Nacos, and nacre stores its own data in it.
-        propose(api, entry, value).await?;
+        commit_switch(api, entry, value).await?;
     }
     let who = input.claims.as_ref().map_or("anonymous", |claims| &claims.user.name);
     tracing::info!(
@@ -54,7 +54,7 @@ pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::ok_reply(input.version))
 }
 
-async fn propose(api: &Api, entry: &str, value: &str) -> Result<(), CallError> {
+async fn commit_switch(api: &Api, entry: &str, value: &str) -> Result<(), CallError> {
     // Invalid values are rejected before they are written to the log.
     Switches::default().set(entry, value).map_err(CallError::invalid)?;
     let command = Command::SetSwitch { entry, value }.encode();

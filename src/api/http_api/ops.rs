@@ -40,7 +40,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy_route(Put, "/v1/core/ops/log", Admin, WRITE)
         .legacy_route(Put, "/v2/core/ops/log", Admin, WRITE)
         .route(Put, "/v3/admin/core/ops/log", WRITE_ADMIN),
-    handler!(raft_command)
+    handler!(run_raft_command)
         .v1_format(Format::RestResult)
         .v2_format(Format::RestResult)
         .takes(&["{}"])
@@ -69,7 +69,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         "/v3/admin/core/ops/histograms",
         WRITE_ADMIN,
     ),
-    config!(|_, input| query_derby(input))
+    config!(|_, input| reject_derby_query(input))
         .on("/v1/cs/ops")
         .v1_format(Format::RestResult)
         .takes(&["sql!"])
@@ -95,23 +95,22 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .v1_format(Format::RestResult)
         .legacy_route(Get, "/v1/console/server/guide", Console, NO_PERMISSION)
         .route(Get, "/v3/console/server/guide", NO_PERMISSION),
-    handler!(|_, input| cmdb_label(input)).v1_format(Format::Text).takes(&["entry! label!"]).route(
-        Any,
-        "/v1/cmdb/ops/label",
-        NO_PERMISSION,
-    ),
+    handler!(|_, input| get_cmdb_label(input))
+        .v1_format(Format::Text)
+        .takes(&["entry! label!"])
+        .route(Any, "/v1/cmdb/ops/label", NO_PERMISSION),
 ];
 
 fn get_id_generators(input: &Input<'_>) -> Reply {
     match input.version {
         Version::V1 => response::rest_result(b"{}"),
         Version::V2 => response::rest_result(b"[]"),
-        Version::V3 => response::result(b"[]"),
+        Version::V3 => response::ok_envelope(b"[]"),
     }
 }
 
 /// Rejects a query to Derby, Nacos' embedded database.
-fn query_derby(input: &Input<'_>) -> Outcome {
+fn reject_derby_query(input: &Input<'_>) -> Outcome {
     input.required("sql")?;
     Ok(response::error_in_body(input.version, "The current storage mode is not Derby"))
 }
@@ -125,7 +124,7 @@ fn get_announcement(input: &Input<'_>) -> Outcome {
 }
 
 /// Stub for the CMDB label of an address. The response is always empty.
-fn cmdb_label(input: &Input<'_>) -> Outcome {
+fn get_cmdb_label(input: &Input<'_>) -> Outcome {
     input.required("entry")?;
     input.required("label")?;
     Ok(reply::text(StatusCode::OK, ""))
@@ -174,7 +173,7 @@ fn set_log_level(input: &Input<'_>) -> Outcome {
         (true, version) => response::ok_reply(version),
         (false, Version::V1) => reply::text(StatusCode::OK, "200"),
         (false, Version::V2) => response::rest_result(b"null"),
-        (false, Version::V3) => response::result(b"null"),
+        (false, Version::V3) => response::ok_envelope(b"null"),
     })
 }
 
@@ -187,7 +186,7 @@ struct RaftCommand {
     value: Option<String>,
 }
 
-async fn raft_command(api: &Api, input: &Input<'_>) -> Outcome {
+async fn run_raft_command(api: &Api, input: &Input<'_>) -> Outcome {
     const GROUPS: [&str; 6] = [
         "naming_persistent_service_v2",
         "naming_persistent_service",
@@ -213,12 +212,12 @@ async fn raft_command(api: &Api, input: &Input<'_>) -> Outcome {
     if let Some(group) = body.group_id.as_deref()
         && !GROUPS.contains(&group)
     {
-        return Ok(failed(&format!("not this raft group : {}", response::truncate_path(group))));
+        return Ok(failed(&format!("not this raft group : {}", response::truncate_echo(group))));
     }
     let value = body.value.as_deref().unwrap_or_default().trim();
     let command = body.command.as_deref().unwrap_or_default();
     let done = || match input.version {
-        Version::V3 => response::result(b"null"),
+        Version::V3 => response::ok_envelope(b"null"),
         Version::V1 | Version::V2 => response::rest_result(b"null"),
     };
     audit::describe("raft.command", format!("member/{value}"), format!("command={command}"));
@@ -236,7 +235,7 @@ async fn raft_command(api: &Api, input: &Input<'_>) -> Outcome {
         "doSnapshot" => Ok(failed(
             "checkpoints are written automatically; use `nacre backup` to take a snapshot",
         )),
-        other => Ok(failed(&format!("Not support command : {}", response::truncate_path(other)))),
+        other => Ok(failed(&format!("Not support command : {}", response::truncate_echo(other)))),
     }
 }
 
@@ -249,7 +248,7 @@ async fn transfer_leader(api: &Api, input: &Input<'_>, peer: &str) -> Result<(),
         .iter()
         .find(|candidate| candidate.status == MemberStatus::Local && is_local_peer(input, peer));
     let unknown =
-        || format!("{} is not the Raft address of a member", response::truncate_path(peer));
+        || format!("{} is not the Raft address of a member", response::truncate_echo(peer));
     let address = named.or(local).ok_or_else(unknown)?.address.clone();
     let request = api.info.transfers.submit(address).ok_or("another transfer is in progress")?;
     // The Raft core sets the outcome within the timeouts of its requests.
@@ -274,7 +273,7 @@ pub struct PushBaseline {
 
 fn get_push_state(api: &Api, input: &Input<'_>) -> Outcome {
     let (detail, reset) = (input.flag("detail")?, input.flag("reset")?.unwrap_or(false));
-    let (metrics, base) = (&api.info.metrics, &api.info.push_base);
+    let (metrics, base) = (&api.info.metrics, &api.info.push_baseline);
     let (sent, lost) = (metrics.counter(Counter::PushSent), metrics.counter(Counter::PushFailed));
     let total = sent.saturating_sub(base.total.load(Ordering::Relaxed));
     let failed = lost.saturating_sub(base.failed.load(Ordering::Relaxed)).min(total);

@@ -70,7 +70,7 @@ pub(super) fn origin(input: &Input<'_>) -> (IpAddr, Protocol) {
 ///
 /// # Errors
 /// Too many checks are pending at the policy service.
-pub(super) async fn namespace_access(
+pub(super) async fn query_namespace_access(
     api: &Api,
     route: &Route,
     input: &Input<'_>,

@@ -39,7 +39,7 @@ impl Plugin {
         format!("{}:{}", self.plugin_type.name, self.name)
     }
 
-    fn summary(&self) -> Value {
+    fn summary_json(&self) -> Value {
         json!({
             "pluginId": self.id(),
             "pluginType": self.plugin_type.name,
@@ -118,7 +118,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
 ];
 
 fn get_plugin(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let mut detail = find(api, input)?.summary();
+    let mut detail = find_plugin(api, input)?.summary_json();
     detail["config"] = json!({});
     detail["configDefinitions"] = json!([]);
     detail["configValueMetas"] = json!({});
@@ -127,7 +127,7 @@ fn get_plugin(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 
 /// Reports for each cluster member whether a plugin is enabled.
 async fn get_availability(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let id = find(api, input)?.id();
+    let id = find_plugin(api, input)?.id();
     let members = member_states(api, input).await?.into_iter();
     let states = members.map(|(address, states)| (address, (states[&id] == true).into()));
     Ok(Value::Object(states.collect::<Map<_, _>>()))
@@ -135,7 +135,7 @@ async fn get_availability(api: &Api, input: &Input<'_>) -> Result<Value, CallErr
 
 fn set_config(api: &Api, input: &Input<'_>) -> Outcome {
     input.required("config")?;
-    let id = find(api, input)?.id();
+    let id = find_plugin(api, input)?.id();
     Err(CallError::invalid(format!(
         "plugin {id} does not support configuration at run time; change the settings file and \
          restart"
@@ -146,7 +146,7 @@ async fn list(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let (type_filter, members) = (input.get("pluginType"), member_states(api, input).await?);
     let matches = |plugin: &Plugin| type_filter.is_none_or(|name| name == plugin.plugin_type.name);
     let rows = plugins(api).into_iter().filter(matches).map(|plugin| {
-        let (id, mut row) = (plugin.id(), plugin.summary());
+        let (id, mut row) = (plugin.id(), plugin.summary_json());
         let enabled = members.iter().filter(|(_, states)| states[&id] == true);
         row["availableNodeCount"] = enabled.count().into();
         row["totalNodeCount"] = members.len().into();
@@ -159,7 +159,7 @@ async fn list(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 fn set_status(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let enabled =
         input.flag("enabled")?.ok_or_else(|| input::missing_param("enabled", input.version))?;
-    let plugin = find(api, input)?;
+    let plugin = find_plugin(api, input)?;
     if enabled != plugin.is_enabled {
         return Err(CallError::invalid(format!(
             "changing the status of plugin {} requires restart; set {} in the settings file",
@@ -170,10 +170,10 @@ fn set_status(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     Ok("Plugin status updated successfully".into())
 }
 
-fn find(api: &Api, input: &Input<'_>) -> Result<Plugin, CallError> {
+fn find_plugin(api: &Api, input: &Input<'_>) -> Result<Plugin, CallError> {
     let id = format!("{}:{}", input.required("pluginType")?, input.required("pluginName")?);
     plugins(api).into_iter().find(|plugin| plugin.id() == id).ok_or_else(|| {
-        let text = format!("Plugin not found: {}", response::truncate_path(&id));
+        let text = format!("Plugin not found: {}", response::truncate_echo(&id));
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     })
 }

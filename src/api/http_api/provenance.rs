@@ -11,10 +11,10 @@ use std::sync::Arc;
 /// Returns a service's overrides of weight and `enabled`. With `ip` and `port`, returns only those
 /// of that address, plus the revision and last renewal of its persistent registration.
 pub(super) fn get_provenance(api: &Api, input: &Input<'_>) -> Outcome {
-    let name = input.name()?;
+    let name = input.service_name()?;
     api.check_names(&Params { ip: input.get("ip"), ..name.params() })?;
     let key = name.required_key()?;
-    let address = input.get("ip").map(|_| input.address()).transpose()?;
+    let address = input.get("ip").map(|_| input.instance_address()).transpose()?;
     let is_selected = |ip: &str, port: i32| {
         address.as_ref().is_none_or(|it| it.ip == ip && it.port == i64::from(port))
     };
@@ -33,5 +33,5 @@ pub(super) fn get_provenance(api: &Api, input: &Input<'_>) -> Outcome {
         .and_then(|(entry, it)| entry.instance(&it.ip, i32::try_from(it.port).ok()?));
     let (revision, renewal) = instance.map(|it| (it.revision, it.renewal.get())).unzip();
     let data = json!({"overrides": overrides, "revision": revision, "renewal": renewal});
-    Ok(response::result(data.to_string().as_bytes()))
+    Ok(response::ok_envelope(data.to_string().as_bytes()))
 }

@@ -93,7 +93,7 @@ fn collect_short_parameters<'a>(
 
 /// Returns the client's address. Forwarding headers are accepted only from trusted proxies: the
 /// client is the last `X-Forwarded-For` entry that is not a trusted proxy.
-pub(super) fn source(peer: IpAddr, head: &Parts, trusted: &[IpAddr]) -> IpAddr {
+pub(super) fn client_ip(peer: IpAddr, head: &Parts, trusted: &[IpAddr]) -> IpAddr {
     if !trusted.contains(&peer) {
         return peer;
     }

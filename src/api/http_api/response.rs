@@ -26,7 +26,7 @@ pub fn with_security_headers(reply: Reply, is_console: bool) -> Reply {
 pub fn ok_reply(version: Version) -> Reply {
     match version {
         Version::V1 => reply::with_type(StatusCode::OK, "text/html;charset=UTF-8", "ok"),
-        Version::V2 | Version::V3 => result(b"\"ok\""),
+        Version::V2 | Version::V3 => ok_envelope(b"\"ok\""),
     }
 }
 
@@ -34,7 +34,7 @@ pub fn ok_reply(version: Version) -> Reply {
 pub fn versioned_json(version: Version, json: bytes::Bytes) -> Reply {
     match version {
         Version::V1 => reply::json(StatusCode::OK, json),
-        Version::V2 | Version::V3 => result(&json),
+        Version::V2 | Version::V3 => ok_envelope(&json),
     }
 }
 
@@ -43,12 +43,12 @@ pub fn in_envelope(version: Version, data: &serde_json::Value) -> Reply {
     let data = data.to_string();
     match version {
         Version::V1 => rest_result(data.as_bytes()),
-        Version::V2 | Version::V3 => result(data.as_bytes()),
+        Version::V2 | Version::V3 => ok_envelope(data.as_bytes()),
     }
 }
 
 /// Wraps JSON in Nacos' `Result` envelope, with the success code.
-pub fn result(data: &[u8]) -> Reply {
+pub fn ok_envelope(data: &[u8]) -> Reply {
     const ENVELOPE_PREFIX: &[u8] = br#"{"code":0,"message":"success","data":"#;
     let mut out = Vec::with_capacity(ENVELOPE_PREFIX.len() + data.len() + 1);
     out.extend_from_slice(ENVELOPE_PREFIX);
@@ -69,7 +69,7 @@ pub fn page(count: usize, page_no: i64, page_size: i64, items: &[u8]) -> Reply {
     out.extend_from_slice(b",\"pageItems\":");
     out.extend_from_slice(items);
     out.push(b'}');
-    result(&out)
+    ok_envelope(&out)
 }
 
 /// Wraps JSON in a successful `RestResult`, used by the v1 console.
@@ -143,12 +143,12 @@ pub fn framework_error(status: StatusCode, message: &str, path: &str) -> Reply {
     out.extend_from_slice(b",\"message\":");
     json::write_string(&mut out, message);
     out.extend_from_slice(b",\"path\":");
-    json::write_string(&mut out, truncate_path(path));
+    json::write_string(&mut out, truncate_echo(path));
     out.push(b'}');
     reply::json(status, out)
 }
 
-pub fn truncate_path(path: &str) -> &str {
+pub fn truncate_echo(path: &str) -> &str {
     &path[..path.floor_char_boundary(ECHO_BYTES_MAX)]
 }
 

@@ -114,7 +114,7 @@ impl Route {
 
     /// Whether the response depends on the node's lists of services and instances. True for every
     /// naming read whose operation does not set `describes_node`.
-    pub fn reads_lists(&self) -> bool {
+    pub fn reads_naming_lists(&self) -> bool {
         self.operation.module == Some(Module::Naming)
             && matches!(self.verb, Verb::Get | Verb::Any)
             && !self.operation.describes_node
@@ -130,7 +130,7 @@ impl Route {
         self.path == PRODUCT_LIST
     }
 
-    pub fn path_with(&self, context_path: &str) -> String {
+    pub fn full_path(&self, context_path: &str) -> String {
         let before = if self.is_at_root() { "" } else { context_path };
         format!("{before}{}", self.path)
     }
@@ -213,7 +213,7 @@ pub enum RouteMatch {
 }
 
 #[derive(Debug)]
-pub struct Routes {
+pub struct Router {
     rows: &'static [Route],
     by_path: HashMap<&'static str, Vec<usize>, ahash::RandomState>,
     parameterized: Vec<&'static str>,
@@ -221,7 +221,7 @@ pub struct Routes {
     context_path: Box<str>,
 }
 
-impl Routes {
+impl Router {
     pub fn new(rows: &'static [Route], context_path: &str) -> Self {
         Self::filtered(rows, context_path, |_| true)
     }

@@ -24,14 +24,14 @@ type Outcome = Result<Reply, CallError>;
 const PAGE_SIZE_MAX: i64 = 500;
 
 pub(super) async fn create(api: &Api, input: &Input<'_>) -> Outcome {
-    let (name, settings) = (input.name()?, settings_from_params(input)?);
+    let (name, settings) = (input.service_name()?, settings_from_params(input)?);
     let ephemeral = input.flag("ephemeral")?.unwrap_or(false);
     api.call_write(Call::Create { name, settings, ephemeral }).await?;
     Ok(response::ok_reply(input.version))
 }
 
 pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
-    let name = input.name()?;
+    let name = input.service_name()?;
     if input.version == Version::V1 {
         input.required("protectThreshold")?;
     }
@@ -41,7 +41,7 @@ pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 pub(super) async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
-    api.call_write(Call::Delete { name: input.name()? }).await?;
+    api.call_write(Call::Delete { name: input.service_name()? }).await?;
     Ok(response::ok_reply(input.version))
 }
 
@@ -52,16 +52,16 @@ pub(super) async fn get_service(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V3 if input.flag("withInstances")? == Some(false) => ServiceFormat::Map,
         Version::V3 => ServiceFormat::Full,
     };
-    let json = fetch_encoded(api, input, form).await?;
+    let json = fetch_service_json(api, input, form).await?;
     Ok(response::versioned_json(input.version, json.into()))
 }
 
-pub(super) async fn fetch_encoded(
+pub(super) async fn fetch_service_json(
     api: &Api,
     input: &Input<'_>,
     form: ServiceFormat,
 ) -> Result<Vec<u8>, CallError> {
-    let call = Call::Service { name: input.name()?, with_instances: form.has_hosts() };
+    let call = Call::Service { name: input.service_name()?, with_instances: form.has_hosts() };
     let is_catalog = matches!(form, ServiceFormat::Catalog) || input.path.contains("/v3/console/");
     // Nacos' consoles respond with 404 to an unknown service, and its other routes with 400.
     let result = api.call_shard(call).await.map_err(|error| match error.code {
@@ -71,7 +71,7 @@ pub(super) async fn fetch_encoded(
     match result? {
         CallResult::Service(mut service) => {
             hide_passwords(api, input, &mut service);
-            Ok(form.write(&service))
+            Ok(form.encode(&service))
         }
         other => Err(super::unexpected_result(&other)),
     }
@@ -102,9 +102,9 @@ fn with_stored_password(api: &Api, name: &RawName, cluster: &str, checker: &str)
     Some(Checker::Mysql { user, password, command }.to_json())
 }
 
-pub(super) fn hidden_items(api: &Api, input: &Input<'_>) -> Option<HiddenItems> {
+pub(super) fn items_hidden_from_caller(api: &Api, input: &Input<'_>) -> Option<HiddenItems> {
     let user = &input.claims.as_ref()?.user;
-    api.tables.identities().load().hidden_items(user, &input.text("namespaceId"))
+    api.tables.identities().load().hidden_items(user, &input.string("namespaceId"))
 }
 
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
@@ -113,11 +113,11 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
         _ => (input.integer("pageNo", 1)?, input.integer("pageSize", 20)?.min(PAGE_SIZE_MAX)),
     };
     let name = RawName {
-        namespace: input.text("namespaceId"),
-        group: input.text("groupName"),
+        namespace: input.string("namespaceId"),
+        group: input.string("groupName"),
         service: String::new(),
     };
-    let hidden = hidden_items(api, input);
+    let hidden = items_hidden_from_caller(api, input);
     match api.call_shard(Call::Names { name, page_no, page_size, hidden }).await? {
         CallResult::Services { count, services } => {
             let key = if input.version == Version::V1 { "doms" } else { "services" };
@@ -171,14 +171,14 @@ fn selector_param(input: &Input<'_>) -> Result<String, CallError> {
 
 pub(super) fn list_selector_types(input: &Input<'_>) -> Reply {
     match input.version {
-        Version::V3 => response::result(br#"["label","none"]"#),
+        Version::V3 => response::ok_envelope(br#"["label","none"]"#),
         _ => response::rest_result(br#"["none","label"]"#),
     }
 }
 
 /// Sets the health check and metadata of a cluster (`http-api.md` 3.2, 7.3).
 pub(super) async fn update_cluster(api: &Api, input: &Input<'_>) -> Outcome {
-    let name = input.name()?;
+    let name = input.service_name()?;
     let mut cluster = Cluster {
         name: input.required("clusterName")?.to_owned(),
         check_port: input.required_int("checkPort")?,

@@ -28,10 +28,10 @@ impl ServiceFormat {
         matches!(self, Self::Full | Self::Hosts)
     }
 
-    pub fn write(self, service: &ServiceDetail) -> Vec<u8> {
+    pub fn encode(self, service: &ServiceDetail) -> Vec<u8> {
         match self {
-            Self::List => list_json(service),
-            Self::Map | Self::Full => map_json(service, self == Self::Full),
+            Self::List => v1_service_json(service),
+            Self::Map | Self::Full => cluster_map_service_json(service, self == Self::Full),
             Self::Summary | Self::ConsoleSummary => {
                 summary_json(service, self == Self::ConsoleSummary)
             }
@@ -83,7 +83,7 @@ fn write_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
     out.push(b']');
 }
 
-fn list_json(service: &ServiceDetail) -> Vec<u8> {
+fn v1_service_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
     put_field(&mut out, "{\"namespaceId\":", service.key.namespace());
     put_field(&mut out, ",\"groupName\":", service.key.group());
@@ -99,7 +99,7 @@ fn list_json(service: &ServiceDetail) -> Vec<u8> {
     out
 }
 
-fn map_json(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
+fn cluster_map_service_json(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
     let mut out = Vec::new();
     let namespace = if with_hosts_list { "{\"namespaceId\":" } else { "{\"namespace\":" };
     put_field(&mut out, namespace, service.key.namespace());
@@ -238,7 +238,7 @@ mod tests {
         ];
         for (form, path, expected) in cases {
             let actual: Value =
-                serde_json::from_slice(&form.write(&sample_service())).expect("JSON");
+                serde_json::from_slice(&form.encode(&sample_service())).expect("JSON");
             assert_eq!(actual.pointer(path), Some(&expected), "{form:?} {path}");
         }
     }

@@ -23,14 +23,14 @@ pub struct ServicePattern {
 
 impl ServicePattern {
     /// Moves the group and service patterns out of `name`. `None` if neither has regex syntax.
-    pub fn take(name: &mut RawName, case: Case) -> Option<Self> {
+    pub fn take_from(name: &mut RawName, case: Case) -> Option<Self> {
         let texts = [&mut name.group, &mut name.service];
         let has_syntax = texts.iter().any(|text| text.contains(|it| r"\.+*?()|[{^$".contains(it)));
         has_syntax.then(|| Self { patterns: texts.map(std::mem::take), case })
     }
 
     /// Filters `services` by both patterns, as substring or regex. Returns the count and one page.
-    pub async fn page(
+    pub async fn filter_page(
         self,
         mut services: Vec<ServiceKey>,
         skipped: usize,
@@ -67,7 +67,7 @@ fn compile(text: &str, case: Case) -> Option<Regex> {
 }
 
 /// Fetches all services that match `name` by substring.
-pub async fn candidates(
+pub async fn fetch_candidates(
     api: &Api,
     name: &RawName,
     case: Case,

@@ -4,7 +4,7 @@
 //! The server stores no login state: it derives the state from a random value in an HttpOnly
 //! cookie. The token never appears in a URL.
 
-use super::identity::{denial_rejection, login_reply};
+use super::identity::{denial_to_error, login_reply};
 use super::input::Input;
 use super::{Api, CallError, Outcome};
 use nacre_auth::oidc::attempt::LoginAttempt;
@@ -18,7 +18,7 @@ use nacre_transport::http1::reply::{self, Reply};
 
 const LOGIN_TIMEOUT_S: u32 = 600;
 
-pub(super) fn provider(api: &Api) -> Result<&Oidc, CallError> {
+pub(super) fn require_provider(api: &Api) -> Result<&Oidc, CallError> {
     let oidc = api.authenticator.policy().oidc.as_deref();
     oidc.filter(|oidc| !oidc.settings.redirect_uri.is_empty()).ok_or_else(|| {
         let text = "single sign-on is not configured; see nacre.auth.oidc.redirect-uri";
@@ -27,7 +27,7 @@ pub(super) fn provider(api: &Api) -> Result<&Oidc, CallError> {
 }
 
 pub(super) async fn begin_login(api: &Api, oidc: &Oidc) -> Outcome {
-    let metadata = api.authenticator.provider_metadata().await.map_err(denial_rejection)?;
+    let metadata = api.authenticator.provider_metadata().await.map_err(denial_to_error)?;
     let attempt = LoginAttempt::begin();
     let rules = &oidc.settings;
     let mut address = metadata.authorization_url.clone();
@@ -45,12 +45,12 @@ pub(super) async fn begin_login(api: &Api, oidc: &Oidc) -> Outcome {
         address.push_str(&format!("{separator}{name}={}", url_encode(value)));
         separator = '&';
     }
-    Ok(with_cookie(redirect(&address), oidc, &attempt.cookie(), LOGIN_TIMEOUT_S))
+    Ok(with_login_cookie(redirect(&address), oidc, &attempt.cookie(), LOGIN_TIMEOUT_S))
 }
 
 /// Redirects to the login page with the authorization code in the URL fragment, which browsers do
 /// not send to servers. The URL is relative, because a proxy may add a path prefix.
-pub(super) fn callback(input: &Input<'_>) -> Outcome {
+pub(super) fn handle_callback(input: &Input<'_>) -> Outcome {
     let mut address = "../../../#/login".to_owned();
     let mut separator = '?';
     for name in ["code", "state", "error"] {
@@ -82,10 +82,10 @@ pub(super) async fn finish_login(api: &Api, oidc: &Oidc, input: &Input<'_>) -> O
                 let text = "the identity provider did not confirm this login; see the server log";
                 CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text)
             }
-            other => denial_rejection(other),
+            other => denial_to_error(other),
         },
     )?;
-    Ok(with_cookie(login_reply(&login), oidc, "", 0))
+    Ok(with_login_cookie(login_reply(&login), oidc, "", 0))
 }
 
 fn redirect(address: &str) -> Reply {
@@ -101,7 +101,7 @@ fn is_over_tls(oidc: &Oidc) -> bool {
     oidc.settings.redirect_uri.starts_with("https://")
 }
 
-fn with_cookie(mut reply: Reply, oidc: &Oidc, value: &str, seconds: u32) -> Reply {
+fn with_login_cookie(mut reply: Reply, oidc: &Oidc, value: &str, seconds: u32) -> Reply {
     let secure = if is_over_tls(oidc) { "; Secure" } else { "" };
     let name = cookie_name(oidc);
     let cookie =

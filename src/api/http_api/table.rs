@@ -54,7 +54,7 @@ mod tests {
     #[test]
     fn only_client_naming_reads_require_complete_instance_lists() {
         let rows = ROWS.iter().chain(crate::http_api::consul::routes());
-        let gated = rows.filter(|row| row.reads_lists() && !row.is_for_operators());
+        let gated = rows.filter(|row| row.reads_naming_lists() && !row.is_for_operators());
         let mut paths: Vec<_> = gated.map(|row| row.path).collect();
         paths.sort_unstable();
         let expected = "/prometheus /prometheus/namespaceId/{namespaceId} \

@@ -82,7 +82,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
                     true => hosts.iter().for_each(|host| write_target(&mut list, host)),
                     // Deny only if the whole namespace is unreadable, so that the status does not
                     // reveal what other groups contain.
-                    false => is_denied |= !may_read_in(api, input, service.namespace()),
+                    false => is_denied |= !may_read_namespace(api, input, service.namespace()),
                 }
             }
             bytes += list.len();
@@ -117,7 +117,7 @@ fn may_read(api: &Api, input: &Input<'_>, service: &ServiceKey) -> bool {
     api.is_allowed(input, Action::Read, &for_service(service))
 }
 
-fn may_read_in(api: &Api, input: &Input<'_>, namespace: &str) -> bool {
+fn may_read_namespace(api: &Api, input: &Input<'_>, namespace: &str) -> bool {
     let all = api.authenticator.identities().load();
     input.namespace_access.may_read_in(namespace)
         && input

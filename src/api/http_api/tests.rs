@@ -11,7 +11,7 @@ fn request_head(query: &str, headers: &[(&'static str, &str)]) -> Parts {
 }
 
 fn find_route(context_path: &str, method: &Method, path: &str) -> Option<(Verb, &'static str)> {
-    match Routes::new(&table::ROWS, context_path).find(method, path) {
+    match Router::new(&table::ROWS, context_path).find(method, path) {
         RouteMatch::Route(route) => Some((route.verb, route.path)),
         _ => None,
     }
@@ -20,7 +20,7 @@ fn find_route(context_path: &str, method: &Method, path: &str) -> Option<(Verb, 
 #[test]
 fn every_route_matches_under_any_context_path() {
     for context_path in ["/nacos", "", "/a/b"] {
-        let routes = Routes::new(&table::ROWS, context_path);
+        let routes = Router::new(&table::ROWS, context_path);
         for row in table::ROWS.iter() {
             let method = match row.verb {
                 Verb::Get | Verb::Any => Method::GET,
@@ -29,7 +29,7 @@ fn every_route_matches_under_any_context_path() {
                 Verb::Delete => Method::DELETE,
                 Verb::Patch => Method::PATCH,
             };
-            let path = row.path_with(context_path);
+            let path = row.full_path(context_path);
             for path in [path.clone(), format!("{path}/")] {
                 match routes.find(&method, &path) {
                     RouteMatch::Route(route) => assert_eq!(route.path, row.path),
@@ -79,7 +79,7 @@ fn two_segment_paths_fall_back_to_the_address_server() {
     ] {
         assert_eq!(find_route(context_path, &Method::GET, path), expected, "{context_path} {path}");
     }
-    let routes = Routes::new(&table::ROWS, "/nacos");
+    let routes = Router::new(&table::ROWS, "/nacos");
     let RouteMatch::Route(route) = routes.find(&Method::GET, "/s%2Fp/east/") else {
         panic!("there")
     };
@@ -88,7 +88,7 @@ fn two_segment_paths_fall_back_to_the_address_server() {
 
 #[test]
 fn path_parameters_match_one_segment() {
-    let routes = Routes::new(&table::ROWS, "/nacos");
+    let routes = Router::new(&table::ROWS, "/nacos");
     let named = |path: &'static str| match routes.find(&Method::GET, path) {
         RouteMatch::Route(route) => Some((route.path, route.path_params(path))),
         _ => None,
@@ -123,7 +123,7 @@ fn path_parameters_match_one_segment() {
 #[test]
 fn console_port_serves_only_console_routes() {
     for (context_path, before) in [("", ""), ("/c", "/c")] {
-        let routes = Routes::for_console(&table::ROWS, context_path);
+        let routes = Router::for_console(&table::ROWS, context_path);
         let is_served =
             |path: &str| matches!(routes.find(&Method::GET, path), RouteMatch::Route(_));
         for path in ["/v3/console/cs/config/list", "/v3/auth/user/list", "/v1/console/namespaces"] {
@@ -187,7 +187,7 @@ fn routes_match_by_method() {
     let any = "/nacos/v1/ns/health/server";
     assert!(find_route("/nacos", &Method::DELETE, any).is_some());
     assert!(find_route("/nacos", &Method::TRACE, any).is_none());
-    let routes = Routes::new(&table::ROWS, "/nacos");
+    let routes = Router::new(&table::ROWS, "/nacos");
     let RouteMatch::OtherMethods(rows, at) = routes.find(&Method::OPTIONS, instance) else {
         panic!("there")
     };
@@ -215,7 +215,7 @@ fn forwarded_addresses_require_a_trusted_proxy() {
     ];
     for (peer, headers, expected) in table {
         let head = request_head("", headers);
-        assert_eq!(source(ip(peer), &head, &trusted), ip(expected), "{peer} {headers:?}");
+        assert_eq!(client_ip(ip(peer), &head, &trusted), ip(expected), "{peer} {headers:?}");
     }
 }
 

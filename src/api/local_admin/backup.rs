@@ -107,7 +107,7 @@ impl Manifest {
     }
 
     /// Encodes the manifest file: the manifest and its checksum.
-    pub fn seal(&self) -> Result<String, serde_json::Error> {
+    pub fn to_file_text(&self) -> Result<String, serde_json::Error> {
         let manifest = serde_json::to_value(self)?;
         let mut sealed = json!({ "manifest": manifest, "sha256": checksum(self)? });
         if let Some(sum) = self.stale_checksum() {
@@ -117,7 +117,7 @@ impl Manifest {
     }
 
     /// Parses and verifies the text that [`Manifest::to_file_text`] wrote.
-    pub fn unseal(text: &str) -> Result<Self, ManifestError> {
+    pub fn parse(text: &str) -> Result<Self, ManifestError> {
         let mut sealed: Value = serde_json::from_str(text)?;
         let format = &sealed["manifest"]["format"];
         if ![FORMAT, ENCRYPTED_FORMAT].iter().any(|supported| format == supported) {
@@ -162,7 +162,7 @@ fn checksum(manifest: &Manifest) -> Result<String, serde_json::Error> {
 ///
 /// # Errors
 /// The checkpoint that precedes the backup has failed.
-pub async fn write(
+pub async fn send_backup(
     group: &Group<Replica>,
     stale: Option<&str>,
     out: &mut impl ResponseWriter,
@@ -176,7 +176,7 @@ pub async fn write(
         let digest = format!("{:016x}", total.digest);
         (*number, TableSummary { name: name.to_lowercase(), records: total.count, digest })
     });
-    out.part(json!({
+    out.write_part(json!({
         "node": format!("{:016x}", status.node),
         "cluster": format!("{:032x}", status.cluster),
         "term": checkpoint.term,
@@ -188,7 +188,7 @@ pub async fn write(
     let mut chunk_count = 0_u64;
     while let Some(chunk) = checkpoint.chunks.next().await.map_err(failed)? {
         chunk_count += 1;
-        out.bytes(chunk).await?;
+        out.write_bytes(chunk).await?;
     }
     Ok(json!({ "pieces": chunk_count }))
 }
@@ -245,7 +245,7 @@ impl BackupWriter {
             .mode(DIRECTORY_MODE)
             .create(&temp_dir)
             .map_err(create_error)?;
-        let file = new_file(&temp_dir.join(STATE)).map_err(create_error)?;
+        let file = create_private_file(&temp_dir.join(STATE)).map_err(create_error)?;
         let (sum, target) = (Sha256::new(), target.to_owned());
         let (head, chunk_count, bytes, is_done) = (None, 0, 0, false);
         Ok(Self {
@@ -270,14 +270,14 @@ impl BackupWriter {
         database: Option<String>,
     ) -> Result<Manifest, CommandError> {
         let target = self.target.display().to_string();
-        let mut manifest = self.manifest(done, made_ms).ok_or_else(|| {
+        let mut manifest = self.build_manifest(done, made_ms).ok_or_else(|| {
             CommandError::cannot_run("backup failed: the node's response is incomplete")
         })?;
         manifest.database = database;
         let saved = (|| {
             self.file.sync_all()?;
-            let mut file = new_file(&self.temp_dir.join(MANIFEST))?;
-            file.write_all(manifest.seal()?.as_bytes())?;
+            let mut file = create_private_file(&self.temp_dir.join(MANIFEST))?;
+            file.write_all(manifest.to_file_text()?.as_bytes())?;
             file.sync_all()?;
             File::open(&self.temp_dir)?.sync_all()?;
             fs::rename(&self.temp_dir, &self.target)?;
@@ -293,7 +293,7 @@ impl BackupWriter {
         Ok(manifest)
     }
 
-    fn manifest(&mut self, done: &Value, made_ms: u64) -> Option<Manifest> {
+    fn build_manifest(&mut self, done: &Value, made_ms: u64) -> Option<Manifest> {
         let head = self.head.take()?;
         if done["pieces"].as_u64() != Some(self.chunks) {
             return None;
@@ -326,12 +326,12 @@ impl BackupWriter {
 }
 
 impl Sink for BackupWriter {
-    fn part(&mut self, part: Value) -> io::Result<()> {
+    fn on_part(&mut self, part: Value) -> io::Result<()> {
         self.head = Some(part);
         Ok(())
     }
 
-    fn bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn on_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
         let sealed = match &self.key_store {
             Some(key_store) => Some(key_store.key.seal(&self.chunks.to_le_bytes(), bytes)?),
             None => None,
@@ -353,13 +353,13 @@ impl Drop for BackupWriter {
     }
 }
 
-fn new_file(path: &Path) -> io::Result<File> {
+fn create_private_file(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(path)
 }
 
 pub fn summary_text(manifest: &Manifest, target: &Path) -> String {
     let count =
-        |table: &TableSummary| display::count(table.records, labels::table_label(&table.name));
+        |table: &TableSummary| display::plural(table.records, labels::table_label(&table.name));
     let counts: Vec<String> = manifest.families.values().map(count).collect();
     let advice = match &manifest.key {
         None => "protect this backup: it contains password hashes and the token signing key",
@@ -392,7 +392,7 @@ pub(super) fn format_warnings(manifest: &Manifest) -> String {
 
 /// Describes the backups in `directory` and two levels below it, which covers scheduled backups.
 /// Only their manifests are checked.
-pub fn list(directory: &Path) -> Result<Vec<Value>, CommandError> {
+pub fn list_backups(directory: &Path) -> Result<Vec<Value>, CommandError> {
     let unreadable = |error| CommandError::cannot_run(format!("{}: {error}", directory.display()));
     fs::read_dir(directory).map_err(unreadable)?;
     let mut rows = Vec::new();
@@ -403,7 +403,7 @@ pub fn list(directory: &Path) -> Result<Vec<Value>, CommandError> {
 fn find_backups(path: &Path, depth: usize, rows: &mut Vec<Value>) {
     let path_text = path.display().to_string();
     let invalid = |error: String| json!({ "path": path_text, "warning": error });
-    match read_manifest(path).map(|text| Manifest::unseal(&text)) {
+    match read_manifest(path).map(|text| Manifest::parse(&text)) {
         Ok(Ok(manifest)) => rows.push(json!({
             "path": path_text,
             "time": display::time(manifest.made_ms),
@@ -467,21 +467,21 @@ mod tests {
     }
 
     #[test]
-    fn manifest_round_trips_and_detects_changes() {
-        let sealed = sample_manifest().seal().unwrap();
-        assert_eq!(Manifest::unseal(&sealed).unwrap(), sample_manifest());
+    fn manifest_round_trips_and_detects_tampering() {
+        let sealed = sample_manifest().to_file_text().unwrap();
+        assert_eq!(Manifest::parse(&sealed).unwrap(), sample_manifest());
         assert_eq!(sample_manifest().totals().unwrap().0[&1].digest, 0xff);
         for (from, to) in [("\"index\": 9", "\"index\": 8"), ("config", "gonfig")] {
             assert!(sealed.contains(from));
-            let error = Manifest::unseal(&sealed.replace(from, to)).unwrap_err().to_string();
+            let error = Manifest::parse(&sealed.replace(from, to)).unwrap_err().to_string();
             assert!(error.contains("checksum mismatch"), "{error}");
         }
         let with_database = Manifest { database: Some("db".to_owned()), ..sample_manifest() };
-        assert_eq!(Manifest::unseal(&with_database.seal().unwrap()).unwrap(), with_database);
+        assert_eq!(Manifest::parse(&with_database.to_file_text().unwrap()).unwrap(), with_database);
         let newer = sealed.replace("\"format\": 1", "\"format\": 3");
-        assert!(Manifest::unseal(&newer).unwrap_err().to_string().contains("unsupported format 3"));
+        assert!(Manifest::parse(&newer).unwrap_err().to_string().contains("unsupported format 3"));
         for text in ["", "{", "[]", "null"] {
-            assert!(Manifest::unseal(text).is_err(), "{text}");
+            assert!(Manifest::parse(text).is_err(), "{text}");
         }
     }
 }

@@ -20,7 +20,7 @@ const LINE_TIMEOUT: Duration = Duration::from_secs(60);
 /// # Errors
 /// A node may be running, but the socket cannot be used.
 pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
-    let (path, _folder) = socket::address(data)?;
+    let (path, _dir) = socket::socket_path(data)?;
     match UnixStream::connect(path) {
         // The sockets in a killed process's io_uring stay open for a moment, but never respond. So
         // check that the process still exists.
@@ -65,11 +65,11 @@ pub fn call(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> Comma
             return Err(io_error(io::ErrorKind::UnexpectedEof.into()));
         }
         let stored = match serde_json::from_slice(&text).map_err(|error| io_error(error.into()))? {
-            ResponseLine::Part(part) => sink.part(part),
+            ResponseLine::Part(part) => sink.on_part(part),
             ResponseLine::Bytes(bytes) if bytes <= CHUNK_BYTES_MAX => {
                 chunk.resize(bytes, 0);
                 reader.read_exact(&mut chunk).map_err(io_error)?;
-                sink.bytes(&chunk)
+                sink.on_bytes(&chunk)
             }
             ResponseLine::Bytes(_) => return Err(io_error(io::ErrorKind::InvalidData.into())),
             ResponseLine::Done(value) => return Ok(value),

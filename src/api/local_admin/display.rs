@@ -22,7 +22,7 @@ pub fn cell_text(value: &Value) -> String {
     }
 }
 
-pub fn count(number: impl Display, noun: &str) -> String {
+pub fn plural(number: impl Display, noun: &str) -> String {
     match (number.to_string(), noun.strip_suffix('y')) {
         (one, _) if one == "1" => format!("1 {noun}"),
         (number, Some(stem)) => format!("{number} {stem}ies"),
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn formats_counts_sizes_and_durations() {
-        assert_eq!([0, 1, 2].map(|it| count(it, "entry")), ["0 entries", "1 entry", "2 entries"]);
+        assert_eq!([0, 1, 2].map(|it| plural(it, "entry")), ["0 entries", "1 entry", "2 entries"]);
         assert_eq!(format_bytes(&json!(1_023)), "1023 B");
         assert_eq!(format_bytes(&json!(1_536)), "1.5 KiB");
         assert_eq!(format_bytes(&json!(5_u64 << 30)), "5.0 GiB");

@@ -26,12 +26,12 @@ const KINDS: [&str; 6] = [
 const _: () = assert!(KINDS.len() == Kind::ALL.len());
 
 /// Streams events until the tool disconnects.
-pub async fn watch(
+pub async fn stream_events(
     handler: &AdminHandler,
     request: &EventSelection,
     out: &mut impl ResponseWriter,
 ) -> CommandResult {
-    let _permit = handler.watcher_permit().ok_or_else(|| {
+    let _permit = handler.acquire_watcher_permit().ok_or_else(|| {
         CommandError::rejected(format!(
             "the limit of {WATCHERS_MAX} concurrent event streams is reached; stop one of them"
         ))
@@ -60,7 +60,7 @@ pub async fn watch(
     loop {
         let events: Vec<_> = batch.events.iter().map(|event| event_json(event)).collect();
         // Send even an empty batch, because only a write detects that the tool has exited.
-        out.part(
+        out.write_part(
             json!({ "events": events, "lost": batch.is_lost, "resume": reader.resume_token() }),
         )
         .await?;
@@ -109,19 +109,19 @@ fn event_json(event: &Event) -> Value {
 }
 
 /// Prints events as they arrive, one per line, optionally as JSON.
-pub struct Printer<W> {
+pub struct EventPrinter<W> {
     out: W,
     as_json: bool,
     /// True once the process that reads the output, such as `head`, has exited.
     pub is_closed: bool,
 }
 
-impl<W: Write> Printer<W> {
+impl<W: Write> EventPrinter<W> {
     pub fn new(out: W, as_json: bool) -> Self {
         Self { out, as_json, is_closed: false }
     }
 
-    fn lines(&self, part: &Value) -> String {
+    fn format_batch(&self, part: &Value) -> String {
         let mut text = String::new();
         let is_lost = part["lost"] == true;
         if is_lost && !self.as_json {
@@ -142,9 +142,9 @@ impl<W: Write> Printer<W> {
     }
 }
 
-impl<W: Write> Sink for Printer<W> {
-    fn part(&mut self, part: Value) -> io::Result<()> {
-        let text = self.lines(&part);
+impl<W: Write> Sink for EventPrinter<W> {
+    fn on_part(&mut self, part: Value) -> io::Result<()> {
+        let text = self.format_batch(&part);
         let written = self
             .out
             .write_all(nacre_runtime::escape::output(&text).as_bytes())
@@ -154,7 +154,7 @@ impl<W: Write> Sink for Printer<W> {
         written
     }
 
-    fn bytes(&mut self, _: &[u8]) -> io::Result<()> {
+    fn on_bytes(&mut self, _: &[u8]) -> io::Result<()> {
         Err(io::Error::other("unexpected bytes in the response"))
     }
 }
@@ -181,7 +181,7 @@ mod tests {
 
     fn print_to_string(as_json: bool, part: &Value) -> String {
         let mut out = Vec::new();
-        Printer::new(&mut out, as_json).part(part.clone()).expect("memory is writable");
+        EventPrinter::new(&mut out, as_json).on_part(part.clone()).expect("memory is writable");
         String::from_utf8(out).expect("text")
     }
 

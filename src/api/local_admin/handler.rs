@@ -106,10 +106,10 @@ impl AdminHandler {
                 let (group, AdminContext { readiness, settings, .. }) =
                     (self.group()?, &*self.context);
                 let stale = staleness::check_running(&group, readiness, &settings.data).await;
-                backup::write(&group, stale, out).await
+                backup::send_backup(&group, stale, out).await
             }
-            Request::Trace(target) => trace::trace(self, &target, out).await,
-            Request::Events(filter) => events::watch(self, &filter, out).await,
+            Request::Trace(target) => trace::trace_subscribers(self, &target, out).await,
+            Request::Events(filter) => events::stream_events(self, &filter, out).await,
         }
     }
 
@@ -121,7 +121,7 @@ impl AdminHandler {
     }
 
     /// A permit for one event watcher; `None` if there are [`events::WATCHERS_MAX`] already.
-    pub fn watcher_permit(&self) -> Option<Rc<()>> {
+    pub fn acquire_watcher_permit(&self) -> Option<Rc<()>> {
         let is_free = Rc::strong_count(&self.watchers) <= events::WATCHERS_MAX;
         is_free.then(|| self.watchers.clone())
     }
@@ -136,7 +136,7 @@ impl AdminHandler {
     }
 
     /// Sums the queried counters element by element over all cores that respond.
-    pub async fn sum(&self, len: usize, query: impl Fn() -> Inspection) -> Vec<u64> {
+    pub async fn sum_counters(&self, len: usize, query: impl Fn() -> Inspection) -> Vec<u64> {
         self.core_query.sum(len, query).await
     }
 }
@@ -161,7 +161,7 @@ fn confirm_deletions(context: &AdminContext) -> CommandResult {
             "no service deletion is paused on this node; run this on the leader",
         )),
         count => {
-            let services = super::display::count(count, "service");
+            let services = super::display::plural(count, "service");
             Ok(json!({ "done": format!("confirmed the deletion of {services}") }))
         }
     }

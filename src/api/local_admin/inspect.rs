@@ -18,7 +18,7 @@ pub fn inspect(dir: &Path, as_json: bool) -> (String, u8) {
         Err(error) => return unreadable_report(dir, &error),
     };
     let code = if report.findings.is_empty() { EXIT_OK } else { EXIT_CORRUPT };
-    let description = describe(&report);
+    let description = describe_report(&report);
     if as_json {
         return (format!("{description:#}\n"), code);
     }
@@ -30,7 +30,7 @@ pub fn to_text(description: &Value) -> String {
     yaml_lines(description).join("\n") + "\n"
 }
 
-fn describe(report: &CheckReport) -> Value {
+fn describe_report(report: &CheckReport) -> Value {
     let findings: Vec<_> = report.findings.iter().map(ToString::to_string).collect();
     let identity = report.log.as_ref().and_then(|log| log.identity);
     json!({
@@ -50,14 +50,14 @@ fn describe_log(log: &LogReport) -> Value {
             "for": format!("{:016x}", vote.leader_id.voted_for),
             "granted": vote.committed,
         })),
-        "purged": describe_id(log.purged),
-        "first": describe_id(log.first),
-        "last": describe_id(log.last),
+        "purged": describe_log_id(log.purged),
+        "first": describe_log_id(log.first),
+        "last": describe_log_id(log.last),
         "entries": log.entries,
         "commands": log.commands,
         "entry_bytes": log.entry_bytes,
         "membership": log.membership.as_ref().map(|(id, members)| json!({
-            "since": describe_id(Some(*id)),
+            "since": describe_log_id(Some(*id)),
             "members": describe_members(members),
         })),
     })
@@ -71,16 +71,16 @@ fn describe_state(state: &StateReport) -> Value {
     });
     json!({
         "file_bytes": state.bytes,
-        "applied": describe_id(state.head.applied),
+        "applied": describe_log_id(state.head.applied),
         "membership": {
-            "since": describe_id(*state.head.membership.log_id()),
+            "since": describe_log_id(*state.head.membership.log_id()),
             "members": describe_members(state.head.membership.membership()),
         },
         "families": tables.collect::<serde_json::Map<_, _>>(),
     })
 }
 
-fn describe_id(id: Option<LogId>) -> Option<Value> {
+fn describe_log_id(id: Option<LogId>) -> Option<Value> {
     id.map(|id| json!({ "index": id.index(), "term": term_of(&id) }))
 }
 

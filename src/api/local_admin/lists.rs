@@ -89,10 +89,10 @@ pub async fn list_services(
         if !rows.is_empty() {
             let names: Vec<_> = rows.iter().map(|row| row.service.clone()).collect();
             let count_query = || Inspection::SubscriberCounts { services: names.clone() };
-            let subscribers = handler.sum(names.len(), count_query).await;
+            let subscribers = handler.sum_counters(names.len(), count_query).await;
             let encoded =
                 rows.iter().zip(subscribers).map(|(row, all)| service_json(row, core, all));
-            out.part(encoded.collect()).await?;
+            out.write_part(encoded.collect()).await?;
         }
         Ok(Some((rows.len(), next)))
     })
@@ -123,7 +123,7 @@ pub async fn list_clients(
     scan_cores(handler, listing, query, async |reply, core| {
         let InspectionReply::Clients { rows, next } = reply else { return Ok(None) };
         if !rows.is_empty() {
-            out.part(rows.iter().map(|row| client_json(row, core)).collect()).await?;
+            out.write_part(rows.iter().map(|row| client_json(row, core)).collect()).await?;
         }
         Ok(Some((rows.len(), next)))
     })
@@ -160,7 +160,7 @@ pub async fn list_configs(
         if left == 0 {
             return Ok(page_trailer(Some(at), &[]));
         }
-        let entries = scan_step(tables, listing, &mut at, left);
+        let entries = scan_config_batch(tables, listing, &mut at, left);
         left -= entries.len();
         let mut rows: Vec<Value> = entries.iter().map(|entry| config_json(entry)).collect();
         if let Some(handler) = handler {
@@ -168,21 +168,21 @@ pub async fn list_configs(
             if !rows.is_empty() {
                 let keys: Vec<ConfigKey> = entries.iter().map(|entry| entry.key.clone()).collect();
                 let query = || Inspection::ListenerCounts { configs: keys.clone() };
-                let listeners = handler.sum(keys.len(), query).await;
+                let listeners = handler.sum_counters(keys.len(), query).await;
                 for (row, listeners) in rows.iter_mut().zip(listeners) {
                     row["listeners"] = listeners.into();
                 }
             }
         }
         if !rows.is_empty() {
-            out.part(rows.into()).await?;
+            out.write_part(rows.into()).await?;
         }
     }
     Ok(page_trailer(None, &[]))
 }
 
 /// Scans a bounded part of the config tables, and advances the cursor `at` (slot, position).
-fn scan_step(
+fn scan_config_batch(
     tables: &Tables,
     listing: &ListRequest,
     at: &mut (u32, u32),

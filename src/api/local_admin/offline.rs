@@ -58,7 +58,7 @@ pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandRes
         }),
         Request::Backup => with_read_only_store(data, async |group| {
             let stale = staleness::check_stopped(group, data).await;
-            backup::write(group, stale, &mut DirectWriter(sink)).await
+            backup::send_backup(group, stale, &mut DirectWriter(sink)).await
         }),
         Request::Store => {
             with_read_only_store(data, async |group| Ok(status::store_json(&group.status())))

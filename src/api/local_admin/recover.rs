@@ -42,11 +42,11 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
     let (manifest, key) = restore::verify(&backup, kms.as_ref())?;
     // Leave the address empty: the first member records it at startup.
     let address = String::new();
-    let draft =
+    let staged =
         restore::stage_store(&backup, (&manifest, key), data, (address, key_store.as_ref()))?;
     // Rename the staged store first, because a later attempt deletes the staging directory.
     let previous = data.join(format!("recovery-{now_ms}.{DIR}"));
-    fs::rename(draft, &previous).map_err(failed)?;
+    fs::rename(staged, &previous).map_err(failed)?;
     renameat_with(CWD, &previous, CWD, &dir, RenameFlags::EXCHANGE).map_err(|error| {
         CommandError::cannot_run(format!(
             "failed to exchange the store atomically: {error}; it is unchanged. Restore {} into an \

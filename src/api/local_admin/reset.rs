@@ -45,17 +45,17 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
     let path = data.display();
     let failed =
         |error: io::Error| CommandError::cannot_run(format!("failed to reset {path}: {error}"));
-    let encryption = Encryption::find(data, configured);
+    let encryption = StoreEncryption::detect(data, configured);
     // The new key is written first, so that no interruption leaves a node that starts unencrypted.
     let next = data.join(NEW_STORE);
     let mut note = String::new();
     match encryption {
-        Encryption::Off => {}
-        Encryption::On(kms) => {
+        StoreEncryption::Off => {}
+        StoreEncryption::On(kms) => {
             let key_store = kms.create_key().map_err(failed)?;
             Directory::new(&next).and_then(|_| key_store.envelope.write(&next)).map_err(failed)?;
         }
-        Encryption::UnknownService(reason) => {
+        StoreEncryption::UnknownService(reason) => {
             let marked = Directory::new(&next).and_then(|_| File::create(next.join(NEEDS_KEY)));
             marked.and_then(|_| File::open(&next)?.sync_all()).map_err(failed)?;
             note = format!("{reason}; the node starts only with nacre.data.kms\n");
@@ -73,17 +73,17 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
     ))
 }
 
-pub(super) enum Encryption {
+pub(super) enum StoreEncryption {
     Off,
     On(Kms),
     /// The replaced store is encrypted, but its key service is unknown. Holds the reason.
     UnknownService(String),
 }
 
-impl Encryption {
+impl StoreEncryption {
     /// Returns the configured key service, or else that of the existing store, because the node may
     /// have been started with a flag that this command lacks.
-    pub(super) fn find(data: &Path, configured: Option<&Kms>) -> Self {
+    pub(super) fn detect(data: &Path, configured: Option<&Kms>) -> Self {
         if let Some(kms) = configured {
             return Self::On(kms.clone());
         }

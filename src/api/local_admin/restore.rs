@@ -2,7 +2,7 @@
 //! the manifest before anything is written, and the store gets its final name when it is complete.
 
 use super::backup::{self, LENGTH_BYTES, MANIFEST, Manifest, STATE};
-use super::reset::{self, Encryption};
+use super::reset::{self, StoreEncryption};
 use super::wire::{CHUNK_BYTES_MAX, CommandError};
 use bytes::Bytes;
 use nacre_node::kms::Kms;
@@ -45,11 +45,11 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey),
     let text = backup::read_manifest(backup).map_err(unreadable)?;
     let corrupt =
         |reason: String| CommandError::rejected(format!("WRONG {}: {reason}", backup.display()));
-    let manifest = Manifest::unseal(&text).map_err(|error| corrupt(error.to_string()))?;
+    let manifest = Manifest::parse(&text).map_err(|error| corrupt(error.to_string()))?;
     let expected = manifest.totals().map_err(|error| corrupt(error.to_string()))?;
     let mut actual = Totals::default();
-    let key =
-        backup_key(&manifest, kms).map_err(|error| CommandError::cannot_run(error.to_string()))?;
+    let key = decrypt_backup_key(&manifest, kms)
+        .map_err(|error| CommandError::cannot_run(error.to_string()))?;
     let chunks = ChunkReader::open(backup, key.clone());
     let mut chunks = chunks.map_err(|error| corrupt(format!("{STATE}: {error}")))?;
     for chunk in chunks.by_ref() {
@@ -78,7 +78,7 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey),
 pub type BackupKey = Option<Arc<DataKey>>;
 
 /// Decrypts the backup's key. `kms` overrides the backup's key service, which may have moved.
-fn backup_key(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<BackupKey> {
+fn decrypt_backup_key(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<BackupKey> {
     let Some(envelope) = &manifest.key else { return Ok(None) };
     let kms = kms.cloned().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
     Ok(Some(kms.open_key(envelope.clone())?.key))
@@ -124,10 +124,10 @@ pub fn restore(
     let key_store = new_key_store(manifest, data, &options);
     let key_store = key_store.map_err(|error| CommandError::cannot_run(error.to_string()))?;
     // The existing data stays in place until the new store is complete.
-    let draft = stage_store(backup, (manifest, key), data, (options.address, key_store.as_ref()))?;
+    let staged = stage_store(backup, (manifest, key), data, (options.address, key_store.as_ref()))?;
     let previous = reset::move_state_aside(data, &[], options.now_ms).map_err(write_error)?;
     restore_clock(manifest, data).map_err(write_error)?;
-    fs::rename(draft, data.join(DIR)).map_err(write_error)?;
+    fs::rename(staged, data.join(DIR)).map_err(write_error)?;
     File::open(data).and_then(|directory| directory.sync_all()).map_err(write_error)?;
     Ok(format!(
         "{path}: restored the backup up to log entry {} as the first node of a new cluster; start \
@@ -150,11 +150,11 @@ fn new_key_store(
     if options.is_plaintext {
         return Ok(None);
     }
-    match (Encryption::find(data, options.kms), &manifest.key) {
-        (Encryption::On(kms), _) => kms.create_key().map(Some),
+    match (StoreEncryption::detect(data, options.kms), &manifest.key) {
+        (StoreEncryption::On(kms), _) => kms.create_key().map(Some),
         (_, Some(envelope)) => Kms::new(envelope.kms.clone()).create_key().map(Some),
-        (Encryption::Off, None) => Ok(None),
-        (Encryption::UnknownService(reason), None) => Err(io::Error::other(format!(
+        (StoreEncryption::Off, None) => Ok(None),
+        (StoreEncryption::UnknownService(reason), None) => Err(io::Error::other(format!(
             "{reason}; specify it with -D nacre.data.kms=..., or disable encryption with \
              --plaintext"
         ))),
@@ -189,22 +189,22 @@ pub(super) fn stage_store(
     let path = data.display();
     let write_error =
         |error: io::Error| CommandError::cannot_run(format!("failed to write {path}: {error}"));
-    let draft = data.join(STAGING_DIR);
-    match fs::remove_dir_all(&draft) {
+    let staged = data.join(STAGING_DIR);
+    match fs::remove_dir_all(&staged) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(write_error(error)),
         _ => {}
     }
     let totals = manifest.totals().map_err(|error| CommandError::rejected(error.to_string()))?;
     let seed = RestoreMeta { term: manifest.term, index: manifest.index, totals, address };
-    let store = files(Directory::new(&draft).map_err(write_error)?, key_store);
+    let store = files(Directory::new(&staged).map_err(write_error)?, key_store);
     if let Some(key_store) = key_store {
-        key_store.envelope.write(&draft).map_err(write_error)?;
+        key_store.envelope.write(&staged).map_err(write_error)?;
     }
     let chunks = ChunkReader::open(backup, key).map_err(write_error)?;
     create(store, seed, chunks)
         .map_err(|store_error| CommandError::cannot_run(store_error.message()))?;
-    Marker::Forming.set(&draft).map_err(write_error)?;
-    Ok(draft)
+    Marker::Forming.set(&staged).map_err(write_error)?;
+    Ok(staged)
 }
 
 struct ChunkReader {
@@ -221,7 +221,7 @@ impl ChunkReader {
         Ok(Self { file, key, sum: Sha256::new(), count: 0, bytes: 0 })
     }
 
-    fn read(&mut self) -> io::Result<Option<Bytes>> {
+    fn read_chunk(&mut self) -> io::Result<Option<Bytes>> {
         let mut length = [0; LENGTH_BYTES];
         let mut filled = 0;
         while filled < LENGTH_BYTES {
@@ -254,7 +254,7 @@ impl Iterator for ChunkReader {
     type Item = io::Result<Bytes>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.read().transpose()
+        self.read_chunk().transpose()
     }
 }
 

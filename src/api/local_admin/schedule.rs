@@ -9,7 +9,7 @@ mod series;
 pub use metrics::BackupMetrics;
 
 use error::BackupError;
-use job::Job;
+use job::BackupJob;
 use nacre_node::telemetry::health::{Readiness, State};
 use nacre_node::telemetry::members::Members;
 use std::io;
@@ -39,7 +39,7 @@ pub struct BackupSettings {
 }
 
 #[derive(Debug)]
-pub struct Schedule {
+pub struct BackupSchedule {
     pub settings: BackupSettings,
     pub data: PathBuf,
     /// Free space that a backup must leave on the data directory's file system.
@@ -50,7 +50,7 @@ pub struct Schedule {
     pub metrics: Arc<BackupMetrics>,
 }
 
-impl Schedule {
+impl BackupSchedule {
     /// Starts the thread. It is never joined: a hung backup disk must not delay shutdown, and the
     /// next run removes what an interrupted one left.
     pub fn start(self) -> io::Result<()> {
@@ -62,8 +62,8 @@ impl Schedule {
         // Only the first delay is computed from the wall clock; later ones use monotonic time.
         let mut is_resuming = true;
         while self.wait_until_started() {
-            let job = Job { schedule: self, is_resuming };
-            let overdue = || self.report(Some(&BackupError::Overdue(DURATION_MAX)));
+            let job = BackupJob { schedule: self, is_resuming };
+            let overdue = || self.report_outcome(Some(&BackupError::Overdue(DURATION_MAX)));
             let result = run_with_watchdog(DURATION_MAX, || job.run(), overdue);
             if self.readiness.get() == State::Stopping {
                 return;
@@ -72,7 +72,7 @@ impl Schedule {
             if result.is_err() {
                 self.metrics.failures.inc();
             }
-            self.report(result.as_ref().err());
+            self.report_outcome(result.as_ref().err());
             let delay = match result {
                 Ok(delay) => delay,
                 // The backup itself succeeded. An early retry would only add more backups that
@@ -101,7 +101,7 @@ impl Schedule {
         }
     }
 
-    fn report(&self, error: Option<&BackupError>) {
+    fn report_outcome(&self, error: Option<&BackupError>) {
         if let Some(error) = error {
             let directory = self.settings.directory.display();
             tracing::warn!(target: "nacre::local_admin::schedule", %directory, %error, "scheduled backup failed");

@@ -49,7 +49,7 @@ const ADDRESS_BYTES_MAX: usize = 107;
 
 /// The path of the socket in a directory. If it is too long, a path through the directory's
 /// descriptor is used; keep the returned file open while using it.
-pub(super) fn address(data: &Path) -> io::Result<(PathBuf, Option<File>)> {
+pub(super) fn socket_path(data: &Path) -> io::Result<(PathBuf, Option<File>)> {
     let path = data.join(FILE);
     if path.as_os_str().len() <= ADDRESS_BYTES_MAX {
         return Ok((path, None));
@@ -62,8 +62,8 @@ pub(super) fn address(data: &Path) -> io::Result<(PathBuf, Option<File>)> {
 /// Creates the socket, which listens only after its mode is set. The caller holds the directory's
 /// lock, so an existing socket belongs to a dead node.
 pub fn open(data: &Path) -> io::Result<UnixListener> {
-    close(data);
-    let (path, _folder) = address(data)?;
+    remove_socket_file(data);
+    let (path, _dir) = socket_path(data)?;
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let fd = rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
     rustix::net::bind(&fd, &SocketAddrUnix::new(&path)?)?;
@@ -72,16 +72,16 @@ pub fn open(data: &Path) -> io::Result<UnixListener> {
     Ok(UnixListener::from(fd))
 }
 
-pub fn close(data: &Path) {
+pub fn remove_socket_file(data: &Path) {
     // If the removal fails, connections are refused and the next start replaces the file.
     let _ = fs::remove_file(data.join(FILE));
 }
 
-pub async fn serve(listener: UnixListener, handler: AdminHandler, until: impl Future) {
+pub async fn serve(listener: UnixListener, handler: AdminHandler, shutdown: impl Future) {
     let Ok(listener) = Pollable::new(listener) else { return };
     let admin_clients = Rc::new(Cell::new(0));
-    let mut until = pin!(async {
-        until.await;
+    let mut shutdown = pin!(async {
+        shutdown.await;
         false
     });
     loop {
@@ -89,7 +89,7 @@ pub async fn serve(listener: UnixListener, handler: AdminHandler, until: impl Fu
             Ok((stream, _)) => serve_client(stream, &handler, &admin_clients),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 let ready = async { listener.readable().await.is_ok() };
-                if !future::or(until.as_mut(), ready).await {
+                if !future::or(shutdown.as_mut(), ready).await {
                     return;
                 }
             }
@@ -98,7 +98,7 @@ pub async fn serve(listener: UnixListener, handler: AdminHandler, until: impl Fu
                     executor::sleep(ACCEPT_RETRY_DELAY).await;
                     true
                 };
-                if !future::or(until.as_mut(), waited).await {
+                if !future::or(shutdown.as_mut(), waited).await {
                     return;
                 }
             }
@@ -120,7 +120,7 @@ fn serve_client(stream: UnixStream, handler: &AdminHandler, admin_clients: &Rc<C
     admin_clients.set(admin_clients.get() + 1);
     let (permit, handler) = (ClientPermit(admin_clients.clone()), handler.clone());
     executor::spawn(async move {
-        let _asker = permit;
+        let _permit = permit;
         let metrics = &handler.context.core_metrics;
         metrics.inc(if is_full { Counter::LimitOperators } else { Counter::OperatorQuestions });
         let result = if is_full {
@@ -235,11 +235,11 @@ impl AdminConnection {
 }
 
 impl ResponseWriter for AdminConnection {
-    async fn part(&mut self, part: Value) -> io::Result<()> {
+    async fn write_part(&mut self, part: Value) -> io::Result<()> {
         self.write_line(&ResponseLine::Part(part)).await
     }
 
-    async fn bytes(&mut self, bytes: Bytes) -> io::Result<()> {
+    async fn write_bytes(&mut self, bytes: Bytes) -> io::Result<()> {
         self.write_line(&ResponseLine::Bytes(bytes.len())).await?;
         self.write(&bytes).await
     }

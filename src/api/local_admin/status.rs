@@ -1,6 +1,6 @@
 //! `nacre status`: an overview of a running node.
 
-use super::display::{self, count};
+use super::display::{self, plural};
 use super::handler::AdminHandler;
 use super::labels;
 use nacre_node::telemetry::counter::Gauge;
@@ -309,25 +309,25 @@ fn version_line(status: &Value) -> String {
 }
 
 fn clients_line(status: &Value) -> String {
-    let http = count(&status["http_connections"], "HTTP connection");
-    format!("{}, {http}", count(&status["clients"], "gRPC client"))
+    let http = plural(&status["http_connections"], "HTTP connection");
+    format!("{}, {http}", plural(&status["clients"], "gRPC client"))
 }
 
 fn services_line(status: &Value) -> String {
     format!(
         "{}, {} ({} persistent, {} with heartbeats), {}, {}",
-        count(&status["services"], "service"),
-        count(&status["instances"], "instance"),
+        plural(&status["services"], "service"),
+        plural(&status["instances"], "instance"),
         status["persistent"],
         status["beating"],
-        count(&status["subscriptions"], "subscription"),
-        count(&status["pollers"], "UDP subscriber")
+        plural(&status["subscriptions"], "subscription"),
+        plural(&status["pollers"], "UDP subscriber")
     )
 }
 
 fn configs_line(status: &Value) -> String {
     let parts = [("configs", "config"), ("listeners", "listener"), ("long_polls", "long poll")];
-    parts.map(|(field, noun)| count(&status[field], noun)).join(", ")
+    parts.map(|(field, noun)| plural(&status[field], noun)).join(", ")
 }
 
 fn store_line(store: &Value) -> String {
@@ -384,11 +384,11 @@ fn member_line(member: &Value) -> String {
     };
     let differ = match member["slots_differ"].as_u64() {
         None | Some(0) => String::new(),
-        Some(slots) => format!(", instances not synchronized in {}", count(slots, "slot")),
+        Some(slots) => format!(", instances not synchronized in {}", plural(slots, "slot")),
     };
     let lag = match member["lag"].as_u64() {
         None | Some(0) => String::new(),
-        Some(entries) => format!(", replication lag {}", count(entries, "entry")),
+        Some(entries) => format!(", replication lag {}", plural(entries, "entry")),
     };
     format!("{state}, {role}{this_node}{lag}{differ}")
 }
@@ -398,5 +398,5 @@ fn core_line(core: &Value) -> String {
         return "NOT RESPONDING".to_owned();
     }
     let nouns = ["client", "service", "instance", "subscription", "listener"];
-    nouns.map(|noun| count(&core[format!("{noun}s")], noun)).join(", ")
+    nouns.map(|noun| plural(&core[format!("{noun}s")], noun)).join(", ")
 }

@@ -17,7 +17,7 @@ use std::fmt::Write;
 const NAME_BYTES_MAX: usize = 4_096;
 
 /// Lists the subscribers of one service, or the listeners of one config.
-pub async fn trace(
+pub async fn trace_subscribers(
     handler: &AdminHandler,
     target: &TraceTarget,
     out: &mut impl ResponseWriter,
@@ -53,7 +53,7 @@ pub async fn trace(
             }
             count += traced.subscribers.len();
             from = traced.next;
-            out.part(core_trace_json(&traced, core.0)).await?;
+            out.write_part(core_trace_json(&traced, core.0)).await?;
         }
     }
     head["subscribers"] = count.into();
@@ -178,17 +178,17 @@ pub fn format_text(parts: &[Value], head: &Value) -> String {
         "not found".to_owned()
     } else if head["kind"] == "service" {
         let (instances, healthy) =
-            (display::count(field("instances"), "instance"), field("healthy"));
+            (display::plural(field("instances"), "instance"), field("healthy"));
         format!("revision {}, {instances}, {healthy} healthy", field("revision"))
     } else {
         let modified = head["modified_ms"].as_u64().map(display::time).unwrap_or_default();
         format!("md5 {}, modified {modified}", field("md5"))
     };
     let clients = if head["kind"] == "service" { "subscriber" } else { "listener" };
-    let _ = writeln!(text, "{current}; {}", display::count(field("subscribers"), clients));
+    let _ = writeln!(text, "{current}; {}", display::plural(field("subscribers"), clients));
     if head["long_polls"].as_u64() > Some(0) {
         let _ =
-            writeln!(text, "also waiting: {}", display::count(&head["long_polls"], "long poll"));
+            writeln!(text, "also waiting: {}", display::plural(&head["long_polls"], "long poll"));
     }
     for one in array_items(parts, "subscribers") {
         write_subscriber(&mut text, one, head);
@@ -205,7 +205,7 @@ pub fn format_text(parts: &[Value], head: &Value) -> String {
         let _ = writeln!(
             text,
             "the trace buffer, which other names share, has overwritten {}",
-            display::count(&head["events_overwritten"], "older event")
+            display::plural(&head["events_overwritten"], "older event")
         );
     }
     for core in head["silent_cores"].as_array().into_iter().flatten() {

@@ -13,7 +13,7 @@ use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use serde_json::{Value, json};
 use std::fmt::Display;
 
-const HASH_LENGTH: usize = 60;
+const BCRYPT_HASH_LENGTH: usize = 60;
 
 /// All users with their roles, ordered by name.
 pub async fn list_users(tables: &Tables, out: &mut impl ResponseWriter) -> CommandResult {
@@ -27,17 +27,17 @@ pub async fn list_users(tables: &Tables, out: &mut impl ResponseWriter) -> Comma
             "administrator": user.is_administrator(),
         }));
         if rows.len() >= INSPECTION_ROWS_MAX {
-            out.part(std::mem::take(&mut rows).into()).await?;
+            out.write_part(std::mem::take(&mut rows).into()).await?;
         }
     }
-    out.part(rows.into()).await?;
+    out.write_part(rows.into()).await?;
     Ok(json!({}))
 }
 
 /// Submits a user change through `propose`, and returns once it is committed.
 pub async fn apply_change<E: Display>(
     tables: &Tables,
-    put: impl AsyncFn(Bytes) -> Result<CommandReply, E>,
+    propose: impl AsyncFn(Bytes) -> Result<CommandReply, E>,
     change: &UserChange,
 ) -> CommandResult {
     let (command, done) = match change {
@@ -63,7 +63,7 @@ pub async fn apply_change<E: Display>(
         }
     };
     validate_change(&command)?;
-    match ownership::commit(tables, command, &put).await {
+    match ownership::commit_identity_change(tables, command, &propose).await {
         Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => {
             Ok(json!({ "user": done.0, "done": done.1 }))
         }
@@ -110,8 +110,8 @@ fn validate_change(change: &IdentityChange<'_>) -> Result<(), CommandError> {
     else {
         return Ok(());
     };
-    let is_hash = hash.0.len() == HASH_LENGTH && hash.0.starts_with("$2a$");
-    if is_hash { Ok(()) } else { Err(CommandError::rejected("invalid password hash")) }
+    let is_bcrypt = hash.0.len() == BCRYPT_HASH_LENGTH && hash.0.starts_with("$2a$");
+    if is_bcrypt { Ok(()) } else { Err(CommandError::rejected("invalid password hash")) }
 }
 
 pub fn format_table(parts: &[Value]) -> String {

@@ -1,6 +1,6 @@
 //! `nacre verify`: checks the files of a stopped node, or a backup.
 
-use super::display::count;
+use super::display::plural;
 use super::wire::CommandError;
 use super::{backup, restore};
 use nacre_node::kms::Kms;
@@ -24,7 +24,7 @@ damaged files, and check the host's disk and memory.
 ";
 
 /// Checks every page and checksum of the files in a directory. Returns a report and an exit code.
-pub fn verify(dir: &Path) -> (String, u8) {
+pub fn verify_data_dir(dir: &Path) -> (String, u8) {
     let opened = open_files(Directory::open_read_only(dir));
     match opened.and_then(|files| check_files(&*files, CheckDepth::Thorough)) {
         Ok(checked) => format_report(&checked),
@@ -58,12 +58,12 @@ fn format_report(checked: &CheckReport) -> (String, u8) {
         let _ = writeln!(text, "WRONG {finding}");
     }
     if let Some(log) = &checked.log {
-        let (entries, commands) = (count(log.entries, "entry"), count(log.commands, "command"));
+        let (entries, commands) = (plural(log.entries, "entry"), plural(log.commands, "command"));
         let _ = writeln!(text, "log.wal: {} bytes, {entries} with {commands}", log.bytes);
     }
     if let Some(state) = &checked.state {
         let records: u64 = state.found.0.values().map(|total| total.count).sum();
-        let _ = writeln!(text, "state.redb: {} bytes, {}", state.bytes, count(records, "record"));
+        let _ = writeln!(text, "state.redb: {} bytes, {}", state.bytes, plural(records, "record"));
     }
     if checked.findings.is_empty() {
         let _ = writeln!(text, "fine: all checksums match, digest {:016x}", checked.digest);

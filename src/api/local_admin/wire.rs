@@ -150,26 +150,26 @@ impl From<io::Error> for CommandError {
 /// The last part of a response, or an error.
 pub type CommandResult = Result<Value, CommandError>;
 
-/// Writes the parts of a response: to a socket, or for a stopped node to a [`ResponseSink`].
+/// Writes the parts of a response: to a socket, or for a stopped node to a [`Sink`].
 pub trait ResponseWriter {
-    fn part(&mut self, part: Value) -> impl Future<Output = io::Result<()>>;
-    fn bytes(&mut self, bytes: Bytes) -> impl Future<Output = io::Result<()>>;
+    fn write_part(&mut self, part: Value) -> impl Future<Output = io::Result<()>>;
+    fn write_bytes(&mut self, bytes: Bytes) -> impl Future<Output = io::Result<()>>;
 }
 
 /// Receives the parts of a response on the CLI side.
 pub trait Sink {
     /// Receives one JSON part. An error abandons the rest of the response.
-    fn part(&mut self, part: Value) -> io::Result<()>;
-    fn bytes(&mut self, bytes: &[u8]) -> io::Result<()>;
+    fn on_part(&mut self, part: Value) -> io::Result<()>;
+    fn on_bytes(&mut self, bytes: &[u8]) -> io::Result<()>;
 }
 
 impl Sink for Vec<Value> {
-    fn part(&mut self, part: Value) -> io::Result<()> {
+    fn on_part(&mut self, part: Value) -> io::Result<()> {
         self.push(part);
         Ok(())
     }
 
-    fn bytes(&mut self, _: &[u8]) -> io::Result<()> {
+    fn on_bytes(&mut self, _: &[u8]) -> io::Result<()> {
         Err(io::Error::other("unexpected bytes in the response"))
     }
 }
@@ -177,12 +177,12 @@ impl Sink for Vec<Value> {
 pub struct DirectWriter<'a>(pub &'a mut dyn Sink);
 
 impl ResponseWriter for DirectWriter<'_> {
-    async fn part(&mut self, part: Value) -> io::Result<()> {
-        self.0.part(part)
+    async fn write_part(&mut self, part: Value) -> io::Result<()> {
+        self.0.on_part(part)
     }
 
-    async fn bytes(&mut self, bytes: Bytes) -> io::Result<()> {
-        self.0.bytes(&bytes)
+    async fn write_bytes(&mut self, bytes: Bytes) -> io::Result<()> {
+        self.0.on_bytes(&bytes)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Authentication and authorization of calls and streams (`auth.md` 2 and 3).
 
-use super::{Outcome, TypedApi};
+use super::{RpcResult, TypedApi};
 use nacre_auth::Scope;
 use nacre_auth::credentials::Credentials;
 use nacre_auth::ext_authz::Protocol;
@@ -36,7 +36,7 @@ type GrantDetails = (Rc<Claims>, Action, ResourceKind, [Box<str>; 3]);
 
 impl Caller<'_> {
     /// Fails when the stream's user is revoked or loses the permission; never completes otherwise.
-    pub async fn until_revoked<T>(&self) -> Outcome<T> {
+    pub async fn until_revoked<T>(&self) -> RpcResult<T> {
         let Some(Grant(grant)) = self.grant else { return std::future::pending().await };
         let authenticator = &self.api.authenticator;
         loop {
@@ -51,7 +51,7 @@ impl Caller<'_> {
     }
 
     /// Fails when the token that first authorized the call expires; never completes otherwise.
-    pub async fn until_expired<T>(&self) -> Outcome<T> {
+    pub async fn until_expired<T>(&self) -> RpcResult<T> {
         let Some((claims, ..)) = self.grant.and_then(|Grant(grant)| grant.get()) else {
             return std::future::pending().await;
         };
@@ -66,7 +66,7 @@ impl Caller<'_> {
 
     /// Checks the user's permission for a service. If authorization is off, this does nothing and
     /// leaves validating the name to the shard.
-    pub async fn authorize_service(&self, action: Action, service: &RawName) -> Outcome<()> {
+    pub async fn authorize_service(&self, action: Action, service: &RawName) -> RpcResult<()> {
         if self.api.is_auth_enabled() {
             self.authorize(action, &for_service(&validated_key(service, true)?)).await?;
         }
@@ -74,26 +74,26 @@ impl Caller<'_> {
     }
 
     /// Checks a permission and returns the user's name, which is empty if authentication is off.
-    pub async fn authorize(&self, action: Action, resource: &Resource<'_>) -> Outcome<String> {
+    pub async fn authorize(&self, action: Action, resource: &Resource<'_>) -> RpcResult<String> {
         if !self.api.is_auth_enabled() {
-            self.audit(action, resource, Ok(""));
+            self.audit_authorization(action, resource, Ok(""));
             return Ok(String::new());
         }
         // Boxed, so that the futures of long-lived streams stay small.
         let user = Box::pin(self.check_access(action, resource)).await;
-        self.audit(action, resource, user.as_deref().map_err(|denial| *denial));
+        self.audit_authorization(action, resource, user.as_deref().map_err(|denial| *denial));
         Ok(user?)
     }
 
     /// Checks the credentials alone, so that a large message is not decoded for an unknown caller.
     pub async fn authenticate(&self) -> Result<Option<Rc<Claims>>, Denial> {
         let unknown = Resource::Named("");
-        let claims = self.claims().await;
-        claims.inspect_err(|denial| self.audit(Action::Write, &unknown, Err(*denial)))
+        let claims = self.verify_credentials().await;
+        claims.inspect_err(|denial| self.audit_authorization(Action::Write, &unknown, Err(*denial)))
     }
 
     /// Verifies the call's credentials. Returns `None` if client authentication is off.
-    async fn claims(&self) -> Result<Option<Rc<Claims>>, Denial> {
+    async fn verify_credentials(&self) -> Result<Option<Rc<Claims>>, Denial> {
         let authenticator = &self.api.authenticator;
         if !authenticator.is_enabled_for(Scope::Clients) {
             return Ok(None);
@@ -108,7 +108,7 @@ impl Caller<'_> {
         action: Action,
         resource: &Resource<'_>,
     ) -> Result<String, Denial> {
-        let (authenticator, claims) = (&self.api.authenticator, self.claims().await?);
+        let (authenticator, claims) = (&self.api.authenticator, self.verify_credentials().await?);
         if let Some(claims) = &claims {
             authenticator.check_permission(&claims.user, action, resource)?;
             if let (Some(Grant(grant)), &Resource::Item { namespace, group, kind, name }) =

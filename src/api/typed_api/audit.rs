@@ -1,7 +1,7 @@
 //! Audit records of typed calls that write.
 
 use super::access::Caller;
-use super::{METHODS, Op, Outcome};
+use super::{METHODS, Op, RpcResult};
 use nacre_auth::Credentials;
 use nacre_node::audit::{self, Request, RequestSource};
 use nacre_node::grpc_api::audit::resource_params;
@@ -33,7 +33,7 @@ pub(super) fn start_request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
 }
 
 /// Writes the audit record of a call, unless its commands have already been audited.
-pub(super) fn finish<T>(request: &Request, outcome: &Outcome<T>) {
+pub(super) fn finish_request<T>(request: &Request, outcome: &RpcResult<T>) {
     request.finish(match outcome.as_ref().map_err(|error| error.status) {
         Ok(_) => 200,
         Err(Status::PermissionDenied | Status::Unauthenticated) => 403,
@@ -45,7 +45,7 @@ pub(super) fn finish<T>(request: &Request, outcome: &Outcome<T>) {
 
 impl Caller<'_> {
     /// Passes the result of authorization, a user or a denial, to the current audited request.
-    pub(super) fn audit(
+    pub(super) fn audit_authorization(
         &self,
         action: Action,
         resource: &Resource<'_>,

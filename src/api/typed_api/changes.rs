@@ -1,9 +1,9 @@
 //! The typed API's calls for staged config changes.
 
 use super::access::Caller;
-use super::config::{batch_item, parse_key};
-use super::{Outcome, RpcError, decode, decode_flat, required};
-use crate::changes::{self, ChangeSession, Draft, is_stale, parse_action, parse_digest};
+use super::config::{parse_key, to_batch_item};
+use super::{RpcError, RpcResult, decode, decode_flat, required};
+use crate::changes::{self, ChangeDraft, ChangeSession, is_stale, parse_action, parse_digest};
 use nacre_auth::ext_authz::Protocol;
 use nacre_node::jobs::Tenant;
 use nacre_proto::standard::Message;
@@ -23,7 +23,7 @@ async fn session<'a>(
     caller: &Caller<'a>,
     namespace: &'a str,
     action: Action,
-) -> Outcome<ChangeSession<'a>> {
+) -> RpcResult<ChangeSession<'a>> {
     let api = caller.api;
     let session = ChangeSession {
         tables: &api.tables,
@@ -37,11 +37,11 @@ async fn session<'a>(
         origin: (caller.peer.to_canonical(), Protocol::Grpc),
         namespace: Some(namespace.trim()).filter(|it| !it.is_empty()).unwrap_or(PUBLIC),
     };
-    let session = session.open(action).await?;
+    let session = session.authorize_namespace(action).await?;
     caller.wait_for_read_barrier().await.map(|()| session)
 }
 
-fn config_key(session: &ChangeSession<'_>, key: Option<Key>) -> Outcome<ConfigKey> {
+fn config_key(session: &ChangeSession<'_>, key: Option<Key>) -> RpcResult<ConfigKey> {
     let key = required("key", key)?;
     if !["", session.namespace].contains(&key.namespace.trim()) {
         return Err(RpcError::invalid("key.namespace", "a key is not in the change's namespace"));
@@ -49,7 +49,7 @@ fn config_key(session: &ChangeSession<'_>, key: Option<Key>) -> Outcome<ConfigKe
     parse_key(Some(Key { namespace: session.namespace.to_owned(), ..key }))
 }
 
-pub async fn save(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn save(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let size: DraftSize = decode_flat(message)?;
     let session = session(caller, &size.namespace, Action::Write).await?;
     let plan_size = size.plan.as_ref().map(|plan| (plan.stages.len(), plan.services.len()));
@@ -58,10 +58,10 @@ pub async fn save(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let mut items = Vec::new();
     for mut write in writes {
         let key = config_key(&session, write.key.take())?;
-        items.push(batch_item(write, key.name()));
+        items.push(to_batch_item(write, key.name()));
     }
     let (namespace, source) = (session.namespace.to_owned(), String::new());
-    let draft = Draft {
+    let draft = ChangeDraft {
         replaces: if id == 0 {
             None
         } else {
@@ -72,15 +72,16 @@ pub async fn save(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         batch: BatchRequest { namespace, source, apply: None, dry_run: false, items },
     };
     let tenant = Tenant::new(session.user(), session.namespace);
-    let stored = tenant.scope(pin!(session.save(draft))).await?;
-    Ok(wire::SaveChangeResponse { change: Some(detail(&session, &stored.change)) }.encode_to_vec())
+    let stored = tenant.scope(pin!(session.save_draft(draft))).await?;
+    Ok(wire::SaveChangeResponse { change: Some(to_detail_message(&session, &stored.change)) }
+        .encode_to_vec())
 }
 
-pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn get(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let wire::GetChangeRequest { namespace, id, item } = decode(message)?;
     let session = session(caller, &namespace, Action::Read).await?;
     let stored = session.get(id).await?;
-    let change = Some(detail(&session, &stored.change));
+    let change = Some(to_detail_message(&session, &stored.change));
     let mut response = wire::GetChangeResponse { change, ..Default::default() };
     if item.is_some() {
         let key = config_key(&session, item)?;
@@ -95,25 +96,28 @@ pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     Ok(response.encode_to_vec())
 }
 
-pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn list(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let wire::ListChangesRequest { namespace, open_only } = decode(message)?;
     let (session, mut changes) = (session(caller, &namespace, Action::Read).await?, Vec::new());
-    for_each(session.list(open_only).await, |it| changes.push(summary(&session, &it.change))).await;
+    for_each(session.list(open_only).await, |it| {
+        changes.push(to_summary_message(&session, &it.change))
+    })
+    .await;
     Ok(wire::ListChangesResponse { changes }.encode_to_vec())
 }
 
-pub async fn act(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn act(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let wire::ActOnChangeRequest { namespace, id, digest, comment, action } = decode(message)?;
     let action = parse_action(&action);
     let permission = if action == Ok(ChangeAction::Approve) { Action::Read } else { Action::Write };
     let session = session(caller, &namespace, permission).await?;
     let digest = (!digest.is_empty()).then(|| parse_digest(&digest)).transpose()?;
-    let stored = session.act(id, action?, (digest, None), &comment).await?;
-    let change = stored.map(|stored| detail(&session, &stored.change));
+    let stored = session.apply(id, action?, (digest, None), &comment).await?;
+    let change = stored.map(|stored| to_detail_message(&session, &stored.change));
     Ok(wire::ActOnChangeResponse { change }.encode_to_vec())
 }
 
-fn parse_plan(plan: &RolloutPlan) -> Outcome<Plan> {
+fn parse_plan(plan: &RolloutPlan) -> RpcResult<Plan> {
     let stages = plan.stages.iter().map(|it| Stage::new(it.clients, it.percent, it.bake_seconds));
     let stages = stages.collect::<Result<_, _>>().map_err(|it| RpcError::invalid("plan", it))?;
     let services = plan.services.iter().map(|it| ServiceName::new(&it.group, &it.name)).collect();
@@ -131,7 +135,7 @@ fn encode_plan(plan: &Plan) -> RolloutPlan {
     RolloutPlan { stages: plan.stages.iter().map(stage).collect(), services }
 }
 
-fn summary(session: &ChangeSession<'_>, change: &Change) -> wire::Change {
+fn to_summary_message(session: &ChangeSession<'_>, change: &Change) -> wire::Change {
     let changes = session.tables.changes();
     let review = changes.review(change);
     wire::Change {
@@ -150,7 +154,7 @@ fn summary(session: &ChangeSession<'_>, change: &Change) -> wire::Change {
     }
 }
 
-fn detail(session: &ChangeSession<'_>, change: &Change) -> wire::Change {
+fn to_detail_message(session: &ChangeSession<'_>, change: &Change) -> wire::Change {
     let item = |item: &ChangeItem| wire::change::Item {
         key: Some(Key {
             namespace: change.namespace.clone(),
@@ -172,6 +176,6 @@ fn detail(session: &ChangeSession<'_>, change: &Change) -> wire::Change {
     wire::Change {
         items: change.items.iter().map(item).collect(),
         events: change.events.iter().map(event).collect(),
-        ..summary(session, change)
+        ..to_summary_message(session, change)
     }
 }

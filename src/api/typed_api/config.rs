@@ -4,7 +4,7 @@ use super::access::Caller;
 use super::contents::plain_content;
 use super::error::RpcError;
 use super::updates::send_latest;
-use super::{Outcome, decode, required};
+use super::{RpcResult, decode, required};
 use nacre_node::audit;
 use nacre_node::jobs::Tenant;
 use nacre_node::reactor::task_calls::{ClientHandle, EncodedMessage};
@@ -36,13 +36,13 @@ use nacre_shards::validate::read::{ReadParams, ReadResult};
 use nacre_transport::grpc::Status;
 use std::pin::pin;
 
-const GET_CONTENT_FIELD: u32 = 1;
-const WATCH_CONTENT_FIELD: u32 = 2;
+const GET_CONTENT_FIELD_NUMBER: u32 = 1;
+const WATCH_CONTENT_FIELD_NUMBER: u32 = 2;
 
 const STALE_SERVER_ERROR: &str = "this server cannot confirm that its config is newer than the client's; retry on another server";
 
 /// Validates a config key and applies Nacos' default namespace and group.
-pub(super) fn parse_key(key: Option<Key>) -> Outcome<ConfigKey> {
+pub(super) fn parse_key(key: Option<Key>) -> RpcResult<ConfigKey> {
     let Key { namespace, group, data_id } = required("key", key)?;
     if data_id.trim().is_empty() {
         return Err(RpcError::invalid("key.data_id", "key.data_id is required"));
@@ -58,13 +58,13 @@ pub(super) fn parse_key(key: Option<Key>) -> Outcome<ConfigKey> {
 
 impl Caller<'_> {
     /// Authorizes a change and returns its author.
-    async fn author(&self, key: &ConfigKey) -> Outcome<WriteSource> {
+    async fn authorize_write(&self, key: &ConfigKey) -> RpcResult<WriteSource> {
         let user = self.authorize(Action::Write, &for_config(key)).await?;
         let client_ip = self.peer.to_string().into();
         Ok(WriteSource { client_ip, user: user.into(), purpose: Purpose::TypedApi })
     }
 
-    pub(super) async fn wait_for_read_barrier(&self) -> Outcome<()> {
+    pub(super) async fn wait_for_read_barrier(&self) -> RpcResult<()> {
         match &self.api.read_barrier {
             Some(barrier) if barrier.is_active() => {
                 Ok(barrier.wait().await.map_err(CallError::from)?)
@@ -73,7 +73,7 @@ impl Caller<'_> {
         }
     }
 
-    fn find(&self, key: &ConfigKey) -> Outcome<ReadResult> {
+    fn find_config(&self, key: &ConfigKey) -> RpcResult<ReadResult> {
         let ConfigName { data_id, group, namespace } = key.name();
         let params = ReadParams {
             parts: [Some(data_id), Some(group), Some(namespace)],
@@ -85,7 +85,7 @@ impl Caller<'_> {
     }
 }
 
-fn commit_result(reply: CallResult) -> Outcome<()> {
+fn check_committed(reply: CallResult) -> RpcResult<()> {
     match reply {
         CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
         CallResult::Proposed(Ok(Decision::Rejected(rejection))) => {
@@ -96,10 +96,10 @@ fn commit_result(reply: CallResult) -> Outcome<()> {
     }
 }
 
-pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let request: PublishConfigRequest = super::decode_flat(message)?;
     let key = parse_key(request.key)?;
-    let by = caller.author(&key).await?;
+    let author = caller.authorize_write(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();
     let config_type = Some(request.r#type).filter(|text| !text.is_empty());
     let mut publish = ConfigPublishRequest {
@@ -111,11 +111,11 @@ pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         addition: Pairs(config_type.map(|text| ("type".into(), text.into())).into_iter().collect()),
         content_md5: None,
     };
-    let (api, tenant) = (caller.api, Tenant::new(&by.user, namespace));
+    let (api, tenant) = (caller.api, Tenant::new(&author.user, namespace));
     tenant.scope(pin!(api.plugins.prepare(&api.tables, &mut publish))).await?;
     let md5 = content_md5(&publish);
-    let call = message::config::Call::Publish { request: Box::new(publish), source: by };
-    commit_result(caller.api.call_shard(Call::Config(call)).await?)?;
+    let call = message::config::Call::Publish { request: Box::new(publish), source: author };
+    check_committed(caller.api.call_shard(Call::Config(call)).await?)?;
     Ok(PublishConfigResponse { md5 }.encode_to_vec())
 }
 
@@ -124,9 +124,9 @@ fn content_md5(request: &ConfigPublishRequest<'_>) -> String {
     request.content_md5.map(|md5| Md5(md5).to_hex()).unwrap_or_default()
 }
 
-pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let key = parse_key(decode::<RemoveConfigRequest>(message)?.key)?;
-    let by = caller.author(&key).await?;
+    let author = caller.authorize_write(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();
     let request = ConfigRemoveRequest {
         data_id: Some(data_id.to_owned().into()),
@@ -134,12 +134,12 @@ pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
         tenant: Some(namespace.to_owned().into()),
         tag: None,
     };
-    let call = message::config::Call::Remove { request: Box::new(request), source: by };
-    commit_result(caller.api.call_shard(Call::Config(call)).await?)?;
+    let call = message::config::Call::Remove { request: Box::new(request), source: author };
+    check_committed(caller.api.call_shard(Call::Config(call)).await?)?;
     Ok(Vec::new())
 }
 
-pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let api = caller.api;
     let rejected = |error: CallError| match error.reason {
         ErrorKind::TooLarge => {
@@ -155,17 +155,17 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     let (mut items, mut first) = (Vec::new(), None);
     for write in writes {
         let key = parse_key(write.key.clone())?;
-        let by = caller.author(&key).await?;
-        let (namespace, _) = first.get_or_insert((key.name().namespace.to_owned(), by));
+        let author = caller.authorize_write(&key).await?;
+        let (namespace, _) = first.get_or_insert((key.name().namespace.to_owned(), author));
         if namespace != key.name().namespace {
             return Err(RpcError::invalid("writes", "all keys must have the same namespace"));
         }
-        items.push(batch_item(write, key.name()));
+        items.push(to_batch_item(write, key.name()));
     }
-    let (namespace, by) = required("writes", first)?;
+    let (namespace, author) = required("writes", first)?;
     let operation = if validate_only { "config.batch.check" } else { "config.batch" };
     audit::describe(operation, format!("namespace/{namespace}"), format!("items={}", items.len()));
-    let tenant = Tenant::new(&by.user, &namespace);
+    let tenant = Tenant::new(&author.user, &namespace);
     let mut batch = BatchRequest {
         namespace,
         source: String::new(),
@@ -175,16 +175,16 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     };
     tenant.scope(pin!(api.plugins.prepare_batch(&api.tables, &mut batch))).await?;
     let md5s = batch.items.iter().map(|item| content_md5(&item.request)).collect();
-    let call = message::config::Call::Batch { batch: Box::new(batch), source: by };
+    let call = message::config::Call::Batch { batch: Box::new(batch), source: author };
     match api.shard_client.call(Call::Config(call)).await {
         CallResult::Done => {}
         CallResult::Rejected(error) => return Err(rejected(error)),
-        reply => commit_result(reply)?,
+        reply => check_committed(reply)?,
     }
     Ok(BatchWriteConfigsResponse { md5s }.encode_to_vec())
 }
 
-pub(super) fn batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchItem {
+pub(super) fn to_batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchItem {
     let members = [("type", write.r#type), ("comment", write.comment)];
     let members = members.into_iter().filter(|(_, value)| !value.is_empty());
     let request = ConfigPublishRequest {
@@ -208,7 +208,7 @@ fn encode_with_content(
     response: &impl Message,
     field: u32,
     lookup: &ReadResult,
-) -> Outcome<EncodedMessage> {
+) -> RpcResult<EncodedMessage> {
     let (mut head, shared) = (response.encode_to_vec(), plain_content(lookup)?);
     if !shared.is_empty() {
         write_field_prefix(field, shared.len(), &mut head);
@@ -220,12 +220,12 @@ pub async fn get(
     caller: &Caller<'_>,
     message: &[u8],
     client: &ClientHandle,
-) -> Outcome<EncodedMessage> {
+) -> RpcResult<EncodedMessage> {
     let key = parse_key(decode::<GetConfigRequest>(message)?.key)?;
     caller.authorize(Action::Read, &for_config(&key)).await?;
     caller.wait_for_read_barrier().await?;
-    let bytes = |lookup: &Outcome<ReadResult>| lookup.as_ref().ok().map(content_bytes);
-    let lookup = client.ready_with(|| caller.find(&key), bytes).await?;
+    let bytes = |lookup: &RpcResult<ReadResult>| lookup.as_ref().ok().map(content_bytes);
+    let lookup = client.ready_with(|| caller.find_config(&key), bytes).await?;
     let absent = || RpcError::new(Status::NotFound, "there is no such configuration");
     let variant = lookup.variant().ok_or_else(absent)?;
     let response = GetConfigResponse {
@@ -234,7 +234,7 @@ pub async fn get(
         md5: variant.md5.to_hex(),
         modified_unix_ms: variant.modified_ms,
     };
-    encode_with_content(&response, GET_CONTENT_FIELD, &lookup)
+    encode_with_content(&response, GET_CONTENT_FIELD_NUMBER, &lookup)
 }
 
 /// The MD5 of the config; empty if it is absent.
@@ -243,7 +243,7 @@ fn md5_of(lookup: &ReadResult) -> String {
 }
 
 /// Returns the encoded `WatchConfigResponse` and the MD5 of its content.
-fn watch_response(lookup: ReadResult) -> Outcome<(EncodedMessage, String)> {
+fn watch_response(lookup: ReadResult) -> RpcResult<(EncodedMessage, String)> {
     let config_type = lookup.variant().map(|variant| variant.details().config_type);
     let response = WatchConfigResponse {
         absent: config_type.is_none(),
@@ -251,7 +251,7 @@ fn watch_response(lookup: ReadResult) -> Outcome<(EncodedMessage, String)> {
         r#type: config_type.unwrap_or_default().to_owned(),
         md5: md5_of(&lookup),
     };
-    Ok((encode_with_content(&response, WATCH_CONTENT_FIELD, &lookup)?, response.md5))
+    Ok((encode_with_content(&response, WATCH_CONTENT_FIELD_NUMBER, &lookup)?, response.md5))
 }
 
 /// Whether the config differs from the client's copy, or changes within `hold_ms`. Like any long
@@ -261,7 +261,7 @@ async fn poll_changed(
     key: &ConfigKey,
     md5: &str,
     hold_ms: Option<u32>,
-) -> Outcome<bool> {
+) -> RpcResult<bool> {
     let watched = vec![PollItem { key: key.clone(), md5: md5.into(), with_tenant: true }];
     let poll =
         Poll { items: watched, client_ip: caller.peer.to_string().into(), tag: None, hold_ms };
@@ -274,12 +274,16 @@ async fn poll_changed(
     }
 }
 
-pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &ClientHandle) -> Outcome<Vec<u8>> {
+pub async fn watch(
+    caller: &Caller<'_>,
+    message: &[u8],
+    client: &ClientHandle,
+) -> RpcResult<Vec<u8>> {
     let WatchConfigRequest { key, after_md5: mut client_md5, cached_md5 } = decode(message)?;
     let key = parse_key(key)?;
     caller.authorize(Action::Read, &for_config(&key)).await?;
     caller.wait_for_read_barrier().await?;
-    let is_cached = || caller.find(&key).map(|lookup| md5_of(&lookup) == cached_md5);
+    let is_cached = || caller.find_config(&key).map(|lookup| md5_of(&lookup) == cached_md5);
     if !cached_md5.is_empty()
         && !is_cached()?
         && !poll_changed(caller, &key, &cached_md5, None).await?
@@ -293,7 +297,7 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &ClientHandle) -
     let mut may_send = is_due;
     loop {
         let changed = || {
-            let lookup = caller.find(&key)?;
+            let lookup = caller.find_config(&key)?;
             let bytes = content_bytes(&lookup);
             Ok((is_due || md5_of(&lookup) != client_md5).then_some((lookup, bytes)))
         };

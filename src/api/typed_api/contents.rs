@@ -44,7 +44,7 @@ pub fn plain_content(lookup: &ReadResult) -> Result<Bytes, CallError> {
         if let Some(content) = contents.get(&key, |cached| cached.as_ptr() == Arc::as_ptr(entry)) {
             return Ok(content);
         }
-        let _room = heap::reserve(variant.escaped.len())
+        let _reservation = heap::reserve(variant.escaped.len())
             .ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))?;
         let key_bytes = data_id.len() + group.len() + namespace.len();
         Ok(contents.insert(key, key_bytes, Arc::downgrade(entry), decode()))

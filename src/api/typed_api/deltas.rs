@@ -35,7 +35,7 @@ struct DeltaLog {
     view: Arc<View>,
     end: Rc<Position>,
     /// Consecutive steps, oldest first.
-    steps: VecDeque<Step>,
+    steps: VecDeque<DeltaStep>,
     bytes: usize,
 }
 
@@ -46,14 +46,14 @@ pub struct Position {
     message: RefCell<Option<(u64, Bytes)>>,
 }
 
-struct Step {
+struct DeltaStep {
     base: Weak<Position>,
-    changes: Vec<Change>,
+    changes: Vec<AddressChange>,
     bytes: usize,
 }
 
 /// The new state of one address.
-struct Change {
+struct AddressChange {
     /// An encoded `Address`.
     address: Vec<u8>,
     /// An encoded `Delta` with only this change. Concatenating such encodings merges the deltas.
@@ -61,19 +61,19 @@ struct Change {
 }
 
 /// One stream's handle to a log. The log is removed with its last subscriber.
-pub struct Subscriber<'a> {
+pub struct DeltaSubscriber<'a> {
     logs: &'a DeltaLogs,
     filter: &'a Filter,
     log: Option<Rc<RefCell<DeltaLog>>>,
 }
 
 impl DeltaLogs {
-    pub fn subscribe<'a>(&'a self, filter: &'a Filter) -> Subscriber<'a> {
-        Subscriber { logs: self, filter, log: None }
+    pub fn subscribe<'a>(&'a self, filter: &'a Filter) -> DeltaSubscriber<'a> {
+        DeltaSubscriber { logs: self, filter, log: None }
     }
 }
 
-impl Subscriber<'_> {
+impl DeltaSubscriber<'_> {
     /// Returns the position of `view`, which must be the service's latest, and the delta response
     /// from `base` to it. If there is no delta, the subscriber needs the full list.
     pub fn advance(
@@ -95,7 +95,7 @@ impl Subscriber<'_> {
     }
 }
 
-impl Drop for Subscriber<'_> {
+impl Drop for DeltaSubscriber<'_> {
     fn drop(&mut self) {
         // A count of 2 means that only this subscriber and the table hold the log.
         if self.log.as_ref().is_some_and(|log| Rc::strong_count(log) == 2) {
@@ -117,7 +117,7 @@ impl DeltaLog {
 
     fn append(&mut self, view: &Arc<View>, filter: &Filter) {
         let bytes_max = view.json_len().clamp(LOG_BYTES_MIN, LOG_BYTES_MAX);
-        let Some(step) = self.delta_to(view, filter, bytes_max) else {
+        let Some(step) = self.compute_step(view, filter, bytes_max) else {
             *self = Self::new(Arc::clone(view));
             return;
         };
@@ -133,11 +133,11 @@ impl DeltaLog {
     }
 
     /// Computes the step to `view`; `None` if it is too large for the log or the free memory.
-    fn delta_to(&self, view: &View, filter: &Filter, bytes_max: usize) -> Option<Step> {
+    fn compute_step(&self, view: &View, filter: &Filter, bytes_max: usize) -> Option<DeltaStep> {
         let diff = view.diff(&self.view, filter, bytes_max, &RandomState::new())?;
         let bytes = STEP_OVERHEAD_BYTES + diff.updated.len() + diff.removed.len();
         // Reserve memory for the parsed instances and their encoding.
-        let _room = heap::reserve(2 * bytes)?;
+        let _reservation = heap::reserve(2 * bytes)?;
         // A parse error is reported when the full list is sent instead.
         let parse = |json: &[u8]| serde_json::from_slice::<Vec<Listed>>(json).ok();
         let mut deltas = BTreeMap::<_, Delta>::new();
@@ -148,9 +148,9 @@ impl DeltaLog {
             deltas.entry(removed.encode_to_vec()).or_default().removed.push(removed);
         }
         let change =
-            |(address, delta): (_, Delta)| Change { address, delta: delta.encode_to_vec() };
+            |(address, delta): (_, Delta)| AddressChange { address, delta: delta.encode_to_vec() };
         let changes = deltas.into_iter().map(change).collect();
-        Some(Step { base: Rc::downgrade(&self.end), changes, bytes })
+        Some(DeltaStep { base: Rc::downgrade(&self.end), changes, bytes })
     }
 
     /// The `SubscribeResponse` from `base` to the end of the log, if the log reaches back to it.
@@ -167,7 +167,7 @@ impl DeltaLog {
 
         let start = Delta { base_revision: base.revision, ..Delta::default() }.encode_to_vec();
         let bytes = start.len() + changes.iter().map(|change| change.delta.len()).sum::<usize>();
-        let _room = heap::reserve(bytes)?;
+        let _reservation = heap::reserve(bytes)?;
         let mut message = SubscribeResponse { revision, ..Default::default() }.encode_to_vec();
         write_field_prefix(DELTA_FIELD, bytes, &mut message);
         message.reserve_exact(bytes);

@@ -3,7 +3,7 @@
 use super::access::Caller;
 use super::error::RpcError;
 use super::reader::StreamAccess;
-use super::{Outcome, decode};
+use super::{RpcResult, decode};
 use futures_lite::future;
 use nacre_node::reactor::events::{EventBatch, EventReader};
 use nacre_node::reactor::task_calls::ClientHandle;
@@ -26,9 +26,14 @@ use nacre_shards::naming::host::Host;
 const FILTER_ENTRIES_MAX: usize = 256;
 const NAMESPACE_BYTES_MAX: usize = 128;
 
-pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &ClientHandle) -> Outcome<Vec<u8>> {
+pub async fn watch(
+    caller: &Caller<'_>,
+    message: &[u8],
+    client: &ClientHandle,
+) -> RpcResult<Vec<u8>> {
     let request: WatchEventsRequest = decode(message)?;
-    check_limits(&request).inspect_err(|_| caller.api.metrics.inc(Counter::LimitEventFilter))?;
+    check_filter_limits(&request)
+        .inspect_err(|_| caller.api.metrics.inc(Counter::LimitEventFilter))?;
     let filter = parse_filter(&request)?;
     let Caller { api, metadata, peer, .. } = caller;
     let mut reader = StreamAccess::new(&api.authenticator, (*metadata).clone(), *peer).await?;
@@ -58,7 +63,7 @@ pub async fn watch(caller: &Caller<'_>, message: &[u8], client: &ClientHandle) -
 }
 
 /// The filter is limited because the stream holds it and every core compares each event with it.
-fn check_limits(request: &WatchEventsRequest) -> Outcome<()> {
+fn check_filter_limits(request: &WatchEventsRequest) -> RpcResult<()> {
     let WatchEventsRequest { namespaces, kinds, .. } = request;
     for (field, entries) in [("namespaces", namespaces.len()), ("kinds", kinds.len())] {
         if entries > FILTER_ENTRIES_MAX {
@@ -73,7 +78,7 @@ fn check_limits(request: &WatchEventsRequest) -> Outcome<()> {
     Ok(())
 }
 
-fn parse_filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {
+fn parse_filter(request: &WatchEventsRequest) -> RpcResult<EventFilter> {
     let namespace = |name: &String| match name.trim() {
         "" => PUBLIC.into(),
         name => name.into(),
@@ -88,7 +93,7 @@ fn parse_filter(request: &WatchEventsRequest) -> Outcome<EventFilter> {
     };
     Ok(EventFilter {
         namespaces: request.namespaces.iter().map(namespace).collect(),
-        kinds: request.kinds.iter().map(kind).collect::<Outcome<_>>()?,
+        kinds: request.kinds.iter().map(kind).collect::<RpcResult<_>>()?,
     })
 }
 

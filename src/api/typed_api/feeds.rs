@@ -1,6 +1,6 @@
 //! The services that this core's streams watch. All streams of a service share one watch.
 
-use super::Outcome;
+use super::RpcResult;
 use super::deltas::DeltaLogs;
 use super::error::RpcError;
 use ahash::RandomState;
@@ -43,13 +43,13 @@ impl Feeds {
         Rc::new(Self { shard_client, watched: RefCell::default() })
     }
 
-    pub fn end_all(&self, rejection: &CallError) {
+    pub fn fail_all_streams(&self, rejection: &CallError) {
         let feeds: Vec<_> = self.watched.borrow().values().filter_map(Weak::upgrade).collect();
         feeds.iter().for_each(|feed| feed.publish(Err(rejection.clone())));
     }
 
     /// Gets or creates a service's feed. Fails if [`SUBSCRIBED_SERVICES_MAX`] others are watched.
-    pub fn watch(self: &Rc<Self>, key: ServiceKey) -> Outcome<Rc<Feed>> {
+    pub fn watch(self: &Rc<Self>, key: ServiceKey) -> RpcResult<Rc<Feed>> {
         let existing = self.watched.borrow().get(&key).and_then(Weak::upgrade);
         if let Some(feed) = existing.filter(|feed| !feed.has_ended()) {
             return Ok(feed);
@@ -191,7 +191,7 @@ mod tests {
             let feeds = Feeds::new(shard_client.clone());
             let key = |number: usize| ServiceKey::new("public", "g", &number.to_string()).unwrap();
             let subscribe = |number| feeds.watch(key(number));
-            let all: Outcome<Vec<_>> = (0..SUBSCRIBED_SERVICES_MAX).map(subscribe).collect();
+            let all: RpcResult<Vec<_>> = (0..SUBSCRIBED_SERVICES_MAX).map(subscribe).collect();
             let all = all.expect("below the limit");
             let error = subscribe(SUBSCRIBED_SERVICES_MAX).err().expect("one too many");
             assert_eq!(error.status, Status::ResourceExhausted);
@@ -210,7 +210,7 @@ mod tests {
             assert!(again.next_view(0).await.is_err());
             let next = subscribe(0).expect("retry succeeds");
             assert!(!Rc::ptr_eq(&again, &next));
-            feeds.end_all(&CallError::busy("incomplete"));
+            feeds.fail_all_streams(&CallError::busy("incomplete"));
             assert!(next.next_view(0).await.is_err());
         });
         run.expect("an executor");

@@ -1,7 +1,7 @@
 //! Caches instance lists as encoded messages. The shards keep lists as JSON for Nacos clients, and
 //! parsing it dominates the cost of a query.
 
-use super::Outcome;
+use super::RpcResult;
 use super::body_cache::BodyCache;
 use super::error::RpcError;
 use bytes::Bytes;
@@ -20,13 +20,13 @@ pub struct ListCache(BodyCache<(ServiceKey, Filter), u64>);
 
 impl ListCache {
     /// Returns a service's filtered instances as an encoded message, cached by revision.
-    pub fn message(&self, view: &View, filter: &Filter) -> Outcome<Bytes> {
+    pub fn get_or_encode(&self, view: &View, filter: &Filter) -> RpcResult<Bytes> {
         let key = (view.service().clone(), filter.clone());
         if let Some(message) = self.0.get(&key, |revision| *revision == view.revision) {
             return Ok(message);
         }
         // Reserve memory for the JSON, its parsed form and the message.
-        let _room = heap::reserve(view.json_len() * 3)
+        let _reservation = heap::reserve(view.json_len() * 3)
             .ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))?;
         let message = parse_list(&view.body(filter))?.encode_to_vec();
         // Unregistered services get a new revision each time, so they are not cached.
@@ -53,7 +53,7 @@ pub(super) fn instance(host: Listed) -> Instance {
 
 /// Converts a JSON instance list to a message. A full `SubscribeResponse` has the same fields, so
 /// one encoding serves both calls.
-fn parse_list(list: &[u8]) -> Outcome<QueryInstancesResponse> {
+fn parse_list(list: &[u8]) -> RpcResult<QueryInstancesResponse> {
     let info: ServiceInfo = serde_json::from_slice(list).map_err(|error| {
         RpcError::new(Status::Internal, format!("failed to decode the instance list: {error}"))
     })?;
@@ -93,7 +93,7 @@ mod tests {
         let lists = ListCache::default();
         let east = Filter { clusters: Some("east".into()), healthy_only: false };
         let summary = |view: &View, filter: &Filter| {
-            let message = lists.message(view, filter).expect("a list");
+            let message = lists.get_or_encode(view, filter).expect("a list");
             let read = QueryInstancesResponse::decode(&message[..]).expect("a message");
             let ips: Vec<String> = read.instances.into_iter().map(|one| one.ip).collect();
             (read.revision, ips.join(","))
@@ -106,7 +106,7 @@ mod tests {
             }
         }
         assert_eq!(summary(&view("t", 8, "10.0.0.3"), &Filter::all()).1, "10.0.0.3");
-        let message = || lists.message(&view("s", 8, "10.0.0.2"), &east).expect("a list");
+        let message = || lists.get_or_encode(&view("s", 8, "10.0.0.2"), &east).expect("a list");
         let (first, second) = (message(), message());
         assert_eq!(first.as_ptr(), second.as_ptr());
     }

@@ -2,7 +2,7 @@
 
 use super::access::{Caller, Grant};
 use super::error::RpcError;
-use super::{Outcome, decode_flat, required};
+use super::{RpcResult, decode_flat, required};
 use futures_lite::future;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
@@ -20,7 +20,7 @@ use nacre_shards::message::lock::{LockAction, LockCall, LockError, LockReply, Lo
 use nacre_shards::message::result::CallResult;
 use nacre_transport::grpc::Status;
 
-pub async fn acquire(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn acquire(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let AcquireLockRequest { key, owner, lease_ms, wait_ms } = decode_flat(message)?;
     let action =
         LockAction::Acquire { lease_ms: validate_lease(lease_ms)?, wait_ms, is_retry: false };
@@ -37,7 +37,7 @@ pub async fn acquire(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     Ok(response.encode_to_vec())
 }
 
-pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let RenewLockRequest { key, owner, fencing_token, lease_ms } = decode_flat(message)?;
     let action = LockAction::Renew { token: fencing_token, lease_ms: validate_lease(lease_ms)? };
     match caller.request_lock(key, owner, action).await? {
@@ -48,7 +48,7 @@ pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     }
 }
 
-pub async fn release(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn release(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let ReleaseLockRequest { key, owner, fencing_token } = decode_flat(message)?;
     let action = LockAction::Release { token: fencing_token };
     let outcome = caller.request_lock(key, owner, action).await?;
@@ -56,8 +56,9 @@ pub async fn release(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
     Ok(ReleaseLockResponse { released }.encode_to_vec())
 }
 
-pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let key = caller.lock_key(Action::Read, decode_flat::<GetLockRequest>(message)?.key).await?;
+pub async fn get(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
+    let key =
+        caller.authorize_lock(Action::Read, decode_flat::<GetLockRequest>(message)?.key).await?;
     let call = LockCall::Describe { keys: vec![key], waiters_max: usize::MAX };
     let result = caller.api.shard_client.call(Call::Lock(Box::new(call))).await;
     let LockReply::Locks(mut locks) = lock_reply(result)? else { return Err(unexpected_reply()) };
@@ -76,7 +77,7 @@ pub async fn get(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
 }
 
 impl Caller<'_> {
-    async fn lock_key(&self, action: Action, key: Option<wire::Key>) -> Outcome<LockKey> {
+    async fn authorize_lock(&self, action: Action, key: Option<wire::Key>) -> RpcResult<LockKey> {
         let key = required("key", key)?;
         let lock_type = match wire::LockType::try_from(key.r#type) {
             Ok(wire::LockType::Unspecified | wire::LockType::Mutex) => LockType::Mutex,
@@ -93,8 +94,8 @@ impl Caller<'_> {
         key: Option<wire::Key>,
         owner: String,
         action: LockAction,
-    ) -> Outcome<LockOutcome> {
-        let key = self.lock_key(Action::Write, key).await?;
+    ) -> RpcResult<LockOutcome> {
+        let key = self.authorize_lock(Action::Write, key).await?;
         let request = LockRequest { key, owner: owner.into(), action, connection: None };
         let call = Call::Lock(Box::new(LockCall::Request(request)));
         let result = match action {
@@ -115,7 +116,7 @@ impl Caller<'_> {
     }
 }
 
-fn validate_lease(lease_ms: u32) -> Outcome<u32> {
+fn validate_lease(lease_ms: u32) -> RpcResult<u32> {
     match lease_ms {
         0 => Ok(LOCK_LEASE_MS_DEFAULT),
         1..=LOCK_LEASE_MS_MAX => Ok(lease_ms),
@@ -123,7 +124,7 @@ fn validate_lease(lease_ms: u32) -> Outcome<u32> {
     }
 }
 
-fn lock_reply(result: CallResult) -> Outcome<LockReply> {
+fn lock_reply(result: CallResult) -> RpcResult<LockReply> {
     match result {
         CallResult::Lock(reply) => match *reply {
             LockReply::Failed(error) => Err(error.into()),

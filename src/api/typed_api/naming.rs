@@ -5,7 +5,7 @@ use super::deltas::Position;
 use super::error::RpcError;
 use super::feeds::Feed;
 use super::updates::send_latest;
-use super::{Outcome, TypedApi, decode, required};
+use super::{RpcResult, TypedApi, decode, required};
 use bytes::Bytes;
 use futures_lite::future;
 use nacre_node::reactor::task_calls::{ClientHandle, EncodedMessage};
@@ -50,19 +50,19 @@ struct InstanceRequest {
     lease_ms: u32,
 }
 
-fn parse_name(service: Option<Service>) -> Outcome<RawName> {
+fn parse_name(service: Option<Service>) -> RpcResult<RawName> {
     let Service { namespace, group, name } = required("service", service)?;
     Ok(RawName { namespace, group, service: name })
 }
 
 impl InstanceRequest {
-    async fn read(caller: &Caller<'_>, message: &[u8]) -> Outcome<Self> {
+    async fn extract(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Self> {
         let request = Self::parse(message)?;
         caller.authorize_service(Action::Write, &request.name).await?;
         Ok(request)
     }
 
-    fn parse(message: &[u8]) -> Outcome<Self> {
+    fn parse(message: &[u8]) -> RpcResult<Self> {
         // The requests to deregister, renew and hold have the same fields, except `lease_ms`.
         let request: RegisterInstanceRequest = decode(message)?;
         let name = parse_name(request.service)?;
@@ -83,7 +83,7 @@ impl InstanceRequest {
     }
 
     /// Returns the shard call that registers the instance, and the effective lease in milliseconds.
-    fn registration(self) -> Outcome<(Call, u32)> {
+    fn into_register_call(self) -> RpcResult<(Call, u32)> {
         let instance = self.instance;
         let lease_ms = match self.lease_ms {
             _ if instance.persistent => 0,
@@ -125,7 +125,7 @@ impl InstanceRequest {
 }
 
 /// Converts the reply to an instance write. Persistent instances go through the Raft log.
-fn commit_result(reply: CallResult) -> Outcome<()> {
+fn check_committed(reply: CallResult) -> RpcResult<()> {
     match reply {
         CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
         CallResult::Proposed(Ok(Decision::Rejected(rejection))) => {
@@ -147,50 +147,50 @@ pub enum ReplyEncoder {
 }
 
 impl ReplyEncoder {
-    pub fn message(&self, api: &TypedApi, reply: CallResult) -> Outcome<EncodedMessage> {
+    pub fn encode(&self, api: &TypedApi, reply: CallResult) -> RpcResult<EncodedMessage> {
         match (self, reply) {
             (_, CallResult::Rejected(rejection)) => Err(rejection.into()),
             (Self::Registered { lease_ms }, reply) => {
-                commit_result(reply)?;
+                check_committed(reply)?;
                 Ok(RegisterInstanceResponse { lease_ms: *lease_ms }.encode_to_vec().into())
             }
             (Self::Listed, CallResult::Instances { view, filter }) => {
-                Ok(api.lists.message(&view, &filter)?.into())
+                Ok(api.lists.get_or_encode(&view, &filter)?.into())
             }
             (Self::Listed, other) => Err(unexpected_reply(&other)),
         }
     }
 }
 
-pub fn registration_call(message: &[u8]) -> Outcome<(Call, ReplyEncoder)> {
-    let (call, lease_ms) = InstanceRequest::parse(message)?.registration()?;
+pub fn parse_register_call(message: &[u8]) -> RpcResult<(Call, ReplyEncoder)> {
+    let (call, lease_ms) = InstanceRequest::parse(message)?.into_register_call()?;
     Ok((call, ReplyEncoder::Registered { lease_ms }))
 }
 
-pub async fn register(caller: &Caller<'_>, message: &[u8]) -> Outcome<EncodedMessage> {
-    let (call, lease_ms) = InstanceRequest::read(caller, message).await?.registration()?;
+pub async fn register(caller: &Caller<'_>, message: &[u8]) -> RpcResult<EncodedMessage> {
+    let (call, lease_ms) = InstanceRequest::extract(caller, message).await?.into_register_call()?;
     let reply = caller.api.call_shard(call).await?;
-    ReplyEncoder::Registered { lease_ms }.message(caller.api, reply)
+    ReplyEncoder::Registered { lease_ms }.encode(caller.api, reply)
 }
 
-pub async fn deregister(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let request = InstanceRequest::read(caller, message).await?;
+pub async fn deregister(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
+    let request = InstanceRequest::extract(caller, message).await?;
     let (address, ephemeral) = (request.address(), !request.instance.persistent);
     let call = Call::Deregister { name: request.name, address, ephemeral };
-    commit_result(caller.api.call_shard(call).await?)?;
+    check_committed(caller.api.call_shard(call).await?)?;
     Ok(Vec::new())
 }
 
-pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
-    let request = InstanceRequest::read(caller, message).await?;
-    match heartbeat(caller, &request).await? {
+pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
+    let request = InstanceRequest::extract(caller, message).await?;
+    match send_heartbeat(caller, &request).await? {
         true => Ok(Vec::new()),
         false => Err(RpcError::new(Status::NotFound, "no such instance: register it again")),
     }
 }
 
 /// Returns false if the instance is not registered.
-async fn heartbeat(caller: &Caller<'_>, request: &InstanceRequest) -> Outcome<bool> {
+async fn send_heartbeat(caller: &Caller<'_>, request: &InstanceRequest) -> RpcResult<bool> {
     let call =
         Call::Heartbeat { name: request.name.clone(), address: request.address(), instance: None };
     match caller.api.call_shard(call).await? {
@@ -201,21 +201,25 @@ async fn heartbeat(caller: &Caller<'_>, request: &InstanceRequest) -> Outcome<bo
 }
 
 /// Keeps an instance registered as long as the stream is open.
-pub async fn hold(caller: &Caller<'_>, message: &[u8], client: &ClientHandle) -> Outcome<Vec<u8>> {
-    let request = InstanceRequest::read(caller, message).await?;
+pub async fn hold(
+    caller: &Caller<'_>,
+    message: &[u8],
+    client: &ClientHandle,
+) -> RpcResult<Vec<u8>> {
+    let request = InstanceRequest::extract(caller, message).await?;
     if request.instance.persistent {
         let text = "a persistent instance cannot be held by a stream: use RegisterInstance";
         return Err(RpcError::invalid("instance.persistent", text));
     }
-    let (call, lease_ms) = request.clone().registration()?;
-    commit_result(caller.api.call_shard(call).await?)?;
+    let (call, lease_ms) = request.clone().into_register_call()?;
+    check_committed(caller.api.call_shard(call).await?)?;
     let _held = HoldGuard { caller, request: &request };
     client.push(EncodedMessage::default()).await;
     loop {
         sleep(Duration::from_millis(u64::from(lease_ms / 6))).await;
         // The instance may have been removed while this process was paused, or by another client.
-        if !heartbeat(caller, &request).await? {
-            commit_result(caller.api.call_shard(request.clone().registration()?.0).await?)?;
+        if !send_heartbeat(caller, &request).await? {
+            check_committed(caller.api.call_shard(request.clone().into_register_call()?.0).await?)?;
         }
     }
 }
@@ -242,7 +246,7 @@ fn filter(request: &SubscribeRequest) -> Filter {
     Filter { clusters, healthy_only: request.healthy_only }
 }
 
-pub fn list_call(message: &[u8]) -> Outcome<(Call, ReplyEncoder)> {
+pub fn parse_list_call(message: &[u8]) -> RpcResult<(Call, ReplyEncoder)> {
     let request: QueryInstancesRequest = decode(message)?;
     let name = parse_name(request.service)?;
     let clusters = request.clusters.join(",");
@@ -255,14 +259,14 @@ pub async fn query(
     caller: &Caller<'_>,
     message: &[u8],
     client: &ClientHandle,
-) -> Outcome<EncodedMessage> {
-    let (call, encoder) = list_call(message)?;
+) -> RpcResult<EncodedMessage> {
+    let (call, encoder) = parse_list_call(message)?;
     if let Call::List { name, .. } = &call {
         caller.authorize_service(Action::Read, name).await?;
     }
     // Apply backpressure. The response size is still unknown, so wait only for a stalled client.
     client.ready_with(|| (), |()| None).await;
-    encoder.message(caller.api, caller.api.call_shard(call).await?)
+    encoder.encode(caller.api, caller.api.call_shard(call).await?)
 }
 
 /// The next message for a subscriber: a delta, or else the view's full list.
@@ -277,7 +281,7 @@ pub async fn subscribe(
     caller: &Caller<'_>,
     message: &[u8],
     client: &ClientHandle,
-) -> Outcome<Vec<u8>> {
+) -> RpcResult<Vec<u8>> {
     Box::pin(confirm_current(caller, message)).await?;
     let (feed, filter, mut after, accepts_deltas) = open_feed(caller, message)?;
     let mut subscriber = accepts_deltas.then(|| feed.delta_logs.subscribe(&filter));
@@ -305,7 +309,8 @@ pub async fn subscribe(
         };
         let encode = |Update { view, delta, position }| {
             let is_full = delta.is_none();
-            let message = delta.map_or_else(|| caller.api.lists.message(&view, &filter), Ok)?;
+            let message =
+                delta.map_or_else(|| caller.api.lists.get_or_encode(&view, &filter), Ok)?;
             Ok((message.into(), (view.revision, position, is_full)))
         };
         if let Some((revision, next, is_full)) = send_latest(client, read, encode).await? {
@@ -319,7 +324,7 @@ pub async fn subscribe(
 
 /// Parses a subscribe request. Returns the service's feed, the filter, `after_revision` and
 /// `deltas`.
-fn open_feed(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, u64, bool)> {
+fn open_feed(caller: &Caller<'_>, message: &[u8]) -> RpcResult<(Rc<Feed>, Filter, u64, bool)> {
     let request: SubscribeRequest = decode(message)?;
     let filter = filter(&request);
     let key = validated_key(&parse_name(request.service)?, true)?;
@@ -331,7 +336,7 @@ fn open_feed(caller: &Caller<'_>, message: &[u8]) -> Outcome<(Rc<Feed>, Filter, 
 
 /// Implements `require_current`: waits until this node has applied all committed changes, unless
 /// the service has only ephemeral instances, which do not depend on the Raft log.
-async fn confirm_current(caller: &Caller<'_>, message: &[u8]) -> Outcome<()> {
+async fn confirm_current(caller: &Caller<'_>, message: &[u8]) -> RpcResult<()> {
     let Some(barrier) = &caller.api.read_barrier else { return Ok(()) };
     let request: SubscribeRequest = decode(message)?;
     if !request.require_current {
@@ -352,7 +357,11 @@ async fn confirm_current(caller: &Caller<'_>, message: &[u8]) -> Outcome<()> {
 }
 
 /// Waits until a service has instances again, or until the re-registration period ends.
-async fn wait_for_instances(caller: &Caller<'_>, feed: &Feed, mut empty: Arc<View>) -> Outcome<()> {
+async fn wait_for_instances(
+    caller: &Caller<'_>,
+    feed: &Feed,
+    mut empty: Arc<View>,
+) -> RpcResult<()> {
     let timeout = async {
         sleep(caller.api.redo_window.remaining()).await;
         None
@@ -370,7 +379,7 @@ async fn wait_for_instances(caller: &Caller<'_>, feed: &Feed, mut empty: Arc<Vie
     }
 }
 
-pub async fn list(caller: &Caller<'_>, message: &[u8]) -> Outcome<Vec<u8>> {
+pub async fn list(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let ListServicesRequest { namespace, group, page, page_size } = decode(message)?;
     if page_size > PAGE_SIZE_MAX {
         let text = format!("page_size must be at most {PAGE_SIZE_MAX}");

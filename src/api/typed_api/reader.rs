@@ -65,7 +65,7 @@ impl StreamAccess {
         let mut claims = None;
         reader.epoch = reader.authenticator.identities().load().epoch();
         if reader.namespaces.is_none() && reader.is_restricted() {
-            claims = Some(reader.identify().await?);
+            claims = Some(reader.authenticate().await?);
             reader.user = claims.as_ref().map(|claims| claims.user.clone());
         }
         if reader.authenticator.ext_authz().is_some() {
@@ -83,7 +83,7 @@ impl StreamAccess {
         credentials
     }
 
-    async fn identify(&self) -> Result<Rc<Claims>, RpcError> {
+    async fn authenticate(&self) -> Result<Rc<Claims>, RpcError> {
         Ok(self.authenticator.verify_credentials(&self.credentials(), self.peer).await?)
     }
 

@@ -3,7 +3,7 @@
 //! Nothing is queued: the state is read when the client can receive a message, so a stream that
 //! waits holds no outdated copy, and changes in the meantime are coalesced.
 
-use super::Outcome;
+use super::RpcResult;
 use super::error::RpcError;
 use nacre_node::reactor::task_calls::{ClientHandle, EncodedMessage};
 use nacre_runtime::executor::sleep;
@@ -26,12 +26,12 @@ const RETRIES_MAX: u32 = 2 * STALL_MS / RETRY_MS;
 /// may be called repeatedly.
 pub async fn send_latest<S, T>(
     client: &ClientHandle,
-    mut read: impl FnMut() -> Outcome<Option<(S, usize)>>,
-    mut encode: impl FnMut(S) -> Outcome<(EncodedMessage, T)>,
-) -> Outcome<Option<T>> {
+    mut read: impl FnMut() -> RpcResult<Option<(S, usize)>>,
+    mut encode: impl FnMut(S) -> RpcResult<(EncodedMessage, T)>,
+) -> RpcResult<Option<T>> {
     let mut retries = 0;
     let (message, sent) = loop {
-        let bytes = |state: &Outcome<Option<(S, usize)>>| match state {
+        let bytes = |state: &RpcResult<Option<(S, usize)>>| match state {
             Ok(Some((_, bytes))) => Some(*bytes),
             _ => None,
         };

@@ -34,20 +34,20 @@ impl Api {
                 let has_rollout = |it: &&Arc<StoredChange>| it.change.state.has_rollout();
                 let all: Vec<_> =
                     self.tables.changes().all().filter(has_rollout).cloned().collect();
-                let rounds = all.iter().map(|stored| {
+                let evaluations = all.iter().map(|stored| {
                     let (api, key) = (&self, (term, stored.change.id));
                     let gate = gates.remove(&key);
                     async move { (key, evaluate_rollout(api, &stored.change, gate).await) }
                 });
-                gates = stream::iter(rounds).buffer_unordered(CONCURRENCY).collect().await;
+                gates = stream::iter(evaluations).buffer_unordered(CONCURRENCY).collect().await;
             }
         })
     }
 }
 
 async fn evaluate_rollout(api: &Api, change: &Change, gate: Option<RolloutGate>) -> RolloutGate {
-    let mut observed = survey::cluster_listeners(api, change).await;
-    observed.healthy = survey::healthy_instances(api, change).await.ok();
+    let mut observed = survey::observe_cluster_listeners(api, change).await;
+    observed.healthy = survey::count_healthy_instances(api, change).await.ok();
     let now_ms = api.authenticator.now().tick_ms;
     let mut gate = gate.unwrap_or_else(|| RolloutGate::new(change, now_ms));
     let Some((step, text)) = gate.next_step(change, &observed, now_ms) else { return gate };

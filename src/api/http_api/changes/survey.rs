@@ -45,7 +45,7 @@ pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Valu
     Ok(rows.into())
 }
 
-pub async fn cluster_listeners(api: &Api, change: &Change) -> Observation {
+pub async fn observe_cluster_listeners(api: &Api, change: &Change) -> Observation {
     let query = NodeQuery::ChangeListeners { namespace: change.namespace.clone(), id: change.id };
     let Ok(responses) = query_all(api, &query).await else {
         return Observation { unreachable: vec![local_address(api)], ..Observation::default() };
@@ -66,7 +66,7 @@ pub async fn cluster_listeners(api: &Api, change: &Change) -> Observation {
 
 /// Counts the healthy, enabled instances of the plan's services by address, in every namespace that
 /// reads the change's configs.
-pub async fn healthy_instances(
+pub async fn count_healthy_instances(
     api: &Api,
     change: &Change,
 ) -> Result<BTreeMap<String, u32>, CallError> {

@@ -40,7 +40,7 @@ impl ClientData {
 }
 
 /// Parses `ip:port#true` (a heartbeat or polling client) or `ip:port#false` (persistent instances).
-pub fn parse_id(id: &str) -> Option<(Address, bool)> {
+pub fn parse_client_id(id: &str) -> Option<(Address, bool)> {
     let (endpoint, ephemeral) = id.rsplit_once('#')?;
     let (ip, port) = endpoint.rsplit_once(':')?;
     let address = Address { ip: ip.into(), port: port.parse().ok()? };
@@ -61,7 +61,7 @@ pub fn format_address(row: &SubscriberRow) -> String {
 }
 
 pub async fn find_client(api: &Api, id: &str, version: Version) -> Result<ClientData, CallError> {
-    let data = match parse_id(id) {
+    let data = match parse_client_id(id) {
         Some((address, true)) => {
             let mut rows = Vec::new();
             let mut scan = AddressScan::for_address(address);
@@ -148,7 +148,7 @@ impl AddressScan {
 }
 
 /// Calls `each` for every persistent instance, pausing regularly so that other tasks can run.
-pub async fn for_each_persistent(
+pub async fn for_each_persistent_instance(
     api: &Api,
     mut each: impl FnMut(&ServiceKey, &PersistentInstance) -> Result<(), CallError>,
 ) -> Result<(), CallError> {
@@ -175,7 +175,7 @@ pub async fn for_each_persistent(
 pub async fn count_persistent_clients(api: &Api) -> Result<u64, CallError> {
     let hasher = RandomState::new();
     let mut seen = HashSet::new();
-    for_each_persistent(api, |_, instance| {
+    for_each_persistent_instance(api, |_, instance| {
         seen.insert(hasher.hash_one((instance.host.ip(), instance.host.port())));
         Ok(())
     })
@@ -188,7 +188,7 @@ async fn persistent_instances_at(
     address: &Address,
 ) -> Result<Vec<PublisherRow>, CallError> {
     let mut rows = Vec::new();
-    for_each_persistent(api, |service, instance| {
+    for_each_persistent_instance(api, |service, instance| {
         if instance.host.is_at(&address.ip, address.port) {
             rows.push(PublisherRow {
                 service: service.clone(),
@@ -205,7 +205,7 @@ async fn persistent_instances_at(
 }
 
 /// The instances that a connection publishes, read from the owner core of each of its services.
-pub async fn publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>, CallError> {
+pub async fn fetch_publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>, CallError> {
     // Rows are ordered by service, then by arrival.
     let mut rows = BTreeMap::new();
     let mut from = Some(0);
@@ -260,7 +260,7 @@ pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<SubscriberRow
 }
 
 /// Each connection's ID (blank if it has closed meanwhile) and last activity in Unix ms.
-pub async fn connection_ids(
+pub async fn fetch_connection_ids(
     api: &Api,
     conns: &[ConnKey],
 ) -> Result<HashMap<ConnKey, (String, u64)>, CallError> {
@@ -286,18 +286,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn address_ids_round_trip() {
+    fn address_client_ids_round_trip() {
         for (id, ip, port, ephemeral) in [
             ("10.0.0.1:80#true", "10.0.0.1", 80, true),
             ("[::1]:9#false", "[::1]", 9, false),
             ("host.example:8080#true", "host.example", 8080, true),
         ] {
-            let (address, is_ephemeral) = parse_id(id).expect("a valid client ID");
+            let (address, is_ephemeral) = parse_client_id(id).expect("a valid client ID");
             assert_eq!((&*address.ip, address.port, is_ephemeral), (ip, port, ephemeral));
             assert_eq!(address_client_id(&address, is_ephemeral), id);
         }
         for id in ["1700000000000_127.0.0.1_5", "x#true", "a:b#true", "a:1#maybe", ""] {
-            assert!(parse_id(id).is_none(), "{id}");
+            assert!(parse_client_id(id).is_none(), "{id}");
         }
     }
 }

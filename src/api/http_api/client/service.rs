@@ -41,7 +41,7 @@ impl<'a> AddressFilter<'a> {
 }
 
 pub(super) fn service_key(api: &Api, input: &Input<'_>) -> Result<ServiceKey, CallError> {
-    validated_key(&input.name()?, api.info.config.param_check)
+    validated_key(&input.service_name()?, api.info.config.param_check)
 }
 
 pub async fn list_publishers(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
@@ -67,7 +67,7 @@ pub async fn list_publishers(api: &Api, input: &Input<'_>) -> Result<Document, C
         })
         .collect();
     conns.dedup();
-    let ids = find::connection_ids(api, &conns).await?;
+    let ids = find::fetch_connection_ids(api, &conns).await?;
     let version = input.version;
     let encode = move |row: PublisherRow| {
         let id = match row.client {
@@ -181,7 +181,7 @@ pub async fn readable_services(
     expression: &str,
     name: fn(&ServiceKey) -> &str,
 ) -> Result<ServiceNames, CallError> {
-    let _walking = api.searches.acquire()?;
+    let _permit = api.searches.acquire()?;
     let namespace = input.get("namespaceId");
     let mut by_namespace = BTreeMap::<String, BTreeSet<String>>::new();
     let mut count = 0;
@@ -289,7 +289,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn expression_parts_match_in_order() {
+    fn service_name_matches_wildcard_parts_in_order() {
         for (expression, name, is_match) in [
             ("", "G@@a", true),
             ("a", "G@@bar", true),

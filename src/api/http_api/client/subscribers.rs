@@ -2,7 +2,7 @@
 
 use super::find::format_address;
 use super::service::{may_read, query_subscribers, service_key};
-use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_one};
+use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_node};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, Outcome, response, unexpected_reply};
@@ -47,7 +47,7 @@ impl SubscriberQuery {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Page {
+pub struct SubscriberPage {
     count: u64,
     rows: Vec<Subscriber>,
 }
@@ -107,11 +107,11 @@ impl Subscriber {
 
 /// One page of a service's subscribers. v1 matches the group and service name as substrings.
 pub async fn list_subscribers(api: &Api, input: &Input<'_>) -> Outcome {
-    let _walking = api.searches.acquire()?;
+    let _permit = api.searches.acquire()?;
     let key = service_key(api, input)?;
     let aggregate = input.flag("aggregation")?.unwrap_or(true);
     let default_size = if input.version == Version::V1 { PAGE_SIZE_MAX } else { 100 };
-    let (page_no, page_size) = input.page(default_size, PAGE_SIZE_MAX)?;
+    let (page_no, page_size) = input.paging(default_size, PAGE_SIZE_MAX)?;
     let (page_no, page_size) = (page_no.max(1), page_size.max(1));
     let search = SubscriberQuery {
         // Without permission to read the whole namespace, only the named service is searched.
@@ -141,21 +141,21 @@ async fn cluster_page(
     search: &SubscriberQuery,
     from: u64,
     size: usize,
-) -> Result<Page, CallError> {
+) -> Result<SubscriberPage, CallError> {
     let members = api.info.members.snapshot();
     let mut members: Vec<_> = members.iter().collect();
     members.sort_unstable_by_key(|member| &member.address);
     if members.is_empty() {
         return local_page(api, search, from, size).await;
     }
-    let mut all = Page::default();
+    let mut all = SubscriberPage::default();
     for member in members {
         let (from, rows) = (from.saturating_sub(all.count), size - all.rows.len());
         let page = if member.status == MemberStatus::Local {
             local_page(api, search, from, rows).await?
         } else {
             let query = NodeQuery::Subscribers { of: search.clone(), from, rows };
-            let reply = query_one(api, member, &query).await;
+            let reply = query_node(api, member, &query).await;
             reply.and_then(|page| serde_json::from_value(page).ok()).unwrap_or_default()
         };
         all.count += page.count;
@@ -170,7 +170,7 @@ pub async fn local_page(
     search: &SubscriberQuery,
     from: u64,
     size: usize,
-) -> Result<Page, CallError> {
+) -> Result<SubscriberPage, CallError> {
     let filter = search.filter()?;
     let mut counts = Vec::new();
     for core in api.core_query.cores() {
@@ -192,7 +192,7 @@ pub async fn local_page(
             at = next;
         }
     }
-    Ok(Page { count: all, rows })
+    Ok(SubscriberPage { count: all, rows })
 }
 
 async fn count_subscribers(
@@ -219,7 +219,7 @@ async fn deduplicated_page(
     filter: &ServiceFilter,
     from: u64,
     size: usize,
-) -> Result<Page, CallError> {
+) -> Result<SubscriberPage, CallError> {
     let (mut seen, mut rows) = (HashSet::new(), Vec::new());
     for core in api.core_query.cores() {
         let mut at = Some(Cursor::default());
@@ -237,5 +237,5 @@ async fn deduplicated_page(
             at = next;
         }
     }
-    Ok(Page { count: seen.len() as u64, rows })
+    Ok(SubscriberPage { count: seen.len() as u64, rows })
 }

@@ -181,7 +181,7 @@ impl<I: Iterator<Item = Item> + Clone> ArchiveWriter<I> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-struct Entry {
+struct ZipEntry {
     /// The name as stored in the zip.
     name: String,
     /// The file's text, or why it cannot be decoded.
@@ -189,7 +189,7 @@ struct Entry {
 }
 
 /// Files by path, with slashes even if the zip has backslashes.
-type Entries = BTreeMap<String, Entry>;
+type Entries = BTreeMap<String, ZipEntry>;
 
 /// Reads an archive. Without `allow_old`, only [`MetadataFormat::New`] is accepted.
 pub fn unpack(bytes: &[u8], allow_old: bool) -> Result<UnpackedArchive, ArchiveError> {
@@ -211,7 +211,7 @@ pub fn unpack(bytes: &[u8], allow_old: bool) -> Result<UnpackedArchive, ArchiveE
     let applications = text_of(OLD_METADATA).transpose()?.unwrap_or_default();
     let applications = metadata::parse_app_names(&applications)?;
     let mut unpacked = UnpackedArchive::default();
-    for (path, Entry { name, text }) in entries {
+    for (path, ZipEntry { name, text }) in entries {
         let named = || split_path(&path).ok_or_else(|| INVALID_PATH.to_owned());
         match text.and_then(|content| Ok((content, named()?))) {
             Err(reason) => {
@@ -245,8 +245,8 @@ fn join_with_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchiv
             Some(entry) if split_path(&path).is_none() => {
                 (entry.name, INVALID_PATH.to_owned(), None)
             }
-            Some(Entry { name, text: Err(reason) }) => (name, reason, None),
-            Some(Entry { text: Ok(content), .. }) => {
+            Some(ZipEntry { name, text: Err(reason) }) => (name, reason, None),
+            Some(ZipEntry { text: Ok(content), .. }) => {
                 item.content = content;
                 unpacked.items.push(item);
                 continue;
@@ -258,7 +258,7 @@ fn join_with_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchiv
         };
         unpacked.unrecognized.push(UnrecognizedEntry { name, reason, missing_from: missing });
     }
-    let unlisted = |Entry { name, .. }| UnrecognizedEntry {
+    let unlisted = |ZipEntry { name, .. }| UnrecognizedEntry {
         // As in Nacos, entries nested deeper than configs are reported by name only.
         missing_from: split_path(&name).map(|_| MissingFrom::Metadata),
         reason: format!("not listed in {METADATA}"),
@@ -364,7 +364,7 @@ fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
             Ok(_) => into_text(content),
         };
         let path = path.trim_start_matches("./").to_owned();
-        entries.insert(path, Entry { name, text });
+        entries.insert(path, ZipEntry { name, text });
     }
     Ok(entries)
 }

@@ -120,7 +120,7 @@ pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
 }
 
 pub(super) async fn apply_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let result = submit(api, input).await;
+    let result = submit_batch(api, input).await;
     if matches!(&result, Err(HandlerError::Rejected(error)) if error.reason == ErrorKind::TooLarge)
     {
         api.metrics.0.inc(Counter::LimitConfigBatch);
@@ -128,11 +128,11 @@ pub(super) async fn apply_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     result
 }
 
-async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
+async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     let namespace = namespace(input);
     if input.body.is_empty() {
         // With an empty body, authorize the resource in the parameters, as other routes do.
-        authorize(api, input, [&input.text("groupName"), &input.text("dataId")]).await?;
+        authorize(api, input, [&input.string("groupName"), &input.string("dataId")]).await?;
     }
     let dry_run = match input.form.get("dryRun") {
         None | Some("false") => false,
@@ -149,7 +149,7 @@ async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult {
     audit::describe(operation, format!("namespace/{namespace}"), format!("items={}", items.len()));
     let mut batch = BatchRequest {
         namespace: namespace.to_owned(),
-        source: input.text("source"),
+        source: input.string("source"),
         apply: apply.map(ApplyLogEntry::into_request).transpose()?,
         dry_run,
         items: items.into_iter().map(|item| item.into_request(namespace)).collect(),
@@ -188,7 +188,7 @@ async fn authorize(
         if let Some(request) = audit::current() {
             request.set_authorization(&write_source(input).user, &resource, Some(denial));
         }
-        let rejection = identity::denial_rejection(denial);
+        let rejection = identity::denial_to_error(denial);
         let text = format!("failed to write {group:.128}/{name:.256}: {}", rejection.text);
         CallError::new(rejection.reason, rejection.code, text).into()
     })
@@ -215,7 +215,7 @@ pub(super) async fn get_baselines(api: &Api, input: &Input<'_>) -> HandlerResult
         }
     })
     .await;
-    let log = all.applies.get(&*input.text("source")).into_iter().flat_map(|log| log.iter());
+    let log = all.applies.get(&*input.string("source")).into_iter().flat_map(|log| log.iter());
     let applies = log.filter(|apply| apply.overlaps(group.unwrap_or_default())).map(|apply| {
         let applies::ApplyLogEntry { number, group, digest, revision } = apply;
         json!({ "number": number, "group": group, "digest": digest.to_hex(), "revision": revision })

@@ -18,7 +18,7 @@ use nacre_shards::validate::read::check_ready;
 use nacre_transport::http1::date::iso_date;
 use serde_json::json;
 
-const NAME_UNITS_MAX: usize = 128;
+const NAME_UTF16_UNITS_MAX: usize = 128;
 
 /// Nacos' defaults, shown if neither a quota nor a setting exists.
 const DEFAULT_QUOTA: u32 = 200;
@@ -37,7 +37,7 @@ fn quota_target<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str),
             return Err(CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text).into());
         }
     };
-    if subject.1.encode_utf16().count() > NAME_UNITS_MAX {
+    if subject.1.encode_utf16().count() > NAME_UTF16_UNITS_MAX {
         return Err(CallError::invalid("the name is too long").into());
     }
     let parts = [Some("any"), group.or(Some("any")), namespace];
@@ -45,7 +45,7 @@ fn quota_target<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str),
     Ok(subject)
 }
 
-async fn stored_capacity(api: &Api, scope: Scope, id: &str) -> Result<Option<Capacity>, CallError> {
+async fn load_capacity(api: &Api, scope: Scope, id: &str) -> Result<Option<Capacity>, CallError> {
     match query_state(api, StateQuery::Capacity { scope, id: id.into() }).await? {
         StateReply::Capacity(capacity) => Ok(capacity),
         _ => Err(crate::http_api::unexpected_reply()),
@@ -55,7 +55,7 @@ async fn stored_capacity(api: &Api, scope: Scope, id: &str) -> Result<Option<Cap
 /// Returns the quota and its usage. A stored 0 means the default, which is returned instead.
 pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (scope, id) = quota_target(api, input)?;
-    let capacity = stored_capacity(api, scope, id).await?;
+    let capacity = load_capacity(api, scope, id).await?;
     let sizes = capacity.map(|capacity| capacity.limits).unwrap_or_default();
     check_ready(&api.tables)?;
     let usage = [api.tables.names(), api.tables.internal_names()].map(|names| match scope {
@@ -87,7 +87,7 @@ pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
 pub async fn set_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (scope, id) = quota_target(api, input)?;
     let mut sizes =
-        stored_capacity(api, scope, id).await?.map(|stored| stored.limits).unwrap_or_default();
+        load_capacity(api, scope, id).await?.map(|stored| stored.limits).unwrap_or_default();
     let CapacityLimits { quota, content_bytes, aggregate_count, aggregate_bytes } = &mut sizes;
     let mut has_value = false;
     for (name, size) in [

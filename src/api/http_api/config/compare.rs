@@ -52,8 +52,8 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     let group = input.get("groupName").map(|group| group.trim().to_owned());
     let _searching = api.searches.acquire()?;
     let comparison = Comparison { tables: api.tables.clone(), reader, namespaces, group, rows_max };
-    let result = jobs::run("search", move || comparison.run(from)).await??;
-    Ok(response::result(result.to_string().as_bytes()))
+    let result = jobs::run("search", move || comparison.compare_page(from)).await??;
+    Ok(response::ok_envelope(result.to_string().as_bytes()))
 }
 
 struct NameCursor<'a> {
@@ -92,7 +92,7 @@ impl Comparison {
         side
     }
 
-    fn run(&self, from: Option<(String, String)>) -> Result<Value, CallError> {
+    fn compare_page(&self, from: Option<(String, String)>) -> Result<Value, CallError> {
         let names = self.tables.names();
         let [mut left, mut right] = [0, 1].map(|at| self.open_cursor(&names, at, from.as_ref()));
         let (mut rows, mut same, mut next) = (Vec::new(), 0, None);

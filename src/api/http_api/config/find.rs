@@ -51,7 +51,7 @@ struct Search {
 }
 
 /// Returns one page of a case-insensitive search.
-pub async fn find(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn find_in_all_namespaces(api: &Api, input: &Input<'_>) -> HandlerResult {
     let text = input.required("text")?.trim().to_ascii_lowercase();
     let in_contents = input.flag("contents")?.unwrap_or(false);
     let (_, rows_max) = page_params(input)?;
@@ -67,7 +67,7 @@ pub async fn find(api: &Api, input: &Input<'_>) -> HandlerResult {
     let _searching = api.searches.acquire()?;
     let tables = api.tables.clone();
     let search = Search { tables, reader, namespace, text, in_contents, rows_max };
-    let mut result = jobs::run("search", move || search.run(from)).await??;
+    let mut result = jobs::run("search", move || search.search_page(from)).await??;
     result["servicesTruncated"] = (services.len() > rows_max).into();
     let row = |service: &ServiceKey| {
         json!({
@@ -113,7 +113,7 @@ async fn find_services(
         }
     }
     let mut results = Vec::new();
-    for namespace in namespaces.iter().filter(|id| reader.may_read_in(id)) {
+    for namespace in namespaces.iter().filter(|id| reader.may_read_namespace(id)) {
         let name = RawName {
             namespace: namespace.to_string(),
             group: String::new(),
@@ -142,7 +142,7 @@ async fn find_services(
 }
 
 impl Search {
-    fn run(&self, from: Option<SearchCursor>) -> Result<Value, CallError> {
+    fn search_page(&self, from: Option<SearchCursor>) -> Result<Value, CallError> {
         let names = self.tables.names();
         let all = match &self.namespace {
             _ if !self.tables.modules().local().serves(Module::Config) => 0..0,

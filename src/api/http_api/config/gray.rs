@@ -1,6 +1,6 @@
 //! Named gray releases, the beta variant (created by `betaIps`), and config details.
 
-use super::write::{map_comment_error, publish_request, send_remove};
+use super::write::{map_comment_error, parse_publish, send_remove};
 use super::{
     HandlerError, HandlerResult, NameParams, commit_result, config_not_found, render,
     success_response, write_source,
@@ -38,7 +38,7 @@ pub fn get_config_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
         return match input.version {
             Version::V1 => Ok(reply::json(StatusCode::OK, "")),
             _ if input.path.contains("/v3/console/") && input.agent != "nacre-cli" => {
-                Ok(response::result(b"null"))
+                Ok(response::ok_envelope(b"null"))
             }
             _ => Err(config_not_found().into()),
         };
@@ -52,7 +52,7 @@ pub fn get_config_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
             if let Some(id) = api.tables.changes().rollout_id(name) {
                 more["rollout"] = id.into();
             }
-            let json = render::merge_fields(render::detail_info(name, formal), more);
+            let json = render::merge_fields(render::detail_info_json(name, formal), more);
             render::detail_with_content(json, name.data_id, formal)?
         }
         _ => {
@@ -94,10 +94,10 @@ pub fn get_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Ok(result.into_reply(input.deadline)?);
     }
     if beta.is_none() && input.path.contains("/v3/console/") {
-        return Ok(response::result(b"null"));
+        return Ok(response::ok_envelope(b"null"));
     }
     let (name, beta) = beta.ok_or_else(config_not_found)?;
-    Ok(render::gray_info(name, beta)?.into_reply(input.deadline)?)
+    Ok(render::gray_info_document(name, beta)?.into_reply(input.deadline)?)
 }
 
 /// Removes the beta variant; succeeds if there is none (`config.md` 20).
@@ -113,7 +113,7 @@ pub async fn stop_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
     })
 }
 
-pub fn query(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub fn get_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = requested_entry(api, input)?;
     let name = gray_name(input)?;
     let release = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(name)?)));
@@ -124,11 +124,11 @@ pub fn query(api: &Api, input: &Input<'_>) -> HandlerResult {
             "Config gray version not found.",
         )
     })?;
-    Ok(render::gray_info(config, gray)?.into_reply(input.deadline)?)
+    Ok(render::gray_info_document(config, gray)?.into_reply(input.deadline)?)
 }
 
-pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let mut request = publish_request(input)?;
+pub async fn publish_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let mut request = parse_publish(input)?;
     // Drop `tag` and `betaIps`, because only the gray rule may select the variant.
     request.addition.0.retain(|(key, _)| !matches!(key.as_str(), "tag" | "betaIps"));
     let name = gray_name(input)?;
@@ -156,7 +156,7 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 /// Removes a named gray release; succeeds if there is none.
-pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn remove_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = requested_entry(api, input)?;
     let name = gray_name(input)?;
     // `RemoveGray` would also remove a tag variant of this name, so skip the call in that case.

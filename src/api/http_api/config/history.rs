@@ -32,20 +32,20 @@ const RECENT_ROWS_MAX: usize = 20_000;
 const TRUNCATED_HEADER: HeaderName = HeaderName::from_static("nacre-truncated");
 
 /// Handles v1 history queries: returns a page if `search=accurate`, otherwise a single row.
-pub async fn list_or_row_v1(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn get_history_v1(api: &Api, input: &Input<'_>) -> HandlerResult {
     match input.get("search") {
-        Some("accurate") => list(api, input).await,
+        Some("accurate") => list_history(api, input).await,
         _ => get_row(api, input).await,
     }
 }
 
 /// One page of a config's history, newest first, without contents.
-pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn list_history(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = config_key_param(api, input)?;
     let (number, size) = page_params(input)?;
-    match read(api, input, StateQuery::Page { key, number, size }).await? {
+    match query_history(api, input, StateQuery::Page { key, number, size }).await? {
         StateReply::Page { total, rows } => {
-            let items = rows.iter().map(|row| render::history_row(input, row)).collect();
+            let items = rows.iter().map(|row| render::history_row_json(input, row)).collect();
             let page = page_json(total, number, size, items);
             Ok(response::versioned_json(input.version, page.to_string().into()))
         }
@@ -74,16 +74,16 @@ pub async fn list_recent_changes(api: &Api, input: &Input<'_>) -> HandlerResult 
             && reader.may_read_config(&row.key)
             && (!deleted || row.gray.is_none() && !exists() && seen.insert(row.key.clone()))
     };
-    let (mut items, mut rest, mut read) = (Vec::new(), OlderRows::Before(u64::MAX), 0);
+    let (mut items, mut rest, mut scanned) = (Vec::new(), OlderRows::Before(u64::MAX), 0);
     while let OlderRows::Before(before) = rest
         && items.len() < size
-        && read < RECENT_ROWS_MAX
+        && scanned < RECENT_ROWS_MAX
     {
         let namespace = namespace.into();
-        let size = if read == 0 { size } else { SCAN_PAGE_SIZE };
+        let size = if scanned == 0 { size } else { SCAN_PAGE_SIZE };
         match query_state(api, StateQuery::Recent { namespace, deleted, before, size }).await? {
             StateReply::Recent { rows, rest: older } => {
-                (rest, read) = (older, read + rows.len());
+                (rest, scanned) = (older, scanned + rows.len());
                 items.extend(rows.into_iter().filter(&mut is_listed));
             }
             other => return Err(unexpected_state_reply(&other)),
@@ -91,7 +91,8 @@ pub async fn list_recent_changes(api: &Api, input: &Input<'_>) -> HandlerResult 
     }
     let is_truncated = items.len() < size && rest != OlderRows::None;
     let mut rendered = Vec::new();
-    for_each(items.iter().take(size), |row| rendered.push(render::history_row(input, row))).await;
+    for_each(items.iter().take(size), |row| rendered.push(render::history_row_json(input, row)))
+        .await;
     let reply = Value::Array(rendered).into_outcome(input)?;
     Ok(if is_truncated { reply::with_header(reply, TRUNCATED_HEADER, "true") } else { reply })
 }
@@ -99,29 +100,30 @@ pub async fn list_recent_changes(api: &Api, input: &Input<'_>) -> HandlerResult 
 pub async fn get_row(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = config_key_param(api, input)?;
     let number = id_param(input, "nid")?;
-    row_response(input, read(api, input, StateQuery::Row { key, number }).await?, number)
+    row_response(input, query_history(api, input, StateQuery::Row { key, number }).await?, number)
 }
 
 /// One change, with the state before and after it (`ConfigHistoryInfoDetail`).
 pub async fn get_change_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = config_key_param(api, input)?;
     let number = id_param(input, "nid")?;
-    let mut row = match read(api, input, StateQuery::Row { key: key.clone(), number }).await? {
-        StateReply::Row(Some(row)) => row,
-        other => return row_response(input, other, number),
-    };
-    let state = Some(render::take_state(&mut row)?);
+    let mut row =
+        match query_history(api, input, StateQuery::Row { key: key.clone(), number }).await? {
+            StateReply::Row(Some(row)) => row,
+            other => return row_response(input, other, number),
+        };
+    let state = Some(render::take_config_state(&mut row)?);
     let (before, after) = match row.operation {
         Operation::Insert => (None, state),
         Operation::Delete => (state, None),
-        Operation::Update => (state, state_after(api, &key, &row).await?),
+        Operation::Update => (state, state_after_update(api, &key, &row).await?),
     };
     Ok(render::change_document(input, &row, before, after).into_reply(input.deadline)?)
 }
 
 /// Returns the config's state after an update. A history row stores the state before its change, so
 /// the result comes from the variant's next row, or from the current config.
-async fn state_after(
+async fn state_after_update(
     api: &Api,
     key: &ConfigKey,
     row: &HistoryRow,
@@ -141,7 +143,7 @@ async fn state_after(
     }
     if let Some(number) = next {
         return match query_state(api, StateQuery::Row { key: key.clone(), number }).await? {
-            StateReply::Row(Some(mut next)) => Ok(Some(render::take_state(&mut next)?)),
+            StateReply::Row(Some(mut next)) => Ok(Some(render::take_config_state(&mut next)?)),
             _ => Ok(None),
         };
     }
@@ -156,7 +158,7 @@ async fn state_after(
 pub async fn get_previous_version(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = config_key_param(api, input)?;
     let id = id_param(input, "id")?;
-    row_response(input, read(api, input, StateQuery::Previous { key, id }).await?, id)
+    row_response(input, query_history(api, input, StateQuery::Previous { key, id }).await?, id)
 }
 
 fn row_response(input: &Input<'_>, state: StateReply, id: u64) -> HandlerResult {
@@ -168,7 +170,7 @@ fn row_response(input: &Input<'_>, state: StateReply, id: u64) -> HandlerResult 
         StateReply::Row(None) if input.version == Version::V1 => {
             Ok(reply::json(StatusCode::OK, ""))
         }
-        StateReply::Row(None) if input.version == Version::V2 => Ok(response::result(b"null")),
+        StateReply::Row(None) if input.version == Version::V2 => Ok(response::ok_envelope(b"null")),
         StateReply::Row(None) => {
             let text = format!("certain config history for nid = {id} not exist");
             Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text).into())
@@ -192,7 +194,7 @@ fn id_param(input: &Input<'_>, name: &str) -> Result<u64, HandlerError> {
 /// Queries the history of a config on behalf of the caller. Only administrators can read the
 /// history of an AI registry projection: a row outlives its resource and does not record whether it
 /// was private.
-pub async fn read(
+pub async fn query_history(
     api: &Api,
     input: &Input<'_>,
     query: StateQuery,

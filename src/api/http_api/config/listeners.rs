@@ -4,7 +4,7 @@
 use super::search::namespace;
 use super::{HandlerError, HandlerResult, NameParams, required_param};
 use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_all};
-use crate::http_api::console_api::{WatchKind, cluster_delivery};
+use crate::http_api::console_api::{WatchKind, query_delivery};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
@@ -19,7 +19,7 @@ use nacre_shards::validate;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-pub async fn config_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn list_config_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     let name = [name.namespace, name.group, name.data_id].map(str::to_owned);
@@ -33,11 +33,11 @@ pub async fn get_delivery_status(api: &Api, input: &Input<'_>) -> HandlerResult 
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     let parts = [name.namespace, name.group, name.data_id];
     let with_polls = input.flag("outdatedPolls")?.unwrap_or(false);
-    Ok(cluster_delivery(api, WatchKind::Config, parts, with_polls).await?)
+    Ok(query_delivery(api, WatchKind::Config, parts, with_polls).await?)
 }
 
 /// The configs that an address listens to: in one namespace, or with `all` in every one.
-pub async fn client_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn list_listened_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let ip = required_param(input, "ip", input.get("ip"))?.trim();
     let all = input.flag("all")?.unwrap_or(false);
     let (requested, mut listeners) = (namespace(input), Map::new());

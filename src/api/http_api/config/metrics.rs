@@ -24,7 +24,7 @@ struct MetricResponse {
 }
 
 /// Merges the metrics of all clients at an address, keeping one value per metric name.
-pub async fn client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn collect_client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
     let client_ip = required_param(input, "ip", input.get("ip"))?.trim().into();
     let config = match input.get("dataId").is_some_and(|data_id| !is_blank(data_id)) {
         true => Some(client_config_key(api, input)?),
@@ -48,7 +48,7 @@ pub async fn client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
     }
     let json = Value::Object(metrics).to_string();
     Ok(match input.version {
-        Version::V3 => response::result(json.as_bytes()),
+        Version::V3 => response::ok_envelope(json.as_bytes()),
         Version::V1 | Version::V2 => reply::json(StatusCode::OK, json),
     })
 }

@@ -4,11 +4,13 @@
 //! deadline is extended accordingly. Read permission is checked for each config. A denied poll gets
 //! its response after a second.
 
-use super::{HandlerError, HandlerResult, format_rejection, with_no_cache};
+use super::{HandlerError, HandlerResult, add_v1_error_prefix, with_no_cache};
 use crate::http_api::input::Input;
 use crate::http_api::instance::require_quorum;
 use crate::http_api::permissions::origin;
-use crate::http_api::{Api, CallError, POLL_GRACE_SECONDS, REJECT_DELAY, Reply, identity, reject};
+use crate::http_api::{
+    Api, CallError, POLL_GRACE_SECONDS, REJECT_DELAY, Reply, delayed_error_reply, identity,
+};
 use futures_lite::future;
 use futures_util::FutureExt;
 use nacre_node::hooks::encryption;
@@ -59,8 +61,9 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         let seconds = u16::try_from(hold_ms.div_ceil(1_000)).unwrap_or(u16::MAX);
         deadline.extend_to(seconds.saturating_add(POLL_GRACE_SECONDS));
     }
-    let open = || api.info.metrics.connections() + api.info.metrics.gauge(Gauge::LongPolls);
-    if hold_ms.is_some() && !api.info.limits.admits(open) {
+    let open_connections =
+        || api.info.metrics.connections() + api.info.metrics.gauge(Gauge::LongPolls);
+    if hold_ms.is_some() && !api.info.limits.admits(open_connections) {
         return Err(CallError::busy("too many connections and long polls").into());
     }
     let poll = Box::new(Poll {
@@ -89,7 +92,7 @@ fn defer_poll(api: Api, poll: Box<Poll>, input: &Input<'_>) -> Reply {
         let user = claims.as_ref().map(|claims| &claims.user);
         match wait_for_changes(&api, poll, user, needs_quorum).await {
             Ok(changed) => close_if_stopping(&api, long_poll_response(&changed)),
-            Err(error) => reject(format_rejection(error, version), version).await,
+            Err(error) => delayed_error_reply(add_v1_error_prefix(error, version), version).await,
         }
     })
 }
@@ -103,7 +106,7 @@ async fn wait_for_changes(
 ) -> Result<Vec<ChangedConfig>, CallError> {
     let call = Call::Config(ConfigCall::Poll(poll));
     let revoked = api.authenticator.wait_until_revoked(user);
-    let revoked = revoked.map(|denial| CallResult::Rejected(identity::denial_rejection(denial)));
+    let revoked = revoked.map(|denial| CallResult::Rejected(identity::denial_to_error(denial)));
     let pending = api.shard_client.call_cancellable(call, Call::Config(ConfigCall::CancelPoll));
     let mut changed = match future::or(pending, revoked).await {
         CallResult::Changed(changed) => changed,

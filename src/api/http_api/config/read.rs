@@ -23,7 +23,7 @@ pub const NOT_FOUND_MESSAGE: &str = "config data not exist";
 pub fn get_content(api: &Api, input: &Input<'_>) -> HandlerResult {
     let lookup = find_config(api, input)?;
     let Some(variant) = lookup.variant() else {
-        return Ok(not_found(&lookup, input));
+        return Ok(not_found_response(&lookup, input));
     };
     let reply = match input.version {
         Version::V1 => {
@@ -42,7 +42,7 @@ pub fn get_content(api: &Api, input: &Input<'_>) -> HandlerResult {
 
 /// Returns the fields of the gRPC query response in an envelope. A missing config has HTTP status
 /// 200 and an error code.
-pub fn client_query(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub fn query_config_v3(api: &Api, input: &Input<'_>) -> HandlerResult {
     let lookup = find_config(api, input)?;
     let Some(variant) = lookup.variant() else {
         let error = config_not_found();
@@ -90,7 +90,7 @@ fn find_config(api: &Api, input: &Input<'_>) -> Result<ReadResult, super::Handle
     Ok(validate::read::find_variant(&api.tables, &api.info.config, &params)?)
 }
 
-fn not_found(lookup: &ReadResult, input: &Input<'_>) -> Reply {
+fn not_found_response(lookup: &ReadResult, input: &Input<'_>) -> Reply {
     let mut reply = match input.version {
         // Nacos ends this message with a line break.
         Version::V1 => reply::text(StatusCode::NOT_FOUND, format!("{NOT_FOUND_MESSAGE}\n")),

@@ -20,7 +20,7 @@ impl ReadAccess {
         Self { granted, namespaces: input.namespace_access.clone() }
     }
 
-    pub fn may_read_in(&self, namespace: &str) -> bool {
+    pub fn may_read_namespace(&self, namespace: &str) -> bool {
         self.namespaces.may_read_in(namespace)
             && self.granted.as_ref().is_none_or(|granted| granted.may_read_namespace(namespace))
     }
@@ -30,7 +30,7 @@ impl ReadAccess {
         input: &Input<'_>,
         namespace: &str,
     ) -> Result<(), HandlerError> {
-        if self.may_read_in(namespace) {
+        if self.may_read_namespace(namespace) {
             return Ok(());
         }
         Err(HandlerError::Response(Box::new(identity::denial_reply(Denial::Forbidden, input.path))))

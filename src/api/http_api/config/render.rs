@@ -109,7 +109,7 @@ pub fn advanced_info_json(variant: &Variant) -> Value {
 }
 
 /// Encodes Nacos' v3 `ConfigBasicInfo`.
-pub fn basic_info(name: ConfigName<'_>, variant: &Variant) -> Value {
+pub fn basic_info_json(name: ConfigName<'_>, variant: &Variant) -> Value {
     let details = variant.details();
     let mut json = json!({
         "id": variant.id.to_string(),
@@ -130,7 +130,7 @@ pub fn basic_info(name: ConfigName<'_>, variant: &Variant) -> Value {
 }
 
 /// Encodes Nacos' v3 `ConfigDetailInfo`, without the content.
-pub fn detail_info(name: ConfigName<'_>, variant: &Variant) -> Value {
+pub fn detail_info_json(name: ConfigName<'_>, variant: &Variant) -> Value {
     let details = variant.details();
     let more = json!({
         "desc": details.description,
@@ -143,7 +143,7 @@ pub fn detail_info(name: ConfigName<'_>, variant: &Variant) -> Value {
         "effect": details.effect,
         "schema": details.schema,
     });
-    merge_fields(basic_info(name, variant), more)
+    merge_fields(basic_info_json(name, variant), more)
 }
 
 pub fn gray_names(entry: &Entry) -> Vec<&str> {
@@ -151,7 +151,7 @@ pub fn gray_names(entry: &Entry) -> Vec<&str> {
 }
 
 /// Encodes Nacos' v3 `ConfigGrayInfo` inside the response envelope.
-pub fn gray_info(name: ConfigName<'_>, gray: &Gray) -> Result<Document, CallError> {
+pub fn gray_info_document(name: ConfigName<'_>, gray: &Gray) -> Result<Document, CallError> {
     let rule = gray.rule();
     let rule = json!({
         "type": rule.kind.name(),
@@ -160,7 +160,7 @@ pub fn gray_info(name: ConfigName<'_>, gray: &Gray) -> Result<Document, CallErro
         "priority": rule.priority,
     });
     let more = json!({ "grayName": gray.name, "grayRule": rule.to_string() });
-    let fields = merge_fields(detail_info(name, &gray.variant), more);
+    let fields = merge_fields(detail_info_json(name, &gray.variant), more);
     Ok(detail_with_content(fields, name.data_id, &gray.variant)?.in_envelope())
 }
 
@@ -175,13 +175,13 @@ pub fn name_and_formal_variant(entry: &Entry) -> Option<(ConfigName<'_>, &Varian
     Some((entry.key.name(), entry.formal.as_ref()?))
 }
 
-pub fn history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
+pub fn history_row_json(input: &Input<'_>, row: &HistoryRow) -> Value {
     with_comment(nacos_history_row(input, row), row)
 }
 
 pub fn history_document(input: &Input<'_>, mut row: HistoryRow) -> Result<Document, CallError> {
-    let state = take_state(&mut row)?;
-    let mut json = history_row(input, &row);
+    let state = take_config_state(&mut row)?;
+    let mut json = history_row_json(input, &row);
     if input.version == Version::V3 {
         json["encryptedDataKey"] = state.data_key.into();
         json["grayName"] = row.gray.as_ref().map(|gray| &*gray.name).into();
@@ -271,20 +271,20 @@ pub struct ConfigState {
 }
 
 /// Moves the content out of a history row, and decrypts it.
-pub fn take_state(row: &mut HistoryRow) -> Result<ConfigState, CallError> {
+pub fn take_config_state(row: &mut HistoryRow) -> Result<ConfigState, CallError> {
     let stored = row.content.take().unwrap_or_default();
     let (data_id, details) = (row.key.name().data_id, row.details.unpack());
-    new_state(data_id, &details, row.md5, stored, row_ext_info(row))
+    new_config_state(data_id, &details, row.md5, stored, row_ext_info(row))
 }
 
 pub fn current_state(data_id: &str, variant: &Variant) -> Result<ConfigState, CallError> {
     let stored = memory::reserve_copies(variant.escaped.len(), 2)
         .map(|_reservation| variant.content().into_owned())?;
     let details = variant.details();
-    new_state(data_id, &details, variant.md5, stored, current_ext_info(&details))
+    new_config_state(data_id, &details, variant.md5, stored, current_ext_info(&details))
 }
 
-fn new_state(
+fn new_config_state(
     data_id: &str,
     details: &Details<'_>,
     md5: Md5,

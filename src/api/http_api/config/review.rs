@@ -5,7 +5,7 @@
 
 mod changes;
 
-use super::history::{query_state, read};
+use super::history::{query_history, query_state};
 use super::{HandlerResult, NameParams, render, required_param};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, response};
@@ -28,7 +28,7 @@ const HISTORY_SEARCH_MAX: usize = 500;
 
 /// Limits on the count and total size of the distinct formal versions read when promoting a gray
 /// release. Beyond either limit, every change in the release is a conflict.
-const REPLACED_MAX: usize = 32;
+const REPLACED_VERSIONS_MAX: usize = 32;
 const REPLACED_BYTES_MAX: usize = 4 * TEXT_BYTES_MAX;
 
 /// The merge base, and the versions between it and the published one.
@@ -55,7 +55,7 @@ struct ReviewInput {
 /// Handles a review. If `before` is given, `content` is compared with it instead of the published
 /// text. The merge base is the text `base`, the version `baseMd5`, or the version at the start of
 /// the gray release `grayName`.
-pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn review_publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
     let content = input.form.get("content");
@@ -73,7 +73,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
         deleted = versions.first().filter(|_| entry.is_none()).map_or(Value::Null, deletion_json);
         let base_row = base_md5.and_then(|md5| versions.iter().find(|row| row.md5.eq_hex(md5)));
         if let (Some(base_row), true) = (base_row, entry.is_some()) {
-            base = history_content(api, &key, base_row.number).await?.map(MergeBase::new);
+            base = load_history_content(api, &key, base_row.number).await?.map(MergeBase::new);
         }
     }
     if let (Some(name), Some(entry)) = (input.get("grayName"), &entry) {
@@ -83,7 +83,7 @@ pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
         base = Some(MergeBase::new(check_size(text, "base")?.to_owned()));
     }
     let sources = ReviewInput {
-        config_type: input.text("type"),
+        config_type: input.string("type"),
         draft: draft.to_owned(),
         before: match input.form.get("before") {
             Some(before) => check_size(before, "before")?.to_owned(),
@@ -94,9 +94,9 @@ pub async fn review(api: &Api, input: &Input<'_>) -> HandlerResult {
     let _searching = api.searches.acquire()?;
     let mut result =
         jobs::run_until("review", move |deadline| run_review(&sources, deadline)).await?;
-    result["now"] = entry.as_deref().map_or(Value::Null, current_json);
+    result["now"] = entry.as_deref().map_or(Value::Null, current_version_json);
     result["deleted"] = deleted;
-    Ok(response::result(result.to_string().as_bytes()))
+    Ok(response::ok_envelope(result.to_string().as_bytes()))
 }
 
 fn check_size<'a>(text: &'a str, name: &str) -> Result<&'a str, CallError> {
@@ -139,7 +139,7 @@ fn is_published(entry: Option<&Entry>, md5: &str) -> bool {
     formal.is_some_and(|formal| formal.md5.eq_hex(md5))
 }
 
-fn current_json(entry: &Entry) -> Value {
+fn current_version_json(entry: &Entry) -> Value {
     let Some(formal) = &entry.formal else { return Value::Null };
     let details = formal.details();
     json!({
@@ -175,7 +175,7 @@ async fn gray_release_merge_base(
     let text = match changes.next() {
         None => Some(plaintext_content(entry)?),
         Some(row) if row.operation == Operation::Insert => Some(String::new()),
-        Some(row) => history_content(api, &entry.key, row.number).await?,
+        Some(row) => load_history_content(api, &entry.key, row.number).await?,
     };
     let Some(text) = text else { return Ok(None) };
     let mut seen = HashSet::new();
@@ -184,21 +184,21 @@ async fn gray_release_merge_base(
     let numbers: Vec<_> = changes.map(|row| row.number).collect();
     // Without the history, assume one empty version, so that every line counts as changed.
     let replaced =
-        history_contents(api, &entry.key, &numbers).await?.unwrap_or(vec![String::new()]);
+        load_history_contents(api, &entry.key, &numbers).await?.unwrap_or(vec![String::new()]);
     Ok(Some(MergeBase { text, replaced }))
 }
 
 /// The contents of history rows; `None` if one is gone, or if they exceed the limits.
-async fn history_contents(
+async fn load_history_contents(
     api: &Api,
     key: &ConfigKey,
     numbers: &[u64],
 ) -> Result<Option<Vec<String>>, CallError> {
     let (mut all, mut bytes) = (Vec::new(), 0);
     for number in numbers {
-        let Some(content) = history_content(api, key, *number).await? else { return Ok(None) };
+        let Some(content) = load_history_content(api, key, *number).await? else { return Ok(None) };
         bytes += content.len();
-        if all.len() == REPLACED_MAX || bytes > REPLACED_BYTES_MAX {
+        if all.len() == REPLACED_VERSIONS_MAX || bytes > REPLACED_BYTES_MAX {
             return Ok(None);
         }
         all.push(content);
@@ -213,7 +213,7 @@ async fn read_history(
     key: &ConfigKey,
 ) -> Result<Vec<HistoryRow>, CallError> {
     let page = StateQuery::Page { key: key.clone(), number: 1, size: HISTORY_SEARCH_MAX };
-    Ok(match read(api, input, page).await? {
+    Ok(match query_history(api, input, page).await? {
         StateReply::Page { rows, .. } => rows,
         _ => Vec::new(),
     })
@@ -230,7 +230,7 @@ fn deletion_json(newest: &HistoryRow) -> Value {
     })
 }
 
-async fn history_content(
+async fn load_history_content(
     api: &Api,
     key: &ConfigKey,
     number: u64,
@@ -240,5 +240,5 @@ async fn history_content(
     else {
         return Ok(None);
     };
-    Ok(Some(render::take_state(&mut row)?.content))
+    Ok(Some(render::take_config_state(&mut row)?.content))
 }

@@ -131,11 +131,11 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&[CONFIG])
         .route(Delete, "/v3/admin/cs/config/beta", WRITE_ADMIN)
         .route(Delete, "/v3/console/cs/config/beta", WRITE),
-    reader!(|api, input| gray::query(api, input))
+    reader!(|api, input| gray::get_gray(api, input))
         .takes(&[CONFIG, "grayName!"])
         .route(Get, "/v3/admin/cs/config/gray", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/gray", READ_CONSOLE),
-    config!(gray::publish)
+    config!(gray::publish_gray)
         .exceeds_target()
         .content()
         .point(Point::ConfigPublish)
@@ -146,12 +146,12 @@ pub static OPERATIONS: &[Operation] = &[
         ])
         .route(Post, "/v3/admin/cs/config/gray", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/config/gray", WRITE_CONSOLE),
-    reader!(gray::remove)
+    reader!(gray::remove_gray)
         .point(Point::ConfigRemove)
         .takes(&[CONFIG, "grayName!"])
         .route(Delete, "/v3/admin/cs/config/gray", WRITE_ADMIN)
         .route(Delete, "/v3/console/cs/config/gray", WRITE_CONSOLE),
-    reader!(|api, input| search::list(api, input, is_exact_search(input)).await)
+    reader!(|api, input| search::list_configs(api, input, is_exact_search(input)).await)
         .v2_format(Format::Json)
         .takes(&[
             "2/dataId! 2/group! 2/pageNo:i 2/pageSize:i 2/config_detail 2/appName 2/tenant",
@@ -163,7 +163,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/cs/config/list", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/list", READ_CONSOLE)
         .route(Get, "/v3/console/cs/config/searchDetail", READ_CONSOLE),
-    reader!(search::namespace_configs)
+    reader!(search::list_in_namespace)
         .takes(&["1/tenant! 23/namespaceId!"])
         .legacy_route(Get, "/v1/cs/history/configs", Console, READ)
         .legacy_route(Get, "/v2/cs/history/configs", Admin, READ)
@@ -185,13 +185,13 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["{} namespaceId targetNamespaceId policy src_user"])
         .route(Post, "/v3/admin/cs/config/clone", WRITE_CONSOLE)
         .route(Post, "/v3/console/cs/config/clone", WRITE_CONSOLE),
-    config!(listeners::config_listeners)
+    config!(listeners::list_config_listeners)
         .exceeds_target()
         .takes(&[CONFIG, "aggregation:b"])
         .legacy_route(Get, "/v1/cs/configs/listener", Console, READ)
         .route(Get, "/v3/admin/cs/config/listener", WRITE_ADMIN)
         .route(Get, "/v3/console/cs/config/listener", READ_CONSOLE),
-    config!(listeners::client_listeners)
+    config!(listeners::list_listened_configs)
         .exceeds_target()
         .takes(&["ip! all:b 1/tenant 3/namespaceId"])
         .legacy_route(Get, "/v1/cs/listener", Console, READ)
@@ -203,7 +203,7 @@ pub static OPERATIONS: &[Operation] = &[
         "/v3/console/cs/config/delivery",
         READ_CONSOLE,
     ),
-    config!(metrics::client_metrics)
+    config!(metrics::collect_client_metrics)
         .on("/v1/cs/metrics")
         .exceeds_target()
         .takes(&["ip! dataId", SCOPE_PARAMS])
@@ -213,13 +213,13 @@ pub static OPERATIONS: &[Operation] = &[
         .with_resource("/v3/admin/cs/metrics")
         .route(Get, "/v3/admin/cs/metrics/ip", READ_ADMIN)
         .with_resource("/v3/admin/cs/metrics"),
-    reader!(history::list_or_row_v1).takes(&[CONFIG, "search nid", PAGES]).legacy_route(
+    reader!(history::get_history_v1).takes(&[CONFIG, "search nid", PAGES]).legacy_route(
         Get,
         "/v1/cs/history",
         Console,
         READ,
     ),
-    reader!(history::list)
+    reader!(history::list_history)
         .takes(&[CONFIG, PAGES])
         .legacy_route(Get, "/v2/cs/history/list", Admin, READ)
         .route(Get, "/v3/admin/cs/history/list", READ_ADMIN)
@@ -244,13 +244,13 @@ pub static OPERATIONS: &[Operation] = &[
         "/v3/console/cs/history/recent",
         READ_CONSOLE,
     ),
-    reader!(review::review)
+    reader!(review::review_publish)
         .content()
         .effect(Effect::Read)
         .takes(&[CONFIG, "&content! &before &base type baseMd5"])
         .route(Post, "/v3/console/nacre/review", READ_CONSOLE),
     // This route belongs to no single module, and searches whichever modules are enabled.
-    handler!(find::find)
+    handler!(find::find_in_all_namespaces)
         .authenticated()
         .exceeds_target()
         .reads_configs()
@@ -312,6 +312,6 @@ fn is_exact_search(input: &Input<'_>) -> bool {
 fn reload_cache(input: &Input<'_>) -> Reply {
     match input.version {
         Version::V1 => reply::text(StatusCode::OK, "200"),
-        _ => response::result(b"\"Local cache updated from store successfully!\""),
+        _ => response::ok_envelope(b"\"Local cache updated from store successfully!\""),
     }
 }

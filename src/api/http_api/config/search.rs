@@ -55,7 +55,7 @@ const PAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 const IDS_MAX: usize = 1_000;
 
 /// Finds all matching configs by a full scan on the core's helper thread.
-pub async fn scan_all(
+pub async fn scan_configs(
     api: &Api,
     matches: impl Fn(&Entry) -> bool + Send + 'static,
 ) -> Result<Vec<Arc<Entry>>, CallError> {
@@ -144,7 +144,7 @@ async fn search_by_name(
 }
 
 /// Returns one page of configs, with their contents in v1 and v2 but not in v3.
-pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
+pub async fn list_configs(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
     if input.version != Version::V3 {
         for name in ["dataId", "group"] {
             required_param(input, name, input.form.get(name))?;
@@ -153,7 +153,7 @@ pub async fn list(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
     let (number, size) = page_params(input)?;
     let from = (number - 1).saturating_mul(size);
     if input.version == Version::V3 && input.flag("orphanedGrays")? == Some(true) {
-        let all = gray_only_configs(api, input).await?;
+        let all = find_gray_only(api, input).await?;
         let item = |entry: &Arc<Entry>| {
             let name = entry.key.name();
             let grays = render::gray_names(entry);
@@ -183,10 +183,10 @@ fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> Handler
             true => render::info_json(name, &tenant, formal, true),
             // `grayCount` is a nacre extension: the console marks configs with gray releases.
             false if is_console => render::merge_fields(
-                render::basic_info(name, formal),
+                render::basic_info_json(name, formal),
                 json!({ "grayCount": entry.gray_releases().len() }),
             ),
-            false => render::basic_info(name, formal),
+            false => render::basic_info_json(name, formal),
         })
     };
     let pages = total.div_ceil(size);
@@ -201,7 +201,7 @@ fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> Handler
 
 /// Finds the readable configs that have gray releases but no formal content, sorted by name.
 /// Searches the whole namespace unless the request names one config.
-async fn gray_only_configs(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry>>, HandlerError> {
+async fn find_gray_only(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry>>, HandlerError> {
     let (reader, requested) = (ReadAccess::new(api, input), namespace(input).to_owned());
     let is_listed = move |entry: &Entry| {
         entry.formal.is_none()
@@ -213,7 +213,7 @@ async fn gray_only_configs(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry
             read::entry(&api.tables, &api.info.config, NameParams::from_input(input)?.to_array())?;
         return Ok(entry.into_iter().filter(|entry| is_listed(entry)).collect());
     }
-    let mut all = scan_all(api, is_listed).await?;
+    let mut all = scan_configs(api, is_listed).await?;
     all.sort_by(|one, other| one.key.cmp(&other.key));
     Ok(all)
 }
@@ -245,7 +245,7 @@ pub fn page_params(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
 
 fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, CallError> {
     let pattern = |text: &str| if exact { Pattern::exact(text) } else { Pattern::wildcard(text) };
-    let list = |name: &str, alias: &str| {
+    let list_param = |name: &str, alias: &str| {
         let raw = input.get_or_alias(name, alias).unwrap_or_default();
         list::entries(raw)
     };
@@ -257,8 +257,8 @@ fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Cal
         data_id: pattern(input.get("dataId").unwrap_or_default().trim()),
         group: pattern(group),
         app_name: Pattern::exact(input.get("appName").unwrap_or_default().trim()),
-        tags: list("configTags", "config_tags").map(pattern).collect(),
-        types: list("type", "types").map(str::to_owned).collect(),
+        tags: list_param("configTags", "config_tags").map(pattern).collect(),
+        types: list_param("type", "types").map(str::to_owned).collect(),
         content: Pattern::containing(content),
         ids: Vec::new(),
         hides_ai_groups: api.has_ai()
@@ -309,7 +309,7 @@ pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
 }
 
 /// Lists the readable configs of a namespace, without contents (`history/configs`).
-pub async fn namespace_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn list_in_namespace(api: &Api, input: &Input<'_>) -> HandlerResult {
     let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
     let requested =
         required_param(input, name, input.get_or_alias("namespaceId", "tenant"))?.trim();
@@ -318,13 +318,13 @@ pub async fn namespace_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let reader = ReadAccess::new(api, input);
     let is_listed =
         move |entry: &Entry| filter.matches(entry) && reader.may_read_config(&entry.key);
-    let all = scan_all(api, is_listed).await?;
+    let all = scan_configs(api, is_listed).await?;
     let (version, tenant) =
         (input.version, render::tenant_as_requested(input, requested).to_owned());
     let item = move |entry: Arc<Entry>| {
         let (name, formal) = render::name_and_formal_variant(&entry)?;
         Some(match version {
-            Version::V3 => render::basic_info(name, formal),
+            Version::V3 => render::basic_info_json(name, formal),
             _ => render::info_json(name, &tenant, formal, false),
         })
     };
@@ -339,7 +339,7 @@ pub async fn remove_by_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is_selected = move |entry: &Entry| {
         entry.formal.as_ref().is_some_and(|formal| ids.binary_search(&formal.id).is_ok())
     };
-    let all = scan_all(api, is_selected).await?;
+    let all = scan_configs(api, is_selected).await?;
     if !all.iter().all(|entry| api.is_allowed(input, Action::Write, &for_config(&entry.key))) {
         let denied = identity::denial_reply(Denial::Forbidden, input.path);
         return Err(HandlerError::Response(Box::new(denied)));

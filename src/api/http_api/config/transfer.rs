@@ -6,7 +6,7 @@ use super::archive::{
 };
 use super::history::query_state;
 use super::permits::Permit;
-use super::search::{export_filter, namespace, scan_all};
+use super::search::{export_filter, namespace, scan_configs};
 use super::write::reserve_rewrite;
 use super::{
     HandlerError, HandlerResult, NameParams, bulk_write_source, commit_result, render,
@@ -41,7 +41,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 /// Timeout of an import or clone. It is long because configs are committed one at a time.
-const TIMEOUT_SECONDS: u16 = 600;
+const TRANSFER_TIMEOUT_SECONDS: u16 = 600;
 
 const CLONE_ITEMS_MAX: usize = 1_000;
 
@@ -84,10 +84,10 @@ pub async fn export_matching(
     matches: impl Fn(&Entry) -> bool + Send + 'static,
 ) -> HandlerResult {
     let permit = api.exports.acquire()?;
-    let matched = scan_all(api, move |entry| matches(entry) && entry.class().is_user()).await?;
+    let matched = scan_configs(api, move |entry| matches(entry) && entry.class().is_user()).await?;
     let items = ExportItems { entries: matched.into(), next: 0 };
-    let (first, rest) = write_chunk(ArchiveWriter::new(items, form)).await?;
-    let (second, rest) = write_chunk(rest).await?;
+    let (first, rest) = next_archive_chunk(ArchiveWriter::new(items, form)).await?;
+    let (second, rest) = next_archive_chunk(rest).await?;
     let stamp: String = nacre_transport::http1::date::iso_date(api.authenticator.now().unix_ms)
         .chars()
         .filter(char::is_ascii_digit)
@@ -112,7 +112,7 @@ pub async fn export_matching(
     Ok(reply)
 }
 
-async fn write_chunk(
+async fn next_archive_chunk(
     mut writer: ArchiveWriter<ExportItems>,
 ) -> Result<(Vec<u8>, ArchiveWriter<ExportItems>), CallError> {
     let next = move || writer.next_chunk().map(|chunk| (chunk, writer));
@@ -147,7 +147,7 @@ impl ExportStream {
                     None => {
                         let (chunk, rest) = export
                             .tenant
-                            .scope(pin!(write_chunk(export.writer)))
+                            .scope(pin!(next_archive_chunk(export.writer)))
                             .await
                             .map_err(|rejection| io::Error::other(rejection.text))?;
                         export.writer = rest;
@@ -236,7 +236,7 @@ pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
         let reason = format!("the archive contains no config{}", first.unwrap_or_default());
         let mut report = json!({ "succCount": 0 });
         add_unrecognized(input, &mut report, unrecognized);
-        return Ok(failure_reply_with(input, TransferError::Empty, &reason, report));
+        return Ok(failure_reply_with_data(input, TransferError::Empty, &reason, report));
     }
     let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
     let items = items.into_iter().map(|item| Ok((item, PublishOptions::default())));
@@ -343,20 +343,20 @@ pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
         entry.formal.as_ref().is_some_and(|formal| ids.contains(&formal.id))
             && entry.class().is_user()
     };
-    let sources = scan_all(api, is_selected).await?;
+    let sources = scan_configs(api, is_selected).await?;
     let mut items = Vec::new();
     for selected in &selected {
         let has_id =
             |entry: &&Arc<Entry>| entry.formal.as_ref().map(|formal| formal.id) == selected.id();
         let Some(entry) = sources.iter().find(has_id) else {
-            check_source(selected, None)?;
+            check_source_md5(selected, None)?;
             continue;
         };
         authorize(api, input, Action::Read, entry.key.name())?;
         let Some((name, formal)) = render::name_and_formal_variant(entry) else { continue };
         let data_id = non_blank(&selected.data_id).unwrap_or(name.data_id);
         let group = non_blank(&selected.group).unwrap_or(name.group);
-        check_source(selected, Some((name, formal)))?;
+        check_source_md5(selected, Some((name, formal)))?;
         items.push((data_id, group, (name, formal), &selected.cas_md5));
     }
     if items.is_empty() {
@@ -380,7 +380,7 @@ pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 /// Fails the whole clone if a source config no longer has the MD5 that the caller expects.
-fn check_source(
+fn check_source_md5(
     item: &CloneItem,
     source: Option<(ConfigName<'_>, &Variant)>,
 ) -> Result<(), CallError> {
@@ -439,7 +439,7 @@ async fn publish_all(
         authorize(api, input, Action::Write, ConfigName { data_id, group, namespace: target })?;
     }
     if let Some(deadline) = input.deadline {
-        deadline.extend_to(TIMEOUT_SECONDS);
+        deadline.extend_to(TRANSFER_TIMEOUT_SECONDS);
     }
     let (mut done, mut failed, mut skipped) = (0, Vec::new(), Vec::new());
     let mut names = names.iter();
@@ -449,15 +449,15 @@ async fn publish_all(
         let name = ConfigName { data_id, group, namespace: target };
         let is_present =
             name.is_valid() && api.tables.get(name).is_some_and(|entry| entry.formal.is_some());
-        let mut named = json!({ "dataId": data_id, "group": group });
+        let mut report_row = json!({ "dataId": data_id, "group": group });
         let tags = loaded.as_ref().map_or("", |(item, _)| &item.tags);
         if let Err(error) = validate::config::check_user_config(name, tags, &api.tables) {
-            named["reason"] = error.text.into();
-            skipped.push(named);
+            report_row["reason"] = error.text.into();
+            skipped.push(report_row);
             continue;
         }
         if is_present && policy == ConflictPolicy::Skip {
-            skipped.push(named);
+            skipped.push(report_row);
             continue;
         }
         if !is_present || policy != ConflictPolicy::Abort {
@@ -470,10 +470,10 @@ async fn publish_all(
                     done += 1;
                     continue;
                 }
-                Err(rejection) => named["reason"] = rejection.text.into(),
+                Err(rejection) => report_row["reason"] = rejection.text.into(),
             }
         }
-        failed.push(named);
+        failed.push(report_row);
         if policy == ConflictPolicy::Abort {
             break;
         }
@@ -556,10 +556,10 @@ enum TransferError {
 /// Builds the response to a failed import or clone. The reason is appended to Nacos' message,
 /// except in v1, whose clients compare the message: there it is a separate field.
 fn failure_reply(input: &Input<'_>, failure: TransferError, reason: &str) -> Reply {
-    failure_reply_with(input, failure, reason, json!({ "succCount": 0 }))
+    failure_reply_with_data(input, failure, reason, json!({ "succCount": 0 }))
 }
 
-fn failure_reply_with(
+fn failure_reply_with_data(
     input: &Input<'_>,
     failure: TransferError,
     reason: &str,
@@ -599,6 +599,6 @@ fn report_response(input: &Input<'_>, report: &Value) -> Reply {
     let json = report.to_string();
     match input.version {
         Version::V1 => response::rest_result(json.as_bytes()),
-        Version::V2 | Version::V3 => response::result(json.as_bytes()),
+        Version::V2 | Version::V3 => response::ok_envelope(json.as_bytes()),
     }
 }

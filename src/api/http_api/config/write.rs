@@ -21,7 +21,7 @@ use nacre_shards::validate;
 use nacre_transport::http1::reply;
 
 /// The publish fields other than the content: each field's name and its accepted parameter names.
-const FIELDS: [(&str, &[&str]); 11] = [
+const ADDITION_FIELDS: [(&str, &[&str]); 11] = [
     ("tag", &["tag"]),
     ("appName", &["appName"]),
     ("type", &["type"]),
@@ -37,7 +37,7 @@ const FIELDS: [(&str, &[&str]); 11] = [
 
 /// Publishes the config; as a gray variant if the `betaIps` header or `tag` parameter is set.
 pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let mut request = publish_request(input)?;
+    let mut request = parse_publish(input)?;
     // A migration copies the stored form, which is plain text if the source had no encryption.
     let is_verbatim = input.header("nacre-verbatim")? == Some("true")
         && nacre_node::hooks::encryption::uses_encryption(
@@ -75,11 +75,11 @@ pub fn map_comment_error(input: &Input<'_>, rejection: CallError) -> CallError {
     ))
 }
 
-pub fn publish_request(input: &Input<'_>) -> Result<ConfigPublishRequest<'static>, HandlerError> {
+pub fn parse_publish(input: &Input<'_>) -> Result<ConfigPublishRequest<'static>, HandlerError> {
     let content = content_from_request(input)?;
     let mut request = NameParams::from_input(input)?.publish_request(content);
     request.cas_md5 = input.header("casmd5")?.map(owned_text);
-    request.addition = addition_fields(input)?;
+    request.addition = parse_addition_map(input)?;
     Ok(request)
 }
 
@@ -141,9 +141,9 @@ pub fn reserve_rewrite(source: &Variant) -> Result<Reservation, CallError> {
     memory::reserve_copies(source.escaped.len(), CONTENT_COPIES)
 }
 
-fn addition_fields(input: &Input<'_>) -> Result<Pairs<'static>, CallError> {
+fn parse_addition_map(input: &Input<'_>) -> Result<Pairs<'static>, CallError> {
     let mut pairs = Vec::new();
-    for (member, names) in FIELDS {
+    for (member, names) in ADDITION_FIELDS {
         let value = names.iter().find_map(|name| input.get(name));
         // For these two fields, a blank value clears the field and an absent one keeps it.
         let is_clearable = matches!(member, "appName" | "config_tags");
@@ -177,8 +177,8 @@ pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
 pub async fn send_remove(
     api: &Api,
     request: nacre_proto::config::ConfigRemoveRequest<'static>,
-    by: message::config::WriteSource,
+    source: message::config::WriteSource,
 ) -> Result<(), CallError> {
-    let call = message::config::Call::Remove { request: Box::new(request), source: by };
+    let call = message::config::Call::Remove { request: Box::new(request), source };
     commit_result(api.call_shard(Call::Config(call)).await?)
 }

@@ -23,7 +23,7 @@ pub async fn wait_for_change(api: &Api, input: &Input<'_>) -> Result<Value, Call
     };
     let since =
         input.get("since").map_or(Ok(0), |text| text.trim().parse::<u64>().map_err(invalid))?;
-    let name = input.name()?;
+    let name = input.service_name()?;
     if let Some(deadline) = input.deadline {
         deadline.extend_to(HOLD_SECONDS + GRACE_SECONDS);
     }
@@ -39,7 +39,7 @@ pub async fn wait_for_change(api: &Api, input: &Input<'_>) -> Result<Value, Call
             .authenticator
             .wait_until_revoked(input.claims.as_ref().map(|claims| &claims.user))
             .await;
-        Some(CallResult::Rejected(identity::denial_rejection(denial)))
+        Some(CallResult::Rejected(identity::denial_to_error(denial)))
     };
     match future::or(revoked, future::or(changed, unchanged)).await {
         Some(CallResult::View(view)) => Ok(json!({ "since": view.revision })),

@@ -37,7 +37,7 @@ fn parse_cursor(text: &str) -> Option<(&str, (u16, u32))> {
 /// One page of the clients whose id, address or application contains `text`; with `doesNotRead`,
 /// only those that have stopped reading their socket.
 pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let (_, page_size) = input.page(PAGE_SIZE_MAX, PAGE_SIZE_MAX)?;
+    let (_, page_size) = input.paging(PAGE_SIZE_MAX, PAGE_SIZE_MAX)?;
     let size = usize::try_from(page_size).unwrap_or(1);
     let stuck = input.flag("doesNotRead")?.unwrap_or_default();
     // The order of nodes must be the same on every node.
@@ -61,26 +61,26 @@ pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallErr
             next = Some(format!("0.0.{address}"));
             break;
         }
-        let text = input.text("text");
+        let text = input.string("text");
         let query = NodeQuery::Clients { text, stuck, from: at, rows: size - clients.len() };
         at = (0, 0);
         let reply = match members.iter().find(|member| member.address == address) {
             Some(other) if other.status != MemberStatus::Local => {
-                nodes::query_one(api, other, &query).await
+                nodes::query_node(api, other, &query).await
             }
-            _ => Some(super::query_local(api, &query).await?),
+            _ => Some(super::query_local_node(api, &query).await?),
         };
         let Some(reply) = reply else {
             unreachable.push(address.to_owned());
             continue;
         };
-        clients.extend(reply_rows(&reply).iter().filter(|row| is_visible(api, input, row)).map(
-            |row| {
+        clients.extend(
+            reply_rows(&reply).iter().filter(|row| may_see_client(api, input, row)).map(|row| {
                 let mut row = row.clone();
                 row["node"] = address.into();
                 row
-            },
-        ));
+            }),
+        );
         if let (Some(core), Some(slot)) = (reply["next"][0].as_u64(), reply["next"][1].as_u64()) {
             next = Some(format!("{core}.{slot}.{address}"));
             break;
@@ -91,7 +91,7 @@ pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallErr
 
 /// Non-administrators see the clients of a namespace if they may read all its configs. Naming
 /// clients have no namespace; they are listed with their services.
-fn is_visible(api: &Api, input: &Input<'_>, row: &Value) -> bool {
+fn may_see_client(api: &Api, input: &Input<'_>, row: &Value) -> bool {
     let tenant = row["namespaceId"].as_str().unwrap_or_default();
     if !tenant.is_empty() && !input.namespace_access.may_read_in(tenant) {
         return false;
@@ -104,7 +104,7 @@ fn is_visible(api: &Api, input: &Input<'_>, row: &Value) -> bool {
         || !tenant.is_empty() && granted.authorize(Action::Read, &all_configs).is_ok()
 }
 
-pub async fn local_page(
+pub async fn list_local_clients(
     api: &Api,
     text: &str,
     stuck: bool,
@@ -153,7 +153,7 @@ pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError
     let replies = query_all(api, &NodeQuery::Client { id: id.to_owned() }).await?;
     let matching = replies.replies.into_iter().find(|(_, reply)| reply.is_object());
     let Some((address, mut client)) = matching else {
-        let text = format!("Client id {} not exist.", response::truncate_path(id));
+        let text = format!("Client id {} not exist.", response::truncate_echo(id));
         return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
     };
     let mut seen = 0;
@@ -186,18 +186,18 @@ pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError
 }
 
 /// Returns the details of a client of this node, or JSON null if there is no such client.
-pub async fn local_detail(api: &Api, id: &str) -> Result<Value, CallError> {
-    if find::parse_id(id).is_some() {
+pub async fn get_local_client(api: &Api, id: &str) -> Result<Value, CallError> {
+    if find::parse_client_id(id).is_some() {
         // Take a search permit, because this scans all connectionless clients.
         let _walking = api.searches.acquire()?;
         return match find::find_client(api, id, Version::V3).await {
-            Ok(data) => connectionless_detail(id, &data).await,
+            Ok(data) => connectionless_client_json(id, &data).await,
             Err(rejection) if rejection.reason == ErrorKind::NotFound => Ok(Value::Null),
             Err(rejection) => Err(rejection),
         };
     }
     let Some(row) = find::find_connection(api, id).await? else { return Ok(Value::Null) };
-    let published = find::publications(api, row.conn).await?;
+    let published = find::fetch_publications(api, row.conn).await?;
     let subscribed = find::subscriptions(api, row.conn).await?;
     let subscribes = encode_array(subscribed, |row| {
         let key = &row.service;
@@ -216,7 +216,7 @@ pub async fn local_detail(api: &Api, id: &str) -> Result<Value, CallError> {
     });
     client["publishes"] = encode_array(published, |row| instance_json(&row)).await?;
     client["subscribes"] = subscribes.await?;
-    client["listens"] = listened_configs(api, &row).await?.into();
+    client["listens"] = get_listened_configs(api, &row).await?.into();
     Ok(client)
 }
 
@@ -242,7 +242,7 @@ fn instance_json(row: &PublisherRow) -> Value {
     })
 }
 
-async fn connectionless_detail(id: &str, data: &ClientData) -> Result<Value, CallError> {
+async fn connectionless_client_json(id: &str, data: &ClientData) -> Result<Value, CallError> {
     let to_json = |row: &AddressRow, instance: Option<&str>| {
         let service = &row.service;
         json!({
@@ -284,7 +284,7 @@ async fn connectionless_detail(id: &str, data: &ClientData) -> Result<Value, Cal
 }
 
 /// The configs that a connection listens to, and whether it has the latest content of each.
-async fn listened_configs(
+async fn get_listened_configs(
     api: &Api,
     row: &nacre_shards::message::inspection::clients::ConnectionRow,
 ) -> Result<Vec<Value>, CallError> {
@@ -313,7 +313,7 @@ async fn listened_configs(
 }
 
 /// Enables or disables all instances of a client. Returns the changed and the denied services.
-pub async fn set_enabled(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn set_instances_enabled(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     input.required("enabled")?;
     let enabled = input.flag("enabled")?.unwrap_or_default();
     let client = get_client(api, input).await?;

@@ -18,7 +18,7 @@ pub enum WatchKind {
 
 /// Collects the delivery status from all nodes. `name` is namespace, group and name. `with_polls`
 /// adds the outdated long-polling clients of a config.
-pub async fn cluster_delivery(
+pub async fn query_delivery(
     api: &Api,
     kind: WatchKind,
     name: [&str; 3],
@@ -50,12 +50,12 @@ pub async fn cluster_delivery(
     }
     if with_polls {
         all["outdatedPolls"] =
-            polls::outdated_clients(api, name, replies.unreachable.len()).await?;
+            polls::find_outdated_clients(api, name, replies.unreachable.len()).await?;
     }
-    Ok(response::result(all.to_string().as_bytes()))
+    Ok(response::ok_envelope(all.to_string().as_bytes()))
 }
 
-pub async fn local_delivery(
+pub async fn query_local_delivery(
     api: &Api,
     kind: WatchKind,
     name: &ResourceName,
@@ -64,7 +64,7 @@ pub async fn local_delivery(
     let reply = match kind {
         WatchKind::Config => {
             let name = ConfigName { data_id: name, group, namespace };
-            delivery::config_delivery(api, ConfigKey::new(name)?).await?
+            delivery::local_config_delivery(api, ConfigKey::new(name)?).await?
         }
         WatchKind::Service => {
             delivery::local_service_delivery(api, ServiceKey::new(namespace, group, name)?).await?

@@ -6,7 +6,7 @@ mod listing;
 
 use super::nodes::{self, InstanceKey, NodeQuery, NodeResponses, ResourceName};
 use super::{Api, CallError, reply_rows, unexpected_reply};
-use crate::http_api::client::find::connection_ids;
+use crate::http_api::client::find::fetch_connection_ids;
 use crate::http_api::input::Input;
 use nacre_shards::health::check::{ProbeOutcome, SkipReason};
 use nacre_shards::key::{ConnKey, ServiceKey};
@@ -20,12 +20,12 @@ use std::collections::HashMap;
 const PAGE_SIZE_MAX: i64 = 500;
 
 pub async fn get_health_page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let (clusters, name) = (input.text("clusterName"), input.name()?);
-    let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
+    let (clusters, name) = (input.string("clusterName"), input.service_name()?);
+    let (page_no, page_size) = input.paging(100, PAGE_SIZE_MAX)?;
     let key = nacre_shards::validate::call::validated_key(&name, false)?;
     let (start, items) = Page { page_no, page_size }.range();
     let (count, hosts, counts) = if input.flag("withInstances")? == Some(true) {
-        let page = listing::instance_page(api, input, start, items).await?;
+        let page = listing::get_instance_page(api, input, start, items).await?;
         (page.match_count, page.instances, Some(page.counts))
     } else {
         let (needs, poller) = (ExistenceCheck::Service, None);
@@ -123,7 +123,7 @@ pub async fn local_health(
         _ => None,
     };
     let conns: Vec<ConnKey> = sources.iter().filter_map(conn).collect();
-    let clients = connection_ids(api, &conns).await?;
+    let clients = fetch_connection_ids(api, &conns).await?;
     let rows: Vec<Value> = sources
         .iter()
         .filter_map(|(at, liveness)| health_row(*at, liveness, &addresses[*at], &clients))

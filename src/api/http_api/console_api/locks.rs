@@ -19,9 +19,9 @@ const WAITERS_MAX: usize = 20;
 
 /// One page of the locks that the caller may read.
 pub async fn list_locks(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let (page_no, page_size) = input.page(PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)?;
+    let (page_no, page_size) = input.paging(PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)?;
     let LockReply::Keys(all) =
-        lock_call(api, LockCall::Search(input.text("search").into())).await?
+        send_lock_call(api, LockCall::Search(input.string("search").into())).await?
     else {
         return Err(unavailable_error());
     };
@@ -35,7 +35,7 @@ pub async fn list_locks(api: &Api, input: &Input<'_>) -> Result<Value, CallError
     })
     .await;
     let describe = LockCall::Describe { keys: keys.clone(), waiters_max: WAITERS_MAX };
-    let LockReply::Locks(locks) = lock_call(api, describe).await? else {
+    let LockReply::Locks(locks) = send_lock_call(api, describe).await? else {
         return Err(unavailable_error());
     };
     let now_ms = api.metrics.1.unix_ms();
@@ -71,7 +71,7 @@ fn lock_json(key: &LockKey, (lock, waiter_count): &(Lock, usize), now_ms: u64) -
     })
 }
 
-async fn lock_call(api: &Api, call: LockCall) -> Result<LockReply, CallError> {
+async fn send_lock_call(api: &Api, call: LockCall) -> Result<LockReply, CallError> {
     match api.call_shard(Call::Lock(Box::new(call))).await? {
         CallResult::Lock(reply) => Ok(*reply),
         other => Err(unexpected_result(&other)),

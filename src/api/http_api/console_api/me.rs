@@ -25,7 +25,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
             return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
         }
         if identities.user(other).is_none() {
-            let text = format!("user {} does not exist", super::response::truncate_path(other));
+            let text = format!("user {} does not exist", super::response::truncate_echo(other));
             return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
         }
     }
@@ -35,7 +35,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
         Some(other) => Some(identities.permissions_of(&other.into())),
         None => caller.map(|caller| identities.permissions_of(caller)),
     };
-    let all = namespace::all_namespaces(api).await?;
+    let all = namespace::load_namespaces(api).await?;
     let mut namespaces = Vec::new();
     let is_visible = |id: &str| other.is_some() || input.namespace_access.may_read_in(id);
     for (id, namespace, _) in all.iter().filter(|(id, ..)| is_visible(id)) {

@@ -1,7 +1,7 @@
 //! Queries to the other nodes of the cluster. Each replies with its local data only; the node that
 //! received the HTTP request has already authorized it.
 
-use super::{WatchKind, query_local};
+use super::{WatchKind, query_local_node};
 use crate::http_api::client::subscribers::SubscriberQuery;
 use crate::http_api::config::ListenerQuery;
 use crate::http_api::document::Document;
@@ -83,7 +83,7 @@ pub struct NodeResponses {
 /// Handles a query from another node. The reply is empty on failure.
 pub async fn handle_query(api: &Api, query: &[u8]) -> Bytes {
     let Ok(query) = serde_json::from_slice(query) else { return Bytes::new() };
-    match query_local(api, &query).await {
+    match query_local_node(api, &query).await {
         Ok(reply) => Document::from(reply).into_bytes().await.unwrap_or_default(),
         Err(_) => Bytes::new(),
     }
@@ -99,12 +99,12 @@ pub fn local_address(api: &Api) -> String {
 /// Queries all nodes concurrently. This node's reply comes first.
 pub async fn query_all(api: &Api, query: &NodeQuery) -> Result<NodeResponses, CallError> {
     let (mut responses, local) =
-        future::zip(query_others(api, query), query_local(api, query)).await;
+        future::zip(query_other_nodes(api, query), query_local_node(api, query)).await;
     responses.replies.insert(0, (local_address(api), local?));
     Ok(responses)
 }
 
-pub async fn query_others(api: &Api, query: &NodeQuery) -> NodeResponses {
+pub async fn query_other_nodes(api: &Api, query: &NodeQuery) -> NodeResponses {
     let members = api.info.members.snapshot();
     let others = members.iter().filter(|member| member.status != MemberStatus::Local);
     // All queries are sent before the first reply is awaited.
@@ -123,7 +123,7 @@ pub async fn query_others(api: &Api, query: &NodeQuery) -> NodeResponses {
 }
 
 /// Returns `None` if the node does not reply.
-pub async fn query_one(api: &Api, member: &Member, query: &NodeQuery) -> Option<Value> {
+pub async fn query_node(api: &Api, member: &Member, query: &NodeQuery) -> Option<Value> {
     decode_reply(send_query(api, member, query)?.await).await
 }
 

@@ -29,7 +29,7 @@ struct WireReceipt {
     has_outdated_poll: bool,
 }
 
-pub async fn local_receipts(
+pub async fn collect_local_receipts(
     api: &Api,
     (namespace, group, data_id): &ResourceName,
 ) -> Result<Value, CallError> {
@@ -58,7 +58,7 @@ pub async fn local_receipts(
 
 /// Reports the outdated long-polling clients of all nodes, and how many clients are up to date.
 /// Returns null if more than `unreachable` nodes fail to respond, as older releases do.
-pub async fn outdated_clients(
+pub async fn find_outdated_clients(
     api: &Api,
     name: ResourceName,
     unreachable: usize,
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn returning_poll_confirms_only_its_own_or_an_earlier_version() {
+    fn next_poll_confirms_only_notifications_up_to_its_version() {
         // Each tuple is one core's receipt: (version, notified, returned, has_outdated_poll).
         for (counts, expected) in [
             (&[(1, 1, 0, false), (1, 0, 1, false)][..], None),

@@ -34,7 +34,7 @@ pub static OPERATIONS: &[Operation] =
             .exceeds_target()
             .takes(&["search", PAGES])
             .route(Get, "/v3/console/nacre/locks", READ_CONSOLE),
-        naming!(service_problems::namespace_problems)
+        naming!(service_problems::list_problems)
             .authenticated()
             .exceeds_target()
             .takes(&["namespaceId"])
@@ -62,32 +62,32 @@ pub static OPERATIONS: &[Operation] =
             "/v3/console/nacre/clients/one",
             READ_CONSOLE,
         ),
-        naming!(clients::set_enabled)
+        naming!(clients::set_instances_enabled)
             .target(Target::Config)
             .authenticated()
             .exceeds_target()
             .takes(&["clientId! enabled!:b"])
             .route(Put, "/v3/console/nacre/clients/one", WRITE_CONSOLE),
-        handler!(|api, _| rules::list(api).await)
+        handler!(|api, _| rules::list_rules(api).await)
             .on("/v3/console/nacre/limits")
             .exceeds_target()
             .route(Get, "/v3/console/nacre/limits", READ_CONSOLE),
-        handler!(rules::set)
+        handler!(rules::set_rate_limit)
             .on("/v3/console/nacre/limits")
             .exceeds_target()
             .takes(&["pointName! maxCount!:i period monitorType"])
             .route(Put, "/v3/console/nacre/limits", WRITE_CONSOLE),
-        handler!(rules::remove)
+        handler!(rules::remove_rate_limit)
             .on("/v3/console/nacre/limits")
             .exceeds_target()
             .takes(&["pointName!"])
             .route(Delete, "/v3/console/nacre/limits", WRITE_CONSOLE),
-        handler!(rules::set_connections)
+        handler!(rules::set_connection_limit)
             .on("/v3/console/nacre/limits")
             .exceeds_target()
             .takes(&["countLimit:i monitorIpList"])
             .route(Put, "/v3/console/nacre/limits/connections", WRITE_CONSOLE),
-        handler!(|api, _| rules::remove_connections(api).await)
+        handler!(|api, _| rules::remove_connection_limit(api).await)
             .on("/v3/console/nacre/limits")
             .exceeds_target()
             .route(Delete, "/v3/console/nacre/limits/connections", WRITE_CONSOLE),

@@ -14,7 +14,7 @@ use std::sync::Arc;
 const DISABLED_MESSAGE: &str =
     "rate limiting is disabled; start the node with nacos.plugin.control.manager.type=nacos";
 
-pub async fn list(api: &Api) -> Result<Value, CallError> {
+pub async fn list_rules(api: &Api) -> Result<Value, CallError> {
     let replies = query_all(api, &NodeQuery::Rules).await?;
     let nodes = replies.replies.into_iter().map(|(node, mut rules)| {
         rules["node"] = node.into();
@@ -59,7 +59,7 @@ fn rule_json(status: &RuleStatus) -> Value {
     })
 }
 
-pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn set_rate_limit(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let point = parse_point(input)?;
     let max = input.required("maxCount")?;
     let max = max.parse::<u32>().map_err(|_| {
@@ -79,12 +79,12 @@ pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     put_cluster_rule(api, Some(point), file.to_string()).await
 }
 
-pub async fn remove(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn remove_rate_limit(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     put_cluster_rule(api, Some(parse_point(input)?), String::new()).await
 }
 
 /// Limits that the request omits are disabled.
-pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn set_connection_limit(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let max = input.get("countLimit").map(|text| {
         text.parse::<i64>().map_err(|_| {
             CallError::invalid(
@@ -98,7 +98,7 @@ pub async fn set_connections(api: &Api, input: &Input<'_>) -> Result<Value, Call
     put_cluster_rule(api, None, file.to_string()).await
 }
 
-pub async fn remove_connections(api: &Api) -> Result<Value, CallError> {
+pub async fn remove_connection_limit(api: &Api) -> Result<Value, CallError> {
     put_cluster_rule(api, None, String::new()).await
 }
 
@@ -123,7 +123,7 @@ async fn put_cluster_rule(
         return Err(CallError::invalid(DISABLED_MESSAGE));
     }
     let query = NodeQuery::PutRule { point: point.map(|it| it.name().to_owned()), text };
-    let local = super::query_local(api, &query).await?;
+    let local = super::query_local_node(api, &query).await?;
     if let Some(reason) = local["refused"].as_str() {
         return Err(CallError::invalid(reason.to_owned()));
     }

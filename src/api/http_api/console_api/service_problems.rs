@@ -151,7 +151,7 @@ impl Problem {
 
 /// Reports this node's problems to another node. Includes only services with local subscribers,
 /// because the other node already has the same instances.
-pub async fn local_report(api: &Api) -> Result<Value, CallError> {
+pub async fn local_problem_report(api: &Api) -> Result<Value, CallError> {
     let scan = cached_scan(api, &api.info.problems.local, scan_node(api)).await?;
     let (mut namespaces, mut count) = (BTreeMap::new(), 0);
     for_each(&scan.problems, |problem| {
@@ -214,7 +214,7 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
 
 /// Combines the local scan with the subscriber counts of the other nodes.
 async fn scan_cluster(api: &Api) -> Result<ProblemScan, CallError> {
-    let responses = nodes::query_others(api, &NodeQuery::Troubles).await;
+    let responses = nodes::query_other_nodes(api, &NodeQuery::Troubles).await;
     let (mut remote, mut is_truncated) = (BTreeMap::<ServiceKey, Problem>::new(), false);
     for (_, report) in &responses.replies {
         is_truncated |= report["truncated"] == true;
@@ -237,7 +237,7 @@ async fn scan_cluster(api: &Api) -> Result<ProblemScan, CallError> {
 }
 
 /// The problems of one namespace and the counts of the others, limited to readable services.
-pub async fn namespace_problems(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn list_problems(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let requested = input.get("namespaceId").unwrap_or(PUBLIC);
     let scan = cached_scan(api, &api.info.problems.cluster, scan_cluster(api)).await?;
     let (mut worst, mut counts) = (TopK::new(ROWS_MAX), BTreeMap::<&str, u64>::new());

@@ -7,7 +7,7 @@ use super::document::{CHUNK_BYTES, Document};
 use super::instance;
 use super::pace::{TURN_BUDGET, wait_for_budget};
 use super::request::Request;
-use crate::http_api::identity::denial_rejection;
+use crate::http_api::identity::denial_to_error;
 use bytes::Bytes;
 use futures_lite::stream;
 use nacre_node::telemetry::health::State;
@@ -32,7 +32,7 @@ const WAIT_DEFAULT_MS: u64 = 300_000;
 const WAIT_MAX_MS: u64 = 600_000;
 
 /// Extra time for sending the response after a blocking query ends.
-const RESPONSE_SECONDS: u16 = 30;
+const RESPONSE_GRACE_SECONDS: u16 = 30;
 
 /// Fixed cost of a response in work units, on top of its size; see [`TURN_BUDGET`].
 const RESPONSE_WORK: usize = TURN_BUDGET / 32;
@@ -63,7 +63,7 @@ impl WaitParams {
     }
 
     /// Starts a blocking query. The user must keep read permission for `services` while it waits.
-    pub fn begin<'a>(
+    pub fn start_query<'a>(
         &self,
         request: &'a Request<'a>,
         services: &'a [ServiceKey],
@@ -78,7 +78,10 @@ impl WaitParams {
             return Err(CallError::busy(heap::RESPONSE_REJECTED));
         }
         WATCHES.set(WATCHES.get() + watches);
-        request.conn.deadline.extend_to(self.duration_ms.div_ceil(1_000) as u16 + RESPONSE_SECONDS);
+        request
+            .conn
+            .deadline
+            .extend_to(self.duration_ms.div_ceil(1_000) as u16 + RESPONSE_GRACE_SECONDS);
         let deadline_ms = request.api.metrics.1.elapsed_ms() + self.duration_ms;
         Ok(BlockingQuery { request, services, deadline_ms, epoch: None })
     }
@@ -126,9 +129,9 @@ impl BlockingQuery<'_> {
         if let Some(claims) = &request.claims
             && std::mem::replace(&mut self.epoch, epoch) != epoch
         {
-            api.authenticator.check_not_revoked(&claims.user).map_err(denial_rejection)?;
+            api.authenticator.check_not_revoked(&claims.user).map_err(denial_to_error)?;
             let may_read = |key| request.check_permission(Action::Read, key);
-            self.services.iter().try_for_each(may_read).map_err(denial_rejection)?;
+            self.services.iter().try_for_each(may_read).map_err(denial_to_error)?;
         }
         Ok(api.info.readiness.get() == State::Stopping || self.remaining_ms() == 0)
     }

@@ -29,7 +29,7 @@ const STALE_FACTOR: u32 = 4;
 const STALE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub enum Key {
+pub enum CacheKey {
     Service(ServiceKey, Rc<Selection>),
     /// `reader`: the user and the epoch of its permissions; `None` if it may read everything.
     Namespace {
@@ -68,7 +68,7 @@ struct Entry {
 
 #[derive(Default)]
 struct Cache {
-    entries: HashMap<Key, Rc<Entry>, ahash::RandomState>,
+    entries: HashMap<CacheKey, Rc<Entry>, ahash::RandomState>,
     growth_bytes: u64,
     has_timer: bool,
 }
@@ -78,7 +78,7 @@ thread_local! {
 }
 
 impl Cache {
-    fn entry(&mut self, key: &Key) -> Rc<Entry> {
+    fn entry(&mut self, key: &CacheKey) -> Rc<Entry> {
         if let Some(entry) = self.entries.get(key) {
             return entry.clone();
         }
@@ -86,8 +86,8 @@ impl Cache {
             spawn(evict_periodically()).detach();
         }
         let tag_bytes = match key {
-            Key::Service(_, selection) => selection.tags.iter().map(String::len).sum(),
-            Key::Namespace { .. } => 0,
+            CacheKey::Service(_, selection) => selection.tags.iter().map(String::len).sum(),
+            CacheKey::Namespace { .. } => 0,
         };
         self.record_growth(ENTRY_BYTES + tag_bytes);
         self.entries.entry(key.clone()).or_default().clone()
@@ -126,7 +126,7 @@ impl Drop for BuildGuard<'_> {
 /// Returns a document at least as new as `revision`, calling `build` on a cache miss. `build` must
 /// read the current state when it is called.
 pub async fn get(
-    key: &Key,
+    key: &CacheKey,
     revision: u64,
     freshness: Freshness,
     build: impl AsyncFnOnce() -> Result<Document, CallError>,
@@ -173,8 +173,8 @@ mod tests {
     use futures_util::future::join_all;
     use nacre_runtime::executor::{run, yield_now};
 
-    fn namespace_key(namespace: &str) -> Key {
-        Key::Namespace { namespace: namespace.into(), lists_checks: false, reader: None }
+    fn namespace_key(namespace: &str) -> CacheKey {
+        CacheKey::Namespace { namespace: namespace.into(), lists_checks: false, reader: None }
     }
 
     /// Requests the revisions concurrently. Returns the numbers of builds and failed requests.
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_share_builds_and_their_failures() {
+    fn concurrent_requests_share_one_build_and_its_error() {
         run(async {
             assert_eq!(run_request_burst([1; 20].into_iter(), true).await, (1, 20));
             assert_eq!(run_request_burst([1; 20].into_iter(), false).await, (1, 0));

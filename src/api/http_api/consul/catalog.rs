@@ -1,13 +1,13 @@
 //! The queries for a whole namespace. They read its instances from the owner cores in pages.
 
 use super::blocking::{self, WaitParams};
-use super::cache::{self, CachedDocument, Freshness, Key};
+use super::cache::{self, CacheKey, CachedDocument, Freshness};
 use super::document::{Document, Rows};
 use super::entry::{self, Format, Instance};
 use super::instance;
 use super::pace::{TURN_BUDGET, wait_for_budget};
 use super::request::Request;
-use crate::http_api::identity::denial_rejection;
+use crate::http_api::identity::denial_to_error;
 use crate::http_api::{Api, Outcome, unexpected_reply};
 use nacre_auth::ext_authz::Protocol;
 use nacre_shards::auth::identities::UserPermissions;
@@ -34,33 +34,33 @@ const METADATA_WORK: usize = 32;
 /// `GET /v1/catalog/services`: the tags of each service that has a listed instance.
 pub async fn list_services(request: &Request<'_>) -> Outcome {
     request.reject_parameters(&["filter"])?;
-    respond(request, false).await
+    serve_namespace_query(request, false).await
 }
 
 /// `GET /v1/health/state/any` without a filter, which Traefik watches.
 pub async fn list_checks(request: &Request<'_>) -> Outcome {
-    respond(request, true).await
+    serve_namespace_query(request, true).await
 }
 
-async fn respond(request: &Request<'_>, lists_checks: bool) -> Outcome {
+async fn serve_namespace_query(request: &Request<'_>, lists_checks: bool) -> Outcome {
     let any_service = request.service_key("any")?;
-    let query = Query { request, namespace: any_service.namespace(), lists_checks };
+    let query = NamespaceQuery { request, namespace: any_service.namespace(), lists_checks };
     query.check_policy().await?;
     let wait = WaitParams::from_request(request)?;
-    let (mut state, mut cached) = query.read(Freshness::Current).await?;
+    let (mut state, mut cached) = query.load(Freshness::Current).await?;
     if blocking::consul_index([&cached.document]) == wait.index {
-        let (mut blocked, digest) = (wait.begin(request, &[])?, cached.document.digest);
+        let (mut blocked, digest) = (wait.start_query(request, &[])?, cached.document.digest);
         while !blocked.is_finished()? && cached.document.digest == digest {
             blocked.sleep(POLL_INTERVAL_MS).await;
             if query.revisions() != state {
-                (state, cached) = query.read(Freshness::Eventual).await?;
+                (state, cached) = query.load(Freshness::Eventual).await?;
             }
         }
     }
     blocking::respond(request, vec![cached.document], if lists_checks { "[]" } else { "{}" }).await
 }
 
-struct Query<'a> {
+struct NamespaceQuery<'a> {
     request: &'a Request<'a>,
     namespace: &'a str,
     lists_checks: bool,
@@ -69,13 +69,13 @@ struct Query<'a> {
 /// The namespace's revision and the permission epoch, which together determine a response.
 type Revisions = (u64, u64);
 
-impl Query<'_> {
+impl NamespaceQuery<'_> {
     /// Checks the whole namespace with the policy service. A denial or outage is an error, because
     /// an empty list would make clients drop their routes and targets.
     async fn check_policy(&self) -> Result<(), CallError> {
         let Request { api, claims, source, .. } = self.request;
         let from = (*source, Protocol::Http);
-        let reach =
+        let access =
             api.authenticator.namespace_access(claims.as_deref(), from, &[Action::Read]).await;
         let services = Resource::Item {
             namespace: self.namespace,
@@ -83,9 +83,9 @@ impl Query<'_> {
             kind: ResourceKind::Naming,
             name: "",
         };
-        match reach.map_err(denial_rejection)?.allows(Action::Read, &services) {
+        match access.map_err(denial_to_error)?.allows(Action::Read, &services) {
             true => Ok(()),
-            false => Err(denial_rejection(Denial::PolicyDenied)),
+            false => Err(denial_to_error(Denial::PolicyDenied)),
         }
     }
 
@@ -99,24 +99,28 @@ impl Query<'_> {
         ((rules.epoch() << EPOCH_SHIFT) + changes, tables.identities().load().epoch())
     }
 
-    async fn read(&self, freshness: Freshness) -> Result<(Revisions, CachedDocument), CallError> {
+    async fn load(&self, freshness: Freshness) -> Result<(Revisions, CachedDocument), CallError> {
         let Self { request, namespace, lists_checks } = *self;
         let identities = request.api.tables.identities().load_full();
         let user = request.claims.as_ref().map(|claims| &claims.user);
         let user = user.filter(|user| !identities.is_administrator(user));
         let reader = user.map(|user| (user.clone(), identities.epoch()));
-        let key = Key::Namespace { namespace: namespace.into(), lists_checks, reader };
+        let key = CacheKey::Namespace { namespace: namespace.into(), lists_checks, reader };
         let build = async || {
             let granted = user.map(|user| identities.permissions_of(user));
             let listing = Listing { granted, lists_checks, ..Listing::default() };
-            scan(request.api, namespace, listing).await
+            scan_namespace(request.api, namespace, listing).await
         };
         let cached = cache::get(&key, self.revisions().0, freshness, build).await?;
         Ok(((cached.revision, identities.epoch()), cached))
     }
 }
 
-async fn scan(api: &Api, namespace: &str, mut listing: Listing) -> Result<Document, CallError> {
+async fn scan_namespace(
+    api: &Api,
+    namespace: &str,
+    mut listing: Listing,
+) -> Result<Document, CallError> {
     if listing.granted.as_ref().is_some_and(|granted| !granted.may_read_namespace(namespace)) {
         return Ok(Document::default());
     }

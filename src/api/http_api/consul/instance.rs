@@ -44,7 +44,7 @@ pub fn is_consul_instance(host: &Host) -> bool {
 }
 
 /// Whether an instance that was registered through the Consul API has this value in its metadata.
-pub fn has_metadata(host: &Host, key: &str, value: &str) -> bool {
+pub fn has_consul_metadata(host: &Host, key: &str, value: &str) -> bool {
     // The substring test avoids parsing most metadata. Valid IDs and owners need no JSON escaping.
     is_consul_instance(host)
         && host.metadata().contains(value)
@@ -53,7 +53,7 @@ pub fn has_metadata(host: &Host, key: &str, value: &str) -> bool {
 }
 
 /// Returns all services of the default group that have persistent instances.
-pub async fn persistent_services(api: &Api) -> Vec<Arc<Entry>> {
+pub async fn list_persistent_services(api: &Api) -> Vec<Arc<Entry>> {
     let mut result = Vec::new();
     for index in 0..SLOTS {
         let slot = api.tables.services().slot(index);

@@ -1,7 +1,7 @@
 //! The queries for the instances of named services.
 
 use super::blocking::{self, WaitParams};
-use super::cache::{self, Freshness, Key};
+use super::cache::{self, CacheKey, Freshness};
 use super::document::{Document, Rows};
 use super::entry::{Format, Instance, Selection, SidecarFilter};
 use super::pace::wait_for_budget;
@@ -31,7 +31,7 @@ const CHECK_INTERVAL_MS: u64 = 1_000;
 const SLICE_BYTES: usize = 16 << 10;
 const RENDER_WORK: usize = 32;
 
-pub async fn service_health(request: &Request<'_>, name: &str) -> Outcome {
+pub async fn get_service_health(request: &Request<'_>, name: &str) -> Outcome {
     let (passing_only, tags) = (request.flag("passing"), requested_tags(request)?);
     // Dapr does not identify itself, so it is recognized by its parameters: `passing`, no tag, and
     // `cached` unless it has its own cache or query options.
@@ -40,14 +40,14 @@ pub async fn service_health(request: &Request<'_>, name: &str) -> Outcome {
         true if request.may_be_dapr() => SidecarFilter::Preferred,
         _ => SidecarFilter::Optional,
     };
-    one_service(request, name, Selection { format: Format::Health, sidecars, passing_only, tags })
+    get_service(request, name, Selection { format: Format::Health, sidecars, passing_only, tags })
         .await
 }
 
-pub async fn catalog_service(request: &Request<'_>, name: &str) -> Outcome {
+pub async fn get_catalog_service(request: &Request<'_>, name: &str) -> Outcome {
     let (format, sidecars, tags) =
         (Format::Catalog, SidecarFilter::Optional, requested_tags(request)?);
-    one_service(request, name, Selection { format, sidecars, passing_only: false, tags }).await
+    get_service(request, name, Selection { format, sidecars, passing_only: false, tags }).await
 }
 
 fn requested_tags(request: &Request<'_>) -> Result<BTreeSet<String>, CallError> {
@@ -58,16 +58,16 @@ fn requested_tags(request: &Request<'_>) -> Result<BTreeSet<String>, CallError> 
     Ok(request.get_all("tag").map(str::to_owned).collect())
 }
 
-async fn one_service(request: &Request<'_>, name: &str, selection: Selection) -> Outcome {
+async fn get_service(request: &Request<'_>, name: &str, selection: Selection) -> Outcome {
     request.reject_parameters(&["filter"])?;
-    let key = request.queried_service(name)?;
+    let key = request.parse_service_key(name)?;
     request.authorize(Action::Read, &key).await?;
     respond(request, &[key], selection).await
 }
 
 /// `GET /v1/health/state/any`. As in Consul, services that the user may not read are omitted: an
 /// error would make Dapr drop its cache of all the others.
-pub async fn health_state(request: &Request<'_>) -> Outcome {
+pub async fn get_health_state(request: &Request<'_>) -> Outcome {
     request.reject_parameters(&["tag"])?;
     let Some(filter) = request.get("filter") else { return catalog::list_checks(request).await };
     let names = parse_filter(filter).ok_or_else(|| {
@@ -81,7 +81,7 @@ pub async fn health_state(request: &Request<'_>) -> Outcome {
     request.service_key("any")?;
     let mut keys = Vec::new();
     // Skip invalid names instead of failing: Dapr watches every app ID ever requested.
-    for key in names.into_iter().filter_map(|name| request.queried_service(name).ok()) {
+    for key in names.into_iter().filter_map(|name| request.parse_service_key(name).ok()) {
         match request.authorize(Action::Read, &key).await {
             Ok(()) => keys.push(key),
             Err(error) if error.reason == ErrorKind::Forbidden => {}
@@ -115,12 +115,13 @@ async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: Selectio
     let selection = Rc::new(selection);
     let mut documents = Vec::new();
     for key in keys {
-        documents.push(cached_document(api, current_view(api, key).await?, &selection).await?);
+        documents
+            .push(cached_document(api, fetch_current_view(api, key).await?, &selection).await?);
     }
     if blocking::consul_index(&documents) != wait.index {
         return blocking::respond(request, documents, "[]").await;
     }
-    let mut blocked = wait.begin(request, keys)?;
+    let mut blocked = wait.start_query(request, keys)?;
     let watch = |position: usize, after: u64| async move {
         (position, next_view(api, &keys[position], after).await)
     };
@@ -149,7 +150,7 @@ async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: Selectio
     blocking::respond(request, documents, "[]").await
 }
 
-async fn current_view(api: &Api, key: &ServiceKey) -> Result<Arc<View>, CallError> {
+async fn fetch_current_view(api: &Api, key: &ServiceKey) -> Result<Arc<View>, CallError> {
     let (name, clusters, needs) =
         (instance::service_name(key), String::new(), ExistenceCheck::Nothing);
     let call = Call::List { name, clusters, healthy_only: false, needs, poller: None };
@@ -176,8 +177,8 @@ async fn cached_document(
     }
     let (service, revision) = (view.service().clone(), view.revision);
     drop(view);
-    let key = Key::Service(service.clone(), selection.clone());
-    let build = async || render(&*current_view(api, &service).await?, selection).await;
+    let key = CacheKey::Service(service.clone(), selection.clone());
+    let build = async || render(&*fetch_current_view(api, &service).await?, selection).await;
     Ok(cache::get(&key, revision, Freshness::Current, build).await?.document)
 }
 

@@ -2,7 +2,7 @@
 //! the sidecar restarts. Any inconclusive scan therefore restarts the timeout.
 
 use super::instance;
-use super::store::catch_up;
+use super::store::wait_for_acked_writes;
 use crate::http_api::Api;
 use nacre_runtime::executor;
 use nacre_shards::config::function_mode::Module;
@@ -38,7 +38,7 @@ pub async fn remove_dead_instances(api: Api) {
         let earlier = std::mem::take(&mut dead_since_ms);
         let dead = find_dead_instances(&api).await;
         // Remove nothing without a quorum: this node may be the one that is partitioned.
-        if dead.is_empty() || catch_up(&api).await.is_err() {
+        if dead.is_empty() || wait_for_acked_writes(&api).await.is_err() {
             continue;
         }
         let now_ms = api.metrics.1.elapsed_ms();
@@ -46,7 +46,7 @@ pub async fn remove_dead_instances(api: Api) {
             let since_ms = earlier.get(&instance.revision).copied().unwrap_or(now_ms);
             dead_since_ms.insert(instance.revision, since_ms);
             if now_ms - since_ms >= timeout_ms {
-                remove(&api, &service, &instance).await;
+                remove_if_unchanged(&api, &service, &instance).await;
             }
         }
     }
@@ -58,12 +58,12 @@ async fn find_dead_instances(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstan
     if !api.tables.switches().load().health_check_enabled {
         return Vec::new();
     }
-    let services = instance::persistent_services(api).await;
+    let services = instance::list_persistent_services(api).await;
     let (mut healthy_revisions, mut unhealthy) = (HashMap::new(), Vec::new());
     for entry in &services {
         for instance in entry.instances.iter().filter(|it| instance::is_consul_instance(&it.host)) {
             if instance.host.healthy() {
-                healthy_revisions.insert(check_address(entry, instance), instance.revision);
+                healthy_revisions.insert(probe_target(entry, instance), instance.revision);
             } else {
                 unhealthy.push((entry, instance));
             }
@@ -72,10 +72,10 @@ async fn find_dead_instances(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstan
     }
     let mut dead = Vec::new();
     for (entry, instance) in unhealthy {
-        let is_dead = match last_outcome(api, &entry.key, instance).await {
+        let is_dead = match last_probe_outcome(api, &entry.key, instance).await {
             Some(ProbeOutcome::Refused | ProbeOutcome::TimedOut | ProbeOutcome::Failed) => true,
             Some(ProbeOutcome::BadStatus | ProbeOutcome::Busy) => healthy_revisions
-                .get(&check_address(entry, instance))
+                .get(&probe_target(entry, instance))
                 .is_some_and(|revision| *revision > instance.revision),
             _ => false,
         };
@@ -87,17 +87,14 @@ async fn find_dead_instances(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstan
 }
 
 /// The probed address. Includes the namespace, so that namespaces cannot affect each other.
-fn check_address<'a>(
-    entry: &'a Entry,
-    instance: &'a PersistentInstance,
-) -> (&'a str, &'a str, i32) {
+fn probe_target<'a>(entry: &'a Entry, instance: &'a PersistentInstance) -> (&'a str, &'a str, i32) {
     let host = &instance.host;
     let cluster = entry.cluster(host.cluster()).filter(|cluster| !cluster.use_instance_port);
     (entry.key.namespace(), host.ip(), cluster.map_or(host.port(), |cluster| cluster.check_port))
 }
 
 /// The result of the last probe; `None` if this node does not probe the instance.
-async fn last_outcome(
+async fn last_probe_outcome(
     api: &Api,
     service: &ServiceKey,
     instance: &PersistentInstance,
@@ -118,7 +115,7 @@ async fn last_outcome(
     }
 }
 
-async fn remove(api: &Api, service: &ServiceKey, instance: &PersistentInstance) {
+async fn remove_if_unchanged(api: &Api, service: &ServiceKey, instance: &PersistentInstance) {
     let (ip, port) = (instance.host.ip(), instance.host.port());
     let entry = api.tables.services().get(service);
     if entry.as_ref().and_then(|entry| entry.instance(ip, port)).is_none_or(|it| **it != *instance)

@@ -103,7 +103,7 @@ impl Registration {
         }
         let checks: Vec<Check> = check.into_iter().chain(checks.unwrap_or_default()).collect();
         let [check] = &checks[..] else { return Err(RegistrationError::CheckCount(checks.len())) };
-        let (checker, check_port) = check.checker(ip)?;
+        let (checker, check_port) = check.to_checker(ip)?;
         let (checker, is_passing) = (checker.to_json(), check.status == "passing");
         let tags = tags.unwrap_or_default();
         Ok(Self { id, service: name, address, meta, tags, checker, check_port, is_passing })
@@ -112,7 +112,7 @@ impl Registration {
 
 impl Check {
     /// Converts the check to a checker and its port. Only the instance's own `ip` may be probed.
-    fn checker(&self, ip: IpAddr) -> Result<(Checker, u16), RegistrationError> {
+    fn to_checker(&self, ip: IpAddr) -> Result<(Checker, u16), RegistrationError> {
         let is_plain_get = matches!(&*self.method, "" | "GET")
             && self.header.as_ref().is_none_or(BTreeMap::is_empty)
             && self.body.is_empty();

@@ -1,7 +1,7 @@
 //! One request of the Consul API: its query parameters, user, permissions and audit record.
 
-use crate::http_api::identity::denial_rejection;
-use crate::http_api::request::{X_FORWARDED_FOR, X_REAL_IP, header_str, source};
+use crate::http_api::identity::denial_to_error;
+use crate::http_api::request::{X_FORWARDED_FOR, X_REAL_IP, client_ip, header_str};
 use crate::http_api::route::{Route, Verb};
 use crate::http_api::{Api, Outcome};
 use http::request::Parts;
@@ -27,7 +27,7 @@ use std::time::Duration;
 const X_CONSUL_TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 
 /// Parameters that would change a result in Consul, and so must not be ignored.
-const UNSUPPORTED: [&str; 5] = ["ns", "partition", "peer", "sameness-group", "node-meta"];
+const UNSUPPORTED_PARAMS: [&str; 5] = ["ns", "partition", "peer", "sameness-group", "node-meta"];
 
 /// How long a sidecar's first call waits for startup or a leader. Dapr never retries that call.
 const RETRY_WINDOW_MS: u64 = 30_000;
@@ -50,7 +50,7 @@ pub struct Request<'a> {
 impl<'a> Request<'a> {
     pub fn new(api: &'a Api, route: &Route, conn: &'a ConnectionInfo, head: &'a Parts) -> Self {
         let peer = conn.peer.ip().to_canonical();
-        let source = source(peer, head, &api.info.trusted_proxies);
+        let source = client_ip(peer, head, &api.info.trusted_proxies);
         let audit = (route.verb == Verb::Put && audit::is_enabled()).then(|| {
             let claimed = header_str(head, X_FORWARDED_FOR).or_else(|| header_str(head, X_REAL_IP));
             let source = RequestSource {
@@ -69,7 +69,7 @@ impl<'a> Request<'a> {
     pub fn parse_query(&mut self) -> Result<(), CallError> {
         let query = self.head.uri.query().unwrap_or_default().as_bytes();
         self.query.add(query).map_err(|error| CallError::invalid(error.to_string()))?;
-        self.reject_parameters(&UNSUPPORTED)
+        self.reject_parameters(&UNSUPPORTED_PARAMS)
     }
 
     pub fn reject_parameters(&self, unsupported: &[&str]) -> Result<(), CallError> {
@@ -103,17 +103,17 @@ impl<'a> Request<'a> {
 
     /// The key of a service in the default group.
     pub fn service_key(&self, service: &str) -> Result<ServiceKey, CallError> {
-        self.key_in(DEFAULT_GROUP, service)
+        self.key_in_group(DEFAULT_GROUP, service)
     }
 
     /// Parses a service name of the form `NAME` or `GROUP@@NAME`.
-    pub fn queried_service(&self, name: &str) -> Result<ServiceKey, CallError> {
+    pub fn parse_service_key(&self, name: &str) -> Result<ServiceKey, CallError> {
         let (group, service) = name.split_once("@@").unwrap_or((DEFAULT_GROUP, name));
-        self.key_in(group, service)
+        self.key_in_group(group, service)
     }
 
     /// Builds a service key. Consul's datacenter (`dc`) selects the namespace.
-    fn key_in(&self, group: &str, service: &str) -> Result<ServiceKey, CallError> {
+    fn key_in_group(&self, group: &str, service: &str) -> Result<ServiceKey, CallError> {
         let namespace = self.get("dc").unwrap_or_default().to_owned();
         validated_key(&RawName { namespace, group: group.into(), service: service.into() }, true)
     }
@@ -132,11 +132,11 @@ impl<'a> Request<'a> {
     pub async fn authenticate(&mut self, waits: bool) -> Result<(), CallError> {
         while self.api.info.readiness.get() == State::Starting {
             if !waits || !self.backoff().await {
-                return Err(denial_rejection(Denial::Starting));
+                return Err(denial_to_error(Denial::Starting));
             }
         }
         if self.api.authenticator.is_enabled_for(Scope::Clients) {
-            let credentials = credentials(self.head, self.get("token"));
+            let credentials = extract_credentials(self.head, self.get("token"));
             let claims = self.api.authenticator.verify_credentials(&credentials, self.source).await;
             self.claims = claims.as_ref().ok().cloned();
             self.record_authorization(&Resource::Named("consul"), claims.map(drop))?;
@@ -178,7 +178,7 @@ impl<'a> Request<'a> {
         if let Some(audit) = &self.audit {
             audit.set_authorization(self.user(), resource, decision.err());
         }
-        decision.map_err(denial_rejection)
+        decision.map_err(denial_to_error)
     }
 
     pub fn finish_audit(&self, outcome: &Outcome) {
@@ -194,7 +194,7 @@ impl<'a> Request<'a> {
 
 /// Extracts credentials from the Consul token. It is either `user:password`, which does not expire,
 /// or an access token, which has no colon.
-fn credentials<'a>(head: &'a Parts, parameter: Option<&'a str>) -> Credentials<'a> {
+fn extract_credentials<'a>(head: &'a Parts, parameter: Option<&'a str>) -> Credentials<'a> {
     let text = |name| str::from_utf8(head.headers.get(name)?.as_bytes()).ok();
     let bearer = || {
         let (scheme, token) = text(header::AUTHORIZATION)?.split_once(' ')?;

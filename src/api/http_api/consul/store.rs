@@ -64,7 +64,7 @@ async fn write_registration(
     registration: &Registration,
 ) -> Result<(), CallError> {
     let api = request.api;
-    catch_up(api).await?;
+    wait_for_acked_writes(api).await?;
     let entry = api.tables.services().get(key);
     let (ip, port) = (registration.address.ip().to_string(), registration.address.port().into());
     let previous = entry.as_ref().and_then(|entry| entry.instance(&ip, port)).map(|it| &it.host);
@@ -73,12 +73,12 @@ async fn write_registration(
         let text = format!("{address} is already registered in this service through another API");
         return Err(CallError::new(ErrorKind::Conflict, Code::InvalidParam, text));
     }
-    let has_id = |host: &Host| instance::has_metadata(host, ID_KEY, &registration.id);
+    let has_id = |host: &Host| instance::has_consul_metadata(host, ID_KEY, &registration.id);
     // As in Consul, a new instance is critical until its check passes.
     let healthy = registration.is_passing
         || previous.is_some_and(|host| has_id(host) && host.healthy())
         || !api.tables.switches().load().health_check_enabled;
-    let cluster = cluster_name(entry.as_deref(), registration);
+    let cluster = choose_cluster_name(entry.as_deref(), registration);
     let instance = Instance {
         ip: Some(ip.clone().into()),
         port: port.into(),
@@ -91,7 +91,7 @@ async fn write_registration(
     // Register the instance first, because cluster settings would make an empty service ephemeral.
     api.call_write(Call::Register { name: instance::service_name(key), instance }).await?;
     let Some(entry) = api.tables.services().get(key) else { return Ok(()) };
-    if !entry.cluster(&cluster).is_some_and(|cluster| has_check(cluster, registration)) {
+    if !entry.cluster(&cluster).is_some_and(|cluster| has_same_check(cluster, registration)) {
         let cluster = call::Cluster {
             name: cluster,
             check_port: registration.check_port.into(),
@@ -111,7 +111,7 @@ async fn write_registration(
 }
 
 /// Waits until this node has applied every acknowledged write (a read barrier).
-pub async fn catch_up(api: &Api) -> Result<(), CallError> {
+pub async fn wait_for_acked_writes(api: &Api) -> Result<(), CallError> {
     if let Some(barrier) = &api.read_barrier {
         barrier.wait().await?;
     }
@@ -131,7 +131,7 @@ fn registration_metadata(request: &Request<'_>, registration: &Registration) -> 
     Pairs(pairs.map(|(key, value)| (key.into(), value.into())).collect())
 }
 
-fn has_check(cluster: &Cluster, registration: &Registration) -> bool {
+fn has_same_check(cluster: &Cluster, registration: &Registration) -> bool {
     !cluster.use_instance_port
         && cluster.check_port == i32::from(registration.check_port)
         && *cluster.checker == registration.checker
@@ -139,7 +139,7 @@ fn has_check(cluster: &Cluster, registration: &Registration) -> bool {
 
 /// The cluster for a registration's check. Its name is derived from the check, so that concurrent
 /// registrations on different nodes do not overwrite each other's check.
-fn cluster_name(entry: Option<&Entry>, registration: &Registration) -> String {
+fn choose_cluster_name(entry: Option<&Entry>, registration: &Registration) -> String {
     let Registration { check_port, checker, .. } = registration;
     let digest = instance::digest(format!("{check_port} {checker}").as_bytes());
     let derived = format!("{CLUSTER_PREFIX}{digest:012x}");
@@ -147,7 +147,7 @@ fn cluster_name(entry: Option<&Entry>, registration: &Registration) -> String {
         return derived;
     };
     let clusters = || explicit.clusters.iter().filter(|it| it.name.starts_with(CLUSTER_PREFIX));
-    if let Some(cluster) = clusters().find(|cluster| has_check(cluster, registration)) {
+    if let Some(cluster) = clusters().find(|cluster| has_same_check(cluster, registration)) {
         return cluster.name.to_string();
     }
     if explicit.clusters.len() >= CLUSTER_REUSE_THRESHOLD {
@@ -167,13 +167,13 @@ fn cluster_name(entry: Option<&Entry>, registration: &Registration) -> String {
 pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), CallError> {
     let api = request.api;
     let (any_service, owner) = (request.service_key("any")?, instance::owner_id(request.user()));
-    catch_up(api).await?;
-    let services = instance::persistent_services(api).await;
+    wait_for_acked_writes(api).await?;
+    let services = instance::list_persistent_services(api).await;
     let mut candidates = Vec::new();
     for entry in services.iter().filter(|entry| entry.key.namespace() == any_service.namespace()) {
         let hosts = entry.instances.iter().map(|it| &it.host);
-        let hosts = hosts.filter(|host| instance::has_metadata(host, ID_KEY, id));
-        let hosts = hosts.filter(|host| instance::has_metadata(host, OWNER_KEY, &owner));
+        let hosts = hosts.filter(|host| instance::has_consul_metadata(host, ID_KEY, id));
+        let hosts = hosts.filter(|host| instance::has_consul_metadata(host, OWNER_KEY, &owner));
         candidates.extend(hosts.map(|host| (&entry.key, host)));
     }
     if candidates.is_empty() {

@@ -1,6 +1,6 @@
 //! Generates the OpenAPI 3.1 document from the route table.
 
-use super::{ParamLocation, ParamType, Parameter, RouteInput, route_input};
+use super::{ParamLocation, ParamType, Parameter, RouteInput, parse_route_input};
 use crate::http_api::operation::{Format, Handler};
 use crate::http_api::permissions::is_public;
 use crate::http_api::route::{Action, CompatibilityLabel, Route, Scope, Verb, Version, WILDCARD};
@@ -65,7 +65,7 @@ fn tags_json(rows: &[Route]) -> Value {
 }
 
 fn operation_json(row: &Route, method: &Method) -> Value {
-    let input = route_input(row);
+    let input = parse_route_input(row);
     let parameters: Vec<Value> = input
         .parameters
         .iter()
@@ -90,7 +90,7 @@ fn operation_json(row: &Route, method: &Method) -> Value {
         operation["x-action"] = if action == Action::Read { "read" } else { "write" }.into();
         operation["x-scope"] = scope_name(scope).into();
     }
-    if let Some(switch) = switch_name(row.label) {
+    if let Some(switch) = compatibility_switch(row.label) {
         operation["x-compatibility"] = switch.into();
     }
     operation
@@ -115,7 +115,7 @@ pub(super) fn scope_name(scope: Scope) -> &'static str {
     }
 }
 
-pub(super) fn switch_name(label: CompatibilityLabel) -> Option<&'static str> {
+pub(super) fn compatibility_switch(label: CompatibilityLabel) -> Option<&'static str> {
     match label {
         CompatibilityLabel::Open => Some("client"),
         CompatibilityLabel::Admin => Some("admin"),
@@ -262,7 +262,7 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn operations_are_unique_and_each_path_has_its_parameters() {
+    fn operation_ids_are_unique_and_path_parameters_are_declared() {
         let document = openapi_document(&ROWS, "/nacos");
         let mut ids = HashSet::new();
         for (path, operations) in document["paths"].as_object().unwrap() {

@@ -1,6 +1,6 @@
 //! Generates `src/api/http_api/PATHS.md` from the route table. A test checks that it is up to date.
 
-use super::document::{scope_name, switch_name};
+use super::document::{compatibility_switch, scope_name};
 use crate::http_api::operation::Handler;
 use crate::http_api::route::{Action, CompatibilityLabel, Route};
 use crate::http_api::table::ROWS;
@@ -42,7 +42,7 @@ fn render_row(row: &Route) -> String {
         (Handler::Unsupported(reason), _) => format!("501: {reason}"),
         _ => "yes".to_owned(),
     };
-    let switch = switch_name(row.label).unwrap_or("-");
+    let switch = compatibility_switch(row.label).unwrap_or("-");
     format!("| {methods} | `{}` | {access} | {switch} | {support} |", row.path)
 }
 

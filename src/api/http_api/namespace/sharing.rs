@@ -11,8 +11,8 @@ use nacre_shards::message::result::CallError;
 
 /// The permission resource of these routes. Its prefix restricts them to administrators.
 const RESOURCE: &str = "console/sharing";
-const RECORD: &str = "namespaceId name! revision:i";
-const LIST: &str = "namespaceId search";
+const RECORD_PARAMS: &str = "namespaceId name! revision:i";
+const LIST_PARAMS: &str = "namespaceId search";
 
 pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
     handler!(records::list)
@@ -24,39 +24,39 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
     handler!(records::put_export)
         .on(RESOURCE)
         .exceeds_target()
-        .takes(&["{}", RECORD])
+        .takes(&["{}", RECORD_PARAMS])
         .route(Put, "/v3/admin/core/sharing/export", WRITE_ADMIN)
         .route(Put, "/v3/console/core/sharing/export", WRITE_CONSOLE),
     handler!(|api, input| records::delete(api, input, Side::Export).await)
         .on(RESOURCE)
         .exceeds_target()
-        .takes(&[RECORD])
+        .takes(&[RECORD_PARAMS])
         .route(Delete, "/v3/admin/core/sharing/export", WRITE_ADMIN)
         .route(Delete, "/v3/console/core/sharing/export", WRITE_CONSOLE),
     handler!(records::put_link)
         .on(RESOURCE)
         .exceeds_target()
-        .takes(&["{}", RECORD])
+        .takes(&["{}", RECORD_PARAMS])
         .route(Put, "/v3/admin/core/sharing/link", WRITE_ADMIN)
         .route(Put, "/v3/console/core/sharing/link", WRITE_CONSOLE),
     handler!(|api, input| records::delete(api, input, Side::Link).await)
         .on(RESOURCE)
         .exceeds_target()
-        .takes(&[RECORD])
+        .takes(&[RECORD_PARAMS])
         .route(Delete, "/v3/admin/core/sharing/link", WRITE_ADMIN)
         .route(Delete, "/v3/console/core/sharing/link", WRITE_CONSOLE),
     naming!(|api, input| sources::list_linked_names(api, input, Kind::Service).await)
         .target(Target::ServicesOfNamespace)
         .exceeds_target()
         .search()
-        .takes(&[LIST, PAGES])
+        .takes(&[LIST_PARAMS, PAGES])
         .route(Get, "/v3/admin/ns/service/linked", READ_ADMIN)
         .route(Get, "/v3/console/ns/service/linked", READ_CONSOLE),
     config!(|api, input| sources::list_linked_names(api, input, Kind::Config).await)
         .exceeds_target()
         .reads_configs()
         .search()
-        .takes(&[LIST, PAGES])
+        .takes(&[LIST_PARAMS, PAGES])
         .route(Get, "/v3/admin/cs/config/linked", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/linked", READ_CONSOLE),
     naming!(sources::get_service_sources)
@@ -70,7 +70,7 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/console/cs/config/sources", READ_CONSOLE),
 ];
 
-fn namespace<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
+fn namespace_param<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
     let id = input.get_or_alias("namespaceId", "tenant").map_or(PUBLIC, str::trim);
     super::validate_namespace(id, "", "").map(|()| id)
 }

@@ -1,7 +1,7 @@
 use crate::http_api::identity;
 use crate::http_api::operation::Requirement::{UserManagement, UserManagementOrOwnPassword};
 use crate::http_api::operation::prelude::*;
-use crate::http_api::single_sign_on::{self, provider};
+use crate::http_api::single_sign_on::{self, require_provider};
 
 pub static OPERATIONS: &[Operation] = &[
     handler!(identity::login)
@@ -13,18 +13,20 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Post, "/v1/auth/users/login", Open, NO_PERMISSION)
         .route(Post, "/v3/auth/user/login", NO_PERMISSION),
     // Nacos has its OIDC login and callback only under /v1. The callback is the redirect URI.
-    handler!(|api, _| single_sign_on::begin_login(api, provider(api)?).await)
+    handler!(|api, _| single_sign_on::begin_login(api, require_provider(api)?).await)
         .public()
         .effect(Effect::Login)
         .format(Format::Json)
         .route(Get, "/v1/auth/oidc/login", NO_PERMISSION),
-    handler!(|api, input| provider(api).and_then(|_| single_sign_on::callback(input)))
-        .public()
-        .effect(Effect::Login)
-        .format(Format::Json)
-        .takes(&["code state error"])
-        .route(Get, "/v1/auth/oidc/callback", NO_PERMISSION),
-    handler!(|api, input| single_sign_on::finish_login(api, provider(api)?, input).await)
+    handler!(
+        |api, input| require_provider(api).and_then(|_| single_sign_on::handle_callback(input))
+    )
+    .public()
+    .effect(Effect::Login)
+    .format(Format::Json)
+    .takes(&["code state error"])
+    .route(Get, "/v1/auth/oidc/callback", NO_PERMISSION),
+    handler!(|api, input| single_sign_on::finish_login(api, require_provider(api)?, input).await)
         .public()
         .effect(Effect::Login)
         .format(Format::Json)

@@ -19,7 +19,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Post, "/v1/ns/instance", Open, WRITE)
         .legacy_route(Post, "/v2/ns/instance", Admin, WRITE)
         .route(Post, "/v3/admin/ns/instance", WRITE_ADMIN),
-    naming!(instance::client_register)
+    naming!(instance::register_or_heartbeat)
         .point(Point::NamingInstanceRegister)
         .histogram(HttpRequest::Register)
         .effect(Effect::MaybeDurable)
@@ -180,7 +180,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Get, "/v1/ns/service/subscribers", Admin, READ)
         .route(Get, "/v3/admin/ns/service/subscribers", READ_ADMIN)
         .route(Get, "/v3/console/ns/service/subscribers", READ_CONSOLE),
-    naming!(delivery::service_delivery).takes(&[SERVICE]).route(
+    naming!(delivery::get_service_delivery).takes(&[SERVICE]).route(
         Get,
         "/v3/console/ns/service/delivery",
         READ_CONSOLE,
@@ -233,24 +233,24 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["dom! namespaceId clusters healthyOnly:b"])
         .legacy_route(Get, "/v1/ns/api/srvIPXT", Open, READ),
     naming!(|api, input| targets::list(api, TargetScope::All, input).await)
-        .enabled_if(|facts| facts.discovery)
+        .enabled_if(|info| info.discovery)
         .exceeds_target()
         .route(Get, "/prometheus", NO_PERMISSION),
     naming!(|api, input| targets::list(api, TargetScope::Namespace, input).await)
-        .enabled_if(|facts| facts.discovery)
+        .enabled_if(|info| info.discovery)
         .exceeds_target()
         .route(Get, "/prometheus/namespaceId/{namespaceId}", NO_PERMISSION),
     naming!(|api, input| targets::list(api, TargetScope::Service, input).await)
-        .enabled_if(|facts| facts.discovery)
+        .enabled_if(|info| info.discovery)
         .exceeds_target()
         .route(Get, "/prometheus/namespaceId/{namespaceId}/service/{serviceName}", NO_PERMISSION),
-    naming!(|api, _| node::naming_health(&api.info)).describes_node().public().legacy_route(
+    naming!(|api, _| node::naming_health_reply(&api.info)).describes_node().public().legacy_route(
         Any,
         "/v1/ns/health/server",
         Admin,
         NO_PERMISSION,
     ),
-    naming!(node::naming_metrics)
+    naming!(node::get_naming_metrics)
         .describes_node()
         .public()
         .takes(&["onlyStatus:b"])

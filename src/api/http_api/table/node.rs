@@ -54,7 +54,7 @@ pub static OPERATIONS: &[Operation] =
         handler!(|api, _| node::health_reply(&api.info, Readiness, ResponseFormat::StrictEnvelope))
             .public()
             .route(Get, "/v3/console/health/readiness", NO_PERMISSION),
-        handler!(|api, _| response::result(node::server_state_json(api).as_bytes()))
+        handler!(|api, _| response::ok_envelope(node::server_state_json(api).as_bytes()))
             .public()
             .route(Get, "/v3/admin/core/state", NO_PERMISSION),
         handler!(|api, _| reply::json(StatusCode::OK, node::server_state_json(api)))

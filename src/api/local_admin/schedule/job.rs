@@ -1,8 +1,8 @@
 //! One run of the schedule: write a backup, verify it, and only then apply retention.
 
-use super::Schedule;
+use super::BackupSchedule;
 use super::error::{BackupError, FileError};
-use super::series::{Backup, Identity, Series};
+use super::series::{Backup, NodeIdentity, Series};
 use crate::local_admin::backup::{BackupWriter, Manifest};
 use crate::local_admin::wire::{CommandError, Request, Sink};
 use crate::local_admin::{client, database_marker, restore, socket};
@@ -15,8 +15,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
-pub struct Job<'a> {
-    pub schedule: &'a Schedule,
+pub struct BackupJob<'a> {
+    pub schedule: &'a BackupSchedule,
     /// True after a restart, when the newest existing backup may still be recent enough.
     pub is_resuming: bool,
 }
@@ -25,14 +25,14 @@ pub struct Job<'a> {
 #[derive(Deserialize)]
 struct StoreStatus {
     #[serde(flatten)]
-    identity: Identity,
+    identity: NodeIdentity,
     state_bytes: u64,
 }
 
-impl Job<'_> {
+impl BackupJob<'_> {
     /// Takes a backup if one is due, and returns the delay until the next one.
     pub fn run(&self) -> Result<Duration, BackupError> {
-        let Schedule { settings, metrics, .. } = self.schedule;
+        let BackupSchedule { settings, metrics, .. } = self.schedule;
         let store = self.request(&Request::Store, &mut Vec::new())?;
         let store: StoreStatus = serde_json::from_value(store)
             .map_err(|error| CommandError::cannot_run(format!("invalid store status: {error}")))?;
@@ -78,7 +78,7 @@ impl Job<'_> {
     /// Fails if the backup could fill the store's file system, which would make the node read-only.
     /// The backup's size is estimated from the state file.
     fn check_space(&self, state_bytes: u64) -> Result<(), BackupError> {
-        let Schedule { settings, data, reserve_bytes, .. } = self.schedule;
+        let BackupSchedule { settings, data, reserve_bytes, .. } = self.schedule;
         let device = |path: &Path| {
             fs::metadata(path)
                 .map(|metadata| metadata.dev())

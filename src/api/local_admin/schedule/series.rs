@@ -21,7 +21,7 @@ const LOCK_FILE: &str = ".lock";
 
 /// Cluster and node id, in hexadecimal as in a manifest.
 #[derive(Debug, Clone, Deserialize)]
-pub struct Identity {
+pub struct NodeIdentity {
     cluster: String,
     node: String,
 }
@@ -64,7 +64,7 @@ pub struct Series {
 
 impl Series {
     /// Creates or opens the series, and removes what an interrupted run left.
-    pub fn open(directory: &Path, identity: Identity) -> Result<Self, FileError> {
+    pub fn open(directory: &Path, identity: NodeIdentity) -> Result<Self, FileError> {
         let path = directory.join(format!("{}-{}", identity.cluster, identity.node));
         create_directory(&path)?;
         let lock_path = path.join(LOCK_FILE);
@@ -73,11 +73,11 @@ impl Series {
         lock.try_lock().map_err(io::Error::from).map_err(FileError::wrapper("lock", &lock_path))?;
         let mut series = Self { path, backups: Vec::new(), sequence: 0, lock };
         series.clear_staging()?;
-        series.scan(&identity).map_err(FileError::wrapper("list", &series.path))?;
+        series.load_backups(&identity).map_err(FileError::wrapper("list", &series.path))?;
         Ok(series)
     }
 
-    fn scan(&mut self, identity: &Identity) -> io::Result<()> {
+    fn load_backups(&mut self, identity: &NodeIdentity) -> io::Result<()> {
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
@@ -169,7 +169,7 @@ fn read_complete_manifest(path: &Path) -> Option<Manifest> {
         && fs::read_dir(path).ok()?.count() == 2
         && size(MANIFEST)?.len() <= MANIFEST_BYTES_MAX;
     let text = is_backup.then(|| fs::read_to_string(path.join(MANIFEST)))?.ok()?;
-    let manifest = Manifest::unseal(&text).ok()?;
+    let manifest = Manifest::parse(&text).ok()?;
     (size(STATE)?.len() == manifest.bytes).then_some(manifest)
 }
 

@@ -42,7 +42,7 @@ fn random_instance(random: &mut StdRng) -> NacosInstance {
     }
 }
 
-fn mutate(instances: &mut Vec<NacosInstance>, random: &mut StdRng) {
+fn mutate_randomly(instances: &mut Vec<NacosInstance>, random: &mut StdRng) {
     let index = random.random_range(0..instances.len().max(1));
     match random.random_range(0..100) {
         0 => instances.clear(),
@@ -81,7 +81,7 @@ fn subscribers_at_any_pace_reconstruct_the_full_list() {
             .map(|(filter, pace)| (logs.subscribe(filter), pace, None, Vec::<Instance>::new()))
             .collect();
         for revision in 1..200 {
-            mutate(&mut instances, random);
+            mutate_randomly(&mut instances, random);
             if random.random_bool(0.1) {
                 threshold = [None, Some(0.5), Some(1.0)][random.random_range(0..3)];
             }
@@ -90,7 +90,7 @@ fn subscribers_at_any_pace_reconstruct_the_full_list() {
                 if !random.random_bool(*pace) {
                     continue;
                 }
-                let full = decode(lists.message(&view, subscriber.filter).unwrap());
+                let full = decode(lists.get_or_encode(&view, subscriber.filter).unwrap());
                 let (next, message) = subscriber.advance(position.as_ref(), &view);
                 let base = position.replace(next).map(|base| base.revision);
                 let Some(response) = message.map(decode) else {

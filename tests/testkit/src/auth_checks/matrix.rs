@@ -6,8 +6,8 @@
 use super::{Node, call};
 use crate::http::raw::RawConnection;
 use crate::wait::WAIT;
+use nacre_api::http_api::all_routes;
 use nacre_api::http_api::route::Verb;
-use nacre_api::http_api::rows;
 use nacre_client::Client;
 use nacre_client::messages::GrpcStream;
 use nacre_proto::request::Kind;
@@ -114,13 +114,13 @@ fn http_routes(node: &Node, reader: &str, revoked: &str) {
         http.request_with(method, target, &format!("accessToken: {token}\r\n"), b"")
     };
     let mut allowed = 0;
-    for row in rows() {
+    for row in all_routes() {
         let methods = if row.verb == Verb::Any {
             "GET, POST, PUT, DELETE"
         } else {
             row.verb.allowed_methods()
         };
-        let path = row.path_with("/nacos").replace("{namespaceId}", "dev");
+        let path = row.full_path("/nacos").replace("{namespaceId}", "dev");
         for method in methods.split(", ").filter(|method| *method != "HEAD") {
             let variants = if method == "GET" { &VARIANTS[..] } else { &VARIANTS[..1] };
             for ((group, name), variant) in

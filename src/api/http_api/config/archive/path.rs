@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_unsafe_names_are_encoded() {
+    fn only_unsafe_path_components_are_percent_encoded() {
         for (name, encoded) in [
             ("app..yaml", "app..yaml"),
             ("a:b", "a:b"),

@@ -197,7 +197,7 @@ const SPECIAL_CHARS: &str = "[\\x01-\\xff\u{2028}\u{feff}\u{fffe}\u{ffff}]{0,9}"
 
 proptest! {
     #[test]
-    fn any_description_round_trips(text in "\\PC{0,40}", odd in SPECIAL_CHARS) {
+    fn any_description_round_trips_through_metadata(text in "\\PC{0,40}", odd in SPECIAL_CHARS) {
         let item = Item { description: text + &odd, ..archived_config("a", "") };
         let described = format!("metadata:\n{}", metadata::encode_item(&item));
         prop_assert_eq!(metadata::parse(&described), Ok(vec![item]));
@@ -251,7 +251,7 @@ fn non_config_entries_are_reported_and_skipped() {
 }
 
 #[test]
-fn type_defaults_to_the_file_extension() {
+fn config_type_defaults_to_the_file_extension() {
     for (data_id, config_type) in [
         ("a.yaml", "yaml"),
         ("a.b.YML", "yaml"),
@@ -270,7 +270,7 @@ fn type_defaults_to_the_file_extension() {
 }
 
 #[test]
-fn app_names_accept_any_line_ending() {
+fn old_metadata_accepts_any_line_ending() {
     let meta = "G.a~yaml.app=shop\nG.b.app = till \n";
     let with_mark = format!("\u{feff}{meta}");
     for text in [meta, &meta.replace('\n', "\r\n"), &meta.replace('\n', "\r"), &with_mark] {

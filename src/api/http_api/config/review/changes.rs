@@ -69,7 +69,7 @@ fn line_json(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
         ChangeTag::Delete => "-",
         ChangeTag::Insert => "+",
     };
-    let is_open = line.missing_newline();
+    let lacks_newline = line.missing_newline();
     if let Some(last) = parts.last_mut().filter(|last| last.ends_with('\n')) {
         last.pop();
     }
@@ -81,7 +81,7 @@ fn line_json(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
         "before": line.old_index().map(|at| start.0 + at + 1),
         "after": line.new_index().map(|at| start.1 + at + 1),
         "parts": parts,
-        "isOpen": is_open,
+        "isOpen": lacks_newline,
     })
 }
 

@@ -3,7 +3,7 @@
 //! Nacos' routes are authorized by their filter, so they deny a user who may read only some groups.
 //! These routes check each config instead.
 
-use super::{export_filter, page_params, page_reply, parse_filter, scan_all};
+use super::{export_filter, page_params, page_reply, parse_filter, scan_configs};
 use crate::http_api::config::archive::MetadataFormat;
 use crate::http_api::config::reader::ReadAccess;
 use crate::http_api::config::{HandlerError, HandlerResult, transfer};
@@ -72,7 +72,7 @@ pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (number, size) = page_params(input)?;
     let field = SortField::from_input(input)?;
     let is_descending = input.flag("descending")? == Some(true);
-    let all = scan_all(api, matches).await?;
+    let all = scan_configs(api, matches).await?;
     let total = all.len();
     let select = move || {
         let mut rows: Vec<_> = all.iter().collect();

@@ -44,7 +44,7 @@ struct Filter {
 
 impl Filter {
     fn from_input(input: &Input<'_>) -> Result<Self, CallError> {
-        let text = input.text("text").trim().to_lowercase();
+        let text = input.string("text").trim().to_lowercase();
         Ok(Self {
             cluster: input.get("clusterName").map(str::to_owned),
             healthy: input.flag("healthy")?,
@@ -68,14 +68,14 @@ impl Filter {
 }
 
 /// Returns up to `items` matching instances, after skipping the first `start`.
-pub async fn instance_page(
+pub async fn get_instance_page(
     api: &Api,
     input: &Input<'_>,
     start: usize,
     items: usize,
 ) -> Result<InstancePage, CallError> {
     let filter = Filter::from_input(input)?;
-    let call = Call::Service { name: input.name()?, with_instances: true };
+    let call = Call::Service { name: input.service_name()?, with_instances: true };
     let service = match api.call_shard(call).await? {
         CallResult::Service(service) => service,
         other => return Err(unexpected_result(&other)),

@@ -1,6 +1,6 @@
 //! Lists, writes and deletes exports and links.
 
-use super::namespace;
+use super::namespace_param;
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, identity, unexpected_result};
 use nacre_node::jobs;
@@ -60,7 +60,7 @@ fn header(api: &Api, input: &Input<'_>, fields: [String; 4]) -> Result<Header, C
     let [kind, group, pattern, comment] = fields;
     let invalid = || CallError::invalid("invalid kind: expected service or config");
     Ok(Header {
-        namespace: namespace(input)?.to_owned(),
+        namespace: namespace_param(input)?.to_owned(),
         name: input.required("name")?.to_owned(),
         kind: Kind::from_name(&kind).ok_or_else(invalid)?,
         group,
@@ -76,7 +76,7 @@ pub async fn put_export(api: &Api, input: &Input<'_>) -> JsonResult {
     let body: ExportBody = input.json_body()?;
     let header = header(api, input, [body.kind, body.group_name, body.pattern, body.comment])?;
     let export = Export { header, consumers: body.consumers.into_iter().collect() };
-    commit(api, input, Edit::PutExport { export }).await
+    commit_edit(api, input, Edit::PutExport { export }).await
 }
 
 pub async fn put_link(api: &Api, input: &Input<'_>) -> JsonResult {
@@ -95,22 +95,23 @@ pub async fn put_link(api: &Api, input: &Input<'_>) -> JsonResult {
         stable_seconds: body.stable_seconds.unwrap_or(DEFAULT_STABLE_SECONDS),
         bypasses_approval: body.bypass_approval,
     };
-    commit(api, input, Edit::PutLink { link }).await
+    commit_edit(api, input, Edit::PutLink { link }).await
 }
 
 pub async fn delete(api: &Api, input: &Input<'_>, side: Side) -> JsonResult {
-    let (namespace, name) = (namespace(input)?.to_owned(), input.required("name")?.to_owned());
-    commit(api, input, Edit::Delete { side, namespace, name }).await
+    let (namespace, name) =
+        (namespace_param(input)?.to_owned(), input.required("name")?.to_owned());
+    commit_edit(api, input, Edit::Delete { side, namespace, name }).await
 }
 
-async fn commit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
+async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
     if api.info.database.is_some() {
         return Err(CallError::invalid(
             "exports and links require the embedded store, not an external database",
         ));
     }
     let all = Resource::Item {
-        namespace: namespace(input)?,
+        namespace: namespace_param(input)?,
         group: "",
         kind: ResourceKind::Config,
         name: "",
@@ -118,7 +119,7 @@ async fn commit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
     // Only links are checked with the policy service, because they change what a namespace serves.
     // Exports need no check: each read is authorized against its sources too.
     if edit.target().0 == Side::Link && !input.namespace_access.allows(Action::Write, &all) {
-        return Err(identity::denial_rejection(Denial::PolicyDenied));
+        return Err(identity::denial_to_error(Denial::PolicyDenied));
     }
     edit.validate().map_err(CallError::invalid)?;
     let revision = input.get("revision").map(str::parse).transpose();
@@ -146,7 +147,7 @@ async fn commit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
 
 pub async fn list(api: &Api, input: &Input<'_>) -> JsonResult {
     check_ready(&api.tables)?;
-    let (rules, namespace) = (api.tables.sharing().rules(), namespace(input)?.to_owned());
+    let (rules, namespace) = (api.tables.sharing().rules(), namespace_param(input)?.to_owned());
     let render = move || {
         let exports: Value =
             rules.exports_of(&namespace).iter().map(|it| export_json(&rules, it)).collect();

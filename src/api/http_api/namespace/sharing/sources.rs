@@ -1,6 +1,6 @@
 //! Shows operators the linked names of a namespace, and the sources of one service or config.
 
-use super::namespace;
+use super::namespace_param;
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, memory, unexpected_result};
 use nacre_node::hooks::encryption;
@@ -66,12 +66,12 @@ fn linked_names(tables: &Tables, kind: Kind, namespace: &str) -> Vec<[[String; 3
 
 pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> JsonResult {
     validate::read::check_ready(&api.tables)?;
-    let (page_no, page_size) = input.page(100, PAGE_SIZE_MAX)?;
+    let (page_no, page_size) = input.paging(100, PAGE_SIZE_MAX)?;
     let (start, items) = Page { page_no, page_size }.range();
     let (tables, access) = (api.tables.clone(), input.namespace_access.clone());
     let granted =
         input.claims.as_ref().map(|it| tables.identities().load().permissions_of(&it.user));
-    let (namespace, search) = (namespace(input)?.to_owned(), input.text("search"));
+    let (namespace, search) = (namespace_param(input)?.to_owned(), input.string("search"));
     let find = move || {
         let mut names = linked_names(&tables, kind, &namespace);
         let kind = if kind == Kind::Service { ResourceKind::Naming } else { ResourceKind::Config };
@@ -100,12 +100,12 @@ pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> Json
 }
 
 pub async fn get_service_sources(api: &Api, input: &Input<'_>) -> JsonResult {
-    let key = validate::call::validated_key(&input.name()?, api.info.config.param_check)?;
+    let key = validate::call::validated_key(&input.service_name()?, api.info.config.param_check)?;
     let (found, rules) = (service_sources(api, key.parts()).await?, api.tables.sharing().rules());
     let hosts = found.selection.included_sources().iter().flat_map(|source| source.hosts());
     let bytes: usize =
         found.own.iter().chain(hosts).take(INSTANCES_MAX).map(Host::text_bytes).sum();
-    let _room = memory::reserve(4 * bytes)?;
+    let _reservation = memory::reserve(4 * bytes)?;
     Ok(jobs::run("search", move || service_json(&rules, &key, &found)).await?)
 }
 
@@ -145,7 +145,7 @@ fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Valu
 }
 
 pub fn get_config_sources(api: &Api, input: &Input<'_>) -> JsonResult {
-    let parts = [input.required("dataId")?, input.required("groupName")?, namespace(input)?];
+    let parts = [input.required("dataId")?, input.required("groupName")?, namespace_param(input)?];
     let name = validate::config::http_name(parts.map(Some), &api.info.config)?;
     validate::read::check_ready(&api.tables)?;
     let (parts, rules) = ([name.namespace, name.group, name.data_id], api.tables.sharing().rules());
@@ -153,7 +153,7 @@ pub fn get_config_sources(api: &Api, input: &Input<'_>) -> JsonResult {
     let sources: Vec<_> = rules.sources(Kind::Config, parts).map(|it| (it, formal(it))).collect();
     let first = sources.iter().find_map(|(source, variant)| Some((*source, variant.as_ref()?)));
     let active = first.filter(|_| !has_config(&api.tables, parts));
-    let _room = memory::reserve(active.map_or(0, |(_, variant)| 3 * variant.escaped.len()))?;
+    let _reservation = memory::reserve(active.map_or(0, |(_, variant)| 3 * variant.escaped.len()))?;
     let rows = sources.iter().map(|(source, variant)| {
         json!({
             "namespaceId": source[0], "groupName": source[1],

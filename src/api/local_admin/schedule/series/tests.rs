@@ -12,13 +12,13 @@ impl TempBackupDir {
         Self(root)
     }
 
-    fn open(&self, node: &str) -> Result<Series, FileError> {
-        Series::open(&self.0, Identity { cluster: "c".to_owned(), node: node.to_owned() })
+    fn open_series(&self, node: &str) -> Result<Series, FileError> {
+        Series::open(&self.0, NodeIdentity { cluster: "c".to_owned(), node: node.to_owned() })
     }
 
     /// Writes, commits and prunes like one scheduled run. Returns the path of the new backup.
     fn back_up(&self, node: &str, index: u64, made_ms: u64, keep: usize) -> PathBuf {
-        let mut series = self.open(node).unwrap();
+        let mut series = self.open_series(node).unwrap();
         let staged = series.staging_path();
         series.commit(&staged, &write_backup(&staged, node, index, made_ms)).unwrap();
         series.prune(keep, || ()).unwrap();
@@ -26,7 +26,7 @@ impl TempBackupDir {
     }
 
     fn sequence_numbers(&self, node: &str) -> Vec<u64> {
-        self.open(node).unwrap().backups().iter().map(|backup| backup.sequence).collect()
+        self.open_series(node).unwrap().backups().iter().map(|backup| backup.sequence).collect()
     }
 }
 
@@ -37,14 +37,14 @@ impl Drop for TempBackupDir {
 }
 
 fn write_backup(target: &Path, node: &str, index: u64, made_ms: u64) -> Manifest {
-    write_backup_with(target, json!({"node": node, "index": index}), made_ms)
+    write_backup_with_header(target, json!({"node": node, "index": index}), made_ms)
 }
 
-fn write_backup_with(target: &Path, mut head: serde_json::Value, made_ms: u64) -> Manifest {
+fn write_backup_with_header(target: &Path, mut head: serde_json::Value, made_ms: u64) -> Manifest {
     let mut writer = BackupWriter::new(target, None).unwrap();
     (head["cluster"], head["term"], head["families"]) = (json!("c"), json!(1), json!({}));
-    writer.part(head).unwrap();
-    writer.bytes(b"state").unwrap();
+    writer.on_part(head).unwrap();
+    writer.on_bytes(b"state").unwrap();
     writer.finish(&json!({"pieces": 1}), made_ms, None).unwrap()
 }
 
@@ -81,10 +81,10 @@ fn stale_backups_do_not_displace_current_ones() {
     root.back_up("n", 1, 0, 2);
     root.back_up("n", 2, 0, 2);
     for _ in 0..3 {
-        let mut series = root.open("n").unwrap();
+        let mut series = root.open_series("n").unwrap();
         let staged = series.staging_path();
         let head = json!({"node": "n", "index": 3, "stale": "no quorum"});
-        series.commit(&staged, &write_backup_with(&staged, head, 0)).unwrap();
+        series.commit(&staged, &write_backup_with_header(&staged, head, 0)).unwrap();
         series.prune(2, || ()).unwrap();
     }
     assert_eq!(root.sequence_numbers("n"), [1, 2, 5]);
@@ -121,9 +121,9 @@ fn retention_ignores_unrecognized_directories() {
 fn interrupted_backup_is_removed_and_older_ones_are_kept() {
     let root = TempBackupDir::new("interrupted");
     root.back_up("n", 1, 0, 1);
-    let staged = root.open("n").unwrap().staging_path();
+    let staged = root.open_series("n").unwrap().staging_path();
     write_backup(&staged, "n", 2, 0);
-    let series = root.open("n").unwrap();
+    let series = root.open_series("n").unwrap();
     assert!(!staged.exists());
     assert_eq!(series.backups().len(), 1);
 }
@@ -131,8 +131,8 @@ fn interrupted_backup_is_removed_and_older_ones_are_kept() {
 #[test]
 fn series_lock_rejects_second_writer() {
     let root = TempBackupDir::new("locked");
-    let first = root.open("n").unwrap();
+    let first = root.open_series("n").unwrap();
     write_backup(&first.staging_path(), "n", 1, 0);
-    assert!(root.open("n").unwrap_err().to_string().starts_with("failed to lock"));
+    assert!(root.open_series("n").unwrap_err().to_string().starts_with("failed to lock"));
     assert!(first.staging_path().exists());
 }
