@@ -80,7 +80,7 @@ fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: Paylo
     let request = Request {
         rpc,
         body: payload.body.to_vec(),
-        credentials: credentials.owned(),
+        credentials: credentials.to_owned_credentials(),
         peer: peer.to_canonical(),
         client_ip: payload.client_ip.to_owned(),
         connection: connection.clone(),
@@ -101,7 +101,8 @@ fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: Paylo
 /// Authenticates a request before reading its body, and authorizes it before parsing any value.
 async fn handle_request(backend: Backend, request: Request) -> Result<Json> {
     let Request { rpc, body, credentials, peer, client_ip, connection } = request;
-    let (authenticator, credentials) = (backend.authenticator.clone(), credentials.borrowed());
+    let (authenticator, credentials) =
+        (backend.authenticator.clone(), credentials.as_credentials());
     let authenticated = match authenticator.is_enabled_for(Scope::Clients) {
         true => authenticator.verify_credentials(&credentials, peer).await.map(Some),
         false => Ok(None),

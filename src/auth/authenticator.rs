@@ -14,10 +14,10 @@ use super::oidc::client::CodeGrant;
 use super::oidc::metadata::ProviderMetadata;
 use super::password::Password;
 use super::password_cache::PasswordCache;
-use super::policy::{Policy, Scope, has_reserved_prefix};
-use super::token::{Claims, Signer};
+use super::policy::{AuthPolicy, Scope, has_reserved_prefix};
+use super::token::{Claims, TokenSigner};
 use super::tokens::{TokenCache, VerifiedToken};
-use super::worker::{AuthJob, JobResult, JobSender, PasswordAttempt, PasswordClient};
+use super::worker::{AuthJob, JobResult, JobSender, PasswordAttempt, WorkerClient};
 use nacre_proto::request::Request;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::{Clock, Epoch};
@@ -43,9 +43,9 @@ use std::task::{Poll, Waker};
 pub struct Authenticator(Rc<AuthenticatorInner>);
 
 struct AuthenticatorInner {
-    policy: Arc<Policy>,
+    policy: Arc<AuthPolicy>,
     /// Whether requests of gRPC clients need authorization.
-    checks_clients: bool,
+    authorizes_clients: bool,
     ext_authz: Option<ExtAuthz>,
     tables: Arc<Tables>,
     state: RefCell<State>,
@@ -64,7 +64,7 @@ struct State {
     key_version: Option<(u64, u64)>,
     tokens: TokenCache,
     passwords: PasswordCache,
-    client: PasswordClient,
+    client: WorkerClient,
     pending: HashMap<u64, WorkerWaiter, ahash::RandomState>,
     counts: AuthCounters,
 }
@@ -90,13 +90,13 @@ pub struct AuthCounters {
 
 enum ActiveKey {
     Unset,
-    Configured(Arc<Signer>),
+    Configured(Arc<TokenSigner>),
     /// The key that the cluster generated and replicates.
-    Shared(SigningKey, Box<Signer>),
+    Shared(SigningKey, Box<TokenSigner>),
 }
 
 impl ActiveKey {
-    fn signer(&self) -> Option<&Signer> {
+    fn signer(&self) -> Option<&TokenSigner> {
         match self {
             ActiveKey::Unset => None,
             ActiveKey::Configured(signer) => Some(signer),
@@ -157,7 +157,7 @@ impl std::fmt::Debug for Authenticator {
 
 impl Authenticator {
     pub fn new(
-        policy: Arc<Policy>,
+        policy: Arc<AuthPolicy>,
         tables: Arc<Tables>,
         job_sender: JobSender,
         core_waker: Arc<CoreWaker>,
@@ -169,7 +169,7 @@ impl Authenticator {
             key_version: None,
             tokens: TokenCache::default(),
             passwords: PasswordCache::default(),
-            client: PasswordClient::new(job_sender, core_waker),
+            client: WorkerClient::new(job_sender, core_waker),
             pending: HashMap::default(),
             counts: AuthCounters::default(),
         };
@@ -179,7 +179,7 @@ impl Authenticator {
         let (checks, baselines_full) = (PendingChecks::default(), Cell::new(0));
         let inner = AuthenticatorInner {
             policy,
-            checks_clients,
+            authorizes_clients: checks_clients,
             ext_authz,
             tables,
             state,
@@ -190,7 +190,7 @@ impl Authenticator {
         Self(Rc::new(inner))
     }
 
-    pub fn policy(&self) -> &Policy {
+    pub fn policy(&self) -> &AuthPolicy {
         &self.0.policy
     }
 
@@ -225,26 +225,27 @@ impl Authenticator {
         now: Now,
         decisions: Option<&[bool]>,
     ) -> Result<Option<Rc<Claims>>, AuthorizeError> {
-        if !self.0.checks_clients || matches!(request, Request::HealthCheck) {
+        if !self.0.authorizes_clients || matches!(request, Request::HealthCheck) {
             return Ok(None);
         }
-        let all = self.identities().load();
+        let identities = self.identities().load();
         let cached = if self.0.policy.clients {
             let mut credentials = Credentials::default();
             headers.for_each(|(name, value)| credentials.add(name, value));
-            Some(self.resolve_user(&credentials, now, &all)?)
+            Some(self.resolve_user(&credentials, now, &identities)?)
         } else {
             None
         };
         let claims = cached.as_ref().map(|cached| Rc::clone(&cached.claims));
         if let Some(service) = &self.0.ext_authz
             && decisions.is_none()
-            && let Some(checks) = self.policy_checks(service, request, claims.as_deref(), &all)
+            && let Some(checks) =
+                self.policy_checks(service, request, claims.as_deref(), &identities)
         {
             return Err(AuthorizeError::NeedsPolicyCheck(checks));
         }
         let permits = |action, resource: &Resource<'_>| match &cached {
-            Some(cached) => cached.check_permission(&all, action, resource),
+            Some(cached) => cached.check_permission(&identities, action, resource),
             None => Ok(()),
         };
         if let Request::ConfigBatchListen(listen) = request
@@ -271,17 +272,17 @@ impl Authenticator {
         service: &ExtAuthz,
         request: &Request<'_>,
         claims: Option<&Claims>,
-        all: &Identities,
+        identities: &Identities,
     ) -> Option<Vec<Option<AuthzCheck>>> {
         let mut resources = config_batch_listen::required_permissions(request);
         if !resources.any(|(action, resource)| service.applies_to(action, &resource)) {
             return None;
         }
-        let caller = policy_principal(claims, all);
+        let caller = policy_principal(claims, identities);
         let check = |action, resource: &Resource<'_>| {
             let is_granted =
-                |claims: &Claims| all.authorize(&claims.user, action, resource).is_ok();
-            service.check_for(&caller, action, resource).filter(|_| claims.is_none_or(is_granted))
+                |claims: &Claims| identities.authorize(&claims.user, action, resource).is_ok();
+            service.build_check(&caller, action, resource).filter(|_| claims.is_none_or(is_granted))
         };
         let checks: Vec<_> = config_batch_listen::required_permissions(request)
             .map(|(action, resource)| check(action, &resource))
@@ -301,7 +302,7 @@ impl Authenticator {
             return Ok(());
         }
         let caller = policy_principal(claims, &self.identities().load());
-        match service.check_for(&caller, action, resource) {
+        match service.build_check(&caller, action, resource) {
             Some(check) => service.check(&check, from, protocol).await,
             None => Ok(()),
         }
@@ -321,7 +322,7 @@ impl Authenticator {
             return Ok(Box::default());
         }
         let caller = policy_principal(claims, &self.identities().load());
-        let check = |resource: &Resource<'_>| service.check_for(&caller, action, resource);
+        let check = |resource: &Resource<'_>| service.build_check(&caller, action, resource);
         let checks: Vec<_> = resources.iter().map(check).collect();
         service.check_all(&checks, from, protocol).await
     }
@@ -365,11 +366,11 @@ impl Authenticator {
         &self,
         credentials: &Credentials<'_>,
         now: Now,
-        all: &Identities,
+        identities: &Identities,
     ) -> Result<Rc<VerifiedToken>, AuthorizeError> {
         if let Some(token) = credentials.token() {
             let mut state = self.0.state.borrow_mut();
-            return match self.resolve_token_user(&mut state, token, now, all) {
+            return match self.resolve_token_user(&mut state, token, now, identities) {
                 Ok(verified) => Ok(verified),
                 Err(TokenError::UnknownKey) => Err(AuthorizeError::NeedsPasswordCheck),
                 Err(TokenError::Denied(denial)) => Err(denial.into()),
@@ -400,11 +401,11 @@ impl Authenticator {
         }
         let pair = credentials.username.zip(credentials.password);
         let Some((user, password)) = pair else { return Err(Denial::BadCredentials) };
-        let all = self.identities().load();
+        let identities = self.identities().load();
         if let Some(name) =
-            state.passwords.get((user, password), all.fingerprint(user), now.tick_ms)
+            state.passwords.get((user, password), identities.fingerprint(user), now.tick_ms)
         {
-            let claims = Claims::from_password(all.subject(name));
+            let claims = Claims::from_password(identities.subject(name));
             state.counts.correct += 1;
             return Ok(IdentifyOutcome::User(Rc::new(claims)));
         }
@@ -416,19 +417,21 @@ impl Authenticator {
         state: &mut State,
         token: &str,
         now: Now,
-        all: &Identities,
+        identities: &Identities,
     ) -> Result<Rc<VerifiedToken>, TokenError> {
         let now_s = now.unix_ms / 1_000;
-        self.refresh_signer(state, all);
+        self.refresh_signer(state, identities);
         // Verify a revoked cache entry again: a token that is not bound to a password may be valid
         // for the user's new one.
-        if let Some(cached) = state.tokens.get(token).filter(|cached| !cached.is_revoked(all)) {
+        if let Some(cached) =
+            state.tokens.get(token).filter(|cached| !cached.is_revoked(identities))
+        {
             let is_expired = cached.claims.expires_s < now_s;
             return if is_expired { Err(TokenError::Denied(Denial::Expired)) } else { Ok(cached) };
         }
         let claims = match token.starts_with(api_token::TEXT_PREFIX) {
-            true => Claims::from_api_token(token, all, now_s),
-            false => self.bind_credential(self.verify_token(state, token, now)?, all),
+            true => Claims::from_api_token(token, identities, now_s),
+            false => self.bind_credential(self.verify_token(state, token, now)?, identities),
         };
         Ok(state.tokens.add(token, claims.map_err(TokenError::Denied)?))
     }
@@ -451,29 +454,29 @@ impl Authenticator {
     }
 
     /// Reselects the signer if a key may have changed. A new key invalidates all tokens.
-    fn refresh_signer(&self, state: &mut State, all: &Identities) {
+    fn refresh_signer(&self, state: &mut State, identities: &Identities) {
         let keys = &self.0.policy.keys;
-        let since = Some((keys.version(), all.epoch()));
-        if state.key_version == since {
+        let versions = Some((keys.version(), identities.epoch()));
+        if state.key_version == versions {
             return;
         }
-        let before = std::mem::replace(&mut state.key_version, since);
+        let before = std::mem::replace(&mut state.key_version, versions);
         let setting_changed = before.is_none_or(|(version, _)| version != keys.version());
         let shared = || {
-            let key = all.signing_key()?;
-            Some(ActiveKey::Shared(key.clone(), Signer::new(&key.0)?.into()))
+            let key = identities.signing_key()?;
+            Some(ActiveKey::Shared(key.clone(), TokenSigner::new(&key.0)?.into()))
         };
-        let same = match &state.active_key {
+        let is_unchanged = match &state.active_key {
             ActiveKey::Unset => false,
             ActiveKey::Configured(_) => !setting_changed,
             ActiveKey::Shared(key, _) => {
-                !setting_changed && !keys.is_configured() && Some(key) == all.signing_key()
+                !setting_changed && !keys.is_configured() && Some(key) == identities.signing_key()
             }
         };
-        if !same {
+        if !is_unchanged {
             state.tokens.clear();
-            let named = keys.configured().map(ActiveKey::Configured);
-            state.active_key = named.or_else(shared).unwrap_or(ActiveKey::Unset);
+            let configured = keys.configured().map(ActiveKey::Configured);
+            state.active_key = configured.or_else(shared).unwrap_or(ActiveKey::Unset);
         }
     }
 
@@ -489,9 +492,9 @@ impl Authenticator {
         }
         let now_ms = self.now().tick_ms;
         let (hash, credential) = {
-            let all = self.identities().load();
-            let local = all.user(name).filter(|_| !has_reserved_prefix(name));
-            (local.map(|user| Box::from(&*user.hash)), all.fingerprint(name))
+            let identities = self.identities().load();
+            let local = identities.user(name).filter(|_| !has_reserved_prefix(name));
+            (local.map(|user| Box::from(&*user.hash)), identities.fingerprint(name))
         };
         let attempt = PasswordAttempt {
             user: name.into(),
@@ -500,11 +503,11 @@ impl Authenticator {
             from,
             now_ms,
         };
-        let result = self.check_shared(attempt, credential).await;
-        let (mut state, all) = (self.0.state.borrow_mut(), self.identities().load());
+        let result = self.check_password_shared(attempt, credential).await;
+        let (mut state, identities) = (self.0.state.borrow_mut(), self.identities().load());
         let (count, outcome) = match result {
             // The password may have been reset during the comparison.
-            Some(JobResult::PasswordCorrect) if all.fingerprint(name) == credential => {
+            Some(JobResult::PasswordCorrect) if identities.fingerprint(name) == credential => {
                 (&mut state.counts.correct, Ok(name.into()))
             }
             Some(JobResult::LdapAccepted) => {
@@ -519,7 +522,7 @@ impl Authenticator {
         };
         *count += 1;
         let user: Box<str> = outcome?;
-        let subject = all.subject(&user);
+        let subject = identities.subject(&user);
         // The cache TTL starts now: the LDAP request may have taken longer than the TTL.
         let now_ms = state.clock.tick().now.tick_ms;
         state.passwords.add((name, password), credential, user, now_ms);
@@ -571,13 +574,13 @@ impl Authenticator {
         // provider disables the user.
         let until_s =
             if has_reserved_prefix(&claims.user.name) { claims.expires_s } else { u64::MAX };
-        self.begin_session(&claims.user, until_s)
+        self.issue_login(&claims.user, until_s)
     }
 
-    fn begin_session(&self, user: &Subject, until_s: u64) -> Result<Login, Denial> {
+    fn issue_login(&self, user: &Subject, until_s: u64) -> Result<Login, Denial> {
         let is_administrator = self.is_administrator(user);
         let now_s = self.now().unix_ms / 1_000;
-        let expires_s = self.0.policy.expires_s(now_s).min(until_s);
+        let expires_s = self.0.policy.token_expiry_s(now_s).min(until_s);
         let token = self.issue_token(user, expires_s)?;
         let is_stored = user.credential.is_some_and(|it| it != Fingerprint::ABSENT);
         let (ttl_s, user) = (expires_s.saturating_sub(now_s), user.name.to_string());
@@ -587,7 +590,7 @@ impl Authenticator {
     pub async fn exchange_code(&self, grant: CodeGrant, from: IpAddr) -> Result<Login, Denial> {
         let now_ms = self.now().tick_ms;
         match self.run_on_worker(AuthJob::Exchange { grant, from, now_ms }).await {
-            Some(JobResult::Exchanged(Ok(claims))) => self.begin_session(&claims.user, u64::MAX),
+            Some(JobResult::Exchanged(Ok(claims))) => self.issue_login(&claims.user, u64::MAX),
             Some(JobResult::Exchanged(Err(denial))) => Err(denial),
             _ => Err(Denial::Busy),
         }
@@ -705,7 +708,7 @@ impl Authenticator {
             return woken;
         }
         let mut wakers = Vec::new();
-        while let Some((ticket, result)) = state.client.take() {
+        while let Some((ticket, result)) = state.client.try_recv_result() {
             woken += 1;
             if let Some(pending) = state.pending.get_mut(&ticket) {
                 pending.result = Some(result);
@@ -727,9 +730,9 @@ impl Authenticator {
 }
 
 /// The principal that is sent to the policy service; anonymous if client authentication is off.
-fn policy_principal(claims: Option<&Claims>, all: &Identities) -> Rc<Principal> {
+fn policy_principal(claims: Option<&Claims>, identities: &Identities) -> Rc<Principal> {
     let Some(Claims { user, .. }) = claims else { return Rc::default() };
-    let roles = all.roles_of(user).collect::<Vec<_>>().join(",");
+    let roles = identities.roles_of(user).collect::<Vec<_>>().join(",");
     Rc::new(Principal { name: user.name.clone(), roles: roles.into() })
 }
 

@@ -96,7 +96,7 @@ impl Baselines {
         }
     }
 
-    fn observe_credentials(&mut self, all: &Identities) {
+    fn merge_identities(&mut self, all: &Identities) {
         let entries =
             all.users().map(|(name, user)| (Fingerprint::new(name), user.hash.fingerprint()));
         self.merge(
@@ -122,7 +122,7 @@ pub async fn maintain_baselines<E: Display>(
         let earlier = std::mem::replace(&mut seen, replicated.clone());
         seen.merge(earlier.0);
         if observed_epoch.replace(epoch) != Some(epoch) {
-            seen.observe_credentials(&all);
+            seen.merge_identities(&all);
         }
         drop(all);
         if seen.is_full() && !was_full {

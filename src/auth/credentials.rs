@@ -13,12 +13,12 @@ pub struct OwnedCredentials([Option<Box<str>>; 3]);
 
 impl std::fmt::Debug for OwnedCredentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.borrowed().fmt(f)
+        self.as_credentials().fmt(f)
     }
 }
 
 impl OwnedCredentials {
-    pub fn borrowed(&self) -> Credentials<'_> {
+    pub fn as_credentials(&self) -> Credentials<'_> {
         let [token, username, password] = self.0.each_ref().map(Option::as_deref);
         Credentials { bearer: token, token: None, username, password }
     }
@@ -64,7 +64,7 @@ impl<'a> Credentials<'a> {
         }
     }
 
-    pub fn owned(&self) -> OwnedCredentials {
+    pub fn to_owned_credentials(&self) -> OwnedCredentials {
         OwnedCredentials(
             [self.token(), self.username, self.password].map(|text| text.map(Into::into)),
         )

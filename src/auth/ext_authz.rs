@@ -8,12 +8,12 @@ pub mod check;
 mod client;
 mod sources;
 
-pub use address::Address;
+pub use address::PolicyAddress;
 pub use check::{AuthzCheck, Principal, Protocol};
 
 use super::limits::{POLICY_BATCH_MAX, POLICY_CHECKS_MAX};
 use cache::DecisionCache;
-use client::Client;
+use client::PolicyClient;
 use nacre_proto::services::Message;
 use nacre_runtime::executor::{now, spawn};
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
@@ -27,7 +27,7 @@ use std::time::Duration;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExtAuthzSettings {
-    pub address: Address,
+    pub address: PolicyAddress,
     pub namespaces: Vec<String>,
     pub timeout: Duration,
     /// Whether requests are allowed when the service does not respond.
@@ -72,7 +72,7 @@ pub struct ExtAuthz(Rc<ExtAuthzInner>);
 struct ExtAuthzInner {
     settings: Arc<ExtAuthzSettings>,
     tables: Arc<Tables>,
-    client: Client,
+    client: PolicyClient,
     cache: RefCell<DecisionCache>,
     in_flight: Cell<usize>,
     counts: Cell<ExtAuthzCounters>,
@@ -90,7 +90,7 @@ impl Drop for Permit<'_> {
 impl ExtAuthz {
     pub fn new(settings: Arc<ExtAuthzSettings>, tables: Arc<Tables>) -> Self {
         Self(Rc::new(ExtAuthzInner {
-            client: Client::new(settings.address.clone()),
+            client: PolicyClient::new(settings.address.clone()),
             settings,
             tables,
             cache: RefCell::default(),
@@ -108,7 +108,7 @@ impl ExtAuthz {
 
     /// Builds the check for a resource and its linked sources; `None` if the policy service
     /// controls none of them.
-    pub fn check_for(
+    pub fn build_check(
         &self,
         caller: &Rc<Principal>,
         action: Action,
@@ -140,8 +140,8 @@ impl ExtAuthz {
         from: IpAddr,
         protocol: Protocol,
     ) -> Result<(), Denial> {
-        let _room = self.reserve(1)?;
-        self.decide(authz, from, protocol).await
+        let _permit = self.acquire_permit(1)?;
+        self.check_with_sources(authz, from, protocol).await
     }
 
     /// Runs a request's checks concurrently and returns each decision. `None` entries are allowed.
@@ -156,12 +156,12 @@ impl ExtAuthz {
     ) -> Result<Box<[bool]>, Denial> {
         let mut allowed = Vec::with_capacity(checks.len());
         for batch in checks.chunks(POLICY_BATCH_MAX) {
-            let _room = self.reserve(batch.len())?;
+            let _permit = self.acquire_permit(batch.len())?;
             let start = |authz: Option<AuthzCheck>| {
                 let service = self.clone();
                 spawn(async move {
                     match authz {
-                        Some(authz) => service.decide(&authz, from, protocol).await,
+                        Some(authz) => service.check_with_sources(&authz, from, protocol).await,
                         None => Ok(()),
                     }
                 })
@@ -178,7 +178,7 @@ impl ExtAuthz {
         if allowed.contains(&true) { Ok(allowed.into()) } else { Err(Denial::PolicyDenied) }
     }
 
-    fn reserve(&self, checks: usize) -> Result<Permit<'_>, Denial> {
+    fn acquire_permit(&self, checks: usize) -> Result<Permit<'_>, Denial> {
         let in_flight = &self.0.in_flight;
         if in_flight.get() + checks > POLICY_CHECKS_MAX {
             self.update_counters(|counts| counts.busy += 1);
@@ -188,26 +188,26 @@ impl ExtAuthz {
         Ok(Permit(in_flight, checks))
     }
 
-    async fn decide(
+    async fn check_with_sources(
         &self,
         authz: &AuthzCheck,
         from: IpAddr,
         protocol: Protocol,
     ) -> Result<(), Denial> {
         for check in [authz].into_iter().chain(&authz.additional_checks) {
-            self.decide_one(check, from, protocol).await?;
+            self.check_one(check, from, protocol).await?;
         }
         Ok(())
     }
 
-    async fn decide_one(
+    async fn check_one(
         &self,
         authz: &AuthzCheck,
         from: IpAddr,
         protocol: Protocol,
     ) -> Result<(), Denial> {
         let ExtAuthzInner { settings: rules, client, cache, .. } = &*self.0;
-        let message = authz.message(from, protocol).encode_to_vec();
+        let message = authz.to_request(from, protocol).encode_to_vec();
         let cached = cache.borrow().get(&message, now());
         let allows = match cached {
             Some(allows) => {

@@ -4,14 +4,14 @@
 //! file writes it. If no key is configured, the replicated key signs tokens.
 
 use super::limits::GENERATED_KEY_BYTES;
-use super::token::Signer;
+use super::token::TokenSigner;
 use arc_swap::ArcSwapOption;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 #[derive(Debug, Default)]
 pub struct TokenKeys {
-    configured: ArcSwapOption<Signer>,
+    configured: ArcSwapOption<TokenSigner>,
     /// Increases whenever the configured key or an identity provider's key changes.
     version: AtomicU64,
     accepted: AtomicU64,
@@ -22,12 +22,12 @@ pub struct TokenKeys {
 }
 
 impl TokenKeys {
-    pub fn new(configured: Option<Signer>, saved: Option<Vec<u8>>) -> Self {
+    pub fn new(configured: Option<TokenSigner>, saved: Option<Vec<u8>>) -> Self {
         let configured = ArcSwapOption::new(configured.map(Arc::new));
         Self { configured, saved, ..Self::default() }
     }
 
-    pub fn configured(&self) -> Option<Arc<Signer>> {
+    pub fn configured(&self) -> Option<Arc<TokenSigner>> {
         self.configured.load_full()
     }
 
@@ -41,14 +41,14 @@ impl TokenKeys {
     }
 
     /// Replaces the configured key. Tokens signed with the previous one become invalid.
-    pub fn set_configured(&self, signer: Signer) {
+    pub fn set_configured(&self, signer: TokenSigner) {
         self.configured.store(Some(Arc::new(signer)));
         self.accepted.fetch_add(1, Ordering::Relaxed);
-        self.invalidate();
+        self.invalidate_tokens();
     }
 
     /// Forces all tokens to be verified again, because keys of an identity provider have changed.
-    pub fn invalidate(&self) {
+    pub fn invalidate_tokens(&self) {
         self.version.fetch_add(1, Ordering::Release);
     }
 
@@ -58,7 +58,7 @@ impl TokenKeys {
     }
 
     /// The numbers of accepted and of rejected key changes since startup.
-    pub fn counts(&self) -> (u64, u64) {
+    pub fn change_counts(&self) -> (u64, u64) {
         (self.accepted.load(Ordering::Relaxed), self.rejected.load(Ordering::Relaxed))
     }
 
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn new_key_increments_the_version() {
-        let signer = |byte| Signer::new(&[byte; 32]).unwrap();
+        let signer = |byte| TokenSigner::new(&[byte; 32]).unwrap();
         let keys = TokenKeys::new(None, None);
         assert!(!keys.is_configured() && keys.configured().is_none());
         keys.set_configured(signer(1));
@@ -84,7 +84,7 @@ mod tests {
             signer(1).issue(&"u".into(), 1)
         );
         keys.count_rejected();
-        assert_eq!((keys.counts(), keys.version()), ((1, 1), 1));
+        assert_eq!((keys.change_counts(), keys.version()), ((1, 1), 1));
     }
 
     #[test]

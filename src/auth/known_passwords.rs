@@ -4,7 +4,7 @@
 
 use super::limits::KNOWN_PASSWORD_USERS_MAX;
 use super::policy::has_reserved_prefix;
-use super::{Policy, password};
+use super::{AuthPolicy, password};
 use arc_swap::ArcSwap;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
 use nacre_shards::auth::{Identities, Subject, User};
@@ -23,9 +23,13 @@ pub struct KnownPasswords(ArcSwap<Vec<Subject>>);
 
 impl KnownPasswords {
     /// The names of users with a well-known password, except those who have since changed it.
-    pub fn users(&self, all: &Identities) -> Vec<String> {
+    pub fn users(&self, identities: &Identities) -> Vec<String> {
         let subjects = self.0.load();
-        subjects.iter().filter(|it| !all.is_revoked(it)).map(|it| it.name.to_string()).collect()
+        subjects
+            .iter()
+            .filter(|it| !identities.is_revoked(it))
+            .map(|it| it.name.to_string())
+            .collect()
     }
 }
 
@@ -38,19 +42,21 @@ pub struct KnownPasswordChecker {
 
 impl KnownPasswordChecker {
     /// Checks credentials added since the last call, then logs and publishes the findings.
-    pub fn check(&mut self, all: &Identities, policy: &Policy) {
-        if self.epoch.replace(all.epoch()) == Some(all.epoch()) || !policy.has_local_users() {
+    pub fn check(&mut self, identities: &Identities, policy: &AuthPolicy) {
+        if self.epoch.replace(identities.epoch()) == Some(identities.epoch())
+            || !policy.has_local_users()
+        {
             return;
         }
-        let local = || all.users().filter(|(name, _)| !has_reserved_prefix(name));
+        let local = || identities.users().filter(|(name, _)| !has_reserved_prefix(name));
         let privileged = local()
             .filter(|(name, user)| user.is_administrator() || *name == FIRST_ADMINISTRATOR)
             .take(KNOWN_PASSWORD_USERS_MAX);
         let published = local().filter(|(_, user)| *user.hash == *PUBLISHED_HASH);
         let earlier = std::mem::take(&mut self.results);
         for (name, user) in privileged.chain(published) {
-            self.results.entry(all.subject(name)).or_insert_with_key(|subject| {
-                earlier.get(subject).copied().unwrap_or_else(|| check_and_log(name, user))
+            self.results.entry(identities.subject(name)).or_insert_with_key(|subject| {
+                earlier.get(subject).copied().unwrap_or_else(|| has_known_password(name, user))
             });
         }
         let subjects = self.results.iter().filter(|(_, is_known)| **is_known);
@@ -61,7 +67,7 @@ impl KnownPasswordChecker {
 }
 
 /// Tries the well-known passwords for a user, and logs a warning on a match.
-fn check_and_log(name: &str, user: &User) -> bool {
+fn has_known_password(name: &str, user: &User) -> bool {
     let mut guesses = [name].into_iter().chain(GUESSES.into_iter().filter(|it| *it != name));
     let is_known = *user.hash == *PUBLISHED_HASH
         || guesses.any(|guess| password::matches(guess, Some(&user.hash)));

@@ -8,14 +8,14 @@ mod code;
 mod config;
 mod login;
 
-pub use config::{LdapConfig, Server};
+pub use config::{LdapConfig, LdapServer};
 
 use super::limits::{
     DIRECTORY_BACKOFF_MS, DIRECTORY_DEADLINE_TIMEOUTS, DIRECTORY_LOGINS_MAX,
     DIRECTORY_TEXT_BYTES_MAX,
 };
 use code::DirectoryError;
-use login::Login;
+use login::LdapLogin;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::panic;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ pub enum LdapOutcome {
 
 /// The directory client of a node, shared by its LDAP logins.
 #[derive(Debug)]
-pub struct Directory {
+pub struct LdapDirectory {
     config: LdapConfig,
     epoch: Epoch,
     /// For each server, the time until which logins skip it.
@@ -49,15 +49,15 @@ pub struct Directory {
 
 /// A permit for one of the [`DIRECTORY_LOGINS_MAX`] concurrent logins.
 #[derive(Debug)]
-pub struct Permit(Arc<Directory>);
+pub struct LoginPermit(Arc<LdapDirectory>);
 
-impl Drop for Permit {
+impl Drop for LoginPermit {
     fn drop(&mut self) {
         self.0.logins.fetch_sub(1, Relaxed);
     }
 }
 
-impl Directory {
+impl LdapDirectory {
     pub fn new(config: LdapConfig, epoch: Epoch) -> Self {
         Self {
             skip_until_ms: config.servers.iter().map(|_| AtomicU64::new(0)).collect(),
@@ -70,20 +70,20 @@ impl Directory {
     }
 
     /// Returns `None` if too many logins are in progress.
-    pub fn reserve(self: &Arc<Self>) -> Option<Permit> {
-        let permit = Permit(self.clone());
+    pub fn try_acquire_permit(self: &Arc<Self>) -> Option<LoginPermit> {
+        let permit = LoginPermit(self.clone());
         (self.logins.fetch_add(1, Relaxed) < DIRECTORY_LOGINS_MAX).then_some(permit)
     }
 
     /// Tries each server until one accepts or rejects the login.
-    async fn check(&self, name: &str, password: &str) -> LdapOutcome {
+    async fn authenticate(&self, name: &str, password: &str) -> LdapOutcome {
         let (servers, first) = (&self.config.servers, self.preferred.load(Relaxed));
         for index in (first..servers.len()).chain(0..first) {
             if self.epoch.elapsed_ms() < self.skip_until_ms[index].load(Relaxed) {
                 continue;
             }
             let server = &servers[index];
-            match Login::new(&self.config, name, password).run(server).await {
+            match LdapLogin::new(&self.config, name, password).run(server).await {
                 Ok(is_valid) => {
                     self.preferred.store(index, Relaxed);
                     return if is_valid { LdapOutcome::Accepted } else { LdapOutcome::Rejected };
@@ -116,9 +116,9 @@ impl Directory {
     }
 }
 
-impl Permit {
+impl LoginPermit {
     /// Checks a user's password. A panic in the LDAP library fails this login only.
-    pub fn check(&self, name: &str, password: &str) -> LdapOutcome {
+    pub fn check_password(&self, name: &str, password: &str) -> LdapOutcome {
         // Reject empty passwords, which bind as anonymous (RFC 4513, 5.1.2). Reject long values
         // too: the server would close the connection, which would look like an outage.
         let is_too_long = name.len().max(password.len()) > DIRECTORY_TEXT_BYTES_MAX;
@@ -135,7 +135,8 @@ impl Permit {
         };
         let config = &self.0.config;
         let deadline = config.timeout * (DIRECTORY_DEADLINE_TIMEOUTS + config.servers.len() as u32);
-        let check = async { tokio::time::timeout(deadline, self.0.check(name, password)).await };
+        let check =
+            async { tokio::time::timeout(deadline, self.0.authenticate(name, password)).await };
         let outcome = panic::isolate("ldap", || runtime.block_on(check));
         // Do not drop the runtime: that would wait for any hung DNS query.
         runtime.shutdown_background();

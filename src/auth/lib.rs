@@ -34,4 +34,4 @@ pub mod worker;
 
 pub use authenticator::Authenticator;
 pub use credentials::Credentials;
-pub use policy::{Policy, Scope};
+pub use policy::{AuthPolicy, Scope};

@@ -62,7 +62,7 @@ pub struct OidcSettings {
 
 /// The provider's settings and metadata, shared by all cores.
 #[derive(Debug)]
-pub struct Oidc {
+pub struct OidcProvider {
     pub settings: OidcSettings,
     metadata: ArcSwapOption<ProviderMetadata>,
     /// The earliest monotonic time at which an unknown key may trigger another fetch.
@@ -76,9 +76,9 @@ pub enum TokenError {
     UnknownKey,
 }
 
-impl Oidc {
+impl OidcProvider {
     pub fn new(settings: OidcSettings) -> Self {
-        crypto::install();
+        crypto::install_provider();
         let next_fetch_ms = AtomicU64::new(0);
         Self { settings, metadata: ArcSwapOption::empty(), next_fetch_ms }
     }

@@ -37,7 +37,7 @@ pub enum PasswordError {
     Nul,
 }
 
-pub fn check(password: &str) -> Result<(), PasswordError> {
+pub fn validate(password: &str) -> Result<(), PasswordError> {
     if password.trim().is_empty() {
         return Err(PasswordError::Blank);
     }
@@ -52,7 +52,7 @@ pub fn check(password: &str) -> Result<(), PasswordError> {
 
 /// Hashes a password in the format `$2a$10$…`. Returns `None` if [`validate`] rejects it.
 pub fn hash(password: &str) -> Option<String> {
-    check(password).ok()?;
+    validate(password).ok()?;
     let parts = bcrypt::hash_with_result(password, BCRYPT_COST).ok()?;
     Some(parts.format_for_version(bcrypt::Version::TwoA))
 }
@@ -62,7 +62,7 @@ pub fn hash(password: &str) -> Option<String> {
 pub fn matches(password: &str, hash: Option<&str>) -> bool {
     let usable_hash =
         hash.filter(|hash| bcrypt_cost(hash).is_some_and(|cost| cost <= BCRYPT_COST_MAX));
-    let is_allowed = check(password).is_ok();
+    let is_allowed = validate(password).is_ok();
     let is_match = bcrypt::verify(password, usable_hash.unwrap_or(DUMMY_HASH)).unwrap_or(false);
     is_match && is_allowed && usable_hash.is_some()
 }
@@ -75,7 +75,7 @@ fn bcrypt_cost(hash: &str) -> Option<u32> {
 }
 
 /// Generates a password for the first administrator, if none was given.
-pub fn random() -> Password {
+pub fn generate() -> Password {
     let mut rng = rand::rng();
     let pick = |kind: &&[u8], rng: &mut _| *kind.choose(rng).expect("no kind is empty");
     let mut bytes: Vec<u8> = CHAR_CLASSES.iter().map(|kind| pick(kind, &mut rng)).collect();
@@ -130,16 +130,16 @@ mod tests {
     #[test]
     fn long_passwords_are_rejected_not_truncated() {
         let long = "x".repeat(73);
-        assert!(hash(&long).is_none() && check(&long) == Err(PasswordError::TooLong));
+        assert!(hash(&long).is_none() && validate(&long) == Err(PasswordError::TooLong));
         let cut = hash(&long[..72]).unwrap();
         assert!(!matches(&long, Some(&cut)), "a 72-byte prefix must not match");
-        assert!(hash(" ").is_none() && check("a\0b") == Err(PasswordError::Nul));
+        assert!(hash(" ").is_none() && validate("a\0b") == Err(PasswordError::Nul));
     }
 
     #[test]
     fn generated_passwords_have_every_character_class() {
         for _ in 0..100 {
-            let Password(made) = random();
+            let Password(made) = generate();
             assert_eq!(made.len(), RANDOM_LENGTH);
             for kind in CHAR_CLASSES {
                 assert!(made.bytes().any(|byte| kind.contains(&byte)), "{made}");

@@ -5,7 +5,7 @@ use super::ext_authz;
 use super::keys::TokenKeys;
 use super::known_passwords::KnownPasswords;
 use super::ldap::{self, LdapConfig};
-use super::oidc::{self, Oidc};
+use super::oidc::{self, OidcProvider};
 use nacre_shards::auth::api_token;
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ pub enum Scope {
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Policy {
+pub struct AuthPolicy {
     pub clients: bool,
     pub admin: bool,
     pub console: bool,
@@ -30,7 +30,7 @@ pub struct Policy {
     pub token_cache: bool,
     pub unbound_tokens: UnboundTokens,
     pub directory: Option<LdapConfig>,
-    pub oidc: Option<Arc<Oidc>>,
+    pub oidc: Option<Arc<OidcProvider>>,
     pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
     /// The token signing key from the settings. If none is set, the replicated key is used.
     pub keys: Arc<TokenKeys>,
@@ -43,7 +43,7 @@ pub fn has_reserved_prefix(user: &str) -> bool {
     [ldap::PREFIX, oidc::PREFIX, api_token::USER_PREFIX].iter().any(|it| user.starts_with(it))
 }
 
-impl Policy {
+impl AuthPolicy {
     pub const fn is_enabled_for(&self, scope: Scope) -> bool {
         match scope {
             Scope::Clients => self.clients,
@@ -70,7 +70,7 @@ impl Policy {
     /// to fixed points in time, which all cores and nodes compute alike, so they issue identical
     /// tokens without storing any. A token then stays the same for nine tenths of its lifetime, and
     /// has at least a tenth of it left.
-    pub const fn expires_s(&self, now_s: u64) -> u64 {
+    pub const fn token_expiry_s(&self, now_s: u64) -> u64 {
         let ttl_s = self.token_ttl_s;
         let min_left_s = ttl_s / 10;
         let period_s = ttl_s - min_left_s;
@@ -87,15 +87,15 @@ mod tests {
 
     #[test]
     fn token_cache_keeps_the_expiry_for_nine_tenths_of_the_ttl() {
-        let plain = Policy { token_ttl_s: 100, ..Policy::default() };
-        assert_eq!(plain.expires_s(7), 107);
-        let cached = Policy { token_cache: true, ..plain };
+        let plain = AuthPolicy { token_ttl_s: 100, ..AuthPolicy::default() };
+        assert_eq!(plain.token_expiry_s(7), 107);
+        let cached = AuthPolicy { token_cache: true, ..plain };
         for now_s in 0..1_000 {
-            let left = cached.expires_s(now_s) - now_s;
+            let left = cached.token_expiry_s(now_s) - now_s;
             assert!((10..=100).contains(&left), "{now_s}: {left}");
-            assert_eq!(cached.expires_s(now_s), cached.expires_s(now_s - now_s % 90));
+            assert_eq!(cached.token_expiry_s(now_s), cached.token_expiry_s(now_s - now_s % 90));
         }
-        let shortest = Policy { token_ttl_s: 1, ..cached };
-        assert_eq!(shortest.expires_s(7), 8);
+        let shortest = AuthPolicy { token_ttl_s: 1, ..cached };
+        assert_eq!(shortest.token_expiry_s(7), 8);
     }
 }

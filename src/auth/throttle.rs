@@ -44,13 +44,13 @@ impl FailureTable {
 }
 
 #[derive(Debug)]
-pub struct Throttle {
+pub struct LoginThrottle {
     users: FailureTable,
     addresses: FailureTable,
     hasher: RandomState,
 }
 
-impl Default for Throttle {
+impl Default for LoginThrottle {
     fn default() -> Self {
         Self {
             users: FailureTable::new(USER_FAILURES, USER_FAILURE_MS),
@@ -60,13 +60,13 @@ impl Default for Throttle {
     }
 }
 
-impl Throttle {
-    pub fn admits(&self, user: &str, from: IpAddr, now_ms: u64) -> bool {
-        self.admits_user(user, now_ms)
+impl LoginThrottle {
+    pub fn allows(&self, user: &str, from: IpAddr, now_ms: u64) -> bool {
+        self.is_user_below_limit(user, now_ms)
             && self.addresses.is_below_limit(self.hash(throttle_key(from)), now_ms)
     }
 
-    pub fn admits_user(&self, user: &str, now_ms: u64) -> bool {
+    pub fn is_user_below_limit(&self, user: &str, now_ms: u64) -> bool {
         self.users.is_below_limit(self.hash(user), now_ms)
     }
 
@@ -101,33 +101,33 @@ mod tests {
 
     #[test]
     fn user_is_throttled_across_addresses() {
-        let throttle = Throttle::default();
+        let throttle = LoginThrottle::default();
         let mut tried = 0;
         // One attempt every 100 ms for a minute, each from another address.
         for at in 0..600 {
             let now_ms = at * 100;
-            if throttle.admits("nacos", test_address((at % 200) as u8), now_ms) {
+            if throttle.allows("nacos", test_address((at % 200) as u8), now_ms) {
                 throttle.record_failure("nacos", test_address((at % 200) as u8), now_ms);
                 tried += 1;
             }
         }
         assert_eq!(tried, USER_FAILURES + 60_000 / USER_FAILURE_MS - 1);
-        assert!(throttle.admits("nacos", A, 60_000 + USER_FAILURE_MS), "throttling expires");
+        assert!(throttle.allows("nacos", A, 60_000 + USER_FAILURE_MS), "throttling expires");
     }
 
     #[test]
     fn address_is_throttled_across_users() {
-        let throttle = Throttle::default();
+        let throttle = LoginThrottle::default();
         let mut tried = 0;
         for at in 0..600 {
             let user = format!("u{at}");
-            if throttle.admits(&user, A, at * 100) {
+            if throttle.allows(&user, A, at * 100) {
                 throttle.record_failure(&user, A, at * 100);
                 tried += 1;
             }
         }
         assert!((ADDRESS_FAILURES..ADDRESS_FAILURES + 61).contains(&tried), "{tried}");
-        assert!(throttle.admits("fresh", test_address(7), 60_000), "others are allowed");
+        assert!(throttle.allows("fresh", test_address(7), 60_000), "others are allowed");
     }
 
     #[test]

@@ -31,7 +31,7 @@ const KEY_BASE64: GeneralPurpose = GeneralPurpose::new(
 );
 
 /// Returns true if a configured key is a publicly known key or its Base64 encoding.
-pub fn is_published(text: &str) -> bool {
+pub fn is_well_known_key(text: &str) -> bool {
     let text = text.trim();
     let decoded = KEY_BASE64.decode(text).unwrap_or_default();
     PUBLISHED_KEYS.iter().any(|known| *known == text || known.as_bytes() == decoded)
@@ -52,7 +52,7 @@ pub enum KeyError {
 
 pub fn decode_key(text: &str) -> Result<Vec<u8>, KeyError> {
     let text = text.trim();
-    if is_published(text) {
+    if is_well_known_key(text) {
         return Err(KeyError::Published);
     }
     let key = KEY_BASE64.decode(text).map_err(|_| KeyError::NotBase64)?;
@@ -66,7 +66,7 @@ pub fn decode_key(text: &str) -> Result<Vec<u8>, KeyError> {
 }
 
 #[derive(Clone)]
-pub struct Signer(KeyedMac);
+pub struct TokenSigner(KeyedMac);
 
 #[derive(Clone)]
 enum KeyedMac {
@@ -75,7 +75,7 @@ enum KeyedMac {
     Hs512(Hmac<Sha512>),
 }
 
-impl fmt::Debug for Signer {
+impl fmt::Debug for TokenSigner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Signer({})", self.algorithm())
     }
@@ -93,9 +93,10 @@ impl Claims {
         Self { user, expires_s: u64::MAX }
     }
 
-    pub fn from_api_token(text: &str, all: &Identities, now_s: u64) -> Result<Self, Denial> {
-        let (name, token) = api_token::find(all.api_tokens(), text).ok_or(Denial::InvalidToken)?;
-        let user = all.subject(&format!("{}{name}", api_token::USER_PREFIX));
+    pub fn from_api_token(text: &str, identities: &Identities, now_s: u64) -> Result<Self, Denial> {
+        let (name, token) =
+            api_token::find(identities.api_tokens(), text).ok_or(Denial::InvalidToken)?;
+        let user = identities.subject(&format!("{}{name}", api_token::USER_PREFIX));
         let expires_s = token.expires_ms / 1_000;
         if expires_s < now_s { Err(Denial::Expired) } else { Ok(Self { user, expires_s }) }
     }
@@ -142,7 +143,7 @@ pub(crate) fn is_present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<b
     serde::de::IgnoredAny::deserialize(value).map(|_| true)
 }
 
-impl Signer {
+impl TokenSigner {
     /// Creates a signer whose algorithm depends on the key's length. `None` if the key is too
     /// short.
     pub fn new(key: &[u8]) -> Option<Self> {

@@ -24,9 +24,9 @@ impl VerifiedToken {
     }
 
     /// Whether the token is revoked. Costs one comparison unless the table has changed.
-    pub fn is_revoked(&self, all: &Identities) -> bool {
-        let epoch = Some(all.epoch());
-        if self.valid_epoch.get() != epoch && !all.is_revoked(&self.claims.user) {
+    pub fn is_revoked(&self, identities: &Identities) -> bool {
+        let epoch = Some(identities.epoch());
+        if self.valid_epoch.get() != epoch && !identities.is_revoked(&self.claims.user) {
             self.valid_epoch.set(epoch);
         }
         self.valid_epoch.get() != epoch
@@ -35,15 +35,17 @@ impl VerifiedToken {
     /// Checks a permission, recomputing the cached permissions if the identity table has changed.
     pub fn check_permission(
         &self,
-        all: &Identities,
+        identities: &Identities,
         action: Action,
         resource: &Resource<'_>,
     ) -> Result<(), Denial> {
         let mut granted = self.granted.borrow_mut();
-        if let Some(granted) = granted.as_ref().filter(|granted| granted.epoch() == all.epoch()) {
+        if let Some(granted) =
+            granted.as_ref().filter(|granted| granted.epoch() == identities.epoch())
+        {
             return granted.authorize(action, resource);
         }
-        granted.insert(all.permissions_of(&self.claims.user)).authorize(action, resource)
+        granted.insert(identities.permissions_of(&self.claims.user)).authorize(action, resource)
     }
 }
 
@@ -186,8 +188,8 @@ mod tests {
     #[test]
     fn tokens_with_the_same_suffix_are_distinguished() {
         let mut tokens = TokenCache::default();
-        for (token, of) in [("a.b.0123456789abcdef", "one"), ("c.d.0123456789abcdef", "two")] {
-            tokens.add(token, claims_for_user(of));
+        for (token, user) in [("a.b.0123456789abcdef", "one"), ("c.d.0123456789abcdef", "two")] {
+            tokens.add(token, claims_for_user(user));
         }
         assert_eq!(cached_user(&mut tokens, "a.b.0123456789abcdef"), Some("one".into()));
         assert_eq!(cached_user(&mut tokens, "c.d.0123456789abcdef"), Some("two".into()));

@@ -4,14 +4,14 @@
 //! thread, so a slow external service delays only its own logins. Workers have no user table: each
 //! job carries the password hash.
 
-use super::ldap::{Directory, LdapOutcome};
+use super::ldap::{LdapDirectory, LdapOutcome};
 use super::limits::{
     DIRECTORY_LOGINS_MAX, PASSWORD_DEDUP_MS, PASSWORD_JOBS_MAX, PROVIDER_JOBS_MAX,
     PROVIDER_TIMEOUT_MS,
 };
-use super::oidc::client::{Client, CodeGrant};
+use super::oidc::client::{CodeGrant, OidcClient};
 use super::password::{self, Password};
-use super::throttle::Throttle;
+use super::throttle::LoginThrottle;
 use super::token::Claims;
 use nacre_runtime::channels::CoreWaker;
 use nacre_shards::auth::Denial;
@@ -105,7 +105,7 @@ pub fn password_queue() -> (JobSender, JobQueue) {
 }
 
 impl JobSender {
-    pub fn add_provider(&mut self) -> JobQueue {
+    pub fn add_oidc_queue(&mut self) -> JobQueue {
         let (sender, receiver) = sync_channel(PROVIDER_JOBS_MAX);
         self.provider = Some(sender);
         JobQueue(receiver)
@@ -127,46 +127,46 @@ impl JobQueue {
 
 /// The main loop of the password thread. Calls `housekeeping` after each job, and at least once per
 /// `interval`, for other blocking work that must not run on a core.
-pub fn run(
+pub fn run_password_worker(
     inbox: JobQueue,
-    throttle: &Arc<Throttle>,
-    directory: Option<&Arc<Directory>>,
+    throttle: &Arc<LoginThrottle>,
+    directory: Option<&Arc<LdapDirectory>>,
     interval: Duration,
     mut housekeeping: impl FnMut(),
 ) {
     let mut recent = RecentComparisons::default();
     inbox.serve(interval, |job| {
         if let Some(job) = job {
-            execute(job, throttle, directory, &mut recent);
+            execute_password_job(job, throttle, directory, &mut recent);
         }
         housekeeping();
     });
 }
 
 #[cfg(test)]
-pub(crate) fn run_queued(inbox: &JobQueue, throttle: &Arc<Throttle>) -> usize {
+pub(crate) fn run_queued(inbox: &JobQueue, throttle: &Arc<LoginThrottle>) -> usize {
     let recent = &mut RecentComparisons::default();
     inbox.0.try_iter().fold(0, |count, job| {
-        execute(job, throttle, None, recent);
+        execute_password_job(job, throttle, None, recent);
         count + 1
     })
 }
 
-fn execute(
+fn execute_password_job(
     Job { ticket, work, results }: Job,
-    throttle: &Arc<Throttle>,
-    directory: Option<&Arc<Directory>>,
+    throttle: &Arc<LoginThrottle>,
+    directory: Option<&Arc<LdapDirectory>>,
     recent: &mut RecentComparisons,
 ) {
     match work {
         AuthJob::Hash(Password(password)) => {
             results.send(ticket, JobResult::Hashed(password::hash(&password)));
         }
-        AuthJob::Check(attempt) => match (check_locally(&attempt, throttle, recent), directory) {
+        AuthJob::Check(attempt) => match (check_password(&attempt, throttle, recent), directory) {
             (JobResult::PasswordWrong, Some(directory)) => {
-                check_in_directory(attempt, directory, throttle, (ticket, results));
+                spawn_ldap_check(attempt, directory, throttle, (ticket, results));
             }
-            (result, _) => results.send(ticket, attempt.finish(result, throttle)),
+            (result, _) => results.send(ticket, attempt.record_if_failed(result, throttle)),
         },
         AuthJob::RefreshKeys | AuthJob::Exchange { .. } => {}
     }
@@ -196,15 +196,15 @@ impl RecentComparisons {
     }
 }
 
-fn check_locally(
+fn check_password(
     attempt: &PasswordAttempt,
-    throttle: &Throttle,
+    throttle: &LoginThrottle,
     recent: &mut RecentComparisons,
 ) -> JobResult {
     let compare = || password::matches(&attempt.password.0, attempt.hash.as_deref());
-    if !throttle.admits_user(&attempt.user, attempt.now_ms) {
+    if !throttle.is_user_below_limit(&attempt.user, attempt.now_ms) {
         JobResult::Throttled
-    } else if !throttle.admits(&attempt.user, attempt.from, attempt.now_ms) {
+    } else if !throttle.allows(&attempt.user, attempt.from, attempt.now_ms) {
         JobResult::AddressThrottled
     } else if recent.matches(attempt, compare) {
         JobResult::PasswordCorrect
@@ -214,33 +214,33 @@ fn check_locally(
 }
 
 /// Starts a thread that checks the attempt in the directory and sends the result.
-fn check_in_directory(
+fn spawn_ldap_check(
     attempt: PasswordAttempt,
-    directory: &Arc<Directory>,
-    throttle: &Arc<Throttle>,
+    directory: &Arc<LdapDirectory>,
+    throttle: &Arc<LoginThrottle>,
     (ticket, results): (u64, ResultSender),
 ) {
-    let thread = directory.reserve().and_then(|permit| {
+    let thread = directory.try_acquire_permit().and_then(|permit| {
         let (attempt, throttle, results) = (attempt.clone(), throttle.clone(), results.clone());
         let login = move || {
-            let result = match permit.check(&attempt.user, &attempt.password.0) {
+            let result = match permit.check_password(&attempt.user, &attempt.password.0) {
                 LdapOutcome::Accepted => JobResult::LdapAccepted,
                 LdapOutcome::Rejected => JobResult::PasswordWrong,
                 LdapOutcome::Unreachable => JobResult::Unreachable,
             };
-            results.send(ticket, attempt.finish(result, &throttle));
+            results.send(ticket, attempt.record_if_failed(result, &throttle));
         };
         thread::Builder::new().name("ldap".to_owned()).spawn(login).ok()
     });
     if thread.is_none() {
-        results.send(ticket, attempt.finish(JobResult::Unreachable, throttle));
+        results.send(ticket, attempt.record_if_failed(JobResult::Unreachable, throttle));
     }
 }
 
 impl PasswordAttempt {
     /// Counts a failed attempt for throttling, and returns `result`. A wrong local password counts
     /// even while the directory is unreachable; otherwise an outage would allow unlimited guessing.
-    fn finish(&self, result: JobResult, throttle: &Throttle) -> JobResult {
+    fn record_if_failed(&self, result: JobResult, throttle: &LoginThrottle) -> JobResult {
         if result == JobResult::PasswordWrong
             || result == JobResult::Unreachable && self.hash.is_some()
         {
@@ -251,8 +251,13 @@ impl PasswordAttempt {
 }
 
 /// The main loop of the identity provider's thread. Checks the age of its keys once per `every`.
-pub fn run_provider(inbox: JobQueue, throttle: &Throttle, mut provider: Client, every: Duration) {
-    inbox.serve(every, |job| {
+pub fn run_oidc_worker(
+    inbox: JobQueue,
+    throttle: &LoginThrottle,
+    mut provider: OidcClient,
+    interval: Duration,
+) {
+    inbox.serve(interval, |job| {
         match job {
             Some(Job { ticket, work: AuthJob::RefreshKeys, results }) => {
                 provider.refresh_unless_recent();
@@ -273,8 +278,8 @@ pub fn run_provider(inbox: JobQueue, throttle: &Throttle, mut provider: Client, 
 fn exchange_code(
     grant: &CodeGrant,
     (from, now_ms): (IpAddr, u64),
-    throttle: &Throttle,
-    provider: &mut Client,
+    throttle: &LoginThrottle,
+    provider: &mut OidcClient,
 ) -> Result<Claims, Denial> {
     // Drop jobs that have waited too long, or each queued login would add its timeout to the wait
     // of the next.
@@ -282,7 +287,7 @@ fn exchange_code(
         return Err(Denial::IdpUnreachable);
     }
     let user = from.to_string();
-    if !throttle.admits(&user, from, now_ms) {
+    if !throttle.allows(&user, from, now_ms) {
         return Err(Denial::Throttled);
     }
     let outcome = provider.exchange_code(grant);
@@ -294,7 +299,7 @@ fn exchange_code(
 }
 
 #[derive(Debug)]
-pub struct PasswordClient {
+pub struct WorkerClient {
     jobs: JobSender,
     results: ResultSender,
     receiver: Receiver<(u64, JobResult)>,
@@ -302,7 +307,7 @@ pub struct PasswordClient {
     last_ticket: u64,
 }
 
-impl PasswordClient {
+impl WorkerClient {
     pub fn new(jobs: JobSender, core_waker: Arc<CoreWaker>) -> Self {
         let (sender, arrived) = sync_channel(UNFINISHED_MAX);
         let results = ResultSender { sender, finished: Arc::default(), core_waker };
@@ -321,7 +326,7 @@ impl PasswordClient {
         queue.try_send(job).ok().map(|()| self.last_ticket)
     }
 
-    pub fn take(&mut self) -> Option<(u64, JobResult)> {
+    pub fn try_recv_result(&mut self) -> Option<(u64, JobResult)> {
         let result = self.receiver.try_recv().ok()?;
         self.received_count = self.received_count.wrapping_add(1);
         Some(result)
@@ -336,10 +341,10 @@ impl PasswordClient {
 mod tests {
     use super::*;
 
-    fn client_and_queue() -> (PasswordClient, JobQueue) {
+    fn client_and_queue() -> (WorkerClient, JobQueue) {
         let (counter, inbox) = password_queue();
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
-        (PasswordClient::new(counter, core_waker), inbox)
+        (WorkerClient::new(counter, core_waker), inbox)
     }
 
     fn verify_job(password: &str, hash: Option<&str>, now_ms: u64) -> AuthJob {
@@ -378,7 +383,7 @@ mod tests {
             client.submit(AuthJob::Hash(Password(" ".into()))),
         ];
         assert!(client.is_idle());
-        let PasswordClient {
+        let WorkerClient {
             jobs,
             results,
             receiver: arrived,
@@ -386,8 +391,8 @@ mod tests {
             last_ticket: next,
         } = client;
         drop(jobs);
-        run(inbox, &Arc::default(), None, Duration::from_secs(1), || {});
-        let mut client = PasswordClient {
+        run_password_worker(inbox, &Arc::default(), None, Duration::from_secs(1), || {});
+        let mut client = WorkerClient {
             jobs: password_queue().0,
             results,
             receiver: arrived,
@@ -402,9 +407,9 @@ mod tests {
         ];
         for (ticket, expected) in tickets.into_iter().zip(expected) {
             assert!(!client.is_idle());
-            assert_eq!(client.take(), Some((ticket.unwrap(), expected)));
+            assert_eq!(client.try_recv_result(), Some((ticket.unwrap(), expected)));
         }
-        assert!(client.is_idle() && client.take().is_none());
+        assert!(client.is_idle() && client.try_recv_result().is_none());
     }
 
     #[test]
@@ -424,16 +429,16 @@ mod tests {
 
     #[test]
     fn throttling_also_applies_to_the_correct_password() {
-        let throttle = Throttle::default();
+        let throttle = LoginThrottle::default();
         for _ in 0..super::super::limits::USER_FAILURES {
             throttle.record_failure("u", IpAddr::from([192, 0, 2, 1]), 0);
         }
         let hashed = password::hash("right").unwrap();
         let recent = &mut RecentComparisons::default();
-        let early = check_locally(&password_attempt("right", Some(&hashed), 0), &throttle, recent);
+        let early = check_password(&password_attempt("right", Some(&hashed), 0), &throttle, recent);
         assert_eq!(early, JobResult::Throttled);
         let later =
-            check_locally(&password_attempt("right", Some(&hashed), 60_000), &throttle, recent);
+            check_password(&password_attempt("right", Some(&hashed), 60_000), &throttle, recent);
         assert_eq!(later, JobResult::PasswordCorrect);
     }
 }

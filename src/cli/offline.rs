@@ -389,10 +389,10 @@ fn obtain_password(source: PasswordSource) -> Result<(Hash, Option<Password>), C
         CommandError::cannot_run(format!("failed to read the password: {error}"))
     };
     let password = match source.generate {
-        true => password::random(),
+        true => password::generate(),
         false => Password(prompt::prompt_new_password().map_err(read_error)?),
     };
-    password::check(&password.0).map_err(|error| CommandError::rejected(error.to_string()))?;
+    password::validate(&password.0).map_err(|error| CommandError::rejected(error.to_string()))?;
     let hash = password::hash(&password.0)
         .ok_or_else(|| CommandError::rejected("failed to hash the password"))?;
     Ok((Hash(hash), source.generate.then_some(password)))

@@ -173,7 +173,7 @@ impl User {
             });
         }
         // A random password blocks logins until a new one is set.
-        let password = password::random();
+        let password = password::generate();
         let pairs = [("username", name.as_str()), ("password", &password.0)];
         side.http.text(Method::Post, "/v3/auth/user", &pairs, &[]).map(drop)
     }

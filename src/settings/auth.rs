@@ -5,13 +5,13 @@ use crate::settings::keys::{self, Key};
 use crate::settings::source::{NOT_SHOWN, Origin, SettingLayers};
 use crate::settings::text;
 use crate::settings::text::read_bounded;
-use nacre_auth::Policy;
+use nacre_auth::AuthPolicy;
 use nacre_auth::baselines::UnboundTokens;
 use nacre_auth::ext_authz;
 use nacre_auth::keys::TokenKeys;
 use nacre_auth::ldap::LdapConfig;
-use nacre_auth::oidc::{Oidc, OidcSettings};
-use nacre_auth::token::{self, Signer};
+use nacre_auth::oidc::{OidcProvider, OidcSettings};
+use nacre_auth::token::{self, TokenSigner};
 use nacre_transport::outbound::Trust;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -30,7 +30,7 @@ pub struct AuthSettings {
     pub directory: Option<LdapConfig>,
     pub oidc: Option<OidcSettings>,
     pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
-    pub signer: Option<Signer>,
+    pub signer: Option<TokenSigner>,
     /// Whether the signing key comes from the properties file, with no override from elsewhere.
     pub key_in_file: bool,
 }
@@ -55,12 +55,12 @@ impl Eq for AuthSettings {}
 
 impl AuthSettings {
     /// Builds the authentication policy. `stored_key` is the local copy of the replicated key.
-    pub fn policy(&self, stored_key: Option<Vec<u8>>) -> Policy {
+    pub fn policy(&self, stored_key: Option<Vec<u8>>) -> AuthPolicy {
         let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *self;
         let keys = Arc::new(TokenKeys::new(self.signer.clone(), stored_key));
         let directory = self.directory.clone();
-        let oidc = self.oidc.clone().map(|rules| Arc::new(Oidc::new(rules)));
-        Policy {
+        let oidc = self.oidc.clone().map(|rules| Arc::new(OidcProvider::new(rules)));
+        AuthPolicy {
             clients,
             admin,
             console,
@@ -173,7 +173,7 @@ fn key_comes_from_file(reader: &mut Reader<'_>) -> bool {
 pub fn read_signing_key(
     path: &Path,
     environment: Vec<(String, String)>,
-) -> Result<Option<Signer>, String> {
+) -> Result<Option<TokenSigner>, String> {
     let bytes = read_bounded(path).map_err(|error| format!("{}: {error}", path.display()))?;
     let mut layers = SettingLayers::default();
     layers.add_file(path, &bytes).map_err(|reason| format!("{}: {reason}", path.display()))?;
@@ -191,13 +191,13 @@ pub fn read_signing_key(
     }
 }
 
-fn read_signer(reader: &mut Reader<'_>) -> Option<Signer> {
+fn read_signer(reader: &mut Reader<'_>) -> Option<TokenSigner> {
     let (value, origin) = reader.configured(&keys::TOKEN_KEY)?;
     if is_nacos_default(&value, &origin) {
         return None;
     }
     match token::decode_key(&value) {
-        Ok(key) => Signer::new(&key),
+        Ok(key) => TokenSigner::new(&key),
         Err(reason) => {
             let reason = format!(
                 "{reason}; allowed: Base64 of at least 32 random bytes (openssl rand -base64 48), or \
@@ -213,7 +213,7 @@ fn read_signer(reader: &mut Reader<'_>) -> Option<Signer> {
 /// Returns true if a signing key is publicly known. Ignores quotes, which Docker keeps in env
 /// files, and a leading dash, which remains from one image's `${NACOS_AUTH_TOKEN:-KEY}`.
 pub(super) fn is_publicly_known_key(value: &str) -> bool {
-    token::is_published(value.trim_matches(['"', '\'']).trim_start_matches('-'))
+    token::is_well_known_key(value.trim_matches(['"', '\'']).trim_start_matches('-'))
 }
 
 /// Whether a signing key was inherited from the example files of Nacos or its images. The generated

@@ -1,6 +1,6 @@
 use super::Reader;
 use crate::settings::keys;
-use nacre_auth::ext_authz::{Address, ExtAuthzSettings};
+use nacre_auth::ext_authz::{ExtAuthzSettings, PolicyAddress};
 use nacre_auth::limits::POLICY_NAMESPACES_MAX;
 use nacre_proto::list;
 use std::time::Duration;
@@ -12,7 +12,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<ExtAuthzSettings> {
         return None;
     }
     let trust = || super::auth::trust_roots(reader, &keys::EXT_AUTHZ_AUTHORITIES);
-    let address = match Address::parse(address.trim(), trust) {
+    let address = match PolicyAddress::parse(address.trim(), trust) {
         Ok(address) => address,
         Err(reason) => {
             reader.reject(&keys::EXT_AUTHZ, &address, origin, reason.to_string());

@@ -2,7 +2,7 @@
 
 use super::keys::{self, Key};
 use super::{Reader, Settings, auth};
-use nacre_auth::ldap::{LdapConfig, Server};
+use nacre_auth::ldap::{LdapConfig, LdapServer};
 use nacre_auth::password::Password;
 use nacre_proto::list;
 use std::time::Duration;
@@ -32,10 +32,10 @@ pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
 }
 
 /// Parses LDAP URLs separated by spaces, as in Java, or by commas.
-fn read_servers(reader: &mut Reader<'_>, key: &Key) -> Vec<Server> {
+fn read_servers(reader: &mut Reader<'_>, key: &Key) -> Vec<LdapServer> {
     let (urls, origin) = reader.text(key);
     let listed = list::words(&urls);
-    let servers: Option<Vec<_>> = listed.map(Server::parse).collect();
+    let servers: Option<Vec<_>> = listed.map(LdapServer::parse).collect();
     servers.filter(|servers| servers.is_empty() == urls.is_empty()).unwrap_or_else(|| {
         let reason = "invalid URL; allowed: URLs such as ldap://localhost:389 or \
                    ldaps://localhost:636, separated by spaces or commas";

@@ -1,7 +1,7 @@
 //! Creates a core's I/O engine, shard and event loop, on that core's thread.
 
 use crate::settings::Settings;
-use nacre_auth::{Authenticator, Policy, worker};
+use nacre_auth::{AuthPolicy, Authenticator, worker};
 use nacre_node::probe::Prober;
 use nacre_node::reactor::core_state::{CoreHandles, CoreState};
 use nacre_node::reactor::datagram::DatagramSocket;
@@ -68,7 +68,7 @@ pub struct CoreParts {
     pub metrics: CoreMetrics,
     pub readiness: Readiness,
     pub stop: Stop,
-    pub policy: Arc<Policy>,
+    pub policy: Arc<AuthPolicy>,
     pub passwords: worker::JobSender,
 }
 

@@ -7,7 +7,7 @@ use crate::startup::join::{self, run_unless_stopped};
 use crate::startup::saved_instances::SavedInstances;
 use nacre_api::local_admin::reset;
 use nacre_api::local_admin::{database_marker, restore};
-use nacre_auth::Policy;
+use nacre_auth::AuthPolicy;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::metrics;
@@ -90,7 +90,7 @@ pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
 pub async fn open(
     Stores { disk, database, cipher: file_cipher }: Stores,
     settings: &Settings,
-    policy: &Arc<Policy>,
+    policy: &Arc<AuthPolicy>,
     replica: &Rc<ReplicaHandle>,
     (cluster, saved, stop): (Option<Rc<Node>>, SavedInstances, &Stop),
 ) -> Result<(), StoreError> {
@@ -173,7 +173,7 @@ fn check_database_compatibility(replica: &Replica) -> Result<(), StoreError> {
 
 /// If tokens are required and no signing key is configured, stores a random one in the replicated
 /// state, so that clients can log in as soon as the node is ready. Retries while writes fail.
-async fn ensure_signing_key(replica: &Rc<ReplicaHandle>, policy: &Arc<Policy>) {
+async fn ensure_signing_key(replica: &Rc<ReplicaHandle>, policy: &Arc<AuthPolicy>) {
     if try_store_key(replica, policy).await {
         return;
     }
@@ -186,7 +186,7 @@ async fn ensure_signing_key(replica: &Rc<ReplicaHandle>, policy: &Arc<Policy>) {
     .detach();
 }
 
-async fn try_store_key(replica: &ReplicaHandle, policy: &Policy) -> bool {
+async fn try_store_key(replica: &ReplicaHandle, policy: &AuthPolicy) -> bool {
     let is_available = || {
         let all = replica.tables.identities().load();
         !policy.is_enabled() || policy.keys.is_configured() || all.signing_key().is_some()

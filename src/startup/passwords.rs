@@ -2,11 +2,11 @@
 
 use crate::startup::token_key::{CHECK_INTERVAL, KeyFiles};
 use nacre_auth::known_passwords::KnownPasswordChecker;
-use nacre_auth::ldap::Directory;
-use nacre_auth::oidc::client::Client;
-use nacre_auth::throttle::Throttle;
+use nacre_auth::ldap::LdapDirectory;
+use nacre_auth::oidc::client::OidcClient;
+use nacre_auth::throttle::LoginThrottle;
 use nacre_auth::worker::{self, JobSender};
-use nacre_auth::{Authenticator, Policy, baselines};
+use nacre_auth::{AuthPolicy, Authenticator, baselines};
 use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor;
@@ -22,20 +22,22 @@ const READY_POLL: Duration = Duration::from_millis(50);
 /// Starts the threads, unpinned. They exit when all [`JobSender`]s and the policy are dropped.
 pub fn start(
     mut files: KeyFiles,
-    policy: &Arc<Policy>,
+    policy: &Arc<AuthPolicy>,
     tables: &Arc<Tables>,
     epoch: Epoch,
 ) -> io::Result<JobSender> {
     let (mut sender, inbox) = worker::password_queue();
-    let throttle = Arc::<Throttle>::default();
+    let throttle = Arc::<LoginThrottle>::default();
     if let Some(oidc) = &policy.oidc {
-        let client = Client::new(oidc.clone(), policy.keys.clone(), epoch);
-        let (inbox, throttle) = (sender.add_provider(), throttle.clone());
-        spawn("oidc", move || worker::run_provider(inbox, &throttle, client, CHECK_INTERVAL))?;
+        let client = OidcClient::new(oidc.clone(), policy.keys.clone(), epoch);
+        let (inbox, throttle) = (sender.add_oidc_queue(), throttle.clone());
+        spawn("oidc", move || worker::run_oidc_worker(inbox, &throttle, client, CHECK_INTERVAL))?;
     }
-    let directory = policy.directory.clone().map(|ldap| Arc::new(Directory::new(ldap, epoch)));
+    let directory = policy.directory.clone().map(|ldap| Arc::new(LdapDirectory::new(ldap, epoch)));
     spawn("passwords", move || {
-        worker::run(inbox, &throttle, directory.as_ref(), CHECK_INTERVAL, || files.poll());
+        worker::run_password_worker(inbox, &throttle, directory.as_ref(), CHECK_INTERVAL, || {
+            files.poll()
+        });
     })?;
     let (policy, tables) = (Arc::downgrade(policy), tables.clone());
     spawn("known-passwords", move || {

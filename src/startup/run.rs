@@ -18,7 +18,7 @@ use crate::startup::{ai, backups, banner, clock_file, passwords, ports};
 use nacre_api::http_api::{self, NodeInfo, Ports, Switches, consul, ops};
 use nacre_api::local_admin::socket;
 use nacre_auth::bootstrap_token::BootstrapToken;
-use nacre_auth::{Policy, worker};
+use nacre_auth::{AuthPolicy, worker};
 use nacre_node::cluster::CoreLinks;
 use nacre_node::cluster::transfer::TransferSlot;
 use nacre_node::rate_limit::RateLimits;
@@ -244,7 +244,7 @@ fn metrics_config(
 
 fn start_auth_threads(
     settings: &Settings,
-    policy: &Arc<Policy>,
+    policy: &Arc<AuthPolicy>,
     tables: &Arc<Tables>,
     (epoch, cipher): (Epoch, SmallFileCipher),
 ) -> io::Result<worker::JobSender> {

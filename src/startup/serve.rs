@@ -16,7 +16,7 @@ use nacre_api::http_api::{Api, consul};
 use nacre_api::local_admin::handler::{self, AdminHandler};
 use nacre_api::local_admin::socket;
 use nacre_api::typed_api::{self, Feeds, ListCache, TypedApi};
-use nacre_auth::Policy;
+use nacre_auth::AuthPolicy;
 use nacre_auth::bootstrap_token::BootstrapToken;
 use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::replica::ReplicaHandle;
@@ -432,7 +432,7 @@ fn open_core_io(
 }
 
 /// Offers a one-time token for creating the first administrator, and deletes it once one exists.
-async fn offer_bootstrap_token(token: &BootstrapToken, policy: &Policy, tables: &Tables) {
+async fn offer_bootstrap_token(token: &BootstrapToken, policy: &AuthPolicy, tables: &Tables) {
     let has_admin = || tables.identities().load().has_administrator();
     if policy.is_enabled() && policy.has_local_users() && !has_admin() {
         let saved = token.save();

@@ -3,7 +3,7 @@
 use crate::settings::Settings;
 use crate::startup::consistency::HaltSignal;
 use nacre_api::http_api::NodeInfo;
-use nacre_auth::{Policy, worker};
+use nacre_auth::{AuthPolicy, worker};
 use nacre_node::cluster::CoreLinks;
 use nacre_node::hooks::webhook::Queue;
 use nacre_node::reactor::node::Node;
@@ -31,7 +31,7 @@ pub(super) struct NodeContext {
     pub http_tls: Option<Arc<tls::Port>>,
     pub barrier: Arc<StartupBarrier>,
     pub tables: Arc<Tables>,
-    pub policy: Arc<Policy>,
+    pub policy: Arc<AuthPolicy>,
     pub passwords: worker::JobSender,
     pub core_wakers: Arc<[Arc<CoreWaker>]>,
     pub webhook: Option<Arc<Queue>>,

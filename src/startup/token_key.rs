@@ -93,7 +93,7 @@ impl KeyFiles {
         *previous = current;
         match settings::read_signing_key(path, source::environment()) {
             Ok(Some(signer)) => {
-                let token = |signer: &nacre_auth::token::Signer| signer.issue(&"".into(), 0);
+                let token = |signer: &nacre_auth::token::TokenSigner| signer.issue(&"".into(), 0);
                 if self.keys.configured().is_none_or(|previous| token(&previous) != token(&signer))
                 {
                     self.keys.set_configured(signer);

@@ -1,8 +1,8 @@
 //! The cost of authentication per gRPC request: checking a cached token and the user's permission
 //! to read the requested config. Also measured with authentication off, as a baseline.
 
-use nacre_auth::token::Signer;
-use nacre_auth::{Authenticator, Policy, worker};
+use nacre_auth::token::TokenSigner;
+use nacre_auth::{AuthPolicy, Authenticator, worker};
 use nacre_bench::gauge::BenchRunner;
 use nacre_proto::request::{Kind, Request};
 use nacre_runtime::channels::CoreWaker;
@@ -34,7 +34,7 @@ const KEY: [u8; 64] = [7; 64];
 const QUERY: &str = r#"{"tenant":"dev","group":"DEFAULT_GROUP","dataId":"application.yaml"}"#;
 
 fn authenticator(tables: Arc<Tables>, clients: bool) -> (Authenticator, worker::JobQueue) {
-    let policy = Policy { clients, token_ttl_s: 60, ..Policy::default() };
+    let policy = AuthPolicy { clients, token_ttl_s: 60, ..AuthPolicy::default() };
     let (job_sender, job_queue) = worker::password_queue();
     let core_waker = Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
     (Authenticator::new(Arc::new(policy), tables, job_sender, core_waker, Epoch::now()), job_queue)
@@ -46,7 +46,7 @@ fn create_users(tables: Arc<Tables>) -> Vec<String> {
         state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
     };
     change(IdentityChange::InitKey { key: &KEY });
-    let signer = Signer::new(&KEY).expect("the key is long enough");
+    let signer = TokenSigner::new(&KEY).expect("the key is long enough");
     let tokens = (0..USERS).map(|number| {
         let (user, role) = (format!("user-{number}"), format!("role-{number}"));
         change(IdentityChange::CreateUser { name: &user, hash: Secret("x") });

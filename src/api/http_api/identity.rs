@@ -104,7 +104,7 @@ pub(super) async fn create_first_administrator(api: &Api, input: &Input<'_>) -> 
     }
     let Password(chosen) = match input.get("password") {
         Some(chosen) => Password(chosen.to_owned()),
-        None => password::random(),
+        None => password::generate(),
     };
     let hash = hash_password(api, &chosen).await?;
     // Check after hashing, because the users may have changed while the hash was queued.
@@ -375,7 +375,7 @@ fn check_names(change: &IdentityChange<'_>) -> Result<(), CallError> {
 }
 
 async fn hash_password(api: &Api, password: &str) -> Result<String, CallError> {
-    password::check(password).map_err(|error| CallError::invalid(error.to_string()))?;
+    password::validate(password).map_err(|error| CallError::invalid(error.to_string()))?;
     let hashed = api
         .authenticator
         .hash_password(Password(password.to_owned()))

@@ -6,7 +6,7 @@ use super::route::Version;
 use super::{Api, NodeInfo};
 use super::{Outcome, Reply, client};
 use bytes::Bytes;
-use nacre_auth::Policy;
+use nacre_auth::AuthPolicy;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::exposition::{self, Format, Page};
 use nacre_node::telemetry::health::{self, Probe, ResponseFormat, State};
@@ -42,7 +42,7 @@ pub(super) fn metrics_reply(info: &NodeInfo, input: &Input<'_>) -> Reply {
 }
 
 /// The value of `nacos.core.auth.system.type`.
-pub(super) fn auth_provider(policy: &Policy) -> &'static str {
+pub(super) fn auth_provider(policy: &AuthPolicy) -> &'static str {
     match &policy.oidc {
         Some(_) => "oidc",
         None if policy.directory.is_some() => "ldap",

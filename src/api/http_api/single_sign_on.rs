@@ -9,7 +9,7 @@ use super::input::Input;
 use super::{Api, CallError, Outcome};
 use nacre_auth::oidc::attempt::LoginAttempt;
 use nacre_auth::oidc::client::CodeGrant;
-use nacre_auth::oidc::{Oidc, url_encode};
+use nacre_auth::oidc::{OidcProvider, url_encode};
 use nacre_proto::code::Code;
 use nacre_shards::auth::Denial;
 use nacre_shards::message::result::ErrorKind;
@@ -18,7 +18,7 @@ use nacre_transport::http1::reply::{self, Reply};
 
 const LOGIN_TIMEOUT_S: u32 = 600;
 
-pub(super) fn require_provider(api: &Api) -> Result<&Oidc, CallError> {
+pub(super) fn require_provider(api: &Api) -> Result<&OidcProvider, CallError> {
     let oidc = api.authenticator.policy().oidc.as_deref();
     oidc.filter(|oidc| !oidc.settings.redirect_uri.is_empty()).ok_or_else(|| {
         let text = "single sign-on is not configured; see nacre.auth.oidc.redirect-uri";
@@ -26,9 +26,9 @@ pub(super) fn require_provider(api: &Api) -> Result<&Oidc, CallError> {
     })
 }
 
-pub(super) async fn begin_login(api: &Api, oidc: &Oidc) -> Outcome {
+pub(super) async fn begin_login(api: &Api, oidc: &OidcProvider) -> Outcome {
     let metadata = api.authenticator.provider_metadata().await.map_err(denial_to_error)?;
-    let attempt = LoginAttempt::begin();
+    let attempt = LoginAttempt::generate();
     let rules = &oidc.settings;
     let mut address = metadata.authorization_url.clone();
     let mut separator = if address.contains('?') { '&' } else { '?' };
@@ -62,7 +62,7 @@ pub(super) fn handle_callback(input: &Input<'_>) -> Outcome {
     Ok(redirect(&address))
 }
 
-pub(super) async fn finish_login(api: &Api, oidc: &Oidc, input: &Input<'_>) -> Outcome {
+pub(super) async fn finish_login(api: &Api, oidc: &OidcProvider, input: &Input<'_>) -> Outcome {
     let (code, state) = (input.required("code")?, input.required("state")?);
     let name = cookie_name(oidc);
     let cookies = input.headers.get_all(header::COOKIE).iter();
@@ -93,15 +93,15 @@ fn redirect(address: &str) -> Reply {
 }
 
 /// With the `__Host-` prefix, browsers accept the cookie only from this host and over TLS.
-fn cookie_name(oidc: &Oidc) -> &'static str {
+fn cookie_name(oidc: &OidcProvider) -> &'static str {
     if is_over_tls(oidc) { "__Host-nacre-login" } else { "nacre-login" }
 }
 
-fn is_over_tls(oidc: &Oidc) -> bool {
+fn is_over_tls(oidc: &OidcProvider) -> bool {
     oidc.settings.redirect_uri.starts_with("https://")
 }
 
-fn with_login_cookie(mut reply: Reply, oidc: &Oidc, value: &str, seconds: u32) -> Reply {
+fn with_login_cookie(mut reply: Reply, oidc: &OidcProvider, value: &str, seconds: u32) -> Reply {
     let secure = if is_over_tls(oidc) { "; Secure" } else { "" };
     let name = cookie_name(oidc);
     let cookie =

@@ -23,14 +23,14 @@ impl Authenticator {
     pub(super) fn bind_credential(
         &self,
         mut claims: Claims,
-        all: &Identities,
+        identities: &Identities,
     ) -> Result<Claims, Denial> {
         let policy = self.policy();
         if policy.oidc.is_some() && claims.is_oidc() {
             return Ok(claims);
         }
         let Subject { name, credential, .. } = &mut claims.user;
-        let current = all.fingerprint(name);
+        let current = identities.fingerprint(name);
         let is_first = || Baselines::load(&self.0.tables).is_baseline(name, current);
         let is_valid = match (credential.replace(current), policy.unbound_tokens) {
             (Some(claimed), _) if claimed == current => true,

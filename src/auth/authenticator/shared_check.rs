@@ -33,7 +33,7 @@ impl Drop for JobGuard {
 impl Authenticator {
     /// Checks a password, joining an identical check in progress. Returns `None` if the password
     /// thread's queue is full.
-    pub(super) async fn check_shared(
+    pub(super) async fn check_password_shared(
         &self,
         attempt: PasswordAttempt,
         stored: Fingerprint,

@@ -1,6 +1,6 @@
 use super::*;
-use crate::oidc::Oidc;
-use crate::throttle::Throttle;
+use crate::oidc::OidcProvider;
+use crate::throttle::LoginThrottle;
 use crate::{ext_authz, oidc, worker};
 use futures_lite::future::{block_on, poll_once};
 use nacre_proto::request::Kind;
@@ -26,7 +26,7 @@ fn fixture() -> Fixture {
     fixture_with_oidc(None)
 }
 
-fn fixture_with_oidc(oidc: Option<Arc<Oidc>>) -> Fixture {
+fn fixture_with_oidc(oidc: Option<Arc<OidcProvider>>) -> Fixture {
     let tables: Arc<Tables> = Arc::default();
     let mut state = state::ReplicatedState::new(tables.clone());
     let hash = Secret("$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu");
@@ -46,7 +46,8 @@ fn fixture_with_oidc(oidc: Option<Arc<Oidc>>) -> Fixture {
     }
     state.publish_tables();
     tables.set_ready();
-    let policy = Policy { clients: true, admin: true, token_ttl_s: 60, oidc, ..Policy::default() };
+    let policy =
+        AuthPolicy { clients: true, admin: true, token_ttl_s: 60, oidc, ..AuthPolicy::default() };
     let (job_sender, inbox) = worker::password_queue();
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let authenticator =
@@ -62,7 +63,8 @@ impl Fixture {
 
     fn issue_token(&self, user: &str) -> String {
         let signer =
-            Signer::new(&self.authenticator.identities().load().signing_key().unwrap().0).unwrap();
+            TokenSigner::new(&self.authenticator.identities().load().signing_key().unwrap().0)
+                .unwrap();
         signer.issue(&self.authenticator.identities().load().subject(user), 1_060)
     }
 
@@ -84,7 +86,7 @@ impl Fixture {
 /// Users and keys are missing until the log is replayed; credentials must not be reported as wrong.
 #[test]
 fn login_during_startup_returns_503() {
-    let policy = Arc::new(Policy { clients: true, ..Policy::default() });
+    let policy = Arc::new(AuthPolicy { clients: true, ..AuthPolicy::default() });
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let (job_sender, _inbox) = worker::password_queue();
     let authenticator =
@@ -162,7 +164,7 @@ fn every_request_type_checks_its_permission() {
 }
 
 #[test]
-fn only_tokens_and_passwords_authenticate() {
+fn only_tokens_and_passwords_are_accepted_as_credentials() {
     let env = fixture();
     let token = env.issue_token("bob");
     let bearer = format!("Bearer {token}");
@@ -202,7 +204,7 @@ fn expired_and_forged_tokens_are_rejected() {
         "cached tokens expire too"
     );
     let published =
-        Signer::new(b"SecretKey012345678901234567890123456789012345678901234567890123456789");
+        TokenSigner::new(b"SecretKey012345678901234567890123456789012345678901234567890123456789");
     let forged = published.unwrap().issue(&"nacos".into(), 9_999_999_999);
     assert_eq!(env.query_config(&forged), Err(AuthorizeError::Denied(Denial::InvalidToken)));
 }
@@ -211,7 +213,7 @@ fn expired_and_forged_tokens_are_rejected() {
 fn oidc_users_get_roles_from_their_token() {
     let new_fixture = |local_users| {
         let rules = oidc::OidcSettings { local_users, ..oidc::tests::settings() };
-        fixture_with_oidc(Some(Arc::new(Oidc::new(rules))))
+        fixture_with_oidc(Some(Arc::new(OidcProvider::new(rules))))
     };
     let ann = Subject { name: "OIDC_ann".into(), roles: ["dev".into()].into(), credential: None };
     for local_users in [true, false] {
@@ -220,7 +222,7 @@ fn oidc_users_get_roles_from_their_token() {
         let denied = Err(AuthorizeError::Denied(Denial::BadCredentials));
         assert_eq!(bob_result, if local_users { Ok(()) } else { denied });
         let all = env.authenticator.identities().load();
-        let signer = Signer::new(&all.signing_key().unwrap().0).unwrap();
+        let signer = TokenSigner::new(&all.signing_key().unwrap().0).unwrap();
         assert_eq!(env.query_config(&signer.issue(&ann, 1_060)), Ok(()), "allowed by role");
         let other = Subject { roles: ["ops".into()].into(), ..ann.clone() };
         assert_eq!(
@@ -319,7 +321,7 @@ fn disabled_authentication_ignores_credentials() {
     let env = fixture();
     let (job_sender, _inbox) = worker::password_queue();
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
-    let policy = Arc::new(Policy::default());
+    let policy = Arc::new(AuthPolicy::default());
     let open = Authenticator::new(
         policy,
         env.authenticator.0.tables.clone(),
@@ -339,13 +341,13 @@ fn policy_service_is_queried_only_for_its_namespaces() {
     let (job_sender, _inbox) = worker::password_queue();
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let rules = ext_authz::ExtAuthzSettings {
-        address: ext_authz::Address::Unix("/nowhere/policy.sock".into()),
+        address: ext_authz::PolicyAddress::Unix("/nowhere/policy.sock".into()),
         namespaces: vec!["dev".to_owned()],
         timeout: std::time::Duration::from_secs(1),
         fail_open: false,
         cache_ttl: std::time::Duration::ZERO,
     };
-    let policy = Arc::new(Policy { ext_authz: Some(Arc::new(rules)), ..Policy::default() });
+    let policy = Arc::new(AuthPolicy { ext_authz: Some(Arc::new(rules)), ..AuthPolicy::default() });
     let tables = env.authenticator.0.tables.clone();
     let authenticator = Authenticator::new(policy, tables, job_sender, core_waker, Epoch::now());
     let listen = || Request::parse(Kind::ConfigBatchListen, LISTEN.as_bytes()).unwrap().unwrap();
@@ -373,7 +375,7 @@ fn policy_service_is_queried_only_for_its_namespaces() {
 /// of the others with the number of jobs that the password thread received.
 fn check_concurrently(
     logins: &[(&'static str, u8)],
-    throttle: Throttle,
+    throttle: LoginThrottle,
 ) -> (Vec<Result<(), Denial>>, usize) {
     let mut env = fixture();
     let hash = bcrypt::hash("right", 4).unwrap();
@@ -406,14 +408,14 @@ fn check_concurrently(
 #[test]
 fn concurrent_identical_passwords_share_one_job() {
     let logins: Vec<_> = (0..=200).map(|host| ("right", host)).chain([("wrong", 1); 100]).collect();
-    let (results, jobs) = check_concurrently(&logins, Throttle::default());
+    let (results, jobs) = check_concurrently(&logins, LoginThrottle::default());
     assert_eq!(results, [vec![Ok(()); 200], vec![Err(Denial::BadCredentials); 100]].concat());
     assert_eq!(jobs, 2);
 }
 
 #[test]
 fn throttled_address_does_not_fail_other_clients_of_a_shared_check() {
-    let throttle = Throttle::default();
+    let throttle = LoginThrottle::default();
     (0..1_000).for_each(|_| throttle.record_failure("", IpAddr::from([127, 0, 0, 1]), 0));
     let (results, jobs) = check_concurrently(&[("right", 1), ("right", 1), ("right", 2)], throttle);
     assert_eq!((results, jobs), (vec![Err(Denial::Throttled), Ok(())], 2));

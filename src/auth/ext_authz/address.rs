@@ -8,7 +8,7 @@ use std::{fmt, io};
 
 /// A Unix socket or a TCP endpoint. TLS is required except on loopback.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Address {
+pub enum PolicyAddress {
     Unix(PathBuf),
     Tcp {
         host: String,
@@ -34,14 +34,14 @@ pub enum AddressError {
 
 const EXPECTED: &str = "expected unix:/path, http://127.0.0.1:port or https://host:port";
 
-impl Address {
+impl PolicyAddress {
     /// Parses an address such as `http://127.0.0.1:9191` or `unix:/run/opa.sock`. `trust` loads the
     /// trust roots, and is called only for HTTPS.
     pub fn parse(text: &str, trust: impl FnOnce() -> Option<Trust>) -> Result<Self, AddressError> {
         if let Some(path) = text.strip_prefix("unix:") {
             let path = path.strip_prefix("//").unwrap_or(path);
             return match path.starts_with('/') && SocketAddrUnix::new(path).is_ok() {
-                true => Ok(Address::Unix(path.into())),
+                true => Ok(PolicyAddress::Unix(path.into())),
                 false => Err(AddressError::SocketPath),
             };
         }
@@ -54,22 +54,22 @@ impl Address {
             "https" => Some(trust().ok_or(AddressError::NoTrustRoots)?),
             _ => return Err(AddressError::Unsupported),
         };
-        Ok(Address::Tcp { host: endpoint.host, port, trust })
+        Ok(PolicyAddress::Tcp { host: endpoint.host, port, trust })
     }
 
     pub fn authority(&self) -> String {
         match self {
-            Address::Unix(_) => "localhost".to_owned(),
-            Address::Tcp { host, port, .. } => authority(host, Some(*port)),
+            PolicyAddress::Unix(_) => "localhost".to_owned(),
+            PolicyAddress::Tcp { host, port, .. } => authority(host, Some(*port)),
         }
     }
 }
 
-impl fmt::Display for Address {
+impl fmt::Display for PolicyAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Address::Unix(path) => write!(f, "unix:{}", path.display()),
-            Address::Tcp { .. } => f.write_str(&self.authority()),
+            PolicyAddress::Unix(path) => write!(f, "unix:{}", path.display()),
+            PolicyAddress::Tcp { .. } => f.write_str(&self.authority()),
         }
     }
 }
@@ -101,13 +101,14 @@ mod tests {
 
     #[test]
     fn plaintext_is_allowed_only_on_loopback() {
-        let read = |text: &str| Address::parse(text, || None);
-        let tcp = |host: &str, port| Ok(Address::Tcp { host: host.to_owned(), port, trust: None });
+        let read = |text: &str| PolicyAddress::parse(text, || None);
+        let tcp =
+            |host: &str, port| Ok(PolicyAddress::Tcp { host: host.to_owned(), port, trust: None });
         assert_eq!(read("http://127.0.0.1:9191"), tcp("127.0.0.1", 9191));
         assert_eq!(read("http://[::1]:9191/"), tcp("::1", 9191));
         assert_eq!(read("http://localhost:1"), tcp("localhost", 1));
         for socket in ["unix:/run/opa.sock", "unix:///run/opa.sock"] {
-            assert_eq!(read(socket), Ok(Address::Unix("/run/opa.sock".into())));
+            assert_eq!(read(socket), Ok(PolicyAddress::Unix("/run/opa.sock".into())));
         }
         for bad in [
             "",

@@ -86,7 +86,7 @@ impl AuthzCheck {
     }
 
     /// The `ext_authz` request. Attributes without an HTTP equivalent are in `context_extensions`.
-    pub(super) fn message(&self, from: IpAddr, protocol: Protocol) -> CheckRequest {
+    pub(super) fn to_request(&self, from: IpAddr, protocol: Protocol) -> CheckRequest {
         let Self { principal, action, kind, namespace, group, name, .. } = self;
         let (action, method) = match action {
             Action::Read => ("read", "GET"),

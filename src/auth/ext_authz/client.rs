@@ -1,7 +1,7 @@
 //! One core's connection to the policy service, which multiplexes all checks. A driver task owns
 //! the connection, and closes it after an idle timeout.
 
-use super::address::{Address, connect_tcp, connect_unix};
+use super::address::{PolicyAddress, connect_tcp, connect_unix};
 use crate::limits::{POLICY_BACKOFF_MS, POLICY_CHECKS_MAX, POLICY_IDLE_MS, POLICY_REPLY_BYTES_MAX};
 use bytes::Bytes;
 use futures_lite::{FutureExt, StreamExt, future};
@@ -22,10 +22,10 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 #[derive(Clone)]
-pub struct Client(Rc<ClientState>);
+pub struct PolicyClient(Rc<ClientState>);
 
 struct ClientState {
-    address: Address,
+    address: PolicyAddress,
     queue: RefCell<VecDeque<QueuedCheck>>,
     is_running: Cell<bool>,
     driver: Cell<Option<Waker>>,
@@ -43,8 +43,8 @@ struct QueuedCheck {
     reply: oneshot::Sender<bool>,
 }
 
-impl Client {
-    pub fn new(address: Address) -> Self {
+impl PolicyClient {
+    pub fn new(address: PolicyAddress) -> Self {
         Self(Rc::new(ClientState {
             address,
             queue: RefCell::default(),
@@ -128,7 +128,7 @@ impl ClientState {
 
     async fn connect(&self) -> Result<(grpc::Client, Connection), CallError> {
         let options = Options {
-            is_tls: matches!(self.address, Address::Tcp { trust: Some(_), .. }),
+            is_tls: matches!(self.address, PolicyAddress::Tcp { trust: Some(_), .. }),
             authority: &self.address.authority(),
             user_agent: "nacre",
             response_bytes_max: POLICY_REPLY_BYTES_MAX,
@@ -136,11 +136,11 @@ impl ClientState {
         };
         let counter = self.received_bytes.clone();
         match &self.address {
-            Address::Unix(path) => {
+            PolicyAddress::Unix(path) => {
                 let socket = Socket::new(connect_unix(path)?.into()).with_counter(counter);
                 grpc::Client::handshake(socket, options).await
             }
-            Address::Tcp { host, port, trust } => {
+            PolicyAddress::Tcp { host, port, trust } => {
                 let socket =
                     Socket::new(connect_tcp(host, *port).await?.into()).with_counter(counter);
                 let Some(trust) = trust else {
@@ -163,7 +163,7 @@ impl ClientState {
             while !is_draining && let Some(check) = self.next_check() {
                 idle_timer = None;
                 match client.call(CHECK, &check.message) {
-                    Ok(call) => calls.push(self.complete(call, check.reply)),
+                    Ok(call) => calls.push(self.forward_decision(call, check.reply)),
                     // The service has sent GOAWAY; the next connection takes this check.
                     Err(_) => {
                         self.queue.borrow_mut().push_front(check);
@@ -200,7 +200,7 @@ impl ClientState {
     }
 
     /// Passes the decision to the caller, or cancels the call if the caller stops waiting.
-    async fn complete(
+    async fn forward_decision(
         &self,
         call: impl Future<Output = Result<Bytes, CallError>>,
         mut reply: oneshot::Sender<bool>,

@@ -3,7 +3,7 @@ use nacre_shards::auth::ResourceKind;
 
 fn test_settings() -> Arc<ExtAuthzSettings> {
     Arc::new(ExtAuthzSettings {
-        address: Address::Unix("/nowhere/policy.sock".into()),
+        address: PolicyAddress::Unix("/nowhere/policy.sock".into()),
         namespaces: vec!["shop".to_owned(), "public".to_owned()],
         timeout: Duration::from_millis(50),
         fail_open: false,
@@ -11,7 +11,7 @@ fn test_settings() -> Arc<ExtAuthzSettings> {
     })
 }
 
-fn config_resource<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
+fn service_resource<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
     Resource::Item { namespace, group: "G", kind: ResourceKind::Naming, name }
 }
 
@@ -27,7 +27,7 @@ fn namespaces_are_trimmed_and_default_to_public() {
         ("Shop", false),
         ("shops", false),
     ] {
-        assert_eq!(rules.applies_to(&config_resource(namespace, "s")), applies, "{namespace:?}");
+        assert_eq!(rules.applies_to(&service_resource(namespace, "s")), applies, "{namespace:?}");
     }
     assert!(!rules.applies_to(&Resource::Named("console/users")));
 }
@@ -35,15 +35,15 @@ fn namespaces_are_trimmed_and_default_to_public() {
 #[test]
 fn resource_names_are_escaped_in_the_check_path() {
     let principal = Rc::new(Principal { name: "dev".into(), roles: "a,b".into() });
-    let check = AuthzCheck::new(&principal, Action::Write, &config_resource("", "a/b c")).unwrap();
+    let check = AuthzCheck::new(&principal, Action::Write, &service_resource("", "a/b c")).unwrap();
     let from = IpAddr::from([192, 0, 2, 1]);
-    let attributes = check.message(from, Protocol::Http).attributes.unwrap();
+    let attributes = check.to_request(from, Protocol::Http).attributes.unwrap();
     let http = attributes.request.unwrap().http.unwrap();
     assert_eq!((&*http.method, &*http.path), ("PUT", "/naming/public/G/a%2Fb%20c"));
     assert_eq!(attributes.context_extensions["name"], "a/b c");
     assert_eq!(attributes.context_extensions["roles"], "a,b");
-    let namespace_check =
-        AuthzCheck::for_namespace(&principal, Action::Read, "shop").message(from, Protocol::Grpc);
+    let namespace_check = AuthzCheck::for_namespace(&principal, Action::Read, "shop")
+        .to_request(from, Protocol::Grpc);
     assert_eq!(
         namespace_check.attributes.unwrap().request.unwrap().http.unwrap().path,
         "/*/shop/*/*"
@@ -57,9 +57,9 @@ fn unchecked_namespaces_are_denied() {
     let allowed = Box::new([[true, false], [false, false]]);
     let some = NamespaceAccess { settings: Some(test_settings()), tables: None, allowed };
     assert!(some.may_read_in("shop") && !some.may_read_in("public"));
-    assert!(!some.allows(Action::Write, &config_resource("shop", "s")));
+    assert!(!some.allows(Action::Write, &service_resource("shop", "s")));
     assert!(
-        NamespaceAccess::default().allows(Action::Write, &config_resource("shop", "s")),
+        NamespaceAccess::default().allows(Action::Write, &service_resource("shop", "s")),
         "no policy service is configured"
     );
 }
@@ -71,7 +71,7 @@ fn fails_closed_and_limits_checks_in_flight() {
         let principal = Rc::default();
         let from = IpAddr::from([127, 0, 0, 1]);
         let check =
-            AuthzCheck::new(&principal, Action::Read, &config_resource("shop", "s")).unwrap();
+            AuthzCheck::new(&principal, Action::Read, &service_resource("shop", "s")).unwrap();
         assert_eq!(
             service.check(&check, from, Protocol::Grpc).await,
             Err(Denial::PolicyUnavailable)
@@ -85,7 +85,7 @@ fn fails_closed_and_limits_checks_in_flight() {
         );
         let none = service.check_all(&[None, None], from, Protocol::Grpc).await;
         assert_eq!(none.as_deref(), Ok(&[true, true][..]));
-        let permit = service.reserve(POLICY_CHECKS_MAX).unwrap();
+        let permit = service.acquire_permit(POLICY_CHECKS_MAX).unwrap();
         assert_eq!(service.check(&check, from, Protocol::Grpc).await, Err(Denial::PolicyBusy));
         drop(permit);
         assert_eq!(

@@ -11,8 +11,8 @@ const TLS_PORT: u16 = 636;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LdapConfig {
     /// Replicas of the same directory; at least one.
-    pub servers: Vec<Server>,
-    pub referral_servers: Vec<Server>,
+    pub servers: Vec<LdapServer>,
+    pub referral_servers: Vec<LdapServer>,
     /// Whether connections to `ldap://` servers are upgraded with StartTLS.
     pub start_tls: bool,
     /// The trusted CAs; `None` if no connection uses TLS.
@@ -39,14 +39,14 @@ impl LdapConfig {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Server {
+pub struct LdapServer {
     /// The host in lower case. An IPv6 address has no brackets.
     pub host: String,
     pub port: u16,
     pub is_ldaps: bool,
 }
 
-impl Server {
+impl LdapServer {
     /// Parses `ldap://host:port` or `ldaps://host:port`.
     pub fn parse(url: &str) -> Option<Self> {
         let url = bracket_ipv6(url).unwrap_or_else(|| url.to_owned());
@@ -63,7 +63,7 @@ impl Server {
     }
 }
 
-impl fmt::Display for Server {
+impl fmt::Display for LdapServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { host, port, is_ldaps } = self;
         let scheme = if *is_ldaps { "ldaps" } else { "ldap" };

@@ -4,7 +4,7 @@
 //! has listed, and only over TLS.
 
 use super::code::{self, DirectoryError, REFERRAL};
-use super::{LdapConfig, Server};
+use super::{LdapConfig, LdapServer};
 use crate::limits::{DIRECTORY_MESSAGES_MAX, DIRECTORY_REFERRALS_MAX};
 use ldap3::{
     DerefAliases, Ldap, LdapConnAsync, LdapConnSettings, Scope, SearchEntry, SearchOptions,
@@ -18,7 +18,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 /// Requests no attributes in a search (RFC 4511, 4.5.1.8).
 const NO_ATTRIBUTES: [&str; 1] = ["1.1"];
 
-pub struct Login<'a> {
+pub struct LdapLogin<'a> {
     config: &'a LdapConfig,
     name: &'a str,
     password: &'a str,
@@ -31,25 +31,25 @@ struct Matches {
     referrals: Vec<Vec<String>>,
 }
 
-impl<'a> Login<'a> {
+impl<'a> LdapLogin<'a> {
     pub fn new(config: &'a LdapConfig, name: &'a str, password: &'a str) -> Self {
         Self { config, name, password }
     }
 
     /// Runs the login against one server, and returns whether it accepts the password.
-    pub async fn run(&self, server: &Server) -> Result<bool, DirectoryError> {
+    pub async fn run(&self, server: &LdapServer) -> Result<bool, DirectoryError> {
         let config = self.config;
         let mut ldap = self.with_timeout(self.connect(server, config.start_tls)).await?;
         if let Some(template) = &config.template {
             let entry = template.replace("{0}", &dn_escape(self.name));
-            return self.verify(ldap, &entry).await;
+            return self.bind_as_user(ldap, &entry).await;
         }
         let Matches { entries, mut referrals } = self.search(&mut ldap, &config.base).await?;
         let mut candidates: Vec<_> =
             entries.into_iter().map(|entry| (ldap.clone(), entry)).collect();
         let mut visited = vec![(server, config.base.clone())];
         while let Some(urls) = referrals.pop() {
-            let Some(target) = urls.iter().find_map(|url| self.allowed_target(url)) else {
+            let Some(target) = urls.iter().find_map(|url| self.parse_allowed_referral(url)) else {
                 tracing::debug!(
                     target: "nacre::auth",
                     ?urls,
@@ -72,17 +72,17 @@ impl<'a> Login<'a> {
         match candidates.pop() {
             // An empty DN would make the bind anonymous.
             Some((ldap, entry)) if candidates.is_empty() && !entry.is_empty() => {
-                self.verify(ldap, &entry).await
+                self.bind_as_user(ldap, &entry).await
             }
             _ => Ok(false),
         }
     }
 
     /// The server and the search base of a referral, if the operator has listed that server.
-    fn allowed_target(&self, url: &str) -> Option<(&'a Server, String)> {
+    fn parse_allowed_referral(&self, url: &str) -> Option<(&'a LdapServer, String)> {
         let host_start = url.find("://")? + "://".len();
         let path_start = url[host_start..].find('/').map_or(url.len(), |at| host_start + at);
-        let server = Server::parse(&url[..path_start])?;
+        let server = LdapServer::parse(&url[..path_start])?;
         let server = self.config.referral_servers.iter().find(|listed| **listed == server)?;
         let base = url[path_start..].trim_start_matches('/').split('?').next()?;
         match percent_decode_str(base).decode_utf8().ok()? {
@@ -94,7 +94,7 @@ impl<'a> Login<'a> {
     /// Searches a referral's target. Its failure does not mark the referring server as down.
     async fn follow_referral(
         &self,
-        server: &Server,
+        server: &LdapServer,
         base: &str,
     ) -> Result<(Ldap, Matches), DirectoryError> {
         let searched = async {
@@ -120,7 +120,7 @@ impl<'a> Login<'a> {
     }
 
     /// Connects to a server. Fails if StartTLS is requested and the server does not support it.
-    async fn connect(&self, server: &Server, start_tls: bool) -> Result<Ldap, DirectoryError> {
+    async fn connect(&self, server: &LdapServer, start_tls: bool) -> Result<Ldap, DirectoryError> {
         let stream = connect_tokio(&server.host, server.port).await?;
         stream.set_nodelay(true)?;
         let stream = StdStream::Tcp(stream.into_std()?);
@@ -155,7 +155,7 @@ impl<'a> Login<'a> {
     }
 
     /// Verifies the user's password with a bind, and ends the session.
-    async fn verify(&self, mut ldap: Ldap, entry: &str) -> Result<bool, DirectoryError> {
+    async fn bind_as_user(&self, mut ldap: Ldap, entry: &str) -> Result<bool, DirectoryError> {
         let is_valid = self.bind(&mut ldap, entry, self.password).await?;
         // The outcome is decided, so a failed unbind does not matter.
         let _ = self.with_timeout(async { Ok(ldap.unbind().await?) }).await;
@@ -187,7 +187,7 @@ impl<'a> Login<'a> {
                 Some(item) => matches.entries.push(SearchEntry::construct(item).dn),
                 None => {
                     let result = stream.finish().await;
-                    let is_listed = |url: &String| self.allowed_target(url).is_some();
+                    let is_listed = |url: &String| self.parse_allowed_referral(url).is_some();
                     if result.rc == REFERRAL && result.refs.iter().any(is_listed) {
                         matches.referrals.push(result.refs);
                     } else if !code::is_search_complete(result.rc)? && !matches.entries.is_empty() {

@@ -7,9 +7,9 @@ use std::net::TcpListener;
 use std::thread;
 use std::time::Duration;
 
-fn directory(port: u16) -> Arc<Directory> {
+fn directory(port: u16) -> Arc<LdapDirectory> {
     let config = LdapConfig {
-        servers: vec![Server { host: "127.0.0.1".into(), port, is_ldaps: false }],
+        servers: vec![LdapServer { host: "127.0.0.1".into(), port, is_ldaps: false }],
         referral_servers: Vec::new(),
         start_tls: false,
         trust: None,
@@ -21,7 +21,7 @@ fn directory(port: u16) -> Arc<Directory> {
         case_sensitive: true,
         timeout: Duration::from_secs(30),
     };
-    Arc::new(Directory::new(config, Epoch::now()))
+    Arc::new(LdapDirectory::new(config, Epoch::now()))
 }
 
 /// Logs in against a scripted server. Returns the outcome and whether the server was marked down.
@@ -36,7 +36,7 @@ fn login(responses: &[Vec<u8>]) -> (LdapOutcome, bool) {
                 stream.write_all(response).unwrap();
             }
         });
-        directory.reserve().unwrap().check("bob", "secret")
+        directory.try_acquire_permit().unwrap().check_password("bob", "secret")
     });
     (outcome, directory.skip_until_ms[0].load(Relaxed) > 0)
 }
@@ -105,17 +105,20 @@ fn invalid_response_fails_the_login() {
 fn empty_and_long_credentials_are_rejected_without_a_request() {
     let long = "x".repeat(DIRECTORY_TEXT_BYTES_MAX + 1);
     for (name, password) in [("bob", ""), (" ", "x"), (&long, "secret"), ("bob", &long)] {
-        assert_eq!(directory(0).reserve().unwrap().check(name, password), LdapOutcome::Rejected);
+        assert_eq!(
+            directory(0).try_acquire_permit().unwrap().check_password(name, password),
+            LdapOutcome::Rejected
+        );
     }
 }
 
 #[test]
 fn concurrent_logins_are_limited() {
     let directory = directory(0);
-    let permits: Vec<_> = std::iter::from_fn(|| directory.reserve()).collect();
+    let permits: Vec<_> = std::iter::from_fn(|| directory.try_acquire_permit()).collect();
     assert_eq!(permits.len(), DIRECTORY_LOGINS_MAX);
     drop(permits);
-    assert!(directory.reserve().is_some());
+    assert!(directory.try_acquire_permit().is_some());
     assert!(!format!("{directory:?}").contains("hidden"));
 }
 
@@ -129,9 +132,9 @@ fn parses_server_urls() {
         ("ldaps://ldap.example.org", "ldaps://ldap.example.org:636"),
         ("ldaps://[::1]:1636/", "ldaps://[::1]:1636"),
     ] {
-        assert_eq!(Server::parse(url).unwrap().to_string(), parsed);
+        assert_eq!(LdapServer::parse(url).unwrap().to_string(), parsed);
     }
     for bad in ["", "localhost", "ldaps://", "ldap://x:y", "ldap://a@b", "ldap://a:1 ldap://b:2"] {
-        assert_eq!(Server::parse(bad), None, "{bad}");
+        assert_eq!(LdapServer::parse(bad), None, "{bad}");
     }
 }

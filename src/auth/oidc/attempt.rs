@@ -20,7 +20,7 @@ impl fmt::Debug for LoginAttempt {
 }
 
 impl LoginAttempt {
-    pub fn begin() -> Self {
+    pub fn generate() -> Self {
         Self(rand::random())
     }
 
@@ -63,11 +63,11 @@ mod tests {
 
     #[test]
     fn login_attempt_is_restored_only_from_a_valid_cookie() {
-        let attempt = LoginAttempt::begin();
+        let attempt = LoginAttempt::generate();
         let again = LoginAttempt::from_cookie(&attempt.cookie()).expect("its own cookie");
         let all = |it: &LoginAttempt| [it.state(), it.nonce(), it.verifier(), it.challenge()];
         assert_eq!(all(&attempt), all(&again));
-        assert_ne!(all(&attempt), all(&LoginAttempt::begin()));
+        assert_ne!(all(&attempt), all(&LoginAttempt::generate()));
         let mut different = all(&attempt).to_vec();
         different.push(attempt.cookie());
         different.sort_unstable();
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn pkce_challenge_matches_rfc_7636() {
+    fn pkce_challenge_matches_rfc_7636_appendix_b() {
         let verifier = "dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk";
         let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(verifier));
         assert_eq!(challenge, "E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM");

@@ -1,6 +1,6 @@
 //! Maps the payload of a token to a user with roles.
 
-use super::metadata::Payload;
+use super::metadata::TokenPayload;
 use super::{OidcSettings, PREFIX};
 use crate::limits::{PROVIDER_NAME_BYTES_MAX, PROVIDER_ROLES_BYTES_MAX};
 use crate::token::Claims;
@@ -12,7 +12,7 @@ use serde_json::Value;
 const NAME_CLAIMS: [&str; 3] = ["preferred_username", "email", "sub"];
 
 /// Extracts the user from a verified token. Fails on an invalid name or too many roles.
-pub fn from_payload(payload: &Payload, settings: &OidcSettings) -> Result<Claims, Denial> {
+pub fn from_payload(payload: &TokenPayload, settings: &OidcSettings) -> Result<Claims, Denial> {
     let reject = |reason: &str| {
         tracing::warn!(target: "nacre::auth", reason, "rejected an OIDC user");
         Denial::InvalidToken
@@ -32,22 +32,22 @@ pub fn from_payload(payload: &Payload, settings: &OidcSettings) -> Result<Claims
     Ok(Claims { user, expires_s: expires_s.saturating_add(settings.skew_s) })
 }
 
-pub fn has_roles(payload: &Payload, settings: &OidcSettings) -> bool {
+pub fn has_roles(payload: &TokenPayload, settings: &OidcSettings) -> bool {
     !role_claims(payload, settings).is_empty()
 }
 
 /// Adds the claims of another source about the same user. Arrays and objects are merged, so that
 /// the roles and groups of both apply; other claims keep their first value.
-pub fn merge(payload: &mut Payload, more: Payload) {
+pub fn merge(payload: &mut TokenPayload, more: TokenPayload) {
     if more.get("sub").is_some_and(|sub| payload.get("sub") == Some(sub)) {
-        merge_claims(payload, more);
+        merge_recursively(payload, more);
     }
 }
 
-fn merge_claims(claims: &mut Payload, more: Payload) {
+fn merge_recursively(claims: &mut TokenPayload, more: TokenPayload) {
     for (name, value) in more {
         match (claims.entry(name).or_insert(Value::Null), value) {
-            (Value::Object(existing), Value::Object(more)) => merge_claims(existing, more),
+            (Value::Object(existing), Value::Object(more)) => merge_recursively(existing, more),
             (Value::Array(existing), Value::Array(more)) => existing.extend(more),
             (existing @ Value::Null, value) => *existing = value,
             _ => {}
@@ -55,7 +55,7 @@ fn merge_claims(claims: &mut Payload, more: Payload) {
     }
 }
 
-fn role_claims<'a>(payload: &'a Payload, settings: &OidcSettings) -> Vec<&'a Value> {
+fn role_claims<'a>(payload: &'a TokenPayload, settings: &OidcSettings) -> Vec<&'a Value> {
     let claim = &settings.roles_claim;
     // In Nacos, `roles` is the default setting and also enables the other common claims.
     if claim.is_empty() || claim == "roles" {
@@ -76,7 +76,7 @@ fn role_claims<'a>(payload: &'a Payload, settings: &OidcSettings) -> Vec<&'a Val
 }
 
 /// The user's roles, sorted and without duplicates.
-fn user_roles(payload: &Payload, settings: &OidcSettings) -> Box<[Box<str>]> {
+fn user_roles(payload: &TokenPayload, settings: &OidcSettings) -> Box<[Box<str>]> {
     let mut roles: Vec<Box<str>> = Vec::new();
     for list in role_claims(payload, settings) {
         match list {

@@ -1,8 +1,8 @@
 //! HTTP client for the identity provider: fetches its keys and exchanges authorization codes. The
 //! calls block, so they run only on the provider's thread. A panic fails only the current request.
 
-use super::metadata::{Payload, ProviderMetadata};
-use super::{Oidc, ProviderError, TokenError, claims, url_encode};
+use super::metadata::{ProviderMetadata, TokenPayload};
+use super::{OidcProvider, ProviderError, TokenError, claims, url_encode};
 use crate::keys::TokenKeys;
 use crate::limits::{
     PROVIDER_BACKOFF_MS, PROVIDER_BODY_BYTES_MAX, PROVIDER_ERROR_BYTES_MAX, PROVIDER_TIMEOUT_MS,
@@ -34,8 +34,8 @@ impl fmt::Debug for CodeGrant {
     }
 }
 
-pub struct Client {
-    oidc: Arc<Oidc>,
+pub struct OidcClient {
+    oidc: Arc<OidcProvider>,
     /// The token keys, whose version is incremented to invalidate the cached tokens.
     tokens: Arc<TokenKeys>,
     agent: Agent,
@@ -46,14 +46,14 @@ pub struct Client {
     last_error: Option<ProviderError>,
 }
 
-impl fmt::Debug for Client {
+impl fmt::Debug for OidcClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Client({})", self.oidc.settings.issuer)
     }
 }
 
-impl Client {
-    pub fn new(oidc: Arc<Oidc>, tokens: Arc<TokenKeys>, epoch: Epoch) -> Self {
+impl OidcClient {
+    pub fn new(oidc: Arc<OidcProvider>, tokens: Arc<TokenKeys>, epoch: Epoch) -> Self {
         let timeout = Some(Duration::from_millis(PROVIDER_TIMEOUT_MS));
         let config = http::base_config(oidc.settings.trust.as_ref())
             .proxy(Proxy::try_from_env())
@@ -74,7 +74,7 @@ impl Client {
     /// Fetches the keys again when their TTL or the backoff after a failure has passed.
     pub fn refresh_if_due(&mut self) {
         if self.clock.tick().now.tick_ms >= self.next_refresh_ms {
-            self.refresh();
+            self.refresh_metadata();
         }
     }
 
@@ -85,12 +85,12 @@ impl Client {
     /// Fetches the keys for an unknown key ID. Jobs queued behind a fetch share its result.
     pub fn refresh_unless_recent(&mut self) {
         if self.now_ms() >= self.oidc.next_fetch_ms.load(Ordering::Relaxed) {
-            self.refresh();
+            self.refresh_metadata();
         }
     }
 
     /// Fetches the discovery document and keys. On failure, keeps the old keys and returns false.
-    fn refresh(&mut self) -> bool {
+    fn refresh_metadata(&mut self) -> bool {
         let outcome = isolate("oidc", || self.fetch_metadata()).unwrap_or_else(|it| Err(it.into()));
         let now_ms = self.clock.tick().now.tick_ms;
         self.oidc.record_fetch(now_ms);
@@ -121,18 +121,18 @@ impl Client {
     }
 
     fn fetch_metadata(&mut self) -> Result<ProviderMetadata, ProviderError> {
-        let rules = &self.oidc.settings;
-        let discovery = format!("{}/.well-known/openid-configuration", rules.issuer);
+        let settings = &self.oidc.settings;
+        let discovery = format!("{}/.well-known/openid-configuration", settings.issuer);
         let discovery = self.get_json(&discovery, None)?;
         let mut set = Value::Null;
-        let metadata = ProviderMetadata::from_discovery(&discovery, rules, |address| {
+        let metadata = ProviderMetadata::from_discovery(&discovery, settings, |address| {
             set = self.get_json(address, None)?;
             Ok(set.clone())
         })?;
         if self.key_set != set {
             self.key_set = set;
             // Tokens signed with a revoked key must not stay in the token caches.
-            self.tokens.invalidate();
+            self.tokens.invalidate_tokens();
         }
         Ok(metadata)
     }
@@ -142,7 +142,7 @@ impl Client {
     }
 
     fn redeem_code(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
-        if self.oidc.metadata().is_none() && !self.refresh() {
+        if self.oidc.metadata().is_none() && !self.refresh_metadata() {
             return Err(Denial::IdpUnreachable);
         }
         let oidc = Arc::clone(&self.oidc);
@@ -157,7 +157,7 @@ impl Client {
             metadata.verify_token(id_token, &oidc.settings, &audience, now_s)
         };
         let mut verified = verify(&metadata);
-        if verified == Err(TokenError::UnknownKey) && self.refresh() {
+        if verified == Err(TokenError::UnknownKey) && self.refresh_metadata() {
             let newer = oidc.metadata().ok_or(Denial::IdpUnreachable)?;
             verified = verify(&newer);
         }
@@ -183,12 +183,12 @@ impl Client {
         metadata: &ProviderMetadata,
         grant: &CodeGrant,
     ) -> Result<Value, Denial> {
-        let rules = &self.oidc.settings;
-        let (id, secret) = (&rules.client_id, &rules.client_secret.0);
+        let settings = &self.oidc.settings;
+        let (id, secret) = (&settings.client_id, &settings.client_secret.0);
         let mut form = vec![
             ("grant_type", "authorization_code"),
             ("code", &grant.code),
-            ("redirect_uri", &rules.redirect_uri),
+            ("redirect_uri", &settings.redirect_uri),
             ("code_verifier", &grant.verifier),
         ];
         let mut request = self.agent.post(&metadata.token_url).header("accept", "application/json");
@@ -222,12 +222,12 @@ impl Client {
     /// UserInfo endpoint, and Keycloak puts roles only in the access token.
     fn add_missing_claims(
         &self,
-        payload: &mut Payload,
+        payload: &mut TokenPayload,
         metadata: &ProviderMetadata,
         access: Option<&str>,
     ) {
-        let (rules, Some(access)) = (&self.oidc.settings, access) else { return };
-        if (!payload.contains_key(&rules.name_claim) || !claims::has_roles(payload, rules))
+        let (settings, Some(access)) = (&self.oidc.settings, access) else { return };
+        if (!payload.contains_key(&settings.name_claim) || !claims::has_roles(payload, settings))
             && let Some(address) = &metadata.userinfo
         {
             match self.get_json(address, Some(access)) {
@@ -242,7 +242,7 @@ impl Client {
                 }
             }
         }
-        if let Ok(more) = metadata.verify_signed(access, rules, None) {
+        if let Ok(more) = metadata.verify_ignoring_expiry(access, settings, None) {
             claims::merge(payload, more);
         }
     }

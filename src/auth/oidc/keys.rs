@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::str::FromStr;
 
 #[derive(Debug)]
-pub struct Key {
+pub struct ProviderKey {
     id: Option<String>,
     /// The only allowed algorithm, if the provider specifies one.
     algorithm: Option<Algorithm>,
@@ -17,7 +17,7 @@ pub struct Key {
     pub decoding: DecodingKey,
 }
 
-impl Key {
+impl ProviderKey {
     pub fn matches(&self, id: Option<&str>, algorithm: Algorithm) -> bool {
         let curve_matches = match algorithm {
             Algorithm::ES256 => self.curve == Some(EllipticCurve::P256),
@@ -34,12 +34,12 @@ impl Key {
 
 /// The usable keys of a set. Keys of unknown types and encryption keys are skipped (RFC 7517, 5),
 /// as are shared secrets, which should never be published.
-pub fn parse_key_set(set: &Value) -> Result<Vec<Key>, ProviderError> {
+pub fn parse_key_set(set: &Value) -> Result<Vec<ProviderKey>, ProviderError> {
     let all = set.get("keys").and_then(Value::as_array).ok_or(ProviderError::InvalidKeySet)?;
     Ok(all.iter().filter_map(parse_signing_key).take(PROVIDER_KEYS_MAX).collect())
 }
 
-fn parse_signing_key(key: &Value) -> Option<Key> {
+fn parse_signing_key(key: &Value) -> Option<ProviderKey> {
     let key: Jwk = serde_json::from_value(key.clone()).ok()?;
     if key.common.public_key_use.as_ref().is_some_and(|key_use| *key_use != PublicKeyUse::Signature)
     {
@@ -56,5 +56,5 @@ fn parse_signing_key(key: &Value) -> Option<Key> {
         Some(named) => Some(Algorithm::from_str(&named.to_string()).ok()?),
         None => None,
     };
-    Some(Key { id: key.common.key_id, algorithm, curve, decoding })
+    Some(ProviderKey { id: key.common.key_id, algorithm, curve, decoding })
 }

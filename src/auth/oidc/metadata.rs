@@ -1,6 +1,6 @@
 //! A provider's metadata (OpenID Connect Discovery 1.0), and token verification against it.
 
-use super::keys::{self, Key};
+use super::keys::{self, ProviderKey};
 use super::{OidcSettings, ProviderError, TokenError};
 use crate::limits::PROVIDER_TOKEN_BYTES_MAX;
 use base64::Engine;
@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-pub type Payload = Map<String, Value>;
+pub type TokenPayload = Map<String, Value>;
 
 /// The JWT header parameters that nacre uses. Unlike the library's header type, this one ignores
 /// other parameters of any type (RFC 7515, 4).
@@ -31,7 +31,7 @@ pub struct ProviderMetadata {
     pub token_url: String,
     pub userinfo: Option<String>,
     pub is_secret_in_body: bool,
-    keys: Vec<Key>,
+    keys: Vec<ProviderKey>,
 }
 
 impl ProviderMetadata {
@@ -51,7 +51,7 @@ impl ProviderMetadata {
             });
         }
         let address = |name: &'static str| match text(name) {
-            Some(address) if is_secure_enough(address, &settings.issuer) => Ok(address.to_owned()),
+            Some(address) if is_allowed_scheme(address, &settings.issuer) => Ok(address.to_owned()),
             Some(address) => {
                 Err(ProviderError::InsecureUrl { field: name, url: address.to_owned() })
             }
@@ -82,17 +82,17 @@ impl ProviderMetadata {
     pub fn verify_token(
         &self,
         token: &str,
-        rules: &OidcSettings,
+        settings: &OidcSettings,
         audiences: &[String],
         now_s: u64,
-    ) -> Result<Payload, TokenError> {
-        let payload = self.verify_signed(token, rules, Some(audiences))?;
+    ) -> Result<TokenPayload, TokenError> {
+        let payload = self.verify_ignoring_expiry(token, settings, Some(audiences))?;
         let at = |name: &str| payload.get(name).and_then(parse_timestamp);
         let reason = match (at("exp"), at("nbf")) {
-            (Some(expires_s), _) if expires_s.saturating_add(rules.skew_s) < now_s => {
+            (Some(expires_s), _) if expires_s.saturating_add(settings.skew_s) < now_s => {
                 return Err(TokenError::Denied(Denial::Expired));
             }
-            (Some(_), Some(from_s)) if from_s > now_s.saturating_add(rules.skew_s) => {
+            (Some(_), Some(from_s)) if from_s > now_s.saturating_add(settings.skew_s) => {
                 "not valid yet"
             }
             (Some(_), _) => return Ok(payload),
@@ -102,12 +102,12 @@ impl ProviderMetadata {
     }
 
     /// Verifies a token's signature and issuer, and its audience if `audiences` is given.
-    pub fn verify_signed(
+    pub fn verify_ignoring_expiry(
         &self,
         token: &str,
-        rules: &OidcSettings,
+        settings: &OidcSettings,
         audiences: Option<&[String]>,
-    ) -> Result<Payload, TokenError> {
+    ) -> Result<TokenPayload, TokenError> {
         if token.len() > PROVIDER_TOKEN_BYTES_MAX {
             return Err(reject_token("too long"));
         }
@@ -115,7 +115,7 @@ impl ProviderMetadata {
         let (signed, signature) = token.rsplit_once('.').ok_or(unsupported)?;
         let (header, payload) = signed.split_once('.').ok_or(unsupported)?;
         let Header { alg, kid, crit } = decode_token_part(header).ok_or(unsupported)?;
-        if !rules.algorithms.contains(&alg) {
+        if !settings.algorithms.contains(&alg) {
             tracing::debug!(target: "nacre::auth", ?alg, "rejected an OIDC token: its algorithm \
                 is not in nacre.auth.oidc.algorithms");
             return Err(unsupported);
@@ -126,11 +126,12 @@ impl ProviderMetadata {
         // Without a key id, every key is tried.
         let mut keys = self.keys.iter().filter(|key| key.matches(kid.as_deref(), alg)).peekable();
         keys.peek().ok_or(TokenError::UnknownKey)?;
-        let verify = |key: &Key| crypto::verify(signature, signed.as_bytes(), &key.decoding, alg);
+        let verify =
+            |key: &ProviderKey| crypto::verify(signature, signed.as_bytes(), &key.decoding, alg);
         if !keys.any(|key| verify(key).unwrap_or(false)) {
             return Err(reject_token("invalid signature"));
         }
-        let payload: Payload =
+        let payload: TokenPayload =
             decode_token_part(payload).ok_or_else(|| reject_token("invalid payload"))?;
         if payload.get("iss").is_none_or(|issuer| *issuer != *self.issuer) {
             return Err(reject_token("wrong issuer"));
@@ -147,7 +148,7 @@ fn decode_token_part<T: DeserializeOwned>(part: &str) -> Option<T> {
 }
 
 /// Whether `aud`, a string or an array, contains one of the audiences.
-fn has_audience(payload: &Payload, audiences: &[String]) -> bool {
+fn has_audience(payload: &TokenPayload, audiences: &[String]) -> bool {
     let is_accepted = |named: &Value| audiences.iter().any(|audience| named == audience);
     match payload.get("aud") {
         Some(Value::Array(named)) => named.iter().any(is_accepted),
@@ -166,7 +167,7 @@ fn reject_token(reason: &str) -> TokenError {
 }
 
 /// Returns true for an HTTPS URL, and for an HTTP URL if the issuer also uses HTTP.
-fn is_secure_enough(address: &str, issuer: &str) -> bool {
+fn is_allowed_scheme(address: &str, issuer: &str) -> bool {
     address.starts_with("https://")
         || address.starts_with("http://") && issuer.starts_with("http://")
 }

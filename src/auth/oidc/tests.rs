@@ -41,16 +41,17 @@ fn discovery_document() -> Value {
 
 struct TestProvider {
     pair: EcdsaKeyPair,
-    oidc: Oidc,
+    oidc: OidcProvider,
 }
 
 impl TestProvider {
     fn new(rules: OidcSettings) -> Self {
         let random = SystemRandom::new();
-        let how = &ECDSA_P256_SHA256_FIXED_SIGNING;
-        let pair = EcdsaKeyPair::generate_pkcs8(how, &random).expect("a key");
-        let pair = EcdsaKeyPair::from_pkcs8(how, pair.as_ref(), &random).expect("the same key");
-        let oidc = Oidc::new(rules);
+        let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
+        let pair = EcdsaKeyPair::generate_pkcs8(algorithm, &random).expect("a key");
+        let pair =
+            EcdsaKeyPair::from_pkcs8(algorithm, pair.as_ref(), &random).expect("the same key");
+        let oidc = OidcProvider::new(rules);
         let mut provider = Self { pair, oidc };
         let set = json!({ "keys": [provider.jwk()] });
         let published = ProviderMetadata::from_discovery(
@@ -182,7 +183,7 @@ fn fetches_for_unknown_keys_are_rate_limited() {
     provider.oidc.record_fetch(7);
     assert_eq!(at(8), TokenError::Denied(Denial::InvalidToken));
     assert_eq!(at(7 + PROVIDER_BACKOFF_MS), TokenError::UnknownKey);
-    let unknown = Oidc::new(settings());
+    let unknown = OidcProvider::new(settings());
     assert_eq!(unknown.verify(&token, NOW).unwrap_err(), TokenError::UnknownKey);
     unknown.record_fetch(7);
     assert_eq!(
@@ -198,14 +199,14 @@ fn token_claims_are_mapped_to_roles() {
         let roles: Vec<String> = user.roles.iter().map(|role| role.to_string()).collect();
         (user.name.to_string(), roles)
     };
-    let of = |name: &str, roles: &[&str]| {
+    let expected_user = |name: &str, roles: &[&str]| {
         (name.to_owned(), roles.iter().map(|role| (*role).to_owned()).collect::<Vec<_>>())
     };
     let usual = json!({
         "groups": ["b", "a"], "roles": "a", "realm_access": { "roles": ["c"] },
         "resource_access": { "nacre": { "roles": ["d"] }, "other": { "roles": ["chiefs"] } },
     });
-    assert_eq!(found(settings(), usual.clone()), of("OIDC_ann", &["a", "b", "c", "d"]));
+    assert_eq!(found(settings(), usual.clone()), expected_user("OIDC_ann", &["a", "b", "c", "d"]));
     let named = |name: &str| OidcSettings { roles_claim: name.to_owned(), ..settings() };
     assert_eq!(found(named("realm_access.roles"), usual.clone()).1, ["c"]);
     assert_eq!(found(named("roles"), usual.clone()).1, ["a", "b", "c", "d"]);
@@ -220,7 +221,7 @@ fn token_claims_are_mapped_to_roles() {
     assert_eq!(found(nobody, json!({ "groups": ["chiefs", "", ROLE_ADMIN] })).1, ["chiefs"]);
 
     let unnamed = json!({ "preferred_username": null, "email": " ", "groups": null });
-    assert_eq!(found(settings(), unnamed), of("OIDC_4711", &[]));
+    assert_eq!(found(settings(), unnamed), expected_user("OIDC_4711", &[]));
 }
 
 #[test]
@@ -240,7 +241,7 @@ fn discovery_document_is_validated() {
     assert_eq!(read(json!({ "issuer": format!("{ISSUER}/") }), keys()), Ok(false));
     let methods = json!({ "token_endpoint_auth_methods_supported": ["client_secret_post"] });
     assert_eq!(read(methods, keys()), Ok(true));
-    for (changes, keys, why) in [
+    for (changes, keys, reason) in [
         (json!({ "issuer": "https://elsewhere" }), keys(), "has issuer"),
         (json!({ "jwks_uri": "http://id.example.org/keys" }), keys(), "expected an https URL"),
         (json!({ "token_endpoint": null }), keys(), "lacks token_endpoint"),
@@ -253,19 +254,20 @@ fn discovery_document_is_validated() {
         (json!({}), json!({ "keys": [{ "kty": "new" }, 5] }), "no usable signing key"),
     ] {
         let found = read(changes, keys).unwrap_err();
-        assert!(found.contains(why), "{found}");
+        assert!(found.contains(reason), "{found}");
     }
 }
 
 #[test]
 fn debug_output_hides_secrets() {
     let rules = OidcSettings { client_secret: Password("hidden".to_owned()), ..settings() };
-    let brought = client::CodeGrant {
+    let grant = client::CodeGrant {
         code: "hidden".to_owned(),
         verifier: "hidden".to_owned(),
         nonce: "hidden".to_owned(),
     };
-    let shown = format!("{:?} {brought:?} {:?}", Oidc::new(rules), attempt::LoginAttempt::begin());
+    let shown =
+        format!("{:?} {grant:?} {:?}", OidcProvider::new(rules), attempt::LoginAttempt::generate());
     assert!(!shown.contains("hidden"), "{shown}");
 }
 

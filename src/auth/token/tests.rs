@@ -34,8 +34,8 @@ const GOLDEN: [(u8, &str); 5] = [
     ),
 ];
 
-fn signer(bytes: u8) -> Signer {
-    Signer::new(&(0..bytes).collect::<Vec<u8>>()).unwrap()
+fn signer(bytes: u8) -> TokenSigner {
+    TokenSigner::new(&(0..bytes).collect::<Vec<u8>>()).unwrap()
 }
 
 fn encode_base64(json: &str) -> String {
@@ -43,7 +43,7 @@ fn encode_base64(json: &str) -> String {
 }
 
 /// A token with any header and payload and a valid signature.
-fn signed_token(signer: &Signer, header: &str, payload: &str) -> String {
+fn signed_token(signer: &TokenSigner, header: &str, payload: &str) -> String {
     let text = format!("{}.{}", encode_base64(header), encode_base64(payload));
     let signature = URL_SAFE_NO_PAD.encode(signer.sign(text.as_bytes()));
     format!("{text}.{signature}")
@@ -137,14 +137,14 @@ fn weak_or_malformed_keys_are_rejected() {
         assert!(decode_key(known).is_err(), "{known}");
         assert!(decode_key(&KEY_BASE64.encode(known)).is_err(), "{known}, encoded again");
     }
-    for (text, why) in [
+    for (text, error) in [
         ("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwd", KeyError::TooShort),
         ("not base64 at all, but quite long enough for it", KeyError::NotBase64),
         ("AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=", KeyError::Trivial),
     ] {
-        assert_eq!(decode_key(text), Err(why), "{text}");
+        assert_eq!(decode_key(text), Err(error), "{text}");
     }
-    assert!(Signer::new(&[1; 31]).is_none());
+    assert!(TokenSigner::new(&[1; 31]).is_none());
 }
 
 proptest! {

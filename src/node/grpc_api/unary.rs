@@ -209,7 +209,7 @@ fn handle_auth_error<'a>(
         AuthorizeError::NeedsPasswordCheck => {
             let mut credentials = Credentials::default();
             view.headers().for_each(|(name, value)| credentials.add(name, value));
-            UnaryOutcome::NeedsPasswordCheck(credentials.owned())
+            UnaryOutcome::NeedsPasswordCheck(credentials.to_owned_credentials())
         }
     }
 }

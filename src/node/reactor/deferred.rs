@@ -135,7 +135,7 @@ impl DeferredCalls {
     ) -> bool {
         let authenticator = authenticator.clone();
         self.defer(WaitKind::Passwords, call, async move {
-            match authenticator.verify_credentials(&credentials.borrowed(), from).await {
+            match authenticator.verify_credentials(&credentials.as_credentials(), from).await {
                 Ok(_) => CallDecision::Authenticated,
                 Err(denial) => CallDecision::Denied(denial),
             }

@@ -76,7 +76,7 @@ impl MetricsReporter {
             let users = core_state.authenticator.policy().known_passwords.users(&all);
             metrics.gauge(Gauge::KnownPasswords, users.len() as u64);
             metrics.gauge(Gauge::ClockBehind, core_state.clock.epoch().behind_ms().div_ceil(1_000));
-            let (loaded, rejected) = core_state.authenticator.policy().keys.counts();
+            let (loaded, rejected) = core_state.authenticator.policy().keys.change_counts();
             metrics.set(Counter::TokenKeysTaken, loaded);
             metrics.set(Counter::TokenKeysRefused, rejected);
         }
