@@ -31,7 +31,7 @@ pub fn run(
     })
 }
 
-fn derived_values(settings: &Settings) -> [(&'static str, String); 9] {
+fn node_summary(settings: &Settings) -> [(&'static str, String); 9] {
     let listener = |addresses: &[SocketAddr], has_tls: bool| {
         let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
         format!("{} ({})", addresses.join(", "), if has_tls { "TLS" } else { "plaintext" })
@@ -64,7 +64,7 @@ fn derived_values(settings: &Settings) -> [(&'static str, String); 9] {
 
 fn text_report(settings: &Settings, all: bool) -> String {
     let inventory = &settings.inventory;
-    let summary = derived_values(settings).map(|(name, value)| format!("{name:<15} {value}"));
+    let summary = node_summary(settings).map(|(name, value)| format!("{name:<15} {value}"));
     let effective = inventory.effective.iter().filter(|it| all || it.origin != Origin::Default);
     let effective = effective
         .map(|EffectiveSetting { key, value, origin }| format!("{key} = {value}  [{origin}]"));
@@ -88,7 +88,7 @@ fn text_report(settings: &Settings, all: bool) -> String {
 
 fn json_report(settings: &Settings) -> Value {
     let node =
-        derived_values(settings).into_iter().map(|(name, value)| (name.to_owned(), value.into()));
+        node_summary(settings).into_iter().map(|(name, value)| (name.to_owned(), value.into()));
     let effective = settings.inventory.effective.iter();
     let effective = effective.map(|EffectiveSetting { key, value, origin }| {
         json!({ "key": key, "value": value, "source": origin.to_string() })

@@ -366,7 +366,7 @@ pub struct PasswordSource {
 
 impl Command {
     /// The server flags, taken from the subcommand if it has its own.
-    pub fn server(&self) -> &ServerFlags {
+    pub fn server_flags(&self) -> &ServerFlags {
         match &self.subcommand {
             Some(Tool::CheckConfig { server, .. } | Tool::Restore { server, .. }) => server,
             _ => &self.server,
@@ -375,7 +375,7 @@ impl Command {
 
     /// The settings given as flags, as (key, value, flag). `-D` is first, so other flags win.
     pub fn flags(&self) -> Vec<(String, String, String)> {
-        let server = self.server();
+        let server = self.server_flags();
         let mut flags: Vec<_> = server
             .define
             .iter()

@@ -23,7 +23,7 @@ pub fn load_settings(
     command: &Command,
     environment: Vec<(String, String)>,
 ) -> Result<Settings, FatalError> {
-    Ok(read(command, environment)?.1)
+    Ok(read_sources_and_settings(command, environment)?.1)
 }
 
 /// Like [`load_settings()`], for a starting node: also fetches the members from an address server.
@@ -31,7 +31,7 @@ pub fn load_settings_for_node(
     command: &Command,
     environment: Vec<(String, String)>,
 ) -> Result<Settings, FatalError> {
-    let (mut sources, settings) = read(command, environment)?;
+    let (mut sources, settings) = read_sources_and_settings(command, environment)?;
     let Some(server) = &settings.address_server else { return Ok(settings) };
     let url = server.url();
     let (list, is_cached) =
@@ -56,7 +56,7 @@ pub fn load_settings_for_node(
     Ok(settings)
 }
 
-fn read(
+fn read_sources_and_settings(
     command: &Command,
     environment: Vec<(String, String)>,
 ) -> Result<(Sources, Settings), FatalError> {
@@ -66,7 +66,7 @@ fn read(
     let data = Settings::data_directory(&sources).map_err(settings_error)?;
     let mut directories = vec![data.join("conf")];
     directories.extend(image::conf_directory(&sources.environment));
-    let file = match &command.server().config {
+    let file = match &command.server_flags().config {
         Some(given_path) => Some(given_path.clone()),
         None => directories.iter().map(|conf| conf.join(DEFAULT_FILE)).find(|path| path.exists()),
     };
@@ -82,7 +82,7 @@ fn read(
     let working = file.is_none().then(|| PathBuf::from("conf"));
     let searched: Vec<_> = directories.iter().cloned().chain(working).collect();
     sources.unread_files = unread::find_ignored_files(&searched, file);
-    let unread = match member_files(directories) {
+    let unread = match read_member_files(directories) {
         Ok(files) => {
             sources.member_files = files;
             None
@@ -97,7 +97,7 @@ fn read(
         }
         settings.warnings.push(failure.text);
     }
-    if command.server().config.is_none() && settings.data != data {
+    if command.server_flags().config.is_none() && settings.data != data {
         let text = format!(
             "nacre.data = \"{}\": a file inside the data directory {} cannot move it; specify \
              the file with --config, or the directory with --data",
@@ -122,7 +122,7 @@ fn is_not_found(kind: io::ErrorKind) -> bool {
     matches!(kind, io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
-fn member_files(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, FatalError> {
+fn read_member_files(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, FatalError> {
     let mut files = Vec::new();
     for directory in directories {
         let path = directory.join(MEMBERS_FILE);
@@ -165,7 +165,7 @@ mod tests {
             std::fs::write(self.0.path().join(path), text).unwrap();
         }
 
-        fn read(&self, arguments: &[&str]) -> Result<Settings, FatalError> {
+        fn load_settings(&self, arguments: &[&str]) -> Result<Settings, FatalError> {
             let data = self.0.path().join("data");
             let all = ["nacre", "--data", data.to_str().unwrap()];
             let all = all.iter().chain(arguments);
@@ -176,39 +176,39 @@ mod tests {
     #[test]
     fn config_flag_overrides_the_default_file() {
         let scratch = TempDir::new("file");
-        assert_eq!(scratch.read(&[]).unwrap().http[0].port(), 8848);
+        assert_eq!(scratch.load_settings(&[]).unwrap().http[0].port(), 8848);
         scratch.write("data/conf/application.properties", "server.port=1000");
-        assert_eq!(scratch.read(&[]).unwrap().http[0].port(), 1000);
-        assert_eq!(scratch.read(&["--port", "3000"]).unwrap().http[0].port(), 3000);
+        assert_eq!(scratch.load_settings(&[]).unwrap().http[0].port(), 1000);
+        assert_eq!(scratch.load_settings(&["--port", "3000"]).unwrap().http[0].port(), 3000);
         scratch.write("other.properties", "server.port=2000");
         let other = scratch.0.path().join("other.properties");
-        let named = scratch.read(&["--config", other.to_str().unwrap()]).unwrap();
+        let named = scratch.load_settings(&["--config", other.to_str().unwrap()]).unwrap();
         assert_eq!((named.http[0].port(), named.file), (2000, Some(other)));
     }
 
     #[test]
     fn unreadable_or_oversized_file_is_an_error() {
         let scratch = TempDir::new("unreadable");
-        let failure = scratch.read(&["--config", "/does/not/exist"]).unwrap_err();
+        let failure = scratch.load_settings(&["--config", "/does/not/exist"]).unwrap_err();
         assert_eq!(failure.exit, exit::SETTINGS);
         assert!(failure.text.contains("/does/not/exist"), "{}", failure.text);
         scratch.write("data/conf/application.properties", &"#".repeat(FILE_BYTES_MAX + 1));
-        assert!(scratch.read(&[]).unwrap_err().text.contains("exceeds the limit"));
+        assert!(scratch.load_settings(&[]).unwrap_err().text.contains("exceeds the limit"));
     }
 
     #[test]
     fn cluster_conf_is_read_next_to_default_or_explicit_config() {
         let scratch = TempDir::new("members");
         scratch.write("data/conf/cluster.conf", "10.0.0.1\n10.0.0.2\n");
-        let failure = scratch.read(&[]).unwrap_err();
+        let failure = scratch.load_settings(&[]).unwrap_err();
         assert!(failure.text.contains("requires a shared secret"), "{}", failure.text);
-        assert!(scratch.read(&["-D", "nacos.standalone=true"]).is_ok());
+        assert!(scratch.load_settings(&["-D", "nacos.standalone=true"]).is_ok());
         std::fs::remove_file(scratch.0.path().join("data/conf/cluster.conf")).unwrap();
         scratch.write("cluster.conf", "10.0.0.1\n10.0.0.2\n");
         scratch.write("app.properties", "");
         let config = scratch.0.path().join("app.properties");
-        assert!(scratch.read(&[]).is_ok());
-        assert!(scratch.read(&["--config", config.to_str().unwrap()]).is_err());
+        assert!(scratch.load_settings(&[]).is_ok());
+        assert!(scratch.load_settings(&["--config", config.to_str().unwrap()]).is_err());
     }
 
     #[test]
@@ -216,7 +216,7 @@ mod tests {
         let scratch = TempDir::new("moves");
         let text = "nacre.data=/elsewhere";
         scratch.write("data/conf/application.properties", text);
-        assert!(scratch.read(&[]).is_ok());
+        assert!(scratch.load_settings(&[]).is_ok());
         let path = scratch.0.path().join("data/conf/application.properties");
         let named = Command::try_parse_from(["nacre", "--config", path.to_str().unwrap()]).unwrap();
         assert_eq!(load_settings(&named, Vec::new()).unwrap().data, PathBuf::from("/elsewhere"));

@@ -9,13 +9,13 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-pub fn completions(shell: Shell) -> String {
+pub fn completion_script(shell: Shell) -> String {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Command::command(), "nacre", &mut script);
     String::from_utf8_lossy(&script).into_owned()
 }
 
-pub fn write(directory: &Path) -> io::Result<()> {
+pub fn write_man_pages(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     let mut command = Command::command().disable_help_subcommand(true);
     command.build();

@@ -195,7 +195,7 @@ pub fn run(
     match migration {
         Migration::Import(command) => import(command, data, environment),
         Migration::Bridge(command) => bridge::run(command, data, environment),
-        Migration::BridgeResolve(command) => bridge::resolve(command),
+        Migration::BridgeResolve(command) => bridge::resolve_conflicts(command),
     }
 }
 

@@ -47,7 +47,7 @@ pub fn run(
         Tool::Lock(options) => return super::agent::run_lock(options, command, &environment),
         Tool::Remote(tool) => return remote::run(tool, command, &environment),
         Tool::Node(NodeCommand::Status { connection, json })
-            if remote::is_selected(connection, command, &environment) =>
+            if remote::is_remote_status(connection, command, &environment) =>
         {
             return remote::run_status(connection, *json, command, &environment);
         }
@@ -65,8 +65,8 @@ pub fn run(
             let data = load::data_directory(command, environment.clone())?;
             super::migrate::run(migration, &data, &environment).map_err(CommandError::from)
         }
-        Tool::Completions { shell } => Ok((manual::completions(*shell), EXIT_OK)),
-        Tool::Man { directory } => match manual::write(directory) {
+        Tool::Completions { shell } => Ok((manual::completion_script(*shell), EXIT_OK)),
+        Tool::Man { directory } => match manual::write_man_pages(directory) {
             Ok(()) => Ok((String::new(), EXIT_OK)),
             Err(error) => {
                 Err(CommandError::cannot_run(format!("{}: {error}", directory.display())))
@@ -156,7 +156,7 @@ fn write_certificates(directory: &Path, created: &[tls::GeneratedCert]) -> io::R
     Ok(())
 }
 
-fn check_directory(path: &Path) -> Result<(), CommandError> {
+fn check_data_dir_exists(path: &Path) -> Result<(), CommandError> {
     if path.is_dir() {
         return Ok(());
     }
@@ -181,7 +181,7 @@ fn run_node_command(
             | NodeCommand::Inspect { action: Some(Inspect::Backups { .. }), .. }
     );
     if !is_about_backups {
-        check_directory(path)?;
+        check_data_dir_exists(path)?;
     }
     match tool {
         NodeCommand::Status { json, .. } => {
@@ -204,7 +204,7 @@ fn run_node_command(
         NodeCommand::User { action } => run_user_command(path, action),
         NodeCommand::Cluster { action } => run_cluster_command(action, path, kms),
         NodeCommand::Kubernetes { action: Kubernetes::ConfirmDeletions } => {
-            send_change(path, &Request::ConfirmKubernetesDeletions)
+            send_write_request(path, &Request::ConfirmKubernetesDeletions)
         }
         NodeCommand::Backup { directory, json } => run_backup(path, directory, *json),
         NodeCommand::Verify { backup: Some(backup) } => {
@@ -236,7 +236,7 @@ fn run_cluster_command(
         }
         Cluster::Remove { address } => MemberChange::Remove { address },
         Cluster::TransferLeader { address } => MemberChange::TransferLeader { address },
-        Cluster::UnblockLocks => return send_change(path, &Request::UnblockLocks),
+        Cluster::UnblockLocks => return send_write_request(path, &Request::UnblockLocks),
         Cluster::Recover => {
             let data = lock_directory(path)?;
             return Ok((recover::recover(data.path(), clock::wall_ms())?, EXIT_OK));
@@ -246,7 +246,7 @@ fn run_cluster_command(
             return Ok((reset::reset(data.path(), kms.as_ref(), clock::wall_ms())?, EXIT_OK));
         }
     };
-    send_change(path, &Request::Member(change))
+    send_write_request(path, &Request::Member(change))
 }
 
 fn render(as_json: bool, value: &Value, text: impl FnOnce() -> String) -> String {
@@ -328,7 +328,7 @@ fn show_list(path: &Path, action: &Inspect, as_json: bool) -> ToolResult {
     Ok((text, EXIT_OK))
 }
 
-fn send_change(path: &Path, request: &Request) -> ToolResult {
+fn send_write_request(path: &Path, request: &Request) -> ToolResult {
     let (_, result) = collect_response(path, request)?;
     Ok((format!("{}\n", result["done"].as_str().unwrap_or_default()), EXIT_OK))
 }

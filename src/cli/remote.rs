@@ -28,7 +28,11 @@ pub fn run(
 }
 
 /// Returns true if `nacre status` should query remote servers instead of the local node.
-pub fn is_selected(connection: &Connection, command: &Command, environment: &Environment) -> bool {
+pub fn is_remote_status(
+    connection: &Connection,
+    command: &Command,
+    environment: &Environment,
+) -> bool {
     let is_set = |name| variable::get(environment, name).is_some();
     let is_local = command.data.is_some() || is_set("NACRE_DATA");
     *connection != Connection::default() || is_set(variable::SERVER) && !is_local
@@ -63,7 +67,7 @@ fn build_context<'a>(
         let text = "--data selects a local node, but this command uses HTTP; use --server";
         return Err(Error::Input(text.to_owned()));
     }
-    let login = login(connection, needs_password, environment)?;
+    let login = resolve_login(connection, needs_password, environment)?;
     Ok(Context { environment, login, check_format })
 }
 
@@ -72,7 +76,7 @@ fn check_format(config_type: &str, content: &str) -> Vec<String> {
     problems.iter().map(ToString::to_string).collect()
 }
 
-fn login(
+fn resolve_login(
     connection: &Connection,
     needs_password: bool,
     environment: &Environment,

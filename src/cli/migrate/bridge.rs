@@ -20,7 +20,7 @@ use std::time::Duration;
 /// Request timeout. A server that exceeds it is considered unreachable.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const CONNECT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Timeout of `bridge-resolve` while the bridge makes no progress.
 const RESOLVE_TIMEOUT_MS: u64 = 60_000;
@@ -133,7 +133,7 @@ pub fn run(
     )?;
     let _lock = (!command.dry_run).then(|| state.lock()).transpose()?;
     let clock = Epoch::now();
-    let [old, new] = connect(command, &state, environment, clock)?;
+    let [old, new] = connect_servers(command, &state, environment, clock)?;
     let mode = match command.mode {
         Some(ModeFlag::TwoWay) => Mode::TwoWay,
         Some(ModeFlag::ToNew) => Mode::ToNew,
@@ -179,7 +179,7 @@ pub fn run(
 
 /// Connects to the old and the new server. If the old server's host name now resolves to the new
 /// server, the old one is reached at its saved IP addresses.
-fn connect(
+fn connect_servers(
     command: &BridgeCommand,
     state: &StateDirectory,
     environment: &Environment,
@@ -200,7 +200,7 @@ fn connect(
                     if !std::mem::replace(&mut is_logged, true) {
                         eprintln!("waiting: {error}");
                     }
-                    thread::sleep(RETRY_INTERVAL);
+                    thread::sleep(CONNECT_RETRY_INTERVAL);
                 }
                 result => return result,
             }
@@ -235,7 +235,7 @@ fn connect(
 }
 
 /// Lists conflicts, or asks the bridge to resolve some and waits until it has.
-pub fn resolve(command: &ResolveCommand) -> Result<(String, u8), Error> {
+pub fn resolve_conflicts(command: &ResolveCommand) -> Result<(String, u8), Error> {
     let state = StateDirectory(command.state.clone());
     let unused = || Error::cannot_run(format!("no bridge has used {}", state.0.display()));
     let load = || ConflictList::load(&state)?.ok_or_else(unused);
