@@ -5,12 +5,12 @@
 
 use super::cache::NameState;
 use super::limits::{ALIAS_TARGETS_MAX, LOOKUP_TIMEOUT, TTL_MAX_S};
-use super::message::{Name, Query, Rcode};
+use super::message::{DomainName, Query, Rcode};
 use super::records::{ServiceRecords, Target};
 use super::response_writer::{ResponseWriter, Section, TYPE_A, TYPE_AAAA, TYPE_CNAME};
 use super::zone::{NameKind, ServiceLabels};
 use super::zone_answers::{QNAME_OFFSET, write_ip};
-use super::{Dns, QueryStep, Transport};
+use super::{Dns, QueryAction, Transport};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::with_timeout;
 use std::net::IpAddr;
@@ -26,7 +26,8 @@ pub(super) struct CnameRecord {
 impl Dns {
     /// Picks the CNAME target by instance weight. `records` must not be empty.
     pub(super) fn choose_cname(&self, records: &ServiceRecords) -> CnameRecord {
-        let server = records.servers.weighted_rotation(self.random()).next().expect("an instance");
+        let server =
+            records.servers.weighted_rotation(self.secure_random()).next().expect("an instance");
         CnameRecord { target: server.target.clone(), ttl_s: self.ttl_s(records) }
     }
 
@@ -36,23 +37,23 @@ impl Dns {
         (label, alias): (ServiceLabels, &CnameRecord),
         mut response: ResponseWriter<'_>,
         (transport, has_waited): (Transport, bool),
-    ) -> QueryStep {
+    ) -> QueryAction {
         let at = response.len() + TARGET_OFFSET;
         let mut fits =
-            response.record(Section::Answer, QNAME_OFFSET, (TYPE_CNAME, alias.ttl_s), |push| {
+            response.add_record(Section::Answer, QNAME_OFFSET, (TYPE_CNAME, alias.ttl_s), |push| {
                 alias.target.write(&self.settings.zone, push);
             });
         if fits && matches!(query.kind, TYPE_A | TYPE_AAAA) {
             let (is_v4, mut is_pending) = (query.kind == TYPE_A, false);
             let mut write =
                 |ip: &[u8], ttl_s| write_ip(&mut response, Section::Answer, at, ttl_s, ip);
-            fits = match self.resolve(&alias.target) {
+            fits = match self.classify_target(&alias.target) {
                 NameKind::Address(IpAddr::V4(ip)) if is_v4 => write(&ip.octets(), TTL_MAX_S),
                 NameKind::Address(IpAddr::V6(ip)) if !is_v4 => write(&ip.octets(), TTL_MAX_S),
                 NameKind::Service(service) => self.cache.with_state(&service.label, |state| {
                     is_pending = matches!(state, NameState::Pending);
                     let NameState::Service(records) = state else { return true };
-                    let (random, ttl_s) = (self.random(), self.ttl_s(records));
+                    let (random, ttl_s) = (self.secure_random(), self.ttl_s(records));
                     match is_v4 {
                         true => records.v4.weighted_rotation(random).all(|ip| write(ip, ttl_s)),
                         false => records.v6.weighted_rotation(random).all(|ip| write(ip, ttl_s)),
@@ -61,7 +62,7 @@ impl Dns {
                 _ => true,
             };
             if is_pending && !has_waited {
-                return QueryStep::Wait(label);
+                return QueryAction::Wait(label);
             }
         }
         if !fits && transport == Transport::Udp {
@@ -72,9 +73,9 @@ impl Dns {
     }
 
     /// Classifies a CNAME target. A service in a namespace that is not served is `Invalid`.
-    fn resolve(&self, target: &Target) -> NameKind {
+    fn classify_target(&self, target: &Target) -> NameKind {
         let Target::Host(wire) = target else { return NameKind::Invalid };
-        let Some(name) = Name::from_wire(wire) else { return NameKind::Invalid };
+        let Some(name) = DomainName::from_wire(wire) else { return NameKind::Invalid };
         match self.settings.zone.classify(&name) {
             NameKind::Service(mut service) => match self.served_label(&service.label) {
                 Some(label) if !service.srv_only => {
@@ -91,7 +92,7 @@ impl Dns {
     pub(super) async fn wait_until_cached(&self, label: &ServiceLabels) {
         let wait = async {
             self.cache.wait_resolved(label).await;
-            for target in self.cache.with_state(label, |state| self.target_services(state)) {
+            for target in self.cache.with_state(label, |state| self.cname_target_services(state)) {
                 self.cache.with_state(&target, |_| ());
                 self.cache.wait_resolved(&target).await;
             }
@@ -99,11 +100,11 @@ impl Dns {
         with_timeout(LOOKUP_TIMEOUT, wait).await;
     }
 
-    fn target_services(&self, state: &NameState) -> Vec<ServiceLabels> {
+    fn cname_target_services(&self, state: &NameState) -> Vec<ServiceLabels> {
         let NameState::Service(records) = state else { return Vec::new() };
         let count = if records.has_only_host_names() { ALIAS_TARGETS_MAX } else { 0 };
         let servers = records.servers.weighted_rotation(0).take(count);
-        let labels = servers.filter_map(|server| match self.resolve(&server.target) {
+        let labels = servers.filter_map(|server| match self.classify_target(&server.target) {
             NameKind::Service(service) => Some(service.label),
             _ => None,
         });

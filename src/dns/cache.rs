@@ -159,14 +159,14 @@ impl NameCache {
         // The last watched service, and its revision.
         let mut last: Option<(ServiceKey, u64)> = None;
         loop {
-            let state = match self.find_services(&label).await {
+            let state = match self.look_up_name(&label).await {
                 Ok(ServiceLookup::One(key)) => {
                     let same = last.as_ref().filter(|(same, _)| *same == key);
                     let after = same.map_or(0, |(_, revision)| *revision);
-                    match self.watch(index, &key, after).await {
+                    match self.watch_service(index, &key, after).await {
                         Some(revision) => {
                             last = Some((key, revision));
-                            if self.is_idle(index) {
+                            if self.tick_idle(index) {
                                 return self.evict(index);
                             }
                             continue;
@@ -192,7 +192,7 @@ impl NameCache {
         }
     }
 
-    async fn find_services(&self, label: &ServiceLabels) -> Result<ServiceLookup, ()> {
+    async fn look_up_name(&self, label: &ServiceLabels) -> Result<ServiceLookup, ()> {
         let Some([service, group, namespace]) = label.parts() else {
             return Ok(ServiceLookup::None { has_children: false });
         };
@@ -239,7 +239,7 @@ impl NameCache {
 
     /// Watches a service for [`REFRESH_INTERVAL`], or until it becomes private. Returns its last
     /// revision, or `None` on error.
-    async fn watch(&self, at: u32, key: &ServiceKey, mut after: u64) -> Option<u64> {
+    async fn watch_service(&self, at: u32, key: &ServiceKey, mut after: u64) -> Option<u64> {
         let mut timeout = std::pin::pin!(async {
             sleep(REFRESH_INTERVAL).await;
             None
@@ -272,7 +272,7 @@ impl NameCache {
     }
 
     /// Counts a refresh, and returns true if the name has not been queried for too many refreshes.
-    fn is_idle(&self, at: u32) -> bool {
+    fn tick_idle(&self, at: u32) -> bool {
         let mut names = self.names.borrow_mut();
         let Some(entry) = names.entries.get_mut(at) else { return true };
         entry.idle_refreshes += 1;

@@ -1,6 +1,6 @@
 //! Forwards queries for names outside the zone to upstream servers.
 
-use super::limits::{DATAGRAM_BYTES_MAX, PLAIN_BYTES_MAX};
+use super::limits::{DATAGRAM_BYTES_MAX, NO_EDNS_BYTES_MAX};
 use super::message::{self, Query, Rcode};
 use super::response_writer::{NO_UPSTREAM, ResponseWriter};
 use super::{Dns, Transport, tcp};
@@ -19,7 +19,7 @@ pub async fn resolve(
 ) -> usize {
     let mut request = query.to_vec();
     // A random ID and source port prevent response spoofing.
-    let id = (dns.random() as u16).to_be_bytes();
+    let id = (dns.secure_random() as u16).to_be_bytes();
     request[..2].copy_from_slice(&id);
     if let Some(at) = edns_at.filter(|_| transport == Transport::Udp) {
         // Cap the EDNS payload size, so that the response fits in our datagram.
@@ -46,7 +46,7 @@ pub async fn resolve(
     dns.metrics.inc(Counter::DnsNotForwarded);
     let Ok(query) = message::parse(query) else { return 0 };
     let length = out.len();
-    let mut response = ResponseWriter::new(&query, out, length.min(PLAIN_BYTES_MAX));
+    let mut response = ResponseWriter::new(&query, out, length.min(NO_EDNS_BYTES_MAX));
     response
         .set_recursion_available(true)
         .with_extended_error(NO_UPSTREAM)

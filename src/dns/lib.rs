@@ -1,6 +1,6 @@
 //! A DNS server for service discovery without an SDK. See README.md in this directory.
 //!
-//! Each core runs one [`DnsServer`] on the shared port ([`sockets`]). It maps the names of a
+//! Each core runs one [`Dns`] on the shared port ([`sockets`]). It maps the names of a
 //! [`Zone`] to services, and responds from a per-core cache that watches them. A negative response
 //! is sent only when it is certain, because resolvers cache it.
 
@@ -21,7 +21,7 @@ mod zone_answers;
 
 use ahash::RandomState;
 use cache::NameCache;
-use limits::{DATAGRAM_BYTES_MAX, DEFERRED_MAX, PLAIN_BYTES_MAX, REFUSED_PER_SECOND_MAX};
+use limits::{DATAGRAM_BYTES_MAX, DEFERRED_MAX, NO_EDNS_BYTES_MAX, REFUSED_PER_SECOND_MAX};
 use message::{ParseError, RECURSION_DESIRED, Rcode};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
@@ -76,7 +76,7 @@ pub enum Transport {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum QueryStep {
+pub enum QueryAction {
     /// The response is written and has this length.
     Respond(usize),
     Ignore,
@@ -90,11 +90,11 @@ pub struct Dns {
     settings: Arc<DnsSettings>,
     cache: Rc<NameCache>,
     epoch: Epoch,
-    redo: ReregistrationPeriod,
+    reregistration: ReregistrationPeriod,
     readiness: Readiness,
     metrics: Metrics,
     /// The random number generator: a secret key and a counter.
-    secret: RandomState,
+    random_key: RandomState,
     random_count: Cell<u64>,
     deferred: Cell<usize>,
     /// The current second, and the number of REFUSED responses to disallowed clients in it.
@@ -121,10 +121,10 @@ impl Dns {
             )),
             settings,
             epoch,
-            redo,
+            reregistration: redo,
             readiness: Readiness::default(),
             metrics,
-            secret: RandomState::new(),
+            random_key: RandomState::new(),
             random_count: Cell::default(),
             deferred: Cell::default(),
             refused: Cell::default(),
@@ -137,14 +137,14 @@ impl Dns {
         Self { readiness, ..self }
     }
 
-    fn random(&self) -> u64 {
+    fn secure_random(&self) -> u64 {
         self.random_count.set(self.random_count.get().wrapping_add(1));
-        self.secret.hash_one(self.random_count.get())
+        self.random_key.hash_one(self.random_count.get())
     }
 
     /// Whether the node has just started, so that providers may not have re-registered yet.
     fn is_warming_up(&self) -> bool {
-        !self.redo.is_over()
+        !self.reregistration.is_over()
     }
 
     /// Whether this client is served: it is local, or in a listed network.
@@ -157,7 +157,7 @@ impl Dns {
     }
 
     /// Rate-limits REFUSED responses, because source addresses can be spoofed.
-    fn allow_rejection(&self) -> bool {
+    fn may_send_refused(&self) -> bool {
         let now_s = self.epoch.elapsed_us() / 1_000_000;
         let (second, count) = self.refused.get();
         let count = if second == now_s { count + 1 } else { 1 };
@@ -172,7 +172,7 @@ impl Dns {
         transport: Transport,
         has_waited: bool,
         out: &mut [u8],
-    ) -> QueryStep {
+    ) -> QueryAction {
         if !has_waited {
             self.metrics.inc(match transport {
                 Transport::Udp => Counter::DnsDatagrams,
@@ -180,12 +180,12 @@ impl Dns {
             });
         }
         let is_served = self.is_client_allowed(from);
-        if !is_served && transport == Transport::Udp && !self.allow_rejection() {
-            return QueryStep::Ignore;
+        if !is_served && transport == Transport::Udp && !self.may_send_refused() {
+            return QueryAction::Ignore;
         }
         let query = match message::parse(packet) {
             Ok(query) => query,
-            Err(ParseError::Ignore) => return QueryStep::Ignore,
+            Err(ParseError::Ignore) => return QueryAction::Ignore,
             Err(ParseError::Respond(head, code, edns)) => {
                 return self.complete_response(
                     ResponseWriter::header_only(head, edns, out).with_rcode(code),
@@ -193,9 +193,9 @@ impl Dns {
                 );
             }
         };
-        let offered = query.edns.map_or(PLAIN_BYTES_MAX, |edns| usize::from(edns.bytes_max));
+        let offered = query.edns.map_or(NO_EDNS_BYTES_MAX, |edns| usize::from(edns.bytes_max));
         let bytes_max = match transport {
-            Transport::Udp => offered.clamp(PLAIN_BYTES_MAX, DATAGRAM_BYTES_MAX),
+            Transport::Udp => offered.clamp(NO_EDNS_BYTES_MAX, DATAGRAM_BYTES_MAX),
             Transport::Tcp => out.len(),
         };
         let mut response = ResponseWriter::new(&query, out, bytes_max);
@@ -215,7 +215,7 @@ impl Dns {
         let target = self.settings.zone.classify(&query.name);
         if target == NameKind::OutsideZone {
             if has_upstreams && query.header.flags & RECURSION_DESIRED != 0 {
-                return QueryStep::Forward(query.edns.map(|edns| edns.bytes_max_at));
+                return QueryAction::Forward(query.edns.map(|edns| edns.bytes_max_at));
             }
             return self.reject(response, Rcode::Refused, NOT_AUTHORITATIVE);
         }

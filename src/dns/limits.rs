@@ -7,13 +7,13 @@ use std::time::Duration;
 pub const DATAGRAM_BYTES_MAX: usize = 1_232;
 
 /// The longest UDP response to a client without EDNS (RFC 1035 2.3.4).
-pub const PLAIN_BYTES_MAX: usize = 512;
+pub const NO_EDNS_BYTES_MAX: usize = 512;
 
 /// Maximum query size. A longer one is malformed over UDP, and closes a TCP connection.
 pub const QUERY_BYTES_MAX: usize = 1_232;
 
 /// Maximum TCP response size. A longer record list is cut to a subset, chosen by weight.
-pub const STREAM_BYTES_MAX: usize = 65_535;
+pub const TCP_RESPONSE_BYTES_MAX: usize = 65_535;
 
 /// Maximum datagrams read before yielding to the core's other tasks.
 pub const DATAGRAM_BATCH_MAX: usize = 64;

@@ -28,14 +28,14 @@ pub enum Rcode {
 
 /// A name in wire format, in lower case.
 #[derive(Debug, Clone, Copy)]
-pub struct Name {
+pub struct DomainName {
     bytes: [u8; NAME_BYTES_MAX],
     len: u8,
 }
 
-impl Name {
+impl DomainName {
     pub fn from_wire(wire: &[u8]) -> Option<Self> {
-        Reader { bytes: wire, at: 0 }.name()
+        Reader { bytes: wire, at: 0 }.read_name()
     }
 
     /// Returns the name in wire format: length-prefixed labels, ending with the empty root label.
@@ -74,7 +74,7 @@ pub struct Query<'a> {
     pub header: Header,
     /// The raw question section. Responses echo it unchanged, because clients compare case too.
     pub question: &'a [u8],
-    pub name: Name,
+    pub name: DomainName,
     pub kind: u16,
     pub class: u16,
     pub edns: Option<Edns>,
@@ -101,26 +101,26 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn take(&mut self, count: usize) -> Option<&'a [u8]> {
+    fn read_bytes(&mut self, count: usize) -> Option<&'a [u8]> {
         let taken = self.bytes.get(self.at..self.at.checked_add(count)?)?;
         self.at += count;
         Some(taken)
     }
 
-    fn u8(&mut self) -> Option<u8> {
-        self.take(1).map(|bytes| bytes[0])
+    fn read_u8(&mut self) -> Option<u8> {
+        self.read_bytes(1).map(|bytes| bytes[0])
     }
 
-    fn u16(&mut self) -> Option<u16> {
-        self.take(2).map(|bytes| u16::from_be_bytes([bytes[0], bytes[1]]))
+    fn read_u16(&mut self) -> Option<u16> {
+        self.read_bytes(2).map(|bytes| u16::from_be_bytes([bytes[0], bytes[1]]))
     }
 
     /// Reads an uncompressed name. The question name comes first, so it has no pointers.
-    fn name(&mut self) -> Option<Name> {
-        let mut name = Name { bytes: [0; NAME_BYTES_MAX], len: 0 };
+    fn read_name(&mut self) -> Option<DomainName> {
+        let mut name = DomainName { bytes: [0; NAME_BYTES_MAX], len: 0 };
         loop {
-            let length = self.u8().filter(|length| *length <= LABEL_BYTES_MAX)?;
-            let label = self.take(usize::from(length))?;
+            let length = self.read_u8().filter(|length| *length <= LABEL_BYTES_MAX)?;
+            let label = self.read_bytes(usize::from(length))?;
             let start = usize::from(name.len);
             let target = name.bytes.get_mut(start..start + 1 + label.len())?;
             target[0] = length;
@@ -136,10 +136,10 @@ impl<'a> Reader<'a> {
     /// Skips a name that may end with a pointer.
     fn skip_name(&mut self) -> Option<()> {
         loop {
-            match self.u8()? {
+            match self.read_u8()? {
                 0 => return Some(()),
-                length @ 1..=LABEL_BYTES_MAX => _ = self.take(usize::from(length))?,
-                0xc0.. => return self.u8().map(drop),
+                length @ 1..=LABEL_BYTES_MAX => _ = self.read_bytes(usize::from(length))?,
+                0xc0.. => return self.read_u8().map(drop),
                 _ => return None,
             }
         }
@@ -147,14 +147,14 @@ impl<'a> Reader<'a> {
 
     /// Reads a record and returns its EDNS fields if it is an OPT record. The outer `None` is an
     /// error.
-    fn record(&mut self) -> Option<Option<Edns>> {
+    fn read_record(&mut self) -> Option<Option<Edns>> {
         self.skip_name()?;
-        let kind = self.u16()?;
+        let kind = self.read_u16()?;
         let bytes_max_at = self.at;
-        let bytes_max = self.u16()?;
-        let ttl = self.take(4)?;
-        let length = self.u16()?;
-        self.take(usize::from(length))?;
+        let bytes_max = self.read_u16()?;
+        let ttl = self.read_bytes(4)?;
+        let length = self.read_u16()?;
+        self.read_bytes(usize::from(length))?;
         let edns = Edns { bytes_max, bytes_max_at, version: ttl[1], dnssec_ok: ttl[2] & 0x80 != 0 };
         Some((kind == TYPE_OPT).then_some(edns))
     }
@@ -177,7 +177,7 @@ impl<'a> Reader<'a> {
         let mut found = None;
         for _ in 0..records {
             let is_root = self.bytes.get(self.at) == Some(&0);
-            if let Some(edns) = self.record()?
+            if let Some(edns) = self.read_record()?
                 && (!is_root || !self.has_valid_options(edns) || found.replace(edns).is_some())
             {
                 return None;
@@ -192,14 +192,14 @@ fn find_edns(bytes: &[u8], questions: u16) -> Option<Edns> {
     let mut reader = Reader { bytes, at: HEADER_BYTES };
     for _ in 0..questions {
         reader.skip_name()?;
-        reader.take(4)?;
+        reader.read_bytes(4)?;
     }
-    std::iter::from_fn(|| reader.record()).flatten().next()
+    std::iter::from_fn(|| reader.read_record()).flatten().next()
 }
 
 pub fn parse(bytes: &[u8]) -> Result<Query<'_>, ParseError> {
     let mut reader = Reader { bytes, at: 0 };
-    let mut field = || reader.u16().ok_or(ParseError::Ignore);
+    let mut field = || reader.read_u16().ok_or(ParseError::Ignore);
     let (id, flags) = (field()?, field()?);
     let [questions, answers, authorities, additional] = [field()?, field()?, field()?, field()?];
     if flags & RESPONSE != 0 {
@@ -210,7 +210,7 @@ pub fn parse(bytes: &[u8]) -> Result<Query<'_>, ParseError> {
     if flags & OPCODE != 0 {
         return Err(error(Rcode::NotImp));
     }
-    let (name, kind, class) = (reader.name(), reader.u16(), reader.u16());
+    let (name, kind, class) = (reader.read_name(), reader.read_u16(), reader.read_u16());
     let ((1, 0, 0), Some(name), Some(kind), Some(class)) =
         ((questions, answers, authorities), name, kind, class)
     else {

@@ -1,6 +1,6 @@
 //! The addresses of one service, prepared for responses.
 
-use super::zone::{Zone, encode_name, write_address};
+use super::zone::{Zone, encode_name, write_address_labels};
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -36,7 +36,7 @@ impl Target {
     pub fn write(&self, zone: &Zone, mut push: impl FnMut(u8)) {
         match self {
             Target::Address(ip) => {
-                write_address(*ip, &mut push);
+                write_address_labels(*ip, &mut push);
                 zone.wire().iter().for_each(|byte| push(*byte));
             }
             Target::Host(wire) => wire.iter().for_each(|byte| push(*byte)),

@@ -104,7 +104,7 @@ impl<'a> ResponseWriter<'a> {
         self
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub fn has_no_answers(&self) -> bool {
         self.out[Section::Answer as usize..][..2] == [0, 0]
     }
 
@@ -118,7 +118,7 @@ impl<'a> ResponseWriter<'a> {
 
     /// Adds a record whose name is at this offset of the response; `data` writes its RDATA. Returns
     /// false, and adds nothing, if it does not fit.
-    pub fn record(
+    pub fn add_record(
         &mut self,
         section: Section,
         name_at: usize,
@@ -168,14 +168,14 @@ impl<'a> ResponseWriter<'a> {
             self.out[start + 5] = (self.code as u16 >> 4) as u8;
             self.out[start + 7] = u8::from(edns.dnssec_ok) << 7;
             self.len += OPT_BYTES;
-            self.write_reason(start + 9);
+            self.write_extended_error(start + 9);
         }
         self.flags |= self.code as u16 & 15;
         self.out[2..4].copy_from_slice(&self.flags.to_be_bytes());
         self.len
     }
 
-    fn write_reason(&mut self, length_at: usize) {
+    fn write_extended_error(&mut self, length_at: usize) {
         let Some(ExtendedError { code, text }) = self.reason else { return };
         let bytes = 6 + text.len();
         if self.len + bytes > self.end + OPT_BYTES {
@@ -209,7 +209,7 @@ mod tests {
         let query = message::parse(QUERY).unwrap();
         let mut out = [0xff; 512];
         let mut response = ResponseWriter::new(&query, &mut out, 512);
-        assert!(response.record(Section::Answer, 12, (TYPE_A, 7), |push| {
+        assert!(response.add_record(Section::Answer, 12, (TYPE_A, 7), |push| {
             [10, 0, 0, 1].into_iter().for_each(push);
         }));
         response.set_authoritative().with_extended_error(AMBIGUOUS);
@@ -227,7 +227,7 @@ mod tests {
         let query = message::parse(QUERY).unwrap();
         let mut out = [0; 64];
         let (mut response, mut count) = (ResponseWriter::new(&query, &mut out, 64), 0);
-        while response.record(Section::Answer, 12, (TYPE_A, 7), |push| {
+        while response.add_record(Section::Answer, 12, (TYPE_A, 7), |push| {
             [10, 0, 0, 1].into_iter().for_each(push);
         }) {
             count += 1;

@@ -1,9 +1,10 @@
 //! Queries over TCP: each message has a length prefix (RFC 7766).
 
 use super::limits::{
-    CONNECTIONS_MAX, IO_TIMEOUT, QUERIES_PER_CONNECTION_MAX, QUERY_BYTES_MAX, STREAM_BYTES_MAX,
+    CONNECTIONS_MAX, IO_TIMEOUT, QUERIES_PER_CONNECTION_MAX, QUERY_BYTES_MAX,
+    TCP_RESPONSE_BYTES_MAX,
 };
-use super::{Dns, QueryStep, Transport, forward};
+use super::{Dns, QueryAction, Transport, forward};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::{Pollable, sleep, spawn, with_timeout, yield_now};
 use nacre_runtime::process::open_files;
@@ -78,7 +79,7 @@ async fn serve_connection(dns: &Rc<Dns>, stream: TcpStream, from: IpAddr) -> io:
         with_timeout(IO_TIMEOUT, read_message(&stream, &mut query))
             .await
             .ok_or_else(timed_out)??;
-        out.resize(2 + STREAM_BYTES_MAX, 0);
+        out.resize(2 + TCP_RESPONSE_BYTES_MAX, 0);
         let length = respond(dns, &query, from, &mut out[2..]).await?;
         out[..2].copy_from_slice(&(length as u16).to_be_bytes());
         with_timeout(IO_TIMEOUT, write_all(&stream, &out[..2 + length]))
@@ -93,19 +94,19 @@ async fn serve_connection(dns: &Rc<Dns>, stream: TcpStream, from: IpAddr) -> io:
 async fn respond(dns: &Rc<Dns>, query: &[u8], from: IpAddr, out: &mut [u8]) -> io::Result<usize> {
     let aborted = || io::Error::from(ErrorKind::ConnectionAborted);
     let mut step = dns.respond((query, from), Transport::Tcp, false, out);
-    if let QueryStep::Wait(_) | QueryStep::Forward(_) = step {
+    if let QueryAction::Wait(_) | QueryAction::Forward(_) = step {
         let _waiting = dns.try_defer().ok_or_else(aborted)?;
         match step {
-            QueryStep::Forward(edns_at) => {
+            QueryAction::Forward(edns_at) => {
                 return Ok(forward::resolve(dns, (query, from, edns_at), Transport::Tcp, out).await);
             }
-            QueryStep::Wait(label) => dns.wait_until_cached(&label).await,
+            QueryAction::Wait(label) => dns.wait_until_cached(&label).await,
             _ => {}
         }
         step = dns.respond((query, from), Transport::Tcp, true, out);
     }
     match step {
-        QueryStep::Respond(length) => Ok(length),
+        QueryAction::Respond(length) => Ok(length),
         _ => Err(aborted()),
     }
 }

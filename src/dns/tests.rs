@@ -51,10 +51,10 @@ fn encode_query(name: &str, kind: u16) -> Vec<u8> {
 fn respond_udp(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Box<ServiceLabels>>> {
     let mut out = [0; DATAGRAM_BYTES_MAX];
     match dns.respond((query, from.parse().unwrap()), Transport::Udp, false, &mut out) {
-        QueryStep::Respond(length) => Ok(out[..length].to_vec()),
-        QueryStep::Wait(label) => Err(Some(Box::new(label))),
-        QueryStep::Ignore => Err(None),
-        step @ QueryStep::Forward(_) => panic!("{step:?}"),
+        QueryAction::Respond(length) => Ok(out[..length].to_vec()),
+        QueryAction::Wait(label) => Err(Some(Box::new(label))),
+        QueryAction::Ignore => Err(None),
+        step @ QueryAction::Forward(_) => panic!("{step:?}"),
     }
 }
 
@@ -181,7 +181,7 @@ proptest! {
             let mut out = [0; DATAGRAM_BYTES_MAX];
             for transport in [Transport::Udp, Transport::Tcp] {
                 let step = dns.respond((&bytes, LOCALHOST), transport, false, &mut out);
-                if let QueryStep::Respond(length) = step {
+                if let QueryAction::Respond(length) = step {
                     assert!(length >= 12 && length <= out.len());
                 }
             }

@@ -1,7 +1,7 @@
 //! Queries over UDP. Cached names are served immediately, without a task or an allocation.
 
 use super::limits::{DATAGRAM_BATCH_MAX, DATAGRAM_BYTES_MAX, QUERY_BYTES_MAX};
-use super::{Dns, QueryStep, Transport, forward};
+use super::{Dns, QueryAction, Transport, forward};
 use nacre_runtime::executor::{Pollable, spawn};
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -24,8 +24,8 @@ pub async fn serve(dns: Rc<Dns>, socket: UdpSocket) -> io::Result<()> {
             let query = &packet[..length];
             match dns.respond((query, from.ip()), Transport::Udp, false, &mut out) {
                 // If the send buffer is full, the datagram is dropped. Clients retry.
-                QueryStep::Respond(length) => _ = socket.get_ref().send_to(&out[..length], from),
-                QueryStep::Ignore => {}
+                QueryAction::Respond(length) => _ = socket.get_ref().send_to(&out[..length], from),
+                QueryAction::Ignore => {}
                 step => respond_deferred(&dns, &socket, (query, from), step),
             }
         }
@@ -36,7 +36,7 @@ fn respond_deferred(
     dns: &Rc<Dns>,
     socket: &Rc<Pollable<UdpSocket>>,
     (query, from): (&[u8], SocketAddr),
-    step: QueryStep,
+    step: QueryAction,
 ) {
     // Drops the query if too many are deferred: clients retry.
     let Some(permit) = dns.try_defer() else { return };
@@ -44,17 +44,17 @@ fn respond_deferred(
     spawn(async move {
         let mut out = [0; DATAGRAM_BYTES_MAX];
         let length = match step {
-            QueryStep::Forward(edns_at) => {
+            QueryAction::Forward(edns_at) => {
                 forward::resolve(&dns, (&query, from.ip(), edns_at), Transport::Udp, &mut out).await
             }
-            QueryStep::Wait(label) => {
+            QueryAction::Wait(label) => {
                 dns.wait_until_cached(&label).await;
                 match dns.respond((&query, from.ip()), Transport::Udp, true, &mut out) {
-                    QueryStep::Respond(length) => length,
+                    QueryAction::Respond(length) => length,
                     _ => return,
                 }
             }
-            QueryStep::Respond(_) | QueryStep::Ignore => return,
+            QueryAction::Respond(_) | QueryAction::Ignore => return,
         };
         let _ = socket.get_ref().send_to(&out[..length], from);
         drop(permit);

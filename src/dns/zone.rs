@@ -12,7 +12,7 @@
 //! The label count determines the form of a name, so no name is ambiguous. See
 //! [`nacre_shards::naming::labels`] for how a service name becomes a label.
 
-use super::message::{NAME_BYTES_MAX, Name, labels};
+use super::message::{DomainName, NAME_BYTES_MAX, labels};
 use nacre_shards::naming::labels::{LABEL_BYTES_MAX, label_byte};
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -127,7 +127,7 @@ impl Zone {
     }
 
     /// The length of the name's prefix before the zone; `None` if the name is outside the zone.
-    pub fn prefix_len(&self, name: &Name) -> Option<usize> {
+    pub fn prefix_len(&self, name: &DomainName) -> Option<usize> {
         let wire = name.wire();
         let at = wire.len().checked_sub(self.wire.len())?;
         let mut start = 0;
@@ -137,7 +137,7 @@ impl Zone {
         (start == at && wire[at..] == *self.wire).then_some(at)
     }
 
-    pub fn classify(&self, name: &Name) -> NameKind {
+    pub fn classify(&self, name: &DomainName) -> NameKind {
         let Some(bytes) = self.prefix_len(name) else { return NameKind::OutsideZone };
         let mut found: [&[u8]; 6] = [b""; 6];
         let mut count = 0;
@@ -166,11 +166,11 @@ impl Zone {
                     label: ServiceLabels::new(parts, labels.len() as u8),
                     srv_only: skipped > 0,
                     has_addresses_below: labels.iter().all(|label| parse_octet(label).is_some())
-                        || labels.iter().all(|label| ipv6_word(label).is_some()),
+                        || labels.iter().all(|label| parse_ipv6_word(label).is_some()),
                 })
             }
             [a, b, c, d] if skipped == 0 => {
-                parse_address([a, b, c, d]).map_or(NameKind::Invalid, NameKind::Address)
+                parse_address_labels([a, b, c, d]).map_or(NameKind::Invalid, NameKind::Address)
             }
             _ => NameKind::Invalid,
         }
@@ -197,21 +197,21 @@ fn parse_octet(label: &[u8]) -> Option<u8> {
     str::from_utf8(label).ok().filter(|_| is_number)?.parse().ok()
 }
 
-fn ipv6_word(label: &[u8]) -> Option<u32> {
+fn parse_ipv6_word(label: &[u8]) -> Option<u32> {
     let is_hex = label.len() == 8 && label.iter().all(u8::is_ascii_hexdigit);
     u32::from_str_radix(str::from_utf8(label).ok().filter(|_| is_hex)?, 16).ok()
 }
 
-fn parse_address(labels: [&[u8]; 4]) -> Option<IpAddr> {
+fn parse_address_labels(labels: [&[u8]; 4]) -> Option<IpAddr> {
     if let [Some(a), Some(b), Some(c), Some(d)] = labels.map(parse_octet) {
         return Some(Ipv4Addr::new(a, b, c, d).into());
     }
-    let [Some(a), Some(b), Some(c), Some(d)] = labels.map(ipv6_word) else { return None };
+    let [Some(a), Some(b), Some(c), Some(d)] = labels.map(parse_ipv6_word) else { return None };
     let bits = [a, b, c, d].into_iter().fold(0, |bits, part| bits << 32 | u128::from(part));
     Some(Ipv6Addr::from_bits(bits).into())
 }
 
-pub fn write_address(ip: IpAddr, mut push: impl FnMut(u8)) {
+pub fn write_address_labels(ip: IpAddr, mut push: impl FnMut(u8)) {
     match ip {
         IpAddr::V4(ip) => {
             for octet in ip.octets() {
@@ -240,7 +240,7 @@ mod tests {
     use crate::message;
     use proptest::prelude::*;
 
-    fn parse_name(text: &str) -> Name {
+    fn parse_name(text: &str) -> DomainName {
         let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();
         for label in text.split('.').filter(|label| !label.is_empty()) {
             query.push(label.len() as u8);
@@ -323,7 +323,7 @@ mod tests {
         fn address_names_round_trip(v4: [u8; 4], v6: [u8; 16]) {
             for ip in [IpAddr::from(v4), IpAddr::from(v6)] {
                 let mut query = b"\0\0\0\0\0\x01\0\0\0\0\0\0".to_vec();
-                write_address(ip, |byte| query.push(byte));
+                write_address_labels(ip, |byte| query.push(byte));
                 query.extend_from_slice(b"\x05nacos\0\0\x01\0\x01");
                 let name = message::parse(&query).unwrap().name;
                 let zone = Zone::parse("nacos").unwrap();

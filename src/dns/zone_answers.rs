@@ -6,8 +6,8 @@ use super::response_writer::{
     AMBIGUOUS, BUSY, ExtendedError, INCOMPLETE, NOT_READY, NOT_SERVED, ResponseWriter, Section,
     TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_NS, TYPE_SOA, TYPE_SRV, compression_pointer,
 };
-use super::zone::{NameKind, ServiceLabels, ServiceQuery, write_address};
-use super::{Dns, QueryStep, Transport};
+use super::zone::{NameKind, ServiceLabels, ServiceQuery, write_address_labels};
+use super::{Dns, QueryAction, Transport};
 use nacre_node::telemetry::counter::Counter;
 use std::net::IpAddr;
 use std::ops::ControlFlow::{Break, Continue};
@@ -33,7 +33,7 @@ pub(super) fn write_ip(
     ip: &[u8],
 ) -> bool {
     let kind = if ip.len() == 4 { TYPE_A } else { TYPE_AAAA };
-    response.record(section, at, (kind, ttl_s), |push| push_all(push, ip))
+    response.add_record(section, at, (kind, ttl_s), |push| push_all(push, ip))
 }
 
 impl Dns {
@@ -41,7 +41,7 @@ impl Dns {
         &self,
         response: &mut ResponseWriter<'_>,
         code: Rcode,
-    ) -> QueryStep {
+    ) -> QueryAction {
         self.metrics.inc(match code {
             Rcode::NoError => Counter::DnsFound,
             Rcode::NxDomain => Counter::DnsNoName,
@@ -50,7 +50,7 @@ impl Dns {
             Rcode::FormErr | Rcode::BadVersion => Counter::DnsMalformed,
             Rcode::NotImp => Counter::DnsNotImplemented,
         });
-        QueryStep::Respond(response.with_rcode(code).finish())
+        QueryAction::Respond(response.with_rcode(code).finish())
     }
 
     pub(super) fn reject(
@@ -58,7 +58,7 @@ impl Dns {
         mut response: ResponseWriter<'_>,
         code: Rcode,
         reason: ExtendedError,
-    ) -> QueryStep {
+    ) -> QueryAction {
         self.complete_response(response.with_extended_error(reason), code)
     }
 
@@ -68,7 +68,7 @@ impl Dns {
         name_kind: NameKind,
         mut response: ResponseWriter<'_>,
         (transport, has_waited): (Transport, bool),
-    ) -> QueryStep {
+    ) -> QueryAction {
         let kind = |kind| [kind, TYPE_ANY].contains(&query.kind);
         match name_kind {
             NameKind::Apex => {
@@ -78,7 +78,7 @@ impl Dns {
                 if kind(TYPE_SOA) {
                     self.write_soa(query, &mut response, Section::Answer, TTL_MAX_S);
                 }
-                self.finish(query, response, transport, NEGATIVE_TTL_S)
+                self.respond_noerror(query, response, transport, NEGATIVE_TTL_S)
             }
             NameKind::Address(ip) => {
                 let mut write = |octets: &[u8]| {
@@ -89,13 +89,13 @@ impl Dns {
                     IpAddr::V6(ip) if kind(TYPE_AAAA) => write(&ip.octets()),
                     _ => {}
                 }
-                self.finish(query, response, transport, TTL_MAX_S)
+                self.respond_noerror(query, response, transport, TTL_MAX_S)
             }
             NameKind::Service(service) => {
                 let Some(label) = self.served_label(&service.label) else {
                     // QNAME minimization queries a name's parents, so they must exist (RFC 8020).
                     if service.has_addresses_below || self.ends_with_namespace(&service.label) {
-                        return self.finish(query, response, transport, NEGATIVE_TTL_S);
+                        return self.respond_noerror(query, response, transport, NEGATIVE_TTL_S);
                     }
                     return self.reject(response, Rcode::Refused, NOT_SERVED);
                 };
@@ -104,14 +104,14 @@ impl Dns {
                 }
                 let may_be_alias = !service.srv_only && query.kind != TYPE_SRV;
                 let flow = self.cache.with_state(&label, |state| match state {
-                    NameState::Pending if !has_waited => Break(QueryStep::Wait(label)),
+                    NameState::Pending if !has_waited => Break(QueryAction::Wait(label)),
                     NameState::Service(records)
                         if may_be_alias && records.has_only_host_names() =>
                     {
                         Continue((self.choose_cname(records), response))
                     }
                     state => {
-                        Break(self.respond_service(query, service, state, response, transport))
+                        Break(self.respond_for_service(query, service, state, response, transport))
                     }
                 });
                 match flow {
@@ -143,14 +143,14 @@ impl Dns {
         last.is_some_and(|last| self.settings.served_namespace(last).is_some())
     }
 
-    fn respond_service(
+    fn respond_for_service(
         &self,
         query: &Query<'_>,
         service: ServiceQuery,
         state: &NameState,
         mut response: ResponseWriter<'_>,
         transport: Transport,
-    ) -> QueryStep {
+    ) -> QueryAction {
         match state {
             NameState::Pending | NameState::Failed if self.is_warming_up() => {
                 self.reject(response, Rcode::ServFail, NOT_READY)
@@ -161,7 +161,7 @@ impl Dns {
                 self.reject(response, Rcode::ServFail, NOT_READY)
             }
             NameState::Absent { has_children } if *has_children || service.has_addresses_below => {
-                self.finish(query, response, transport, NEGATIVE_TTL_S)
+                self.respond_noerror(query, response, transport, NEGATIVE_TTL_S)
             }
             NameState::Absent { .. } => self.respond_nxdomain(query, response),
             NameState::Service(records) if records.is_empty() && self.is_warming_up() => {
@@ -171,21 +171,21 @@ impl Dns {
                 let ttl_s = self.ttl_s(records);
                 let kind = if service.srv_only && query.kind != TYPE_SRV { 0 } else { query.kind };
                 let all_fit = match kind {
-                    TYPE_A => self.write_ips(&mut response, &records.v4, ttl_s),
-                    TYPE_AAAA => self.write_ips(&mut response, &records.v6, ttl_s),
+                    TYPE_A => self.write_address_records(&mut response, &records.v4, ttl_s),
+                    TYPE_AAAA => self.write_address_records(&mut response, &records.v6, ttl_s),
                     TYPE_SRV => self.write_srv_records(&mut response, &records.servers, ttl_s),
                     // An ANY query may be answered with a single record type (RFC 8482).
                     TYPE_ANY if records.v4.is_empty() => {
-                        self.write_ips(&mut response, &records.v6, ttl_s)
+                        self.write_address_records(&mut response, &records.v6, ttl_s)
                     }
-                    TYPE_ANY => self.write_ips(&mut response, &records.v4, ttl_s),
+                    TYPE_ANY => self.write_address_records(&mut response, &records.v4, ttl_s),
                     _ => true,
                 };
                 if !all_fit && transport == Transport::Udp {
                     self.metrics.inc(Counter::DnsTruncated);
                     response.set_truncated();
                 }
-                self.finish(query, response, transport, ttl_s.min(NEGATIVE_TTL_S))
+                self.respond_noerror(query, response, transport, ttl_s.min(NEGATIVE_TTL_S))
             }
         }
     }
@@ -201,13 +201,13 @@ impl Dns {
     }
 
     /// Returns whether all records fit.
-    fn write_ips<const N: usize>(
+    fn write_address_records<const N: usize>(
         &self,
         response: &mut ResponseWriter<'_>,
         ips: &WeightedItems<[u8; N]>,
         ttl_s: u32,
     ) -> bool {
-        let mut ips = ips.weighted_rotation(self.random());
+        let mut ips = ips.weighted_rotation(self.secure_random());
         ips.all(|ip| write_ip(response, Section::Answer, QNAME_OFFSET, ttl_s, ip))
     }
 
@@ -218,10 +218,10 @@ impl Dns {
         servers: &WeightedItems<SrvRecord>,
         ttl_s: u32,
     ) -> bool {
-        let (random, start) = (self.random(), response.len());
+        let (random, start) = (self.secure_random(), response.len());
         let fits = |SrvRecord { target, port, weight }: &SrvRecord,
                     response: &mut ResponseWriter<'_>| {
-            response.record(Section::Answer, QNAME_OFFSET, (TYPE_SRV, ttl_s), |push| {
+            response.add_record(Section::Answer, QNAME_OFFSET, (TYPE_SRV, ttl_s), |push| {
                 push_all(push, &[0, 0]);
                 push_all(push, &weight.to_be_bytes());
                 push_all(push, &port.to_be_bytes());
@@ -257,20 +257,20 @@ impl Dns {
     }
 
     /// Completes a response for an existing name; an empty one gets an SOA with the negative TTL.
-    fn finish(
+    fn respond_noerror(
         &self,
         query: &Query<'_>,
         mut response: ResponseWriter<'_>,
         transport: Transport,
         ttl_s: u32,
-    ) -> QueryStep {
-        if response.is_empty() && !(transport == Transport::Udp && response.is_truncated()) {
+    ) -> QueryAction {
+        if response.has_no_answers() && !(transport == Transport::Udp && response.is_truncated()) {
             self.write_soa(query, &mut response, Section::Authority, ttl_s);
         }
         self.complete_response(&mut response, Rcode::NoError)
     }
 
-    fn respond_nxdomain(&self, query: &Query<'_>, mut response: ResponseWriter<'_>) -> QueryStep {
+    fn respond_nxdomain(&self, query: &Query<'_>, mut response: ResponseWriter<'_>) -> QueryAction {
         self.write_soa(query, &mut response, Section::Authority, NEGATIVE_TTL_S);
         self.complete_response(&mut response, Rcode::NxDomain)
     }
@@ -281,8 +281,8 @@ impl Dns {
 
     fn write_ns(&self, query: &Query<'_>, response: &mut ResponseWriter<'_>) {
         let zone_at = self.zone_offset(query);
-        response.record(Section::Answer, zone_at, (TYPE_NS, TTL_MAX_S), |push| {
-            write_address(self.settings.own_ip, &mut *push);
+        response.add_record(Section::Answer, zone_at, (TYPE_NS, TTL_MAX_S), |push| {
+            write_address_labels(self.settings.own_ip, &mut *push);
             push_all(push, &compression_pointer(zone_at));
         });
     }
@@ -298,8 +298,8 @@ impl Dns {
     ) {
         let zone_at = self.zone_offset(query);
         let serial = (self.epoch.unix_ms() / 1_000) as u32;
-        response.record(section, zone_at, (TYPE_SOA, ttl_s), |push| {
-            write_address(self.settings.own_ip, &mut *push);
+        response.add_record(section, zone_at, (TYPE_SOA, ttl_s), |push| {
+            write_address_labels(self.settings.own_ip, &mut *push);
             push_all(push, &compression_pointer(zone_at));
             push_all(push, b"\x0ahostmaster");
             push_all(push, &compression_pointer(zone_at));

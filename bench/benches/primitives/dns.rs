@@ -3,7 +3,7 @@
 
 use ahash::RandomState;
 use nacre_bench::gauge::BenchRunner;
-use nacre_dns::{Dns, DnsSettings, QueryStep, Transport, Zone};
+use nacre_dns::{Dns, DnsSettings, QueryAction, Transport, Zone};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::metrics::{Metrics, MetricsConfig};
 use nacre_proto::naming::Instance;
@@ -75,7 +75,7 @@ pub fn run_benchmarks(gauge: &mut BenchRunner) {
     let mut respond = || dns.respond((black_box(QUERY), LOCAL_IP), Transport::Udp, false, &mut out);
     let measured = executor::run(async {
         let key = ServiceKey::new("public", "DEFAULT_GROUP", "orders").expect("a valid name");
-        while !matches!(respond(), QueryStep::Respond(_)) {
+        while !matches!(respond(), QueryAction::Respond(_)) {
             while let Some((ticket, call)) = shard.take_call() {
                 let services = vec![key.clone()];
                 match call {
