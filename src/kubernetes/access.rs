@@ -5,7 +5,7 @@ use kube::config::{AuthInfo, Cluster, Kubeconfig, KubeconfigError};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
-const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /// The source of the API server's connection settings, which are reloaded at run time.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +49,7 @@ impl From<KubeconfigError> for AccessError {
 }
 
 /// The cluster and the user of the current context.
-struct Context {
+struct KubeContext {
     server: String,
     proxy: Option<http::Uri>,
     cluster: Cluster,
@@ -71,15 +71,15 @@ impl ApiAccess {
     /// Uses the current context of a kubeconfig. The files that it refers to are read on
     /// connecting.
     pub fn from_kubeconfig(path: &Path) -> Result<Self, AccessError> {
-        let server = Context::current(Kubeconfig::read_from(path)?)?.server;
+        let server = KubeContext::from_current_context(Kubeconfig::read_from(path)?)?.server;
         Ok(Self { server, kubeconfig: Some(path.to_owned()) })
     }
 
     /// Reloads the connection settings. Fails if the server has changed, because objects that are
     /// missing in the new cluster would appear deleted.
-    pub(super) fn load(&self) -> Result<Config, AccessError> {
+    pub(super) fn load_config(&self) -> Result<Config, AccessError> {
         let context = match &self.kubeconfig {
-            Some(path) => Context::current(Kubeconfig::read_from(path)?)?,
+            Some(path) => KubeContext::from_current_context(Kubeconfig::read_from(path)?)?,
             None => self.service_account_context(),
         };
         if context.server != self.server {
@@ -88,18 +88,18 @@ impl ApiAccess {
         context.into_config()
     }
 
-    fn service_account_context(&self) -> Context {
-        let file = |name| Some(format!("{SERVICE_ACCOUNT}/{name}"));
+    fn service_account_context(&self) -> KubeContext {
+        let file = |name| Some(format!("{SERVICE_ACCOUNT_DIR}/{name}"));
         let server = Some(self.server.clone());
         let cluster =
             Cluster { server, certificate_authority: file("ca.crt"), ..Cluster::default() };
         let user = AuthInfo { token_file: file("token"), ..AuthInfo::default() };
-        Context { server: self.server.clone(), proxy: None, cluster, user }
+        KubeContext { server: self.server.clone(), proxy: None, cluster, user }
     }
 }
 
-impl Context {
-    fn current(file: Kubeconfig) -> Result<Self, AccessError> {
+impl KubeContext {
+    fn from_current_context(file: Kubeconfig) -> Result<Self, AccessError> {
         let missing = |kind, name: &str| AccessError::Missing { kind, name: name.to_owned() };
         let name = file.current_context.unwrap_or_default();
         let context = file.contexts.into_iter().find(|it| it.name == name);
@@ -163,7 +163,7 @@ mod tests {
              clusters: [{{name: k, cluster: {{{cluster}}}}}]\n\
              users: [{{name: u, user: {{{user}}}}}]\n"
         );
-        Context::current(Kubeconfig::from_yaml(&text)?)?.into_config()
+        KubeContext::from_current_context(Kubeconfig::from_yaml(&text)?)?.into_config()
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! Objects are JSON values, so fields that this version does not know survive a write.
 
 use super::api_error::ApiError;
-use super::connection::Connection;
+use super::connection::ApiConnection;
 use super::objects::{Kind, Metadata};
 use kube::api::{DeleteParams, GetParams, ListParams, PostParams, Preconditions};
 use kube::client::Body;
@@ -16,7 +16,7 @@ use tokio::runtime::Handle;
 #[derive(Clone)]
 pub struct Api {
     pub runtime: Handle,
-    pub connection: Arc<Connection>,
+    pub connection: Arc<ApiConnection>,
 }
 
 type Result<T> = std::result::Result<T, ApiError>;
@@ -75,7 +75,7 @@ impl Api {
 }
 
 fn collection_request(kind: Kind, namespace: &str) -> Request {
-    Request::new(kind.path(Some(namespace)))
+    Request::new(kind.collection_path(Some(namespace)))
 }
 
 fn name(object: &Value) -> &str {

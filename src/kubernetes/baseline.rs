@@ -9,7 +9,7 @@ use super::api_error::ApiError;
 use super::configs::ConfigId;
 use super::leader_term::LogPosition;
 use super::limits::{BASELINE_BYTES_MAX, TOMBSTONES_MAX};
-use super::objects::{Configuration, Kind};
+use super::objects::{DynamicConfig, Kind};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
@@ -44,7 +44,7 @@ pub struct Record {
 pub type Records = BTreeMap<ConfigId, Record>;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-struct Document {
+struct BaselineDocument {
     version: u32,
     /// The namespace in nacre, not in Kubernetes.
     namespace: String,
@@ -60,7 +60,7 @@ struct Document {
 /// The baseline Secret of one resource. Writes are conditional on the version last read or written.
 pub struct BaselineStore<'a> {
     api: &'a Api,
-    resource: &'a Configuration,
+    resource: &'a DynamicConfig,
     /// `None` until the Secret exists.
     secret: Option<Value>,
     stored: Records,
@@ -90,17 +90,18 @@ impl<'a> BaselineStore<'a> {
     /// The request failed, or the Secret is corrupt or has a newer format.
     pub fn load(
         api: &'a Api,
-        resource: &'a Configuration,
+        resource: &'a DynamicConfig,
         position: &LogPosition,
     ) -> Result<(Self, Records), ApiError> {
         let mut store = Self { api, resource, secret: None, stored: Records::new(), writer: None };
-        let Some(secret) = api.get(Kind::Secret, &resource.metadata.namespace, &store.name())?
+        let Some(secret) =
+            api.get(Kind::Secret, &resource.metadata.namespace, &store.secret_name())?
         else {
-            return Ok((store, from_status(resource)));
+            return Ok((store, records_from_status(resource)));
         };
         let encoded = secret["data"][SECRET_KEY].as_str().unwrap_or_default();
-        let document = Document::decode(encoded).map_err(|error| {
-            let name = store.name();
+        let document = BaselineDocument::decode(encoded).map_err(|error| {
+            let name = store.secret_name();
             ApiError::other(format!(
                 "invalid baseline Secret {name}: {error}; delete it to start over"
             ))
@@ -120,7 +121,7 @@ impl<'a> BaselineStore<'a> {
         if *records == self.stored && self.writer == writer {
             return Ok(());
         }
-        let document = Document {
+        let document = BaselineDocument {
             version: FORMAT_VERSION,
             namespace: self.resource.spec.nacos_server.namespace.clone(),
             writer,
@@ -142,7 +143,7 @@ impl<'a> BaselineStore<'a> {
         Ok(())
     }
 
-    fn name(&self) -> String {
+    fn secret_name(&self) -> String {
         format!("{SECRET_PREFIX}{}", self.resource.metadata.uid)
     }
 
@@ -154,12 +155,12 @@ impl<'a> BaselineStore<'a> {
             "name": resource.name,
             "uid": resource.uid,
         });
-        let metadata = json!({"name": self.name(), "ownerReferences": [owner]});
+        let metadata = json!({"name": self.secret_name(), "ownerReferences": [owner]});
         json!({"apiVersion": "v1", "kind": "Secret", "type": SECRET_TYPE, "metadata": metadata})
     }
 }
 
-impl Document {
+impl BaselineDocument {
     fn encode(&self) -> io::Result<String> {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
         encoder.write_all(&serde_json::to_vec(self)?)?;
@@ -192,7 +193,7 @@ impl Document {
 
 /// Builds records from the resource's status, which lists keys that were synced by
 /// `nacos-controller` or by a nacre cluster that left no baseline.
-fn from_status(resource: &Configuration) -> Records {
+fn records_from_status(resource: &DynamicConfig) -> Records {
     if resource.status.nacos_server_status.namespace != resource.spec.nacos_server.namespace {
         return Records::new();
     }
@@ -222,7 +223,7 @@ mod tests {
 
     const CLUSTER: ClusterId = ClusterId(0xab);
 
-    fn fixture() -> Document {
+    fn fixture() -> BaselineDocument {
         serde_json::from_str(include_str!("baseline-v1.json")).unwrap()
     }
 
@@ -230,10 +231,10 @@ mod tests {
     fn format_version_1_is_stable() {
         let stored: Value = serde_json::from_str(include_str!("baseline-v1.json")).unwrap();
         assert_eq!(json!(fixture()), stored);
-        assert_eq!(Document::decode(&fixture().encode().unwrap()).unwrap(), fixture());
-        let newer = Document { version: 2, ..fixture() }.encode().unwrap();
-        assert!(Document::decode(&newer).unwrap_err().to_string().contains("version 2"));
-        assert!(Document::decode("YQ==").is_err());
+        assert_eq!(BaselineDocument::decode(&fixture().encode().unwrap()).unwrap(), fixture());
+        let newer = BaselineDocument { version: 2, ..fixture() }.encode().unwrap();
+        assert!(BaselineDocument::decode(&newer).unwrap_err().to_string().contains("version 2"));
+        assert!(BaselineDocument::decode("YQ==").is_err());
     }
 
     #[test]

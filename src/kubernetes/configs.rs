@@ -100,7 +100,7 @@ impl ConfigTracker {
 
 /// Builds a call that publishes `content`, or deletes the config if it is `None`, provided that the
 /// config still equals `current`.
-pub fn conditional_write(
+pub fn conditional_write_call(
     namespace: &str,
     id: &ConfigId,
     content: Option<String>,
@@ -120,7 +120,12 @@ pub fn conditional_write(
 }
 
 /// Builds a compare-and-swap publish, which fails if the config exists and differs from `current`.
-pub fn publish(namespace: &str, id: &ConfigId, content: String, current: Option<&Config>) -> Call {
+pub fn cas_publish_call(
+    namespace: &str,
+    id: &ConfigId,
+    content: String,
+    current: Option<&Config>,
+) -> Call {
     let mut request = update_request(namespace, id, content, current);
     // To require absence, use the MD5 of empty content, which matches no existing config.
     request.cas_md5 = Some(current.map_or_else(|| md5(""), stored_md5).into());
@@ -156,13 +161,13 @@ fn update_request(
 }
 
 /// Builds a call that saves a copy of a value before it is replaced in Kubernetes.
-pub fn back_up(namespace: &str, (group, data_id): &ConfigId, content: String) -> Call {
+pub fn backup_call(namespace: &str, (group, data_id): &ConfigId, content: String) -> Call {
     let id = (format!("{BACKUP_PREFIX}{group}"), data_id.clone());
     let request = publish_request(namespace, &id, content);
     Call::Config(message::config::Call::Publish { request, source: write_source() })
 }
 
-pub fn remove(namespace: &str, (group, data_id): &ConfigId) -> Call {
+pub fn remove_call(namespace: &str, (group, data_id): &ConfigId) -> Call {
     let [data_id, group, tenant] =
         [data_id.as_str(), group, namespace].map(|part| Some(owned_text(part)));
     let request = Box::new(ConfigRemoveRequest { data_id, group, tenant, tag: None });

@@ -1,6 +1,6 @@
 //! `DynamicConfiguration` of `nacos-controller`: validation, and the objects that it covers.
 
-use super::objects::{Configuration, Kind};
+use super::objects::{DynamicConfig, Kind};
 use nacre_shards::config::md5::Md5;
 use serde::{Deserialize, Serialize};
 
@@ -41,9 +41,9 @@ pub fn mirrored_object(group: &str) -> Option<(Kind, &str)> {
     }
 }
 
-impl Configuration {
+impl DynamicConfig {
     /// The error is the message for the resource's status.
-    pub fn check(&self, namespace: &str) -> Result<(), String> {
+    pub fn validate(&self, namespace: &str) -> Result<(), String> {
         if let Some(error) = &self.parse_error {
             return Err(error.clone());
         }
@@ -91,7 +91,7 @@ impl Configuration {
     pub fn takes_precedence_over(&self, other: &Self) -> bool {
         let rank = |it: &Self| (it.spec.object_refs.is_empty(), it.metadata.name.clone());
         !self.metadata.is_terminating()
-            && self.check(&other.spec.nacos_server.namespace).is_ok()
+            && self.validate(&other.spec.nacos_server.namespace).is_ok()
             && rank(self) < rank(other)
     }
 }

@@ -22,7 +22,7 @@ use tokio::time::{sleep, timeout};
 /// The component name under which isolated panics are reported.
 pub const COMPONENT: &str = "kubernetes";
 
-pub struct Connection {
+pub struct ApiConnection {
     server: String,
     epoch: Epoch,
     clients: Mutex<ClientCache>,
@@ -30,7 +30,7 @@ pub struct Connection {
     not_before_ms: AtomicU64,
 }
 
-impl Connection {
+impl ApiConnection {
     pub fn new(access: ApiAccess, epoch: Epoch) -> Self {
         let server = access.server.clone();
         let clients = Mutex::new(ClientCache::new(access, epoch));
@@ -38,7 +38,7 @@ impl Connection {
     }
 
     pub async fn fetch(&self, request: Request<Body>) -> Result<Bytes, ApiError> {
-        let fetch = |client| async move { self.read(self.send(client, request).await?).await };
+        let fetch = |client| async move { self.read_body(self.send(client, request).await?).await };
         self.with_client(REQUEST_TIMEOUT, fetch).await
     }
 
@@ -83,10 +83,10 @@ impl Connection {
         if let Some(seconds) = retry_after_seconds(&response) {
             self.not_before_ms.fetch_max(self.epoch.elapsed_ms() + seconds * 1_000, Relaxed);
         }
-        Err(ApiError::from_response(status.as_u16(), &self.read(response.into_body()).await?))
+        Err(ApiError::from_response(status.as_u16(), &self.read_body(response.into_body()).await?))
     }
 
-    async fn read(&self, body: Body) -> Result<Bytes, ApiError> {
+    async fn read_body(&self, body: Body) -> Result<Bytes, ApiError> {
         let collected = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
         collected
             .map(|body| body.to_bytes())

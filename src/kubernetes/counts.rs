@@ -1,6 +1,6 @@
 //! Counters for the metrics.
 
-use super::problems::Problems;
+use super::problems::ProblemTracker;
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
 
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub struct SyncCounters {
     /// Services that failed to reconcile, and are retried.
     pub not_imported: SharedCounter,
     pub not_exported: SharedCounter,
-    pub problems: Problems,
+    pub problems: ProblemTracker,
 }
 
 impl Default for SyncCounters {
@@ -37,7 +37,7 @@ impl Default for SyncCounters {
             exported: syncs("kubernetes", "done"),
             not_imported: syncs("here", "refused"),
             not_exported: syncs("kubernetes", "refused"),
-            problems: Problems::default(),
+            problems: ProblemTracker::default(),
         }
     }
 }

@@ -55,7 +55,8 @@ impl ClientCache {
     }
 
     async fn reload(&mut self) -> Result<Client, ApiError> {
-        let mut config = self.access.load().map_err(|error| ApiError::other(error.to_string()))?;
+        let mut config =
+            self.access.load_config().map_err(|error| ApiError::other(error.to_string()))?;
         self.inline_credentials(&mut config.auth_info).await?;
         if config.cluster_url.scheme_str() != Some("https") {
             config.auth_info.token = None;

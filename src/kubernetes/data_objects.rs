@@ -105,7 +105,7 @@ impl DataObject {
     }
 
     /// Sets a key, or removes it if `content` is `None`. A key in `binaryData` stays in that field.
-    pub fn set(&mut self, key: &str, content: Option<&str>) {
+    pub fn set_key(&mut self, key: &str, content: Option<&str>) {
         let is_binary = self.data.as_ref().is_some_and(|data| data.binary_data.contains_key(key));
         let field = &mut self.manifest[if is_binary { "binaryData" } else { "data" }];
         match content {

@@ -68,7 +68,7 @@ mod tests {
     use std::ops::Range;
 
     /// Returns how many of the deletions are permitted.
-    fn delete(guard: &mut DeletionGuard, numbers: Range<usize>, now_ms: u64) -> usize {
+    fn request_deletions(guard: &mut DeletionGuard, numbers: Range<usize>, now_ms: u64) -> usize {
         let deletions: BTreeSet<_> = numbers.map(|number| number.to_string()).collect();
         let mut batch = deletions.iter().cloned().collect();
         guard.filter(&mut batch, &deletions, false, now_ms);
@@ -78,12 +78,12 @@ mod tests {
     #[test]
     fn deletions_beyond_the_limit_wait_for_confirmation() {
         let mut guard = DeletionGuard::default();
-        assert_eq!(delete(&mut guard, 0..DELETIONS_MAX, 0), DELETIONS_MAX);
-        assert_eq!(delete(&mut guard, 0..1, 1), 1, "a retry");
-        assert_eq!(delete(&mut guard, 100..102, 1), 0);
-        assert_eq!(delete(&mut guard, 100..103, WINDOW_MS), 0, "still paused");
+        assert_eq!(request_deletions(&mut guard, 0..DELETIONS_MAX, 0), DELETIONS_MAX);
+        assert_eq!(request_deletions(&mut guard, 0..1, 1), 1, "a retry");
+        assert_eq!(request_deletions(&mut guard, 100..102, 1), 0);
+        assert_eq!(request_deletions(&mut guard, 100..103, WINDOW_MS), 0, "still paused");
         assert_eq!(guard.confirm().len(), 3);
-        assert_eq!(delete(&mut guard, 100..104, WINDOW_MS), 4);
+        assert_eq!(request_deletions(&mut guard, 100..104, WINDOW_MS), 4);
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! `ServiceDiscovery` of `nacos-controller`: which services it publishes, and its status.
 
-use super::objects::{Discovery, DiscoveryStatus, ServiceStatus};
+use super::objects::{DiscoveryStatus, ServiceDiscovery, ServiceStatus};
 use std::collections::BTreeMap;
 
 /// The finalizer that `nacos-controller` adds. It is removed after the cleanup.
 pub const FINALIZER: &str = "nacos.io/sd-finalizer";
 
-impl Discovery {
+impl ServiceDiscovery {
     /// Returns the reason why the resource is invalid, if it is. `namespace` is the nacre namespace
     /// that its Kubernetes namespace maps to.
     pub fn validation_error(&self, namespace: Option<&str>) -> Option<String> {
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn discovery_publishes_only_into_its_mapped_namespace() {
-        let mut discovery = Discovery::default();
+        let mut discovery = ServiceDiscovery::default();
         discovery.spec.nacos_server.namespace = "prod".to_owned();
         assert!(discovery.selects("a", Some("prod")), "all");
         assert!(!discovery.selects("a", Some("test")));
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn timestamps_change_only_with_the_status() {
-        let mut discovery = Discovery::default();
+        let mut discovery = ServiceDiscovery::default();
         let status = |ready| ServiceStatus {
             service_name: "a".to_owned(),
             group_name: "g".to_owned(),

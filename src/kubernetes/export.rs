@@ -1,7 +1,7 @@
 //! Maps a nacre service to Kubernetes objects: a headless `Service`, and slices with its instances.
 //! The rules are in `docs/kubernetes.md`.
 
-use super::objects::{Endpoint, Metadata, SERVICE_NAME_LABEL, Service, Slice};
+use super::objects::{Endpoint, EndpointSlice, Metadata, SERVICE_NAME_LABEL, Service};
 use super::publication::{DISCOVERY_MARK, OWNER_LABEL, SETTINGS_MARK};
 use nacre_proto::client::Instance;
 use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
@@ -58,7 +58,7 @@ pub fn is_imported(instance: &Instance) -> bool {
 
 /// Builds the Kubernetes objects for these instances. Skips imported instances, and invalid
 /// addresses, for which Kubernetes would reject the whole slice.
-pub fn build(key: &ServiceKey, name: &str, instances: &[Instance]) -> ServiceExport {
+pub fn build_export(key: &ServiceKey, name: &str, instances: &[Instance]) -> ServiceExport {
     let mut groups: BTreeMap<(bool, u16), BTreeMap<IpAddr, String>> = BTreeMap::new();
     for instance in instances.iter().filter(|it| it.healthy && it.enabled && it.weight > 0.0) {
         let metadata = |key: &str| instance.metadata.as_ref().and_then(|all| all.get(key).cloned());
@@ -114,7 +114,7 @@ impl ServiceExport {
         self.port.is_none_or(|port| ports == [i64::from(port)]) && source == Some(&self.source)
     }
 
-    pub fn service(&self, (namespace, name): (&str, &str), owner: &str) -> Value {
+    pub fn manifest(&self, (namespace, name): (&str, &str), owner: &str) -> Value {
         json!({
             "apiVersion": "v1",
             "kind": "Service",
@@ -124,27 +124,27 @@ impl ServiceExport {
                 "labels": {OWNER_LABEL: owner},
                 "annotations": {SERVICE_ANNOTATION: self.source},
             },
-            "spec": {"clusterIP": "None", "ports": self.ports()},
+            "spec": {"clusterIP": "None", "ports": self.ports_json()},
         })
     }
 
     /// Updates an existing Service. Fields that others have added are kept.
     pub fn update_service(&self, mut service: Value) -> Value {
         if self.port.is_some() {
-            service["spec"]["ports"] = self.ports();
+            service["spec"]["ports"] = self.ports_json();
         }
         service["metadata"]["annotations"][SERVICE_ANNOTATION] = json!(self.source);
         service
     }
 
-    fn ports(&self) -> Value {
+    fn ports_json(&self) -> Value {
         let port = |port| json!({"name": "", "port": port, "protocol": "TCP"});
         self.port.into_iter().map(port).collect()
     }
 }
 
 impl ExportedSlice {
-    pub fn matches(&self, slice: &Slice) -> bool {
+    pub fn matches(&self, slice: &EndpointSlice) -> bool {
         let ports: Vec<_> = slice.ports.iter().map(|port| port.port).collect();
         let is_same = |(desired, existing): (&(IpAddr, String), &Endpoint)| {
             existing.addresses == [desired.0.to_string()]
@@ -240,23 +240,25 @@ mod tests {
                 .map(|ip| instance(ip, 80, &[])),
         );
         let key = ServiceKey::new("n", DEFAULT_GROUP, "a").unwrap();
-        let export = build(&key, "a", &all);
+        let export = build_export(&key, "a", &all);
         let sizes: Vec<_> =
             export.slices.iter().map(|(name, it)| (&**name, it.endpoints.len())).collect();
         assert_eq!(sizes, [("a-v4-80-0", 2), ("a-v4-90-0", 1), ("a-v6-80-0", 1)]);
         assert_eq!((export.port, &*export.source), (Some(80), "n/DEFAULT_GROUP/a"));
         // The written objects match the desired state when read back.
-        let service = export.service(("shop", "a"), "me");
+        let service = export.manifest(("shop", "a"), "me");
         let Object::Service(service) = Kind::Service.parse(&service).unwrap() else { panic!() };
         assert!(export.matches(&service));
         for (name, slice) in &export.slices {
             let object = slice.manifest(&service, name, "me");
-            let Object::Slice(read) = Kind::Slice.parse(&object).unwrap() else { panic!() };
+            let Object::EndpointSlice(read) = Kind::EndpointSlice.parse(&object).unwrap() else {
+                panic!()
+            };
             assert!(slice.matches(&read), "{object}");
         }
         let many: Vec<_> = (0..1_001)
             .map(|it| instance(&format!("10.1.{}.{}", it / 250, it % 250), 80, &[]))
             .collect();
-        assert_eq!(super::build(&key, "a", &many).slices.len(), 2);
+        assert_eq!(super::build_export(&key, "a", &many).slices.len(), 2);
     }
 }

@@ -9,15 +9,15 @@ use super::connection::COMPONENT;
 use super::counts::SyncCounters;
 use super::deletion_guard::DeletionGuard;
 use super::export::{self, SERVICE_ANNOTATION, ServiceExport};
-use super::informer_cache::{InformerCache, Scope};
+use super::informer_cache::{InformerCache, WatchScope};
 use super::leader_term::LeaderTerm;
 use super::limits::{
     BATCH_SERVICES_MAX, EVENTS_MAX, IDLE_TIMEOUT, SCAN_INTERVAL, SCAN_SHARE, backoff_ms,
 };
 use super::objects::{Kind, Metadata, Service};
-use super::problems::{Job, Problem};
+use super::problems::{Problem, SyncJob};
 use super::publication;
-use super::shard_calls::{ShardCalls, Stopped};
+use super::shard_calls::{ShardCaller, Stopped};
 use super::watch_event::WatchEvent;
 use nacre_proto::client::{Instance, ServiceInfo};
 use nacre_runtime::clock::Epoch;
@@ -48,26 +48,26 @@ pub struct Exporter {
     /// If set, the services of private MCP servers are omitted: any pod can resolve a Service.
     pub tables: Option<Arc<Tables>>,
     pub cores: u16,
-    pub shards: ShardCalls,
+    pub shards: ShardCaller,
     pub epoch: Epoch,
     pub redo: ReregistrationPeriod,
     pub term: Arc<LeaderTerm>,
     pub counts: Arc<SyncCounters>,
-    pub scopes: Vec<Scope>,
+    pub scopes: Vec<WatchScope>,
     pub cache: InformerCache,
-    pub local: LocalState,
+    pub local: ExportState,
 }
 
 /// The state of nacre's services in one leader term.
 #[derive(Debug, Default)]
-pub struct LocalState {
+pub struct ExportState {
     revisions: BTreeMap<ServiceKey, u64>,
     next_scan_ms: Option<u64>,
     /// The services that map to each Kubernetes `namespace/name`.
     by_name: BTreeMap<String, BTreeSet<ServiceKey>>,
     /// Kubernetes names whose endpoints may be removed, because this node has seen all those
     /// endpoints registered in nacre, or the re-registration period is over.
-    complete: BTreeSet<String>,
+    fully_registered: BTreeSet<String>,
     /// True once nacre's services have been listed. Until then, all of them would appear deleted.
     is_listed: bool,
     /// Kubernetes names that are currently reported as failing.
@@ -116,8 +116,8 @@ impl Exporter {
 
     fn handle_event(&mut self, event: WatchEvent) {
         if self.cache.apply(event, &self.term, &self.scopes) {
-            let complete = std::mem::take(&mut self.local.complete);
-            self.local = LocalState { complete, ..LocalState::default() };
+            let complete = std::mem::take(&mut self.local.fully_registered);
+            self.local = ExportState { fully_registered: complete, ..ExportState::default() };
         }
     }
 
@@ -135,7 +135,7 @@ impl Exporter {
     fn reconcile_due(&mut self) -> Result<(), Stopped> {
         let now_ms = self.epoch.elapsed_ms();
         if self.local.next_scan_ms.is_none_or(|at_ms| at_ms <= now_ms) {
-            self.scan()?;
+            self.scan_services()?;
             let took_ms = self.epoch.elapsed_ms() - now_ms;
             let pause_ms = SCAN_INTERVAL.as_millis() as u64;
             self.local.next_scan_ms = Some(now_ms + pause_ms.max(took_ms * SCAN_SHARE));
@@ -151,7 +151,7 @@ impl Exporter {
             }
             let result = isolate(COMPONENT, || self.reconcile(&api, &object));
             let result = result.unwrap_or_else(|panicked| Err(ApiError::from(panicked).into()));
-            match result.and_then(|()| self.check_unique(&object)) {
+            match result.and_then(|()| self.check_name_collision(&object)) {
                 Ok(()) => {
                     self.counts.exported.inc();
                     self.cache.failures.remove(&object);
@@ -164,13 +164,13 @@ impl Exporter {
         }
         let failing = self.local.failing.iter().map(|key| Problem::error(Kind::Service, key));
         let problems = failing.chain(self.local.deletions.problems());
-        self.counts.problems.report(Job::Publish, self.cache.term(), problems);
+        self.counts.problems.report(SyncJob::Publish, self.cache.term(), problems);
         Ok(())
     }
 
     /// Dequeues the names that are due for reconciliation, except paused deletions.
     fn next_batch(&mut self, now_ms: u64) -> Vec<String> {
-        if self.counts.problems.take_confirmation(Job::Publish) {
+        if self.counts.problems.take_confirmation(SyncJob::Publish) {
             self.cache.due.extend(self.local.deletions.confirm().into_iter().map(|it| (it, 0)));
         }
         let mut batch = self.cache.take_due(now_ms, BATCH_SERVICES_MAX);
@@ -184,8 +184,9 @@ impl Exporter {
         let published = || objects.list(Kind::Service, None).map(|it| it.metadata().key());
         let is_source_empty = !deletions.is_empty()
             && published().nth(1).is_some()
-            && published()
-                .all(|it| self.published_key(&it).is_none() && !self.local.complete.contains(&it));
+            && published().all(|it| {
+                self.published_key(&it).is_none() && !self.local.fully_registered.contains(&it)
+            });
         let paused = self.local.deletions.filter(&mut batch, &deletions, is_source_empty, now_ms);
         if paused > 0 {
             tracing::warn!(
@@ -208,7 +209,7 @@ impl Exporter {
         self.cache.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(failures));
     }
 
-    fn scan(&mut self) -> Result<(), Stopped> {
+    fn scan_services(&mut self) -> Result<(), Stopped> {
         let Some(current) = self.service_revisions()? else { return Ok(()) };
         let previous = std::mem::take(&mut self.local.revisions);
         let has_changed =
@@ -263,7 +264,7 @@ impl Exporter {
         Ok(Some(found))
     }
 
-    fn instances(&self, key: &ServiceKey) -> Result<Vec<Instance>, ExportError> {
+    fn healthy_instances(&self, key: &ServiceKey) -> Result<Vec<Instance>, ExportError> {
         let [namespace, group, service] =
             [key.namespace(), key.group(), key.service()].map(str::to_owned);
         let name = RawName { namespace, group, service };
@@ -293,7 +294,7 @@ impl Exporter {
     }
 
     /// Fails if services are left unpublished because another service maps to the same name.
-    fn check_unique(&self, object: &str) -> Result<(), ExportError> {
+    fn check_name_collision(&self, object: &str) -> Result<(), ExportError> {
         let chosen = self.published_key(object);
         let all = self.local.by_name.get(object).into_iter().flatten();
         let others = all.filter(|key| Some(*key) != chosen.as_ref());
@@ -314,9 +315,9 @@ impl Exporter {
 
     fn reconcile(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
         let (namespace, name) = object.split_once('/').unwrap_or_default();
-        let Some(key) = self.published_key(object) else { return self.delete(api, object) };
-        let instances = self.instances(&key)?;
-        let export = export::build(&key, name, &instances);
+        let Some(key) = self.published_key(object) else { return self.unpublish(api, object) };
+        let instances = self.healthy_instances(&key)?;
+        let export = export::build_export(&key, name, &instances);
         // Create a Service only if it has an endpoint. Otherwise the empty nacre service left over
         // from an import would recreate the deleted Service.
         if export.slices.is_empty()
@@ -350,10 +351,10 @@ impl Exporter {
             }
             let mut slice = desired.manifest(&service, slice_name, &self.owner);
             match current {
-                None => api.create(Kind::Slice, namespace, &slice)?,
+                None => api.create(Kind::EndpointSlice, namespace, &slice)?,
                 Some(current) => {
                     export::merge_existing_metadata(&mut slice, &current.metadata);
-                    api.replace(Kind::Slice, namespace, &slice)?
+                    api.replace(Kind::EndpointSlice, namespace, &slice)?
                 }
             };
             let endpoints = desired.endpoints.len();
@@ -361,12 +362,12 @@ impl Exporter {
         }
         for (_, slice) in existing.iter().filter(|(name, _)| !export.slices.contains_key(*name)) {
             match may_shrink {
-                true => delete(api, Kind::Slice, &slice.metadata)?,
+                true => delete_and_log(api, Kind::EndpointSlice, &slice.metadata)?,
                 false => is_waiting = true,
             }
         }
         if is_waiting {
-            self.requeue_after_redo_window(object);
+            self.requeue_after_reregistration(object);
         }
         Ok(())
     }
@@ -382,12 +383,12 @@ impl Exporter {
         let mut existing =
             slices.flat_map(|slice| &slice.endpoints).flat_map(|endpoint| &endpoint.addresses);
         if self.redo.is_over() || existing.all(has) {
-            self.local.complete.insert(object.to_owned());
+            self.local.fully_registered.insert(object.to_owned());
         }
-        self.local.complete.contains(object)
+        self.local.fully_registered.contains(object)
     }
 
-    fn requeue_after_redo_window(&mut self, object: &str) {
+    fn requeue_after_reregistration(&mut self, object: &str) {
         let at_ms = self.epoch.elapsed_ms() + self.redo.remaining().as_millis() as u64 + 1;
         self.cache.due.entry(object.to_owned()).or_insert(at_ms);
     }
@@ -405,7 +406,7 @@ impl Exporter {
             return Ok(Some(service.clone()));
         }
         let written = match api.get(Kind::Service, namespace, name)? {
-            None => api.create(Kind::Service, namespace, &export.service(id, &self.owner))?,
+            None => api.create(Kind::Service, namespace, &export.manifest(id, &self.owner))?,
             Some(existing) => {
                 if !Service::deserialize(&existing).is_ok_and(|service| self.is_owned(&service)) {
                     return Ok(None);
@@ -420,33 +421,33 @@ impl Exporter {
 
     fn delete_slices(&self, api: &Api, object: &str) -> Result<(), ApiError> {
         let mut slices = self.cache.objects.slices(object);
-        slices.try_for_each(|slice| delete(api, Kind::Slice, &slice.metadata))
+        slices.try_for_each(|slice| delete_and_log(api, Kind::EndpointSlice, &slice.metadata))
     }
 
     /// Whether a published Service may be deleted: not while its providers may still re-register.
     fn may_delete(&self, object: &str) -> bool {
-        self.redo.is_over() || self.local.complete.contains(object)
+        self.redo.is_over() || self.local.fully_registered.contains(object)
     }
 
     /// Deletes the Service and slices of a name that no nacre service maps to any more.
-    fn delete(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
+    fn unpublish(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
         if !self.may_delete(object) {
             if self.cache.objects.service(object).is_some() {
-                self.requeue_after_redo_window(object);
+                self.requeue_after_reregistration(object);
             }
             return Ok(());
         }
         self.delete_slices(api, object)?;
         match self.cache.objects.service(object).filter(|it| self.is_owned(it)) {
-            Some(service) => delete(api, Kind::Service, &service.metadata)?,
-            None => _ = self.local.complete.remove(object),
+            Some(service) => delete_and_log(api, Kind::Service, &service.metadata)?,
+            None => _ = self.local.fully_registered.remove(object),
         }
         self.local.by_name.remove(object);
         Ok(())
     }
 }
 
-fn delete(api: &Api, kind: Kind, metadata: &Metadata) -> Result<(), ApiError> {
+fn delete_and_log(api: &Api, kind: Kind, metadata: &Metadata) -> Result<(), ApiError> {
     api.delete(kind, metadata)?;
     tracing::info!(target: "nacre::kubernetes::exporter", kind = kind.name(), object = %metadata.key(), "deleted a published object");
     Ok(())

@@ -4,7 +4,7 @@
 use super::importer::call_error;
 use super::limits::HISTORY_ROWS_MAX;
 use super::plan::{Action, PlannedKey};
-use super::shard_calls::{ShardCalls, Stopped};
+use super::shard_calls::{ShardCaller, Stopped};
 use nacre_reconcile::{Conflict, Replica};
 use nacre_shards::durable::history::Operation;
 use nacre_shards::durable::query::{HistoryRow, StateQuery, StateReply};
@@ -14,10 +14,10 @@ use nacre_shards::message::result::CallResult;
 
 /// Turns a planned deletion into a conflict unless the history confirms it, and marks whether each
 /// value that is about to be replaced is in the history.
-pub fn verify(
+pub fn check_against_history(
     items: &mut [PlannedKey],
     namespace: &str,
-    shards: &ShardCalls,
+    shards: &ShardCaller,
 ) -> Result<(), Stopped> {
     let (mut queried, mut calls) = (Vec::new(), Vec::new());
     for item in items {
@@ -65,7 +65,7 @@ fn apply_history(item: &mut PlannedKey, rows: &[HistoryRow]) {
             && modified_ms.map_or(is_in_history, |modified_ms| row.at_ms >= modified_ms)
     });
     item.is_in_history = is_in_history;
-    if item.deletes_from().is_some() && !is_deleted {
+    if item.deletion_target().is_some() && !is_deleted {
         item.action = Action::Conflict(Conflict::RolledBack(Replica::Local));
     }
 }

@@ -4,15 +4,15 @@ use super::api::Api;
 use super::api_error::ApiError;
 use super::counts::SyncCounters;
 use super::deletion_guard::DeletionGuard;
-use super::informer_cache::{InformerCache, Scope};
+use super::informer_cache::{InformerCache, WatchScope};
 use super::leader_term::LeaderTerm;
 use super::limits::{
     BATCH_SERVICES_MAX, DRIFT_CHECK_MS, EVENTS_MAX, IDLE_TIMEOUT, STEPS_MAX, backoff_ms,
 };
-use super::objects::{Discovery, Kind, Metadata, Service};
-use super::problems::{Job, Problem};
-use super::publication::{self, ImportMarker, ImportRules, Publication};
-use super::shard_calls::{ShardCalls, Stopped};
+use super::objects::{Kind, Metadata, Service, ServiceDiscovery};
+use super::problems::{Problem, SyncJob};
+use super::publication::{self, DesiredService, ImportMarker, ImportRules};
+use super::shard_calls::{ShardCaller, Stopped};
 use super::steps::{self, EPHEMERAL_CONFLICT, Step};
 use super::watch_event::WatchEvent;
 use nacre_proto::code::Code;
@@ -31,11 +31,11 @@ use std::time::Duration;
 pub struct Importer {
     pub rules: ImportRules,
     pub tables: Arc<Tables>,
-    pub shards: ShardCalls,
+    pub shards: ShardCaller,
     pub epoch: Epoch,
     pub term: Arc<LeaderTerm>,
     pub counts: Arc<SyncCounters>,
-    pub scopes: Vec<Scope>,
+    pub scopes: Vec<WatchScope>,
     pub cache: InformerCache,
     /// The nacre services that have, or may have, instances of each Kubernetes Service.
     pub imported: BTreeMap<String, BTreeSet<ServiceKey>>,
@@ -53,7 +53,7 @@ pub struct Importer {
 pub struct DiscoveryState {
     pub api: Api,
     /// The time of the next status update, if one is scheduled.
-    pub report_ms: Option<u64>,
+    pub status_update_ms: Option<u64>,
     /// The errors of the last status update, by resource. `failures` counts consecutive failed
     /// updates.
     pub errors: BTreeMap<String, ApiError>,
@@ -77,7 +77,7 @@ impl Importer {
                 if self.reconcile_due().is_err() {
                     return;
                 }
-                self.report_if_due();
+                self.update_statuses_if_due();
                 self.report_problems();
             }
         }
@@ -88,21 +88,21 @@ impl Importer {
     }
 
     fn wait_timeout(&self) -> Duration {
-        let report_ms = self.discovery.as_ref().and_then(|discovered| discovered.report_ms);
+        let report_ms = self.discovery.as_ref().and_then(|discovered| discovered.status_update_ms);
         let now_ms = self.epoch.elapsed_ms();
         let next = [self.cache.next_due_ms(), report_ms, Some(now_ms + DRIFT_CHECK_MS)];
         let next = next.into_iter().flatten().min().filter(|_| self.is_active());
         next.map_or(IDLE_TIMEOUT, |at_ms| Duration::from_millis(at_ms.saturating_sub(now_ms)))
     }
 
-    fn queue_report(&mut self) {
+    fn queue_status_update(&mut self) {
         if let Some(discovered) = &mut self.discovery {
-            discovered.report_ms = Some(0);
+            discovered.status_update_ms = Some(0);
         }
     }
 
     fn handle_event(&mut self, event: WatchEvent) {
-        self.queue_report();
+        self.queue_status_update();
         if self.cache.apply(event, &self.term, &self.scopes) {
             (self.deletions, self.has_synced) = (DeletionGuard::default(), false);
             self.load_imported_services();
@@ -126,8 +126,8 @@ impl Importer {
         }
     }
 
-    fn job(&self) -> Job {
-        if self.discovery.is_some() { Job::Discovery } else { Job::Import }
+    fn job(&self) -> SyncJob {
+        if self.discovery.is_some() { SyncJob::Discovery } else { SyncJob::Import }
     }
 
     fn report_problems(&self) {
@@ -217,7 +217,7 @@ impl Importer {
             if pending.is_empty() {
                 return Ok(());
             }
-            pending = self.step(pending)?;
+            pending = self.run_steps(pending)?;
         }
         // Services that are still pending are being modified concurrently by another client.
         pending
@@ -227,14 +227,14 @@ impl Importer {
     }
 
     /// Runs one reconciliation step per service. Returns the services that may need another.
-    fn step(&mut self, pending: Vec<String>) -> Result<Vec<String>, Stopped> {
+    fn run_steps(&mut self, pending: Vec<String>) -> Result<Vec<String>, Stopped> {
         let (mut calls, mut in_flight) = (Vec::new(), Vec::new());
         for object in pending {
             match self.next_step(&object) {
                 Step::Done => {
                     self.counts.imported.inc();
                     if self.cache.failures.remove(&object).is_some() {
-                        self.queue_report();
+                        self.queue_status_update();
                     }
                     self.deletions.forget(&object);
                     self.has_synced = true;
@@ -267,7 +267,7 @@ impl Importer {
 
     /// The next step for a Kubernetes Service, which may have been deleted.
     fn next_step(&mut self, object: &str) -> Step {
-        let desired = self.publication(object);
+        let desired = self.desired_service(object);
         let desired_key = desired.as_ref().and_then(steps::service_key);
         let keys = self.imported.remove(object).unwrap_or_default();
         let mark = ImportMarker { key: self.rules.mark, source: object };
@@ -301,14 +301,14 @@ impl Importer {
         let service = objects.service(object)?;
         let Metadata { namespace, name, .. } = &service.metadata;
         let mapped = self.rules.namespaces.get(namespace);
-        let selects = |discovery: &Discovery| {
+        let selects = |discovery: &ServiceDiscovery| {
             discovery.metadata.namespace == *namespace && discovery.selects(name, mapped)
         };
         (self.discovery.is_none() || objects.discoveries().any(selects)).then_some(service)
     }
 
-    fn publication(&self, object: &str) -> Option<Publication> {
-        publication::build(
+    fn desired_service(&self, object: &str) -> Option<DesiredService> {
+        publication::build_desired_service(
             self.selected_service(object)?,
             self.cache.objects.slices(object),
             &self.rules,
@@ -319,7 +319,7 @@ impl Importer {
         self.counts.not_imported.inc();
         let (failures, is_new) = self.cache.record_failure(&object, reason);
         if is_new {
-            self.queue_report();
+            self.queue_status_update();
             tracing::warn!(target: "nacre::kubernetes::importer", service = %object, error = %reason, "failed to import a Kubernetes service");
         }
         self.cache.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(failures));

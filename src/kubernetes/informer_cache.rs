@@ -3,11 +3,11 @@
 use super::leader_term::LeaderTerm;
 use super::object_cache::ObjectCache;
 use super::objects::Kind;
-use super::watch_event::{Change, WatchEvent};
+use super::watch_event::{ObjectChange, WatchEvent};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The resource kind and the namespace, or all namespaces, that a watch covers.
-pub type Scope = (Kind, Option<String>);
+pub type WatchScope = (Kind, Option<String>);
 
 #[derive(Debug, Default)]
 pub struct InformerCache {
@@ -39,7 +39,7 @@ impl InformerCache {
     }
 
     /// Applies a watch event and queues the affected objects. True if it starts a new leader term.
-    pub fn apply(&mut self, event: WatchEvent, leader: &LeaderTerm, scopes: &[Scope]) -> bool {
+    pub fn apply(&mut self, event: WatchEvent, leader: &LeaderTerm, scopes: &[WatchScope]) -> bool {
         // Apply events even while inactive: a leader can lose and regain its quorum in one term
         // without restarting its watches, which do not resend events.
         if event.term < leader.current().max(self.term) {
@@ -52,14 +52,14 @@ impl InformerCache {
         }
         let mut touched = BTreeSet::new();
         match event.change {
-            Change::Listed { scope, objects } => {
+            ObjectChange::Listed { scope, objects } => {
                 let (kind, namespace) = &scopes[scope];
-                self.objects.replace((*kind, namespace.as_deref()), objects, &mut touched);
+                self.objects.replace_scope((*kind, namespace.as_deref()), objects, &mut touched);
                 self.unlisted.remove(&scope);
                 touched.append(&mut self.deferred);
             }
-            Change::Applied(object) => self.objects.put(object, &mut touched),
-            Change::Deleted(object) => {
+            ObjectChange::Applied(object) => self.objects.put(object, &mut touched),
+            ObjectChange::Deleted(object) => {
                 self.objects.remove(object.kind(), &object.metadata().key(), &mut touched);
             }
         }
@@ -97,14 +97,14 @@ mod tests {
     use super::*;
 
     fn list_event(term: u64, scope: usize) -> WatchEvent {
-        WatchEvent { term, change: Change::Listed { scope, objects: Vec::new() } }
+        WatchEvent { term, change: ObjectChange::Listed { scope, objects: Vec::new() } }
     }
 
     #[test]
     fn namespace_is_reconciled_only_after_it_is_listed_in_this_term() {
         let (mut cache, leader) = (InformerCache::default(), LeaderTerm::default());
         let scopes = ["a", "b"].map(|name| (Kind::Service, Some(name.to_owned())));
-        leader.set(Some(2));
+        leader.set_term(Some(2));
         assert!(!cache.apply(list_event(1, 1), &leader, &scopes), "an old term");
         assert!(cache.apply(list_event(2, 0), &leader, &scopes) && cache.is_active(&leader));
         cache.due.extend([("a/x".to_owned(), 0), ("b/x".to_owned(), 0)]);
@@ -112,7 +112,7 @@ mod tests {
         assert_eq!(cache.next_due_ms(), None);
         assert!(!cache.apply(list_event(2, 1), &leader, &scopes));
         assert_eq!(cache.take_due(0, 9), ["b/x"]);
-        leader.set(Some(3));
+        leader.set_term(Some(3));
         assert!(!cache.is_active(&leader));
         assert!(cache.apply(list_event(3, 1), &leader, &scopes) && !cache.is_listed("a"));
     }

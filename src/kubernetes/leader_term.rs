@@ -38,7 +38,7 @@ impl LeaderTerm {
         **self.position.load()
     }
 
-    pub fn set(&self, term: Option<u64>) {
+    pub fn set_term(&self, term: Option<u64>) {
         self.term.store(term.map_or(0, |term| term.max(1)), Ordering::Release);
     }
 

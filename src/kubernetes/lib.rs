@@ -95,7 +95,7 @@ pub struct ExportSettings {
 pub struct SyncContext {
     pub tables: Arc<Tables>,
     /// True if authentication is enabled, which hides private AI resources.
-    pub has_scopes: bool,
+    pub hides_private: bool,
     pub cores: u16,
     pub epoch: Epoch,
     pub redo: ReregistrationPeriod,
@@ -124,7 +124,7 @@ impl RaftCoreSync {
             // A leader without a quorum must stop syncing, because another leader may exist.
             let status = replica.group().map(|group| group.status());
             let Some(status) = status.filter(|status| status.leader == Some(status.node)) else {
-                return leader.set(None);
+                return leader.set_term(None);
             };
             let current = election.get().filter(|(term, _)| *term == status.term);
             let (term, applied_at_election) =
@@ -140,8 +140,9 @@ impl RaftCoreSync {
                 cluster_version,
             });
             // Until a new leader has applied its log, recent configs look deleted or reverted.
-            leader
-                .set((replica.tables.is_ready() && applied >= applied_at_election).then_some(term));
+            leader.set_term(
+                (replica.tables.is_ready() && applied >= applied_at_election).then_some(term),
+            );
         });
         for receiver in self.receivers {
             receiver.serve(shard_client.clone(), refresh_term.clone())?;

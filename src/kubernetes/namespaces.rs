@@ -90,7 +90,7 @@ impl NamespaceMap {
     }
 
     /// A single `None` stands for the whole cluster.
-    pub fn scopes(&self) -> Vec<Option<String>> {
+    pub fn watched_namespaces(&self) -> Vec<Option<String>> {
         match self.wildcard {
             Wildcard::None => self.explicit.keys().cloned().map(Some).collect(),
             _ => vec![None],
@@ -118,7 +118,7 @@ mod tests {
                 "{text}"
             );
         }
-        let scopes = |text| NamespaceMap::parse(text).unwrap().scopes();
+        let scopes = |text| NamespaceMap::parse(text).unwrap().watched_namespaces();
         assert_eq!(scopes("b=x,a"), [Some("a".to_owned()), Some("b".to_owned())]);
         assert_eq!(scopes("b=x,*"), [None]);
     }

@@ -1,6 +1,8 @@
 //! The cached objects of a Kubernetes cluster.
 
-use super::objects::{Configuration, Discovery, KeyValueObject, Kind, Object, Service, Slice};
+use super::objects::{
+    DynamicConfig, EndpointSlice, KeyValueObject, Kind, Object, Service, ServiceDiscovery,
+};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,31 +26,31 @@ impl ObjectCache {
         }
     }
 
-    pub fn slices(&self, service: &str) -> impl Iterator<Item = &Slice> {
+    pub fn slices(&self, service: &str) -> impl Iterator<Item = &EndpointSlice> {
         let keys = self.slices_by_service.get(service).into_iter().flatten();
-        keys.filter_map(|key| match self.get(Kind::Slice, key)? {
-            Object::Slice(slice) => Some(slice),
+        keys.filter_map(|key| match self.get(Kind::EndpointSlice, key)? {
+            Object::EndpointSlice(slice) => Some(slice),
             _ => None,
         })
     }
 
-    pub fn configuration(&self, key: &str) -> Option<&Configuration> {
-        match self.get(Kind::Configuration, key)? {
-            Object::Configuration(configuration) => Some(configuration),
+    pub fn configuration(&self, key: &str) -> Option<&DynamicConfig> {
+        match self.get(Kind::DynamicConfig, key)? {
+            Object::DynamicConfig(configuration) => Some(configuration),
             _ => None,
         }
     }
 
-    pub fn data(&self, kind: Kind, key: &str) -> Option<&KeyValueObject> {
+    pub fn key_value_object(&self, kind: Kind, key: &str) -> Option<&KeyValueObject> {
         match self.get(kind, key)? {
             Object::ConfigMap(data) | Object::Secret(data) => Some(data),
             _ => None,
         }
     }
 
-    pub fn discoveries(&self) -> impl Iterator<Item = &Discovery> {
-        self.list(Kind::Discovery, None).filter_map(|object| match object {
-            Object::Discovery(discovery) => Some(discovery),
+    pub fn discoveries(&self) -> impl Iterator<Item = &ServiceDiscovery> {
+        self.list(Kind::ServiceDiscovery, None).filter_map(|object| match object {
+            Object::ServiceDiscovery(discovery) => Some(discovery),
             _ => None,
         })
     }
@@ -66,24 +68,24 @@ impl ObjectCache {
         from.take_while(move |(key, _)| is_within(key)).map(|(_, object)| object)
     }
 
-    pub fn put(&mut self, object: Object, touched: &mut BTreeSet<String>) {
+    pub fn put(&mut self, object: Object, affected: &mut BTreeSet<String>) {
         let (kind, key) = (object.kind(), object.metadata().key());
         if self.get(kind, &key) == Some(&object) {
             return;
         }
-        self.remove(kind, &key, touched);
-        if let Object::Slice(slice) = &object
+        self.remove(kind, &key, affected);
+        if let Object::EndpointSlice(slice) = &object
             && let Some(service) = slice.service_key()
         {
             self.slices_by_service.entry(service).or_default().insert(key.clone());
         }
-        self.mark_affected(&object, touched);
+        self.mark_affected(&object, affected);
         self.objects.insert((kind, key), object);
     }
 
-    pub fn remove(&mut self, kind: Kind, key: &str, touched: &mut BTreeSet<String>) {
+    pub fn remove(&mut self, kind: Kind, key: &str, affected: &mut BTreeSet<String>) {
         let Some(object) = self.objects.remove(&(kind, key.to_owned())) else { return };
-        if let Object::Slice(slice) = &object
+        if let Object::EndpointSlice(slice) = &object
             && let Some(service) = slice.service_key()
             && let Entry::Occupied(mut entry) = self.slices_by_service.entry(service)
         {
@@ -92,40 +94,42 @@ impl ObjectCache {
                 entry.remove();
             }
         }
-        self.mark_affected(&object, touched);
+        self.mark_affected(&object, affected);
     }
 
     /// Adds the Services or `DynamicConfiguration`s that depend on `object` to `affected`.
-    fn mark_affected(&self, object: &Object, touched: &mut BTreeSet<String>) {
+    fn mark_affected(&self, object: &Object, affected: &mut BTreeSet<String>) {
         let metadata = object.metadata();
         let all_of = |kind| {
             let all = self.list(kind, Some(&metadata.namespace));
             all.map(|object| object.metadata().key())
         };
         match object {
-            Object::Service(_) => _ = touched.insert(metadata.key()),
+            Object::Service(_) => _ = affected.insert(metadata.key()),
             // A resource's scope affects which objects the namespace's other resources may sync.
-            Object::Configuration(_) => {
-                touched.extend(all_of(Kind::Configuration).chain([metadata.key()]));
+            Object::DynamicConfig(_) => {
+                affected.extend(all_of(Kind::DynamicConfig).chain([metadata.key()]));
             }
-            Object::Slice(slice) => touched.extend(slice.service_key()),
-            Object::Discovery(_) => touched.extend(all_of(Kind::Service)),
-            Object::ConfigMap(_) | Object::Secret(_) => touched.extend(all_of(Kind::Configuration)),
+            Object::EndpointSlice(slice) => affected.extend(slice.service_key()),
+            Object::ServiceDiscovery(_) => affected.extend(all_of(Kind::Service)),
+            Object::ConfigMap(_) | Object::Secret(_) => {
+                affected.extend(all_of(Kind::DynamicConfig))
+            }
         }
     }
 
     /// Replaces all objects of a kind in `scope`: one namespace, or all if `None`.
-    pub fn replace(
+    pub fn replace_scope(
         &mut self,
         (kind, scope): (Kind, Option<&str>),
         objects: Vec<Object>,
-        touched: &mut BTreeSet<String>,
+        affected: &mut BTreeSet<String>,
     ) {
         let listed: BTreeSet<_> = objects.iter().map(|object| object.metadata().key()).collect();
         let cached = self.list(kind, scope).map(|object| object.metadata().key());
         let removed: Vec<String> = cached.filter(|key| !listed.contains(key)).collect();
-        objects.into_iter().for_each(|object| self.put(object, touched));
-        removed.iter().for_each(|key| self.remove(kind, key, touched));
+        objects.into_iter().for_each(|object| self.put(object, affected));
+        removed.iter().for_each(|key| self.remove(kind, key, affected));
     }
 }
 
@@ -141,16 +145,17 @@ mod tests {
     }
 
     fn slice(name: &str, service: &str, address: &str) -> Object {
-        let mut slice = Slice { address_type: address.to_owned(), ..Slice::default() };
+        let mut slice =
+            EndpointSlice { address_type: address.to_owned(), ..EndpointSlice::default() };
         (slice.metadata.namespace, slice.metadata.name) = ("n".into(), name.into());
         slice.metadata.labels.insert(SERVICE_NAME_LABEL.to_owned(), service.to_owned());
-        Object::Slice(slice)
+        Object::EndpointSlice(slice)
     }
 
     fn affected_keys(change: impl FnOnce(&mut BTreeSet<String>)) -> Vec<String> {
-        let mut touched = BTreeSet::new();
-        change(&mut touched);
-        touched.into_iter().collect()
+        let mut affected = BTreeSet::new();
+        change(&mut affected);
+        affected.into_iter().collect()
     }
 
     #[test]
@@ -162,7 +167,7 @@ mod tests {
         assert_eq!(cache.slices("n/a").count(), 1);
         assert_eq!(affected_keys(|all| cache.put(slice("a-1", "b", "y"), all)), ["n/a", "n/b"]);
         assert_eq!((cache.slices("n/a").count(), cache.slices("n/b").count()), (0, 1));
-        assert_eq!(affected_keys(|all| cache.remove(Kind::Slice, "n/a-1", all)), ["n/b"]);
+        assert_eq!(affected_keys(|all| cache.remove(Kind::EndpointSlice, "n/a-1", all)), ["n/b"]);
         assert!(cache.slices_by_service.is_empty());
     }
 
@@ -172,7 +177,7 @@ mod tests {
         let services =
             |names: &[(&str, &str)]| names.iter().map(|(n, name)| service(n, name)).collect();
         let list = |cache: &mut ObjectCache, scope, names: &[_]| {
-            affected_keys(|all| cache.replace((Kind::Service, scope), services(names), all))
+            affected_keys(|all| cache.replace_scope((Kind::Service, scope), services(names), all))
         };
         assert_eq!(list(&mut cache, None, &[("m", "a"), ("n", "a")]), ["m/a", "n/a"]);
         assert_eq!(list(&mut cache, None, &[("m", "a"), ("n", "a")]), [""; 0], "nothing is new");
@@ -188,12 +193,12 @@ mod tests {
         for (namespace, name) in [("m", "a"), ("n", "a"), ("n", "b"), ("n2", "a")] {
             cache.put(service(namespace, name), &mut BTreeSet::new());
         }
-        let mut discovery = Discovery::default();
+        let mut discovery = ServiceDiscovery::default();
         (discovery.metadata.namespace, discovery.metadata.name) = ("n".into(), "all".into());
-        let discovery = Object::Discovery(discovery);
+        let discovery = Object::ServiceDiscovery(discovery);
         assert_eq!(affected_keys(|all| cache.put(discovery, all)), ["n/a", "n/b"]);
         assert_eq!(
-            affected_keys(|all| cache.remove(Kind::Discovery, "n/all", all)),
+            affected_keys(|all| cache.remove(Kind::ServiceDiscovery, "n/all", all)),
             ["n/a", "n/b"]
         );
     }

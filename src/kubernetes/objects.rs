@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     Service,
-    Slice,
-    Discovery,
-    Configuration,
+    EndpointSlice,
+    ServiceDiscovery,
+    DynamicConfig,
     ConfigMap,
     Secret,
 }
@@ -25,9 +25,9 @@ pub enum Kind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Object {
     Service(Service),
-    Slice(Slice),
-    Discovery(Discovery),
-    Configuration(Box<Configuration>),
+    EndpointSlice(EndpointSlice),
+    ServiceDiscovery(ServiceDiscovery),
+    DynamicConfig(Box<DynamicConfig>),
     ConfigMap(KeyValueObject),
     Secret(KeyValueObject),
 }
@@ -84,7 +84,7 @@ pub struct Port {
 /// `discovery.k8s.io/v1` `EndpointSlice`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Slice {
+pub struct EndpointSlice {
     pub metadata: Metadata,
     pub address_type: String,
     #[serde(deserialize_with = "null_as_default")]
@@ -114,7 +114,7 @@ pub struct Conditions {
 /// `nacos.io/v1` `ServiceDiscovery`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Discovery {
+pub struct ServiceDiscovery {
     pub metadata: Metadata,
     pub spec: DiscoverySpec,
     pub status: DiscoveryStatus,
@@ -164,7 +164,7 @@ pub struct NacosServer {
 /// `nacos.io/v1` `DynamicConfiguration`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Configuration {
+pub struct DynamicConfig {
     pub metadata: Metadata,
     pub spec: ConfigurationSpec,
     pub status: ConfigurationStatus,
@@ -267,41 +267,41 @@ impl Kind {
     pub fn name(self) -> &'static str {
         match self {
             Kind::Service => "Service",
-            Kind::Slice => "EndpointSlice",
-            Kind::Discovery => "ServiceDiscovery",
-            Kind::Configuration => "DynamicConfiguration",
+            Kind::EndpointSlice => "EndpointSlice",
+            Kind::ServiceDiscovery => "ServiceDiscovery",
+            Kind::DynamicConfig => "DynamicConfiguration",
             Kind::ConfigMap => "ConfigMap",
             Kind::Secret => "Secret",
         }
     }
 
-    pub fn resource(self) -> ApiResource {
+    pub fn api_resource(self) -> ApiResource {
         let custom = |plural| {
             let kind = GroupVersionKind::gvk("nacos.io", "v1", self.name());
             ApiResource::from_gvk_with_plural(&kind, plural)
         };
         match self {
             Kind::Service => ApiResource::erase::<core::v1::Service>(&()),
-            Kind::Slice => ApiResource::erase::<discovery::v1::EndpointSlice>(&()),
-            Kind::Discovery => custom("servicediscoveries"),
-            Kind::Configuration => custom("dynamicconfigurations"),
+            Kind::EndpointSlice => ApiResource::erase::<discovery::v1::EndpointSlice>(&()),
+            Kind::ServiceDiscovery => custom("servicediscoveries"),
+            Kind::DynamicConfig => custom("dynamicconfigurations"),
             Kind::ConfigMap => ApiResource::erase::<core::v1::ConfigMap>(&()),
             Kind::Secret => ApiResource::erase::<core::v1::Secret>(&()),
         }
     }
 
-    pub fn path(self, namespace: Option<&str>) -> String {
-        DynamicObject::url_path(&self.resource(), namespace)
+    pub fn collection_path(self, namespace: Option<&str>) -> String {
+        DynamicObject::url_path(&self.api_resource(), namespace)
     }
 
     pub fn parse(self, json: &Value) -> Result<Object, serde_json::Error> {
         Ok(match self {
             Kind::Service => Object::Service(Deserialize::deserialize(json)?),
-            Kind::Slice => Object::Slice(Deserialize::deserialize(json)?),
-            Kind::Discovery => {
-                Object::Discovery(Deserialize::deserialize(json).or_else(|error| {
+            Kind::EndpointSlice => Object::EndpointSlice(Deserialize::deserialize(json)?),
+            Kind::ServiceDiscovery => {
+                Object::ServiceDiscovery(Deserialize::deserialize(json).or_else(|error| {
                     let (spec, parse_error) = (DiscoverySpec::default(), parse_error(&error));
-                    parse_without_spec(json).map(|(metadata, status)| Discovery {
+                    parse_without_spec(json).map(|(metadata, status)| ServiceDiscovery {
                         metadata,
                         spec,
                         status,
@@ -309,10 +309,10 @@ impl Kind {
                     })
                 })?)
             }
-            Kind::Configuration => Object::Configuration(Box::new(
+            Kind::DynamicConfig => Object::DynamicConfig(Box::new(
                 Deserialize::deserialize(json).or_else(|error| {
                     let (spec, parse_error) = (ConfigurationSpec::default(), parse_error(&error));
-                    parse_without_spec(json).map(|(metadata, status)| Configuration {
+                    parse_without_spec(json).map(|(metadata, status)| DynamicConfig {
                         metadata,
                         spec,
                         status,
@@ -330,9 +330,9 @@ impl Object {
     pub fn metadata(&self) -> &Metadata {
         match self {
             Object::Service(object) => &object.metadata,
-            Object::Slice(object) => &object.metadata,
-            Object::Discovery(object) => &object.metadata,
-            Object::Configuration(object) => &object.metadata,
+            Object::EndpointSlice(object) => &object.metadata,
+            Object::ServiceDiscovery(object) => &object.metadata,
+            Object::DynamicConfig(object) => &object.metadata,
             Object::ConfigMap(object) | Object::Secret(object) => &object.metadata,
         }
     }
@@ -340,9 +340,9 @@ impl Object {
     pub fn kind(&self) -> Kind {
         match self {
             Object::Service(_) => Kind::Service,
-            Object::Slice(_) => Kind::Slice,
-            Object::Discovery(_) => Kind::Discovery,
-            Object::Configuration(_) => Kind::Configuration,
+            Object::EndpointSlice(_) => Kind::EndpointSlice,
+            Object::ServiceDiscovery(_) => Kind::ServiceDiscovery,
+            Object::DynamicConfig(_) => Kind::DynamicConfig,
             Object::ConfigMap(_) => Kind::ConfigMap,
             Object::Secret(_) => Kind::Secret,
         }
@@ -360,7 +360,7 @@ impl Metadata {
     }
 }
 
-impl Slice {
+impl EndpointSlice {
     pub fn service_key(&self) -> Option<String> {
         let name = self.metadata.labels.get(SERVICE_NAME_LABEL)?;
         Some(format!("{}/{name}", self.metadata.namespace))
@@ -385,12 +385,14 @@ mod tests {
             {"addresses":["10.0.0.2"],"conditions":{"ready":false,"serving":null}}],
             "ports":[{"name":"","port":null,"protocol":"TCP"}]}"#;
         let read = |kind: Kind, text| kind.parse(&serde_json::from_str(text).unwrap());
-        let Object::Slice(slice) = read(Kind::Slice, slice).unwrap() else { panic!("a slice") };
+        let Object::EndpointSlice(slice) = read(Kind::EndpointSlice, slice).unwrap() else {
+            panic!("a slice")
+        };
         assert_eq!(slice.service_key().as_deref(), Some("n/a"));
         let ready: Vec<_> = slice.endpoints.iter().map(Endpoint::is_ready).collect();
         assert_eq!(ready, [true, false]);
         let empty = r#"{"metadata":{"name":"a"},"endpoints":null,"ports":null}"#;
-        assert!(read(Kind::Slice, empty).is_ok());
+        assert!(read(Kind::EndpointSlice, empty).is_ok());
         assert!(read(Kind::Service, "7").is_err());
     }
 }

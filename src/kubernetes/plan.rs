@@ -69,7 +69,7 @@ impl PlannedKey {
         Self { id, observed, record, action, is_in_history: false }
     }
 
-    pub fn deletes_from(&self) -> Option<Replica> {
+    pub fn deletion_target(&self) -> Option<Replica> {
         let Action::Write { target, .. } = self.action else { return None };
         self.observed.version(target.other()).digest.is_none().then_some(target)
     }
@@ -109,13 +109,13 @@ fn resolve_by_policy(
 /// Pauses all deletions if, together with the `recent` ones, they exceed the limit, or if there are
 /// several and nacre has no config left. Also pauses them while earlier ones are paused.
 pub fn pause_mass_deletion(items: &mut [PlannedKey], recent: &DeletionWindow, now_ms: u64) {
-    let deletions: Vec<_> = items.iter().filter(|item| item.deletes_from().is_some()).collect();
+    let deletions: Vec<_> = items.iter().filter(|item| item.deletion_target().is_some()).collect();
     let was_paused = |item: &&PlannedKey| item.record.as_ref().is_some_and(|record| record.paused);
     let total = deletions.len() + recent.count(now_ms);
     let is_emptied = total > 1 && items.iter().all(|item| item.observed.local.digest.is_none());
     let is_allowed = recent.allows(deletions.len(), DELETIONS_MAX, now_ms);
     if !is_allowed || is_emptied || deletions.iter().any(was_paused) {
-        for item in items.iter_mut().filter(|item| item.deletes_from().is_some()) {
+        for item in items.iter_mut().filter(|item| item.deletion_target().is_some()) {
             item.action = Action::Paused;
         }
     }

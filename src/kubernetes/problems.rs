@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// The reconciler threads that report problems.
 #[derive(Debug, Clone, Copy)]
-pub enum Job {
+pub enum SyncJob {
     Import,
     Discovery,
     Publish,
@@ -39,7 +39,7 @@ impl Problem {
 }
 
 #[derive(Debug, Default)]
-pub struct Problems {
+pub struct ProblemTracker {
     /// The current leader term. Reports from other terms are ignored.
     pub leader: Arc<LeaderTerm>,
     reports: [ArcSwap<(u64, BTreeSet<Problem>)>; JOB_LABELS.len()],
@@ -49,8 +49,8 @@ pub struct Problems {
     confirmations: [AtomicBool; JOB_LABELS.len()],
 }
 
-impl Problems {
-    pub fn report(&self, job: Job, term: u64, problems: impl Iterator<Item = Problem>) {
+impl ProblemTracker {
+    pub fn report(&self, job: SyncJob, term: u64, problems: impl Iterator<Item = Problem>) {
         self.reports[job as usize].store(Arc::new((term, problems.collect())));
     }
 
@@ -75,7 +75,7 @@ impl Problems {
     /// Confirms the paused deletions of services, and returns their number.
     pub fn confirm_deletions(&self) -> usize {
         let mut total = 0;
-        for job in [Job::Import, Job::Discovery, Job::Publish] {
+        for job in [SyncJob::Import, SyncJob::Discovery, SyncJob::Publish] {
             let report = self.reports[job as usize].load();
             let paused = report.1.iter().filter(|it| it.reason == DELETION_PAUSED).count();
             if paused > 0 && report.0 == self.leader.current() {
@@ -86,7 +86,7 @@ impl Problems {
         total
     }
 
-    pub fn take_confirmation(&self, job: Job) -> bool {
+    pub fn take_confirmation(&self, job: SyncJob) -> bool {
         self.confirmations[job as usize].swap(false, Relaxed)
     }
 
@@ -99,14 +99,14 @@ impl Problems {
             .map(|first| format!("{} Kubernetes watches are failing; {first}", errors.len()));
         [
             ("kubernetes-api", watches),
-            ("kubernetes-import", self.alert(Job::Import)),
-            ("kubernetes-discovery", self.alert(Job::Discovery)),
-            ("kubernetes-publish", self.alert(Job::Publish)),
-            ("kubernetes-config", self.alert(Job::Config)),
+            ("kubernetes-import", self.alert(SyncJob::Import)),
+            ("kubernetes-discovery", self.alert(SyncJob::Discovery)),
+            ("kubernetes-publish", self.alert(SyncJob::Publish)),
+            ("kubernetes-config", self.alert(SyncJob::Config)),
         ]
     }
 
-    fn alert(&self, job: Job) -> Option<String> {
+    fn alert(&self, job: SyncJob) -> Option<String> {
         let report = self.reports[job as usize].load();
         let (term, problems) = &**report;
         if *term != self.leader.current() || problems.is_empty() {
@@ -121,7 +121,7 @@ impl Problems {
             _ if problems.iter().any(|it| it.reason == OTHER_CLUSTER) => {
                 "another nacre cluster syncs the resource; disable the sync in one of them"
             }
-            Job::Config => "see the status of the DynamicConfiguration",
+            SyncJob::Config => "see the status of the DynamicConfiguration",
             _ if problems.iter().any(|it| it.reason == DELETION_PAUSED) => {
                 "if the deletions are intended, run `nacre kubernetes confirm-deletions`"
             }
@@ -169,14 +169,14 @@ mod tests {
 
     #[test]
     fn problem_series_are_capped_and_cleared_when_leadership_ends() {
-        let problems = Problems::default();
-        problems.leader.set(Some(1));
+        let problems = ProblemTracker::default();
+        problems.leader.set_term(Some(1));
         let many = (0..=PROBLEM_SERIES_MAX).map(|n| Problem::error(Kind::Service, &n.to_string()));
-        problems.report(Job::Import, 1, many);
+        problems.report(SyncJob::Import, 1, many);
         let gauges = problems.gauges();
         assert_eq!(gauges[0].series[0].1, PROBLEM_SERIES_MAX as u64 + 1);
         assert_eq!(gauges[1].series.len(), PROBLEM_SERIES_MAX);
-        problems.leader.set(None);
+        problems.leader.set_term(None);
         assert!(problems.gauges()[1].series.is_empty());
     }
 }

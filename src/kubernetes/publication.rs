@@ -1,7 +1,7 @@
 //! Maps a Kubernetes Service to a nacre service. The rules are in `docs/kubernetes.md`.
 
 use super::namespaces::NamespaceMap;
-use super::objects::{Metadata, Port, Service, Slice};
+use super::objects::{EndpointSlice, Metadata, Port, Service};
 use nacre_shards::naming::host::KUBERNETES_METADATA_KEYS;
 use std::collections::BTreeMap;
 
@@ -38,7 +38,7 @@ pub struct ImportRules {
 
 /// The desired state in nacre of one Kubernetes Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Publication {
+pub struct DesiredService {
     pub namespace: String,
     pub group: String,
     pub service: String,
@@ -52,11 +52,11 @@ pub struct Instance {
 }
 
 /// Builds the desired nacre service for a Kubernetes Service; `None` if it is not imported.
-pub fn build<'a>(
+pub fn build_desired_service<'a>(
     service: &Service,
-    slices: impl Iterator<Item = &'a Slice>,
+    slices: impl Iterator<Item = &'a EndpointSlice>,
     rules: &ImportRules,
-) -> Option<Publication> {
+) -> Option<DesiredService> {
     let metadata = &service.metadata;
     let annotation = |key: &str| metadata.annotations.get(key).map(|value| value.trim());
     let annotation = |key: &str| annotation(key).filter(|value| !value.is_empty());
@@ -79,7 +79,7 @@ pub fn build<'a>(
                 is_ready: endpoint.is_ready(),
                 metadata: limit_metadata(
                     (rules.mark, &metadata.key()),
-                    extra.chain(&common),
+                    extra.with_common(&common),
                     rules.metadata_units_max,
                 ),
             };
@@ -90,7 +90,7 @@ pub fn build<'a>(
             }
         }
     }
-    Some(Publication {
+    Some(DesiredService {
         namespace: rules.namespaces.get(&metadata.namespace)?.to_owned(),
         group: annotation(GROUP_ANNOTATION).unwrap_or(&rules.group).to_owned(),
         service: annotation(NAME_ANNOTATION).unwrap_or(&metadata.name).to_owned(),
@@ -107,7 +107,7 @@ pub fn managing_cluster(service: &Service) -> Option<&str> {
 
 /// The type of the slices to import: the primary IP family. Slices of a Service without a selector
 /// are written by users and may have any type.
-fn address_type<'a>(service: &'a Service, slices: &[&Slice]) -> &'a str {
+fn address_type<'a>(service: &'a Service, slices: &[&EndpointSlice]) -> &'a str {
     let primary = service.spec.ip_families.first().map_or("IPv4", String::as_str);
     let is_present = |family: &&str| slices.iter().any(|slice| slice.address_type == *family);
     let present = [primary, "IPv4", "IPv6", "FQDN"].into_iter().find(is_present);
@@ -148,7 +148,7 @@ type Pairs = Vec<(String, String)>;
 struct EndpointMetadata(Pairs);
 
 /// Builds an endpoint's metadata: its zone, and the named ports if the Service has several.
-fn endpoint_metadata(slice: &Slice, zone: &str, has_several: bool) -> EndpointMetadata {
+fn endpoint_metadata(slice: &EndpointSlice, zone: &str, has_several: bool) -> EndpointMetadata {
     let ports = slice.ports.iter().filter(|port| has_several && !port.name.is_empty());
     let ports = ports.map(|port| (format!("port.{}", port.name), port.port.to_string()));
     let zone = (!zone.is_empty()).then(|| ("zone".to_owned(), zone.to_owned()));
@@ -156,7 +156,7 @@ fn endpoint_metadata(slice: &Slice, zone: &str, has_several: bool) -> EndpointMe
 }
 
 impl EndpointMetadata {
-    fn chain<'a>(&'a self, common: &'a Pairs) -> impl Iterator<Item = &'a (String, String)> {
+    fn with_common<'a>(&'a self, common: &'a Pairs) -> impl Iterator<Item = &'a (String, String)> {
         self.0.iter().chain(common)
     }
 }
@@ -225,18 +225,18 @@ mod tests {
         service
     }
 
-    fn slice(kind: &str, ports: &str, endpoints: &str) -> Slice {
+    fn slice(kind: &str, ports: &str, endpoints: &str) -> EndpointSlice {
         let json =
             format!(r#"{{"addressType":"{kind}","ports":[{ports}],"endpoints":[{endpoints}]}}"#);
-        let Object::Slice(slice) =
-            Kind::Slice.parse(&serde_json::from_str(&json).unwrap()).unwrap()
+        let Object::EndpointSlice(slice) =
+            Kind::EndpointSlice.parse(&serde_json::from_str(&json).unwrap()).unwrap()
         else {
             panic!("{json}")
         };
         slice
     }
 
-    fn addresses(publication: &Publication) -> Vec<String> {
+    fn addresses(publication: &DesiredService) -> Vec<String> {
         let all = publication.instances.iter();
         let describe = |((ip, port), instance): (&(String, i32), &Instance)| {
             format!("{ip}:{port}{}", if instance.is_ready { "" } else { " not ready" })
@@ -261,7 +261,7 @@ mod tests {
             slice("IPv6", SLICE_PORTS, r#"{"addresses":["fd00::1"]}"#),
             slice("IPv4", "", r#"{"addresses":["10.0.0.3"]}"#),
         ];
-        let found = build(&service("", PORTS), slices.iter(), &rules()).unwrap();
+        let found = build_desired_service(&service("", PORTS), slices.iter(), &rules()).unwrap();
         let name = (&*found.namespace, &*found.group, &*found.service);
         assert_eq!(name, ("prod", "G", "orders"));
         assert_eq!(addresses(&found), ["10.0.0.1:8080", "10.0.0.2:8080"]);
@@ -275,7 +275,7 @@ mod tests {
         let expected = expected.map(|(key, value)| (key.to_owned(), value.to_owned()));
         assert_eq!(metadata, &BTreeMap::from(expected));
         let spec = format!(r#"{PORTS},"ipFamilies":["IPv6","IPv4"]"#);
-        let found = build(&service("", &spec), slices.iter(), &rules()).unwrap();
+        let found = build_desired_service(&service("", &spec), slices.iter(), &rules()).unwrap();
         assert_eq!(addresses(&found), ["fd00::1:8080"]);
     }
 
@@ -286,7 +286,7 @@ mod tests {
             let metadata = format!(
                 r#","annotations":{{{annotations}}},"labels":{{"app":"o","team":"x","a.b/c":"d"}}"#
             );
-            build(&service(&metadata, PORTS), slices.iter(), &rules())
+            build_desired_service(&service(&metadata, PORTS), slices.iter(), &rules())
         };
         let found = with(
             r#""nacos.io/service-name":"Orders","nacos.io/service-group":"H","team":"y",
@@ -302,7 +302,7 @@ mod tests {
         assert_eq!(addresses(&with(r#""nacos.io/service-port":"77""#).unwrap()), ["10.0.0.1:77"]);
         assert_eq!(with(r#""nacos.io/service-sync":"false""#), None);
         let own = service(r#","labels":{"nacre/owner":"x"}"#, PORTS);
-        assert_eq!(build(&own, slices.iter(), &rules()), None, "exported by nacre");
+        assert_eq!(build_desired_service(&own, slices.iter(), &rules()), None, "exported by nacre");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use super::api_error::ApiError;
 use super::discoveries::FINALIZER;
 use super::importer::{DiscoveryState, Importer};
 use super::limits::backoff_ms;
-use super::objects::{Discovery, DiscoveryStatus, Kind, Metadata, Object, ServiceStatus};
+use super::objects::{DiscoveryStatus, Kind, Metadata, Object, ServiceDiscovery, ServiceStatus};
 use super::problems::Problem;
 use super::publication;
 use super::sync_status::truncate;
@@ -14,10 +14,11 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 impl Importer {
-    pub fn report_if_due(&mut self) {
+    pub fn update_statuses_if_due(&mut self) {
         let now_ms = self.epoch.elapsed_ms();
-        let is_due =
-            |it: &mut DiscoveryState| it.report_ms.take_if(|at_ms| *at_ms <= now_ms).is_some();
+        let is_due = |it: &mut DiscoveryState| {
+            it.status_update_ms.take_if(|at_ms| *at_ms <= now_ms).is_some()
+        };
         if !self.discovery.as_mut().is_some_and(is_due) {
             return;
         }
@@ -35,7 +36,7 @@ impl Importer {
             if has_failed
                 || discovery.validation_error(self.rules.namespaces.get(namespace)).is_some()
             {
-                discovered.problems.push(Problem::error(Kind::Discovery, &key));
+                discovered.problems.push(Problem::error(Kind::ServiceDiscovery, &key));
             }
             if let Err(error) = written {
                 if has_failed && discovered.errors.get(&key) != Some(&error) {
@@ -46,22 +47,28 @@ impl Importer {
         }
         discovered.failures = if errors.is_empty() { 0 } else { discovered.failures + 1 };
         if !errors.is_empty() {
-            discovered.report_ms = Some(self.epoch.elapsed_ms() + backoff_ms(discovered.failures));
+            discovered.status_update_ms =
+                Some(self.epoch.elapsed_ms() + backoff_ms(discovered.failures));
         }
         discovered.errors = errors;
         self.discovery = Some(discovered);
     }
 
-    fn write_status(&self, api: &Api, discovery: &Discovery, now: &str) -> Result<(), ApiError> {
+    fn write_status(
+        &self,
+        api: &Api,
+        discovery: &ServiceDiscovery,
+        now: &str,
+    ) -> Result<(), ApiError> {
         let metadata = &discovery.metadata;
         if metadata.is_terminating() {
-            return remove_finalizer(api, Kind::Discovery, metadata, FINALIZER);
+            return remove_finalizer(api, Kind::ServiceDiscovery, metadata, FINALIZER);
         }
-        let status = self.status(discovery, now);
+        let status = self.build_status(discovery, now);
         if status == discovery.status {
             return Ok(());
         }
-        put_status(api, Kind::Discovery, metadata, json!(status))?;
+        put_status(api, Kind::ServiceDiscovery, metadata, json!(status))?;
         if let Some(error) =
             discovery.validation_error(self.rules.namespaces.get(&metadata.namespace))
         {
@@ -70,7 +77,7 @@ impl Importer {
         Ok(())
     }
 
-    fn status(&self, discovery: &Discovery, now: &str) -> DiscoveryStatus {
+    fn build_status(&self, discovery: &ServiceDiscovery, now: &str) -> DiscoveryStatus {
         let namespace = &discovery.metadata.namespace;
         let mapped = self.rules.namespaces.get(namespace);
         let mut services = Vec::new();
@@ -81,7 +88,8 @@ impl Importer {
                 continue;
             }
             let slices = self.cache.objects.slices(&key);
-            let Some(published) = publication::build(service, slices, &self.rules) else {
+            let Some(published) = publication::build_desired_service(service, slices, &self.rules)
+            else {
                 continue;
             };
             let failure = self.cache.failures.get(&key).map(|(_, reason)| reason.clone());

@@ -10,17 +10,17 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-pub fn run(runtime: &Runtime, watches: &[Arc<Watch>], counts: &SyncCounters) {
+pub fn run_io_thread(runtime: &Runtime, watches: &[Arc<Watch>], counts: &SyncCounters) {
     // Operations isolate their own panics; this guard covers tasks that libraries spawn.
     for failures in 1.. {
         let _ = isolate("kubernetes runtime", || {
-            runtime.block_on(supervise(watches, counts));
+            runtime.block_on(supervise_watches(watches, counts));
         });
         std::thread::sleep(backoff(failures));
     }
 }
 
-async fn supervise(watches: &[Arc<Watch>], counts: &SyncCounters) {
+async fn supervise_watches(watches: &[Arc<Watch>], counts: &SyncCounters) {
     let problems = &counts.problems;
     let (mut term, mut tasks) = (0, JoinSet::new());
     loop {

@@ -17,7 +17,7 @@ struct Job {
     reply_to: SyncSender<Vec<CallResult>>,
 }
 
-pub struct ShardCalls {
+pub struct ShardCaller {
     jobs: SyncSender<Job>,
     core_waker: Arc<CoreWaker>,
 }
@@ -31,37 +31,37 @@ pub struct CallReceiver {
 #[derive(Debug)]
 pub struct Stopped;
 
-pub fn shard_calls() -> io::Result<(ShardCalls, CallReceiver)> {
+pub fn shard_call_channel() -> io::Result<(ShardCaller, CallReceiver)> {
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?));
     // Capacity 1 is enough, because the thread waits for each job to finish.
     let (jobs, receiver) = sync_channel(1);
     Ok((
-        ShardCalls { jobs, core_waker: core_waker.clone() },
+        ShardCaller { jobs, core_waker: core_waker.clone() },
         CallReceiver { jobs: receiver, core_waker },
     ))
 }
 
-impl ShardCalls {
+impl ShardCaller {
     /// Executes the calls and returns their replies. Calls for the same service run in order.
     pub fn call_all(&self, calls: Vec<Call>) -> Result<Vec<CallResult>, Stopped> {
         let mut replies = Vec::with_capacity(calls.len());
         let mut remaining = calls.into_iter().peekable();
         while remaining.peek().is_some() {
-            replies.extend(self.run(remaining.by_ref().take(CALLS_MAX).collect())?);
+            replies.extend(self.run_job(remaining.by_ref().take(CALLS_MAX).collect())?);
         }
         Ok(replies)
     }
 
     pub fn call(&self, call: Call) -> Result<CallResult, Stopped> {
-        self.run(vec![call])?.pop().ok_or(Stopped)
+        self.run_job(vec![call])?.pop().ok_or(Stopped)
     }
 
     /// Waits until the Raft core has refreshed the `LeaderTerm`, by sending it an empty job.
     pub fn refresh_term(&self) -> Result<(), Stopped> {
-        self.run(Vec::new()).map(drop)
+        self.run_job(Vec::new()).map(drop)
     }
 
-    fn run(&self, calls: Vec<Call>) -> Result<Vec<CallResult>, Stopped> {
+    fn run_job(&self, calls: Vec<Call>) -> Result<Vec<CallResult>, Stopped> {
         let (done, replies) = sync_channel(1);
         self.jobs.send(Job { calls, reply_to: done }).map_err(|_| Stopped)?;
         self.core_waker.wake_if_asleep();
@@ -76,7 +76,7 @@ impl CallReceiver {
         executor::spawn(async move {
             loop {
                 if let Ok(job) = self.jobs.try_recv() {
-                    execute(job, &shard_client, &*refresh_term).await;
+                    execute_job(job, &shard_client, &*refresh_term).await;
                     continue;
                 }
                 let mut job = None;
@@ -88,7 +88,7 @@ impl CallReceiver {
                     return;
                 }
                 if let Some(job) = job {
-                    execute(job, &shard_client, &*refresh_term).await;
+                    execute_job(job, &shard_client, &*refresh_term).await;
                 }
             }
         })
@@ -97,7 +97,7 @@ impl CallReceiver {
     }
 }
 
-async fn execute(job: Job, shard_client: &ShardClient, refresh_term: &dyn Fn()) {
+async fn execute_job(job: Job, shard_client: &ShardClient, refresh_term: &dyn Fn()) {
     if job.calls.is_empty() {
         refresh_term();
     }

@@ -2,18 +2,18 @@
 
 use super::api::Api;
 use super::configs::ConfigTracker;
-use super::connection::Connection;
+use super::connection::ApiConnection;
 use super::deletion_guard::DeletionGuard;
-use super::exporter::{Exporter, LocalState};
+use super::exporter::{ExportState, Exporter};
 use super::importer::{DiscoveryState, Importer};
-use super::informer_cache::{InformerCache, Scope};
+use super::informer_cache::{InformerCache, WatchScope};
 use super::leader_term::LeaderTerm;
 use super::limits::EVENTS_MAX;
 use super::namespaces::NamespaceMap;
 use super::objects::{Kind, SERVICE_NAME_LABEL};
 use super::publication::{DISCOVERY_MARK, ImportRules, OWNER_LABEL};
-use super::shard_calls::{CallReceiver, ShardCalls, shard_calls};
-use super::syncer::Syncer;
+use super::shard_calls::{CallReceiver, ShardCaller, shard_call_channel};
+use super::syncer::ConfigSyncer;
 use super::watch::Watch;
 use super::watch_event::WatchEvent;
 use super::{ExportSettings, RaftCoreSync, SyncContext, SyncSettings, runtime};
@@ -30,20 +30,23 @@ use std::thread::Builder;
 pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<RaftCoreSync> {
     let leader = context.counts.problems.leader.clone();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let connection = Arc::new(Connection::new(settings.access.clone(), context.epoch));
+    let connection = Arc::new(ApiConnection::new(settings.access.clone(), context.epoch));
     let api = Api { runtime: runtime.handle().clone(), connection };
     let mut starter =
         SyncLauncher { api, context, leader, receivers: Vec::new(), watches: Vec::new() };
     let mode = context.tables.modules().local();
     if let Some(config) = &settings.import {
-        let scopes = scopes(&[Kind::Service, Kind::Slice], &config.rules.namespaces.scopes());
+        let scopes = scopes(
+            &[Kind::Service, Kind::EndpointSlice],
+            &config.rules.namespaces.watched_namespaces(),
+        );
         starter.start_importer(config.rules.clone(), scopes, &config.selector, None)?;
     }
     if let Some(config) = &settings.export {
         starter.start_exporter(config)?;
     }
     if let Some(namespaces) = settings.resources.as_ref().filter(|_| mode.serves(Module::Naming)) {
-        let kinds = [Kind::Service, Kind::Slice, Kind::Discovery];
+        let kinds = [Kind::Service, Kind::EndpointSlice, Kind::ServiceDiscovery];
         let rules = ImportRules {
             mark: DISCOVERY_MARK,
             namespaces: namespaces.clone(),
@@ -52,14 +55,14 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<RaftC
         };
         let discovered = DiscoveryState {
             api: starter.api.clone(),
-            report_ms: None,
+            status_update_ms: None,
             errors: BTreeMap::new(),
             failures: 0,
             problems: Vec::new(),
         };
         starter.start_importer(
             rules,
-            scopes(&kinds, &namespaces.scopes()),
+            scopes(&kinds, &namespaces.watched_namespaces()),
             "",
             Some(discovered),
         )?;
@@ -68,12 +71,12 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<RaftC
         starter.start_syncer(namespaces)?;
     }
     let (watches, counts) = (starter.watches, context.counts.clone());
-    let run = move || runtime::run(&runtime, &watches, &counts);
+    let run = move || runtime::run_io_thread(&runtime, &watches, &counts);
     Builder::new().name("kubernetes".to_owned()).spawn(run)?;
     Ok(RaftCoreSync { counts: context.counts.clone(), receivers: starter.receivers })
 }
 
-fn scopes(kinds: &[Kind], namespaces: &[Option<String>]) -> Vec<Scope> {
+fn scopes(kinds: &[Kind], namespaces: &[Option<String>]) -> Vec<WatchScope> {
     let for_kind = |kind: &Kind| {
         let kind = *kind;
         namespaces.iter().map(move |name| (kind, name.clone()))
@@ -90,15 +93,15 @@ struct SyncLauncher<'a> {
 }
 
 impl SyncLauncher<'_> {
-    fn shard_calls(&mut self) -> io::Result<ShardCalls> {
-        let (calls, receiver) = shard_calls()?;
+    fn new_shard_caller(&mut self) -> io::Result<ShardCaller> {
+        let (calls, receiver) = shard_call_channel()?;
         self.receivers.push(receiver);
         Ok(calls)
     }
 
     fn add_watches<'s>(
         &mut self,
-        scopes: &[Scope],
+        scopes: &[WatchScope],
         label_selector: impl Fn(Kind) -> &'s str,
     ) -> Receiver<WatchEvent> {
         let (events, inbox) = sync_channel(EVENTS_MAX);
@@ -120,19 +123,19 @@ impl SyncLauncher<'_> {
     fn start_importer(
         &mut self,
         rules: ImportRules,
-        scopes: Vec<Scope>,
+        scopes: Vec<WatchScope>,
         selector: &str,
         discovered: Option<DiscoveryState>,
     ) -> io::Result<()> {
         let inbox = self.add_watches(&scopes, |kind| match kind {
             Kind::Service => selector,
-            Kind::Slice => SERVICE_NAME_LABEL,
+            Kind::EndpointSlice => SERVICE_NAME_LABEL,
             _ => "",
         });
         let importer = Importer {
             rules,
             tables: self.context.tables.clone(),
-            shards: self.shard_calls()?,
+            shards: self.new_shard_caller()?,
             epoch: self.context.epoch,
             term: self.leader.clone(),
             counts: self.context.counts.clone(),
@@ -154,23 +157,23 @@ impl SyncLauncher<'_> {
         let mut namespaces: Vec<_> = settings.namespaces.values().cloned().map(Some).collect();
         namespaces.sort();
         namespaces.dedup();
-        let scopes = scopes(&[Kind::Service, Kind::Slice], &namespaces);
+        let scopes = scopes(&[Kind::Service, Kind::EndpointSlice], &namespaces);
         let selector = format!("{OWNER_LABEL}={}", settings.owner);
         let inbox = self.add_watches(&scopes, |_| &selector);
         let exporter = Exporter {
             api: self.api.clone(),
             namespaces: settings.namespaces.clone(),
             owner: settings.owner.clone(),
-            tables: self.context.has_scopes.then(|| self.context.tables.clone()),
+            tables: self.context.hides_private.then(|| self.context.tables.clone()),
             cores: self.context.cores,
-            shards: self.shard_calls()?,
+            shards: self.new_shard_caller()?,
             epoch: self.context.epoch,
             redo: self.context.redo.clone(),
             term: self.leader.clone(),
             counts: self.context.counts.clone(),
             scopes,
             cache: InformerCache::default(),
-            local: LocalState::default(),
+            local: ExportState::default(),
         };
         let run = move || exporter.run(&inbox);
         Builder::new().name("to-kubernetes".to_owned()).spawn(run)?;
@@ -178,14 +181,14 @@ impl SyncLauncher<'_> {
     }
 
     fn start_syncer(&mut self, namespaces: &NamespaceMap) -> io::Result<()> {
-        let kinds = [Kind::Configuration, Kind::ConfigMap, Kind::Secret];
-        let scopes = scopes(&kinds, &namespaces.scopes());
+        let kinds = [Kind::DynamicConfig, Kind::ConfigMap, Kind::Secret];
+        let scopes = scopes(&kinds, &namespaces.watched_namespaces());
         let inbox = self.add_watches(&scopes, |_| "");
         let tracked = namespaces.explicit().values().cloned().collect();
-        let syncer = Syncer {
+        let syncer = ConfigSyncer {
             api: self.api.clone(),
             namespaces: namespaces.clone(),
-            shards: self.shard_calls()?,
+            shards: self.new_shard_caller()?,
             epoch: self.context.epoch,
             leader: self.leader.clone(),
             scopes,

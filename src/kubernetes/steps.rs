@@ -4,7 +4,7 @@
 //! The instances are persistent, so they survive a restart, a leader change and an API server
 //! outage.
 
-use super::publication::{DISCOVERY_MARK, ImportMarker, Instance, Publication, SETTINGS_MARK};
+use super::publication::{DISCOVERY_MARK, DesiredService, ImportMarker, Instance, SETTINGS_MARK};
 use nacre_proto::naming::Instance as Described;
 use nacre_proto::text::Pairs;
 use nacre_shards::key::{NameError, ServiceKey};
@@ -35,7 +35,7 @@ const CONTROLLER_CONFLICT: &str = "nacos-controller has registered instances tha
                              this Service; if their pods are gone, deregister the instances with \
                              the metadata synced_by_nacos_controller";
 
-pub fn service_key(publication: &Publication) -> Option<ServiceKey> {
+pub fn service_key(publication: &DesiredService) -> Option<ServiceKey> {
     ServiceKey::new(&publication.namespace, &publication.group, &publication.service).ok()
 }
 
@@ -59,7 +59,11 @@ fn is_from_controller(host: &Host, mark: ImportMarker<'_>) -> bool {
 }
 
 /// The next step for an imported service. `mark` identifies its instances.
-pub fn import_step(desired: &Publication, mark: ImportMarker<'_>, entry: Option<&Entry>) -> Step {
+pub fn import_step(
+    desired: &DesiredService,
+    mark: ImportMarker<'_>,
+    entry: Option<&Entry>,
+) -> Step {
     let Some(key) = service_key(desired) else { return Step::Rejected(NameError::MESSAGE) };
     if let Some(step) = prerequisite_step(&key, entry, desired.instances.is_empty()) {
         return step;
@@ -86,10 +90,10 @@ pub fn import_step(desired: &Publication, mark: ImportMarker<'_>, entry: Option<
             None => false,
         };
         if !is_same {
-            calls.push(register(&key, ip, *port, instance, weight));
+            calls.push(register_call(&key, ip, *port, instance, weight));
         }
     }
-    calls.extend(deregistrations(&key, mark, entry, instances));
+    calls.extend(deregister_calls(&key, mark, entry, instances));
     match calls.is_empty() {
         true if has_leftovers => Step::Rejected(CONTROLLER_CONFLICT),
         true => Step::Done,
@@ -98,7 +102,7 @@ pub fn import_step(desired: &Publication, mark: ImportMarker<'_>, entry: Option<
 }
 
 pub fn removal_step(key: &ServiceKey, mark: ImportMarker<'_>, entry: Option<&Entry>) -> Step {
-    let calls: Vec<_> = deregistrations(key, mark, entry, &BTreeMap::new()).collect();
+    let calls: Vec<_> = deregister_calls(key, mark, entry, &BTreeMap::new()).collect();
     if calls.is_empty() { Step::Done } else { Step::Calls(calls) }
 }
 
@@ -127,7 +131,7 @@ fn is_up_to_date(host: &Host, instance: &Instance, weight: f64) -> bool {
 
 /// An endpoint that is not ready is also disabled, so that only operators see it, as in Kubernetes.
 /// If it stayed enabled, clients would get all instances when none is healthy.
-fn register(key: &ServiceKey, ip: &str, port: i32, instance: &Instance, weight: f64) -> Call {
+fn register_call(key: &ServiceKey, ip: &str, port: i32, instance: &Instance, weight: f64) -> Call {
     let metadata = instance.metadata.iter();
     let metadata = metadata.map(|(key, value)| (key.clone().into(), value.clone().into()));
     let described = Described {
@@ -143,7 +147,7 @@ fn register(key: &ServiceKey, ip: &str, port: i32, instance: &Instance, weight: 
     Call::Register { name: service_name(key), instance: described }
 }
 
-fn deregistrations<'a>(
+fn deregister_calls<'a>(
     key: &'a ServiceKey,
     mark: ImportMarker<'a>,
     entry: Option<&'a Entry>,

@@ -12,9 +12,9 @@ use super::history;
 use super::importer::call_error;
 use super::leader_term::{LeaderTerm, LogPosition};
 use super::object_cache::ObjectCache;
-use super::objects::{Configuration, KeyValueObject, Kind, Object, is_base64};
+use super::objects::{DynamicConfig, KeyValueObject, Kind, Object, is_base64};
 use super::plan::{self, Action, PlannedKey};
-use super::shard_calls::{ShardCalls, Stopped};
+use super::shard_calls::{ShardCaller, Stopped};
 use nacre_node::hooks::encryption::uses_encryption as is_encrypted;
 use nacre_reconcile::deletions::DeletionWindow;
 use nacre_reconcile::{ClusterId, Observation, Replica, Version};
@@ -44,10 +44,10 @@ impl From<Stopped> for PassError {
 
 pub struct SyncPass<'a> {
     pub api: &'a Api,
-    pub resource: &'a Configuration,
+    pub resource: &'a DynamicConfig,
     pub objects: &'a ObjectCache,
     pub configs: &'a ConfigTracker,
-    pub shards: &'a ShardCalls,
+    pub shards: &'a ShardCaller,
     pub leader: &'a LeaderTerm,
     /// The term in which `objects` was listed.
     pub term: u64,
@@ -100,7 +100,7 @@ impl SyncPass<'_> {
         for (group, keys) in covered {
             items.extend(self.plan_object(&group, &keys, (&records, &position), &mut snapshot)?);
         }
-        history::verify(&mut items, self.namespace(), self.shards)?;
+        history::check_against_history(&mut items, self.namespace(), self.shards)?;
         plan::pause_mass_deletion(&mut items, self.deletions, self.now_ms);
         plan::apply_resolutions(&mut items, &self.resource.metadata.annotations);
         for item in &mut items {
@@ -140,7 +140,8 @@ impl SyncPass<'_> {
     fn uncovered_records(&self, records: &Records, covered: &KeysByGroup) -> Records {
         let differs = |id: &ConfigId| {
             let data = mirrored_object(&id.0).and_then(|(kind, name)| {
-                self.objects.data(kind, &format!("{}/{name}", self.resource.metadata.namespace))
+                self.objects
+                    .key_value_object(kind, &format!("{}/{name}", self.resource.metadata.namespace))
             });
             let remote = data.and_then(|data| data.content(&id.1).ok()?);
             self.configs.get(self.namespace(), id).map(|config| config.content) != remote
@@ -166,13 +167,13 @@ impl SyncPass<'_> {
             return Ok(());
         }
         let metadata = &self.resource.metadata;
-        for object in self.objects.list(Kind::Configuration, Some(&metadata.namespace)) {
-            let Object::Configuration(other) = object else { continue };
+        for object in self.objects.list(Kind::DynamicConfig, Some(&metadata.namespace)) {
+            let Object::DynamicConfig(other) = object else { continue };
             if other.metadata.uid == metadata.uid {
                 continue;
             }
-            let (_, theirs) = BaselineStore::load(self.api, other, position)?;
-            let found = missing.iter().filter_map(|id| theirs.get_key_value(id));
+            let (_, other_records) = BaselineStore::load(self.api, other, position)?;
+            let found = missing.iter().filter_map(|id| other_records.get_key_value(id));
             records.extend(found.map(|(id, record)| (id.clone(), record.for_new_owner())));
         }
         Ok(())
@@ -196,10 +197,10 @@ impl SyncPass<'_> {
         }
         // Leave objects to resources with precedence: two resources with separate baselines would
         // mistake each other's writes for user edits.
-        let resources = self.objects.list(Kind::Configuration, Some(namespace));
+        let resources = self.objects.list(Kind::DynamicConfig, Some(namespace));
         let preceding: Vec<_> = resources
             .filter_map(|object| match object {
-                Object::Configuration(other) if other.takes_precedence_over(self.resource) => {
+                Object::DynamicConfig(other) if other.takes_precedence_over(self.resource) => {
                     Some(other)
                 }
                 _ => None,
@@ -233,7 +234,8 @@ impl SyncPass<'_> {
                 let id = (group.to_owned(), key.clone());
                 let config = self.configs.get(self.namespace(), &id);
                 let record = records.get(&id).cloned();
-                let item = self.plan(&id, kind, (config.as_ref(), data), record, position);
+                let item =
+                    self.plan_config_key(&id, kind, (config.as_ref(), data), record, position);
                 match config {
                     Some(config) => snapshot.configs.insert(id, config),
                     None => snapshot.configs.remove(&id),
@@ -242,7 +244,7 @@ impl SyncPass<'_> {
             };
             keys.iter().map(plan_key).collect()
         };
-        let cached = self.objects.data(kind, &format!("{namespace}/{name}"));
+        let cached = self.objects.key_value_object(kind, &format!("{namespace}/{name}"));
         let items = plan_all(Ok(cached.filter(|data| data.is_synced())));
         let is_settled = |item: &PlannedKey| {
             matches!(item.action, Action::InSync | Action::Keep | Action::Failed(_))
@@ -266,7 +268,7 @@ impl SyncPass<'_> {
         }
     }
 
-    fn plan(
+    fn plan_config_key(
         &self,
         id: &ConfigId,
         kind: Kind,
@@ -338,17 +340,17 @@ impl SyncPass<'_> {
             let (id, current) = (&item.id, snapshot.configs.get(&item.id));
             let call = match snapshot.remote_content(id) {
                 content if has_batches => {
-                    configs::conditional_write(namespace, id, content, current)
+                    configs::conditional_write_call(namespace, id, content, current)
                 }
                 // Non-batch writes have weaker preconditions, so re-read the config first.
                 _ if self.configs.get(namespace, id).as_ref() != current => {
                     results.insert(id.clone(), Err(WriteError::Superseded));
                     continue;
                 }
-                Some(content) => configs::publish(namespace, id, content, current),
+                Some(content) => configs::cas_publish_call(namespace, id, content, current),
                 None => {
-                    let reply = self.shards.call(configs::remove(namespace, id))?;
-                    results.insert(id.clone(), write_result(&reply));
+                    let reply = self.shards.call(configs::remove_call(namespace, id))?;
+                    results.insert(id.clone(), to_write_result(&reply));
                     continue;
                 }
             };
@@ -358,7 +360,7 @@ impl SyncPass<'_> {
         for (id, reply) in ids.into_iter().zip(self.shards.call_all(calls)?) {
             let has_changed =
                 || self.configs.get(namespace, id).as_ref() != snapshot.configs.get(id);
-            let result = match write_result(&reply) {
+            let result = match to_write_result(&reply) {
                 Err(WriteError::Rejected(_)) if has_changed() => Err(WriteError::Superseded),
                 other => other,
             };
@@ -377,7 +379,7 @@ impl SyncPass<'_> {
             let Action::Write { target: Replica::Remote, .. } = item.action else { continue };
             let id = &item.id;
             if let Some(replaced) = snapshot.remote_content(id).filter(|_| !item.is_in_history) {
-                let backup = configs::back_up(self.namespace(), id, replaced);
+                let backup = configs::backup_call(self.namespace(), id, replaced);
                 if let Some(error) = call_error(&self.shards.call(backup)?, false) {
                     let error = format!("cannot back up the value to be replaced: {error}");
                     results.insert(id.clone(), Err(WriteError::Rejected(error)));
@@ -389,7 +391,7 @@ impl SyncPass<'_> {
         for (group, ids) in changed {
             let Some(object) = snapshot.objects.get_mut(group) else { continue };
             for id in &ids {
-                object.set(&id.1, snapshot.configs.get(*id).map(|it| it.content.as_str()));
+                object.set_key(&id.1, snapshot.configs.get(*id).map(|it| it.content.as_str()));
             }
             let result = object.write(self.api).map_err(|error| match error.status {
                 404 | 409 if object.data.is_some() => WriteError::Superseded,
@@ -405,7 +407,7 @@ impl SyncPass<'_> {
         let Action::Write { target, forced } = item.action else { return };
         match result {
             Ok(()) => {
-                let is_deletion = item.deletes_from().is_some();
+                let is_deletion = item.deletion_target().is_some();
                 self.deletions.record(usize::from(is_deletion && !forced), self.now_ms);
                 tracing::info!(
                     target: "nacre::kubernetes::sync_pass",
@@ -465,11 +467,11 @@ fn collect_records(
     others: &Records,
     record: impl Fn(&PlannedKey) -> Option<Record>,
 ) -> Records {
-    let own = items.iter().filter_map(|item| Some((item.id.clone(), record(item)?)));
-    own.chain(others.clone()).collect()
+    let planned = items.iter().filter_map(|item| Some((item.id.clone(), record(item)?)));
+    planned.chain(others.clone()).collect()
 }
 
-fn write_result(reply: &CallResult) -> Result<(), WriteError> {
+fn to_write_result(reply: &CallResult) -> Result<(), WriteError> {
     match (call_error(reply, false), reply) {
         (None, _) => Ok(()),
         (Some(error), CallResult::Proposed(Err(CommitError::Unknown | CommitError::Stopping))) => {

@@ -2,12 +2,12 @@
 
 use super::configurations::{FAILED, SUCCEED, SyncStatus};
 use super::limits::{MESSAGE_KEYS_MAX, STATUS_BYTES_MAX, STATUS_ENTRY_BYTES};
-use super::objects::{Configuration, ConfigurationStatus};
+use super::objects::{ConfigurationStatus, DynamicConfig};
 use super::plan::{Action, PlannedKey, USE_KUBERNETES, USE_NACRE, state_token};
 use nacre_reconcile::{Conflict, Replica};
 use nacre_transport::http1::date::iso_date;
 
-pub fn from_items(resource: &Configuration, items: &[PlannedKey]) -> ConfigurationStatus {
+pub fn from_items(resource: &DynamicConfig, items: &[PlannedKey]) -> ConfigurationStatus {
     let mut status = ConfigurationStatus {
         phase: SUCCEED.to_owned(),
         observed_generation: resource.metadata.generation,
@@ -77,7 +77,7 @@ pub fn truncate<T>(entries: &mut Vec<T>, text_bytes: impl Fn(&T) -> usize) -> Op
 }
 
 /// The status of a resource whose reconciliation failed. Per-key statuses are left unchanged.
-pub fn failed_status(resource: &Configuration, message: String) -> ConfigurationStatus {
+pub fn failed_status(resource: &DynamicConfig, message: String) -> ConfigurationStatus {
     let (phase, observed_generation) = (FAILED.to_owned(), resource.metadata.generation);
     ConfigurationStatus { phase, message, observed_generation, ..resource.status.clone() }
 }
@@ -136,7 +136,7 @@ mod tests {
             PlannedKey::new(id, observed, Some(record), &Strategy::default())
         };
         let items: Vec<_> = (0..12_000).map(item).collect();
-        let status = from_items(&Configuration::default(), &items);
+        let status = from_items(&DynamicConfig::default(), &items);
         assert!(serde_json::to_vec(&status).unwrap().len() < STATUS_BYTES_MAX);
         assert!(status.sync_statuses["configmap.app59"][0].message.starts_with("conflict"));
         let omitted = items.len() - status.sync_statuses.values().flatten().count();

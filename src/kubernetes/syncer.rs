@@ -6,17 +6,17 @@ use super::configs::ConfigTracker;
 use super::configurations::{SUCCEED, mirrored_object};
 use super::connection::COMPONENT;
 use super::counts::SyncCounters;
-use super::informer_cache::{InformerCache, Scope};
+use super::informer_cache::{InformerCache, WatchScope};
 use super::leader_term::LeaderTerm;
 use super::limits::{
     BATCH_SERVICES_MAX, CONFIG_SCAN_INTERVAL, EVENTS_MAX, IDLE_TIMEOUT, backoff_ms,
 };
 use super::namespaces::NamespaceMap;
-use super::objects::{Configuration, Kind, Object};
+use super::objects::{DynamicConfig, Kind, Object};
 use super::plan::{Action, PlannedKey};
-use super::problems::{DELETION_PAUSED, Job, OTHER_CLUSTER, Problem};
+use super::problems::{DELETION_PAUSED, OTHER_CLUSTER, Problem, SyncJob};
 use super::reporter::{put_status, remove_finalizer};
-use super::shard_calls::{ShardCalls, Stopped};
+use super::shard_calls::{ShardCaller, Stopped};
 use super::sync_pass::{PassError, SyncPass};
 use super::sync_status;
 use super::watch_event::WatchEvent;
@@ -32,13 +32,13 @@ use std::time::Duration;
 /// The finalizer that `nacos-controller` adds to objects.
 const FINALIZER: &str = "nacos.io/dc-finalizer";
 
-pub struct Syncer {
+pub struct ConfigSyncer {
     pub api: Api,
     pub namespaces: NamespaceMap,
-    pub shards: ShardCalls,
+    pub shards: ShardCaller,
     pub epoch: Epoch,
     pub leader: Arc<LeaderTerm>,
-    pub scopes: Vec<Scope>,
+    pub scopes: Vec<WatchScope>,
     pub cache: InformerCache,
     pub configs: ConfigTracker,
     pub next_scan_ms: u64,
@@ -54,7 +54,7 @@ pub struct ResourceState {
     problems: BTreeSet<Problem>,
 }
 
-impl Syncer {
+impl ConfigSyncer {
     pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
         loop {
             match inbox.recv_timeout(self.wait_timeout()) {
@@ -86,7 +86,7 @@ impl Syncer {
         if self.next_scan_ms <= now_ms {
             self.next_scan_ms = now_ms + CONFIG_SCAN_INTERVAL.as_millis() as u64;
             let changed = self.configs.scan();
-            for object in self.cache.objects.list(Kind::Configuration, None) {
+            for object in self.cache.objects.list(Kind::DynamicConfig, None) {
                 let metadata = object.metadata();
                 let mapped = self.namespaces.get(&metadata.namespace);
                 if mapped.is_some_and(|mapped| changed.contains(mapped)) {
@@ -110,7 +110,7 @@ impl Syncer {
                     if is_new {
                         tracing::warn!(target: "nacre::kubernetes::syncer", resource = %key, %cluster, "another nacre cluster syncs this DynamicConfiguration; stopped syncing it");
                     }
-                    let (kind, object) = (Kind::Configuration, key.clone());
+                    let (kind, object) = (Kind::DynamicConfig, key.clone());
                     state.problems.insert(Problem { kind, object, reason: OTHER_CLUSTER });
                     let at_ms = self.epoch.elapsed_ms() + backoff_ms(failures);
                     self.cache.due.entry(key.clone()).or_insert(at_ms);
@@ -122,7 +122,7 @@ impl Syncer {
                         tracing::warn!(target: "nacre::kubernetes::syncer", resource = %key, error = %error, "DynamicConfiguration is not in sync");
                     }
                     if error.status != 409 && state.problems.is_empty() {
-                        state.problems.insert(Problem::error(Kind::Configuration, &key));
+                        state.problems.insert(Problem::error(Kind::DynamicConfig, &key));
                     }
                     let at_ms = self.epoch.elapsed_ms() + backoff_ms(failures);
                     self.cache.due.entry(key.clone()).or_insert(at_ms);
@@ -132,39 +132,41 @@ impl Syncer {
         }
         self.states.retain(|key, _| self.cache.objects.configuration(key).is_some());
         let problems = self.states.values().flat_map(|state| state.problems.iter().cloned());
-        self.counts.problems.report(Job::Config, self.cache.term(), problems);
+        self.counts.problems.report(SyncJob::Config, self.cache.term(), problems);
         Ok(())
     }
 
     /// Syncs one resource and writes its status. An error means that it must be retried.
     fn reconcile(
         &self,
-        resource: &Configuration,
+        resource: &DynamicConfig,
         state: &mut ResourceState,
     ) -> Result<(), PassError> {
         state.problems.clear();
         let (api, metadata) = (&self.api, &resource.metadata);
         if metadata.is_terminating() {
             // Deleting the resource leaves its configs and objects unchanged.
-            return Ok(remove_finalizer(api, Kind::Configuration, metadata, FINALIZER)?);
+            return Ok(remove_finalizer(api, Kind::DynamicConfig, metadata, FINALIZER)?);
         }
         let mapped = self.namespaces.get(&metadata.namespace).unwrap_or_default();
         let mut is_superseded = false;
-        let status = match resource.check(mapped).map(|()| self.sync(api, resource, state)) {
-            Ok(Ok(items)) => {
-                is_superseded = items.iter().any(|it| matches!(it.action, Action::Write { .. }));
-                sync_status::from_items(resource, &items)
-            }
-            Ok(Err(PassError::Request(error)))
-                if error.status != 409 && self.leader.current() == self.cache.term() =>
-            {
-                sync_status::failed_status(resource, error.to_string())
-            }
-            Ok(Err(error)) => return Err(error),
-            Err(invalid) => sync_status::failed_status(resource, invalid),
-        };
+        let status =
+            match resource.validate(mapped).map(|()| self.run_sync_pass(api, resource, state)) {
+                Ok(Ok(items)) => {
+                    is_superseded =
+                        items.iter().any(|it| matches!(it.action, Action::Write { .. }));
+                    sync_status::from_items(resource, &items)
+                }
+                Ok(Err(PassError::Request(error)))
+                    if error.status != 409 && self.leader.current() == self.cache.term() =>
+                {
+                    sync_status::failed_status(resource, error.to_string())
+                }
+                Ok(Err(error)) => return Err(error),
+                Err(invalid) => sync_status::failed_status(resource, invalid),
+            };
         if status != resource.status {
-            put_status(api, Kind::Configuration, metadata, json!(status))?;
+            put_status(api, Kind::DynamicConfig, metadata, json!(status))?;
         }
         self.remove_finalizers(api, &metadata.namespace, state)?;
         match status.phase == SUCCEED {
@@ -176,10 +178,10 @@ impl Syncer {
         }
     }
 
-    fn sync(
+    fn run_sync_pass(
         &self,
         api: &Api,
-        resource: &Configuration,
+        resource: &DynamicConfig,
         state: &mut ResourceState,
     ) -> Result<Vec<PlannedKey>, PassError> {
         let mut pass = SyncPass {

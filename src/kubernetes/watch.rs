@@ -4,7 +4,7 @@
 //! complete.
 
 use super::api_error::ApiError;
-use super::connection::{COMPONENT, Connection};
+use super::connection::{ApiConnection, COMPONENT};
 use super::counts::SyncCounters;
 use super::data_objects::field_selector;
 use super::limits::{
@@ -12,7 +12,7 @@ use super::limits::{
     RESPONSE_BYTES_MAX, WATCH_DURATION_MIN, WATCH_SECONDS, backoff,
 };
 use super::objects::{Kind, Object};
-use super::watch_event::{Change, WatchEvent};
+use super::watch_event::{ObjectChange, WatchEvent};
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use http::{Request, Response};
@@ -35,12 +35,12 @@ pub struct Watch {
     /// The watched namespace, or `None` for all namespaces.
     pub namespace: Option<String>,
     pub label_selector: String,
-    pub connection: Arc<Connection>,
+    pub connection: Arc<ApiConnection>,
     pub events: SyncSender<WatchEvent>,
     pub counts: Arc<SyncCounters>,
 }
 
-type Stream = BoxStream<'static, watcher::Result<Event<DynamicObject>>>;
+type EventStream = BoxStream<'static, watcher::Result<Event<DynamicObject>>>;
 
 struct WatchError {
     error: ApiError,
@@ -77,11 +77,11 @@ impl From<watcher::Error> for WatchError {
 impl Watch {
     /// Runs until its task is aborted.
     pub async fn run(self: Arc<Self>, term: u64) {
-        let (mut stream, mut failures, mut last_status) = (self.stream(), 0, 0);
+        let (mut stream, mut failures, mut last_status) = (self.new_stream(), 0, 0);
         let mut relist_at = None;
         loop {
             let started = Instant::now();
-            let forward = self.forward(&mut stream, &mut relist_at, term);
+            let forward = self.forward_events(&mut stream, &mut relist_at, term);
             let failure = isolate_future(COMPONENT, forward).await;
             let failure = match failure {
                 Ok(Ok(())) => ApiError::other("the watcher has stopped").into(),
@@ -97,7 +97,7 @@ impl Watch {
                 self.report_error(&failure.error);
             }
             if !failure.can_resume {
-                (stream, relist_at) = (self.stream(), None);
+                (stream, relist_at) = (self.new_stream(), None);
             }
             sleep(backoff(failures)).await;
         }
@@ -129,7 +129,7 @@ impl Watch {
     /// The next event. At `relist_at`, the stream is replaced by one that starts with a list.
     async fn next_event(
         self: &Arc<Self>,
-        stream: &mut Stream,
+        stream: &mut EventStream,
         relist_at: &mut Option<Instant>,
     ) -> Option<watcher::Result<Event<DynamicObject>>> {
         if let Some(deadline) = *relist_at {
@@ -138,15 +138,15 @@ impl Watch {
             {
                 return event;
             }
-            (*stream, *relist_at) = (self.stream(), None);
+            (*stream, *relist_at) = (self.new_stream(), None);
         }
         stream.next().await
     }
 
     /// Forwards events until the first error. `relist_at` is `None` during a list.
-    async fn forward(
+    async fn forward_events(
         self: &Arc<Self>,
-        stream: &mut Stream,
+        stream: &mut EventStream,
         relist_at: &mut Option<Instant>,
         term: u64,
     ) -> Result<(), WatchError> {
@@ -161,18 +161,18 @@ impl Watch {
                     return Err(ApiError::other(format!("more than {OBJECTS_MAX} objects")).into());
                 }
                 Event::InitApply(object) => {
-                    listed.push(self.parse(object)?);
+                    listed.push(self.parse_object(object)?);
                     continue;
                 }
                 Event::InitDone => {
                     let jitter = rand::random_range(0.75..1.0);
                     *relist_at = Some(Instant::now() + RELIST_INTERVAL.mul_f64(jitter));
-                    Change::Listed { scope: self.scope, objects: std::mem::take(&mut listed) }
+                    ObjectChange::Listed { scope: self.scope, objects: std::mem::take(&mut listed) }
                 }
-                Event::Apply(object) => Change::Applied(self.parse(object)?),
-                Event::Delete(object) => Change::Deleted(self.parse(object)?),
+                Event::Apply(object) => ObjectChange::Applied(self.parse_object(object)?),
+                Event::Delete(object) => ObjectChange::Deleted(self.parse_object(object)?),
             };
-            if matches!(change, Change::Listed { .. }) {
+            if matches!(change, ObjectChange::Listed { .. }) {
                 self.counts.lists.inc();
             } else {
                 self.counts.events.inc();
@@ -187,7 +187,7 @@ impl Watch {
         Ok(())
     }
 
-    fn parse(&self, mut object: DynamicObject) -> Result<Object, ApiError> {
+    fn parse_object(&self, mut object: DynamicObject) -> Result<Object, ApiError> {
         object.metadata.managed_fields = None;
         serde_json::to_value(&object).and_then(|json| self.kind.parse(&json)).map_err(|error| {
             let name = object.metadata.name.unwrap_or_default();
@@ -195,8 +195,8 @@ impl Watch {
         })
     }
 
-    fn stream(self: &Arc<Self>) -> Stream {
-        let (client, resource) = (self.client(), self.kind.resource());
+    fn new_stream(self: &Arc<Self>) -> EventStream {
+        let (client, resource) = (self.build_client(), self.kind.api_resource());
         let api = match &self.namespace {
             Some(namespace) => kube::Api::namespaced_with(client, namespace, &resource),
             None => kube::Api::all_with(client, &resource),
@@ -212,11 +212,11 @@ impl Watch {
         watcher::watcher(api, config).boxed()
     }
 
-    /// Builds a `kube` client on top of [`Connection`], so that rotated credentials need no new
+    /// Builds a `kube` client on top of [`ApiConnection`], so that rotated credentials need no new
     /// list. The client also paces the watcher, which would otherwise reopen an ended watch
     /// immediately and silently.
-    fn client(self: &Arc<Self>) -> kube::Client {
-        let (watch, mut pacer) = (self.clone(), Pacer::default());
+    fn build_client(self: &Arc<Self>) -> kube::Client {
+        let (watch, mut pacer) = (self.clone(), WatchPacer::default());
         let service = tower::service_fn(move |request: Request<Body>| {
             let query = request.uri().query().unwrap_or_default();
             let is_watch = query.split('&').any(|parameter| parameter == "watch=true");
@@ -247,12 +247,12 @@ impl Watch {
 
 /// Delays a watch if the previous ones ended immediately.
 #[derive(Default)]
-struct Pacer {
+struct WatchPacer {
     started: Option<Instant>,
     short_watches: u32,
 }
 
-impl Pacer {
+impl WatchPacer {
     fn next_delay(&mut self, now: Instant) -> Duration {
         let was_short = self.started.is_some_and(|started| now < started + WATCH_DURATION_MIN);
         self.short_watches = if was_short { self.short_watches + 1 } else { 0 };

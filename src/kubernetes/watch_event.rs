@@ -6,11 +6,11 @@ use super::objects::Object;
 pub struct WatchEvent {
     /// The leader term in which the watch was started. Events of earlier terms are ignored.
     pub term: u64,
-    pub change: Change,
+    pub change: ObjectChange,
 }
 
 #[derive(Debug)]
-pub enum Change {
+pub enum ObjectChange {
     /// The complete list of objects in the watch scope with this index.
     Listed {
         scope: usize,

@@ -28,7 +28,7 @@ impl Kubernetes {
         let Some(config) = &settings.kubernetes else { return Ok(Self(None)) };
         let context = nacre_kubernetes::SyncContext {
             tables: tables.clone(),
-            has_scopes: settings.auth.clients,
+            hides_private: settings.auth.clients,
             cores: settings.cores.len() as u16,
             epoch,
             redo: redo.clone(),
