@@ -243,7 +243,7 @@ fn import(
                     overwrite replaces it\n";
         return Ok((text.to_owned(), 1));
     }
-    let deletions = plan.deletions();
+    let deletions = plan.deletion_count();
     if options.policy == ConflictPolicy::Overwrite && deletions > options.deletions_max {
         let text = format!(
             "nothing was written: {deletions} items would be deleted on the new server; confirm \

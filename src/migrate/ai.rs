@@ -11,15 +11,15 @@ use serde_json::Value;
 /// The largest page size that all of Nacos' AI list endpoints accept.
 const PAGE_ROWS: &str = "100";
 
-type Release = (u32, u32);
+type NacosRelease = (u32, u32);
 
-const AI_TABLES_SINCE: Release = (3, 2);
+const AI_TABLES_SINCE: NacosRelease = (3, 2);
 
 /// A type of AI resource. Paths are relative to `/v3/admin/ai`.
 struct ResourceType {
     title: &'static str,
     /// The first release that keeps this type in its tables.
-    since: Release,
+    since: NacosRelease,
     path: &'static str,
     name_field: &'static str,
     /// The paths of one resource's versions, on Nacos and on nacre.
@@ -87,51 +87,52 @@ pub fn find_uncopied<'a>(
     [source, target]: [&Server; 2],
     namespaces: impl Iterator<Item = &'a str>,
 ) -> Result<UncopiedResources, HttpError> {
-    let mut remainder = UncopiedResources::default();
+    let mut uncopied = UncopiedResources::default();
     let release = parse_release(&source.version).unwrap_or_default();
     if release < AI_TABLES_SINCE || source.cluster_id()?.is_some() {
-        return Ok(remainder);
+        return Ok(uncopied);
     }
     let hidden = "configs that this Nacos hides from its list, in groups that start with skill_, \
                   agentspec__ or prompt__";
-    remainder.notes.push(hidden.to_owned());
+    uncopied.notes.push(hidden.to_owned());
     for namespace in namespaces {
         for kind in RESOURCE_TYPES.iter().filter(|kind| kind.since <= release) {
-            match kind.compare([source, target], namespace, &mut remainder) {
+            match kind.collect_uncopied([source, target], namespace, &mut uncopied) {
                 Ok(()) => {}
                 Err(error) if error.is_retryable() => return Err(error),
                 Err(error) => {
                     let title = kind.title;
-                    remainder.failures.push(format!("{title}s of namespace {namespace}: {error}"));
+                    uncopied.failures.push(format!("{title}s of namespace {namespace}: {error}"));
                 }
             }
         }
     }
-    Ok(remainder)
+    Ok(uncopied)
 }
 
 /// Lists the private MCP servers. Empty if this Nacos release has no scopes.
-pub fn private_servers(side: &Server, namespace: &str) -> Result<Vec<Value>, HttpError> {
+pub fn list_private_mcp_servers(side: &Server, namespace: &str) -> Result<Vec<Value>, HttpError> {
     if parse_release(&side.version).is_none_or(|release| release < RESOURCE_TYPES[0].since) {
         return Ok(Vec::new());
     }
     let pairs = [("namespaceId", namespace), ("search", "blur"), ("scope", "PRIVATE")];
-    let mut servers = or_empty(list(side, "mcp/list", &pairs))?;
+    let mut servers = empty_if_absent(list_all_rows(side, "mcp/list", &pairs))?;
     servers.retain(|server| server["scope"] != "PUBLIC");
     Ok(servers)
 }
 
 impl ResourceType {
-    fn compare(
+    fn collect_uncopied(
         &self,
         [source, target]: [&Server; 2],
         namespace: &str,
-        remainder: &mut UncopiedResources,
+        uncopied: &mut UncopiedResources,
     ) -> Result<(), HttpError> {
         let all = [("namespaceId", namespace), ("search", "blur")];
-        let resources = or_empty(list(source, &format!("{}/list", self.path), &all))?;
+        let resources =
+            empty_if_absent(list_all_rows(source, &format!("{}/list", self.path), &all))?;
         if self.has_online_configs && !resources.is_empty() {
-            remainder.notes.push(format!(
+            uncopied.notes.push(format!(
                 "labels of the {}s in namespace {namespace}, and the owners of public ones",
                 self.title
             ));
@@ -139,8 +140,8 @@ impl ResourceType {
         for resource in resources {
             let name = text(&resource, &[self.name_field, "name"]);
             let pairs = [("namespaceId", namespace), (self.name_field, &*name)];
-            let versions = list(source, self.version_paths[0], &pairs)?;
-            let existing = or_empty(list(target, self.version_paths[1], &pairs))?;
+            let versions = list_all_rows(source, self.version_paths[0], &pairs)?;
+            let existing = empty_if_absent(list_all_rows(target, self.version_paths[1], &pairs))?;
             let is_missing = |version: &&Value| {
                 let is_copied = self.has_online_configs && version["status"] == "online";
                 !is_copied && existing.iter().all(|other| other["version"] != version["version"])
@@ -152,7 +153,7 @@ impl ResourceType {
             let missing: Vec<_> = versions.iter().filter(is_missing).map(describe).collect();
             if !missing.is_empty() {
                 let (title, missing) = (self.title, missing.join(", "));
-                remainder.missing.push(format!("{title} {namespace} {name}: {missing}"));
+                uncopied.missing.push(format!("{title} {namespace} {name}: {missing}"));
             }
         }
         Ok(())
@@ -161,7 +162,7 @@ impl ResourceType {
 
 /// Fetches all rows of a list endpoint, which may return pages, a plain array, or a resource's
 /// metadata with its versions.
-fn list(side: &Server, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, HttpError> {
+fn list_all_rows(side: &Server, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, HttpError> {
     let (path, mut found) = (format!("/v3/admin/ai/{path}"), Vec::new());
     for number in 1_u64.. {
         let number = number.to_string();
@@ -178,7 +179,7 @@ fn list(side: &Server, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, Htt
 }
 
 /// Treats a missing resource or a disabled AI module as an empty list.
-fn or_empty(listed: Result<Vec<Value>, HttpError>) -> Result<Vec<Value>, HttpError> {
+fn empty_if_absent(listed: Result<Vec<Value>, HttpError>) -> Result<Vec<Value>, HttpError> {
     match listed {
         Err(error) if error.is_absent() || error.status == 501 => Ok(Vec::new()),
         // Nacos reports Spring's error for an unknown path with status 500.
@@ -187,7 +188,7 @@ fn or_empty(listed: Result<Vec<Value>, HttpError>) -> Result<Vec<Value>, HttpErr
     }
 }
 
-fn parse_release(version: &str) -> Option<Release> {
+fn parse_release(version: &str) -> Option<NacosRelease> {
     let mut numbers = version.split(['.', '-']).map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }

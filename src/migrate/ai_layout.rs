@@ -62,7 +62,7 @@ pub fn may_belong_to_resource(Name { group, data_id, .. }: &Name) -> bool {
 
 /// Returns true for records and MCP indexes, which control the existence and visibility of
 /// resources regardless of their content.
-pub fn is_reserved(name: &Name) -> bool {
+pub fn is_record_or_mcp_index(name: &Name) -> bool {
     matches!(&*name.group, AI_RECORD_GROUP | MCP_INDEX_GROUP)
 }
 
@@ -102,7 +102,8 @@ impl Layout {
         jobs: usize,
         read: impl Fn(&Name) -> Result<Option<String>, HttpError> + Sync,
     ) -> Result<Self, HttpError> {
-        let is_root = |name: &&Name| is_reserved(name) || name.group == AGENT_INDEX_GROUP;
+        let is_root =
+            |name: &&Name| is_record_or_mcp_index(name) || name.group == AGENT_INDEX_GROUP;
         let roots: Vec<_> = configs.iter().map(|row| &row.name).filter(is_root).collect();
         let mut layout = Self::default();
         for names in roots.chunks(super::configs::PAGE_ROWS) {
@@ -156,11 +157,11 @@ impl Layout {
             |name: &&Name| is_projection(name) && self.owner(&name.group, &name.data_id).is_none();
         let names: Vec<_> = self.configs.keys().filter(is_unowned).cloned().collect();
         for name in names {
-            self.assign(&format!("config {name}"), &name.group, &name.data_id);
+            self.set_owner(&format!("config {name}"), &name.group, &name.data_id);
         }
     }
 
-    fn assign(&mut self, id: &str, group: &str, key: &str) {
+    fn set_owner(&mut self, id: &str, group: &str, key: &str) {
         self.owners.insert((group.to_owned(), key.to_owned()), id.to_owned());
     }
 
@@ -172,14 +173,14 @@ impl Layout {
         };
         self.titles.insert(id.to_owned(), format!("{kind} {} {name}", config.namespace));
         self.roots.push((id.to_owned(), config.clone()));
-        self.assign(id, &config.group, &config.data_id);
+        self.set_owner(id, &config.group, &config.data_id);
     }
 
     fn add_record(&mut self, config: &Name, record: &Value) {
         let id = config.data_id.strip_suffix(".json").unwrap_or(&config.data_id);
         let (kind, key) = id.split_once('.').unwrap_or((id, ""));
         let name = record["name"].as_str().unwrap_or(key);
-        self.assign(id, AI_CONTENT_GROUP, &format!("{id}."));
+        self.set_owner(id, AI_CONTENT_GROUP, &format!("{id}."));
         self.records.insert(id.to_owned(), record.clone());
         if is_tombstone(record) {
             self.tombstones.insert(config.clone());
@@ -188,14 +189,18 @@ impl Layout {
         }
         self.add_root(id, kind, name, config);
         if kind == "mcp" {
-            return self.assign_mcp(id, name, &text(&record["extra"], &["id"]));
+            return self.set_mcp_owner(id, name, &text(&record["extra"], &["id"]));
         }
         let Some(prefix) = layout::group_prefix(kind) else { return };
         for version in rows(record, &["versions"]) {
-            self.assign(id, &layout::version_group(prefix, name, &text(version, &["version"])), "");
+            self.set_owner(
+                id,
+                &layout::version_group(prefix, name, &text(version, &["version"])),
+                "",
+            );
         }
         let (group, data_id) = layout::index_key(kind, name);
-        self.assign(id, &group, &data_id);
+        self.set_owner(id, &group, &data_id);
     }
 
     fn add_mcp_index(&mut self, config: &Name, index: &Value) {
@@ -203,16 +208,16 @@ impl Layout {
         let id = resource_key("mcp", name);
         self.add_root(&id, "mcp", name, config);
         if let Some(mcp_id) = config.data_id.strip_suffix("-mcp-versions.json") {
-            self.assign_mcp(&id, name, mcp_id);
+            self.set_mcp_owner(&id, name, mcp_id);
         }
     }
 
-    fn assign_mcp(&mut self, id: &str, name: &str, mcp_id: &str) {
+    fn set_mcp_owner(&mut self, id: &str, name: &str, mcp_id: &str) {
         for group in ["mcp-server", "mcp-tools", "mcp-resources"] {
-            self.assign(id, group, &format!("{mcp_id}-"));
+            self.set_owner(id, group, &format!("{mcp_id}-"));
         }
-        self.assign(id, MCP_SERVICE_GROUP, name);
-        self.assign(id, MCP_SERVICE_GROUP, &format!("{name}::"));
+        self.set_owner(id, MCP_SERVICE_GROUP, name);
+        self.set_owner(id, MCP_SERVICE_GROUP, &format!("{name}::"));
     }
 
     fn add_agent_index(&mut self, config: &Name, index: &Value) {
@@ -220,9 +225,9 @@ impl Layout {
         let Some(name) = index["name"].as_str().filter(|_| !versions.is_empty()) else { return };
         let (id, encoded) = (resource_key("agent", name), &config.data_id);
         self.add_root(&id, "agent", name, config);
-        self.assign(&id, "agent-endpoints", &format!("{encoded}::"));
+        self.set_owner(&id, "agent-endpoints", &format!("{encoded}::"));
         for version in versions {
-            self.assign(
+            self.set_owner(
                 &id,
                 "agent-version",
                 &format!("{encoded}-{}", text(version, &["version"])),

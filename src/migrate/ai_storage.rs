@@ -6,7 +6,7 @@
 
 use super::ai;
 use super::ai_layout::{self, MCP_INDEX_GROUP, MCP_SERVICE_GROUP};
-use super::configs::{Config, ConfigRow, LIST, Listing, Name, PAGE_ROWS};
+use super::configs::{Config, ConfigRow, LIST, ListScope, Name, PAGE_ROWS};
 use super::http::{HttpError, Method};
 use super::services::ServiceName;
 use super::side::{Server, rows, text};
@@ -44,7 +44,7 @@ impl Server {
     /// Returns `None` if the error means that the server lacks [`STORAGE_PATH`]. nacre 0.1 returns
     /// 501, as a disabled registry does, so the version is re-read: an upgraded server would hide
     /// the records from the config API.
-    fn if_supported<T>(&self, result: Result<T, HttpError>) -> Result<Option<T>, HttpError> {
+    fn none_if_unsupported<T>(&self, result: Result<T, HttpError>) -> Result<Option<T>, HttpError> {
         match result {
             Err(error) if error.status == 404 => Ok(None),
             Err(error) if error.status == 501 && self.current_version()?.starts_with("0.1.") => {
@@ -55,7 +55,7 @@ impl Server {
     }
 
     /// Lists the AI records or contents of a namespace, depending on `group`.
-    pub fn internal_configs(
+    pub fn list_internal_configs(
         &self,
         namespace: &str,
         group: &str,
@@ -85,7 +85,7 @@ impl Server {
             let pairs =
                 [[self.namespace_param(namespace), self.group_param(group)], paging].concat();
             let list = |path| self.http.json(Method::Get, path, &pairs, &[]);
-            let page = self.if_supported(list(&path))?.map_or_else(|| list(LIST.v3), Ok)?;
+            let page = self.none_if_unsupported(list(&path))?.map_or_else(|| list(LIST.v3), Ok)?;
             for value in rows(&page, &["pageItems"]) {
                 let [data_id, id, md5, kind] =
                     ["dataId", "id", "md5", "type"].map(|member| text(value, &[member]));
@@ -102,12 +102,12 @@ impl Server {
 
     /// Reads a record or content in the format of the config API, or `null` if it does not exist.
     /// Returns `None` if it must be read through the config API instead.
-    pub(super) fn internal_detail(&self, name: &Name) -> Result<Option<Value>, HttpError> {
+    pub(super) fn get_internal_config(&self, name: &Name) -> Result<Option<Value>, HttpError> {
         if !is_internal_group(&name.group) {
             return Ok(None);
         }
         if self.is_nacre() {
-            return self.if_supported(self.http.json(
+            return self.none_if_unsupported(self.http.json(
                 Method::Get,
                 STORAGE_PATH,
                 &self.name_params(name),
@@ -129,15 +129,15 @@ impl Server {
         if service.group != MCP_SERVICE_GROUP {
             return Ok(None);
         }
-        let ours = self.private_owner(service)?;
-        let theirs = match target.private_owner(service) {
+        let source_owner = self.private_owner(service)?;
+        let target_owner = match target.private_owner(service) {
             // The target either serves no MCP servers, or checks the user's permission itself.
             Err(error) if is_unavailable(&error) => None,
             result => result?,
         };
-        let public_side = if ours.is_none() { self } else { target };
-        Ok(match (&ours, &theirs) {
-            _ if ours == theirs => None,
+        let public_side = if source_owner.is_none() { self } else { target };
+        Ok(match (&source_owner, &target_owner) {
+            _ if source_owner == target_owner => None,
             (None, _) | (_, None) if !public_side.is_nacre() => Some(ScopeMismatch::Unsupported),
             _ => Some(ScopeMismatch::Differs),
         })
@@ -159,7 +159,7 @@ impl Server {
         old: Option<Md5>,
     ) -> Result<(), HttpError> {
         let publish = || self.publish_at(STORAGE_PATH, name, config, old, None);
-        match self.is_nacre() && self.if_supported(publish())?.is_some() {
+        match self.is_nacre() && self.none_if_unsupported(publish())?.is_some() {
             true => Ok(()),
             false => self.publish(name, config, old, None),
         }
@@ -168,7 +168,7 @@ impl Server {
     /// Removes a config of a resource that has a record.
     pub fn remove_ai_config(&self, name: &Name) -> Result<(), HttpError> {
         let remove = || self.http.json(Method::Delete, STORAGE_PATH, &self.name_params(name), &[]);
-        match self.is_nacre() && self.if_supported(remove())?.is_some() {
+        match self.is_nacre() && self.none_if_unsupported(remove())?.is_some() {
             true => Ok(()),
             false => self.remove_config(name),
         }
@@ -181,12 +181,12 @@ impl Server {
         only: Option<&str>,
     ) -> Result<Vec<(String, String)>, HttpError> {
         let mut records = Vec::new();
-        for server in ai::private_servers(self, namespace)? {
+        for server in ai::list_private_mcp_servers(self, namespace)? {
             let name = text(&server, &["mcpName", "name"]);
             let data_id = ai_layout::record_name(namespace, &resource_key("mcp", &name)).data_id;
             if only.is_none_or(|only| only == data_id)
                 && let Some((id, index)) =
-                    self.mcp_index(namespace, &name, server["id"].as_str())?
+                    self.find_mcp_index(namespace, &name, server["id"].as_str())?
             {
                 records.push((data_id, derive_record(&text(&server, &["owner"]), &id, &index)));
             }
@@ -195,7 +195,7 @@ impl Server {
     }
 
     /// The ID and the versions file of an MCP server.
-    fn mcp_index(
+    fn find_mcp_index(
         &self,
         namespace: &str,
         server: &str,
@@ -204,7 +204,7 @@ impl Server {
         const SUFFIX: &str = "-mcp-versions.json";
         let mut ids: Vec<String> = id.map(str::to_owned).into_iter().collect();
         if ids.is_empty() {
-            self.for_each_config_page(namespace, Listing::Visible, &mut |rows, _| {
+            self.for_each_config_page(namespace, ListScope::Visible, &mut |rows, _| {
                 let indexes = rows.iter().filter(|row| row.name.group == MCP_INDEX_GROUP);
                 let found = indexes.filter_map(|row| row.name.data_id.strip_suffix(SUFFIX));
                 ids.extend(found.map(str::to_owned));

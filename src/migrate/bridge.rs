@@ -31,7 +31,7 @@ use nacre_runtime::clock::Epoch;
 use options::BridgeOptions;
 use overrides::OverrideTracker;
 use service_names::ServiceNames;
-use status::Status;
+use status::BridgeStatus;
 use std::collections::HashSet;
 use std::fmt::Write as _;
 use std::io::{self, Write};
@@ -80,9 +80,9 @@ impl Bridge<'_> {
         let instances = self.ephemeral_reconciler(false)?;
         let latest = &LatestResults::default();
         thread::scope(|scope| {
-            scope.spawn(|| self.list_names(latest));
-            scope.spawn(|| self.mirror_instances(instances, latest));
-            scope.spawn(|| self.reconcile(stored, latest));
+            scope.spawn(|| self.run_service_names_loop(latest));
+            scope.spawn(|| self.run_ephemeral_loop(instances, latest));
+            scope.spawn(|| self.run_stored_loop(stored, latest));
             // Exit the process, because the other threads never return.
             std::process::exit(self.report_until_done(latest).into())
         })
@@ -94,21 +94,21 @@ impl Bridge<'_> {
         let mut stored = StoredReconciler::open(self.sides, self.options, self.state)?;
         let names = self.refresh_names(&Default::default());
         let mut instances = self.ephemeral_reconciler(true)?;
-        let round = instances.round(&names, false, self.clock.elapsed_ms());
+        let round = instances.run_round(&names, false, self.clock.elapsed_ms());
         loop {
             let start_ms = self.clock.elapsed_ms();
-            stored.round(round.persistent.clone(), start_ms)?;
+            stored.run_round(round.persistent.clone(), start_ms)?;
             match (stored.has_queued(), stored.has_pending()) {
                 (true, _) => {}
-                (false, true) => self.sleep_until_next(start_ms, STORED_INTERVAL_MS),
+                (false, true) => self.sleep_until_next_round(start_ms, STORED_INTERVAL_MS),
                 (false, false) => break,
             }
         }
         let (report, resolve_command) = (stored.report(), conflicts::resolve_command(self.state));
         let status = self.status(&round, &report, &resolve_command);
-        self.write_files(&status)?;
+        self.write_status_files(&status)?;
         let mut text = String::new();
-        for line in problems(&status).into_iter().chain([status.line()]) {
+        for line in problem_lines(&status).into_iter().chain([status.summary_line()]) {
             let _ = writeln!(text, "{line}");
         }
         let is_complete =
@@ -131,47 +131,47 @@ impl Bridge<'_> {
         [0, 1].map(|at: usize| previous[at].refresh(self.sides[at], &self.options.namespaces))
     }
 
-    fn list_names(&self, latest: &LatestResults) {
+    fn run_service_names_loop(&self, latest: &LatestResults) {
         loop {
             let start_ms = self.clock.elapsed_ms();
             let names = self.refresh_names(&latest.names.load_full().unwrap_or_default());
             latest.names.store(Some(Arc::new(names)));
-            self.sleep_until_next(start_ms, NAMES_INTERVAL_MS);
+            self.sleep_until_next_round(start_ms, NAMES_INTERVAL_MS);
         }
     }
 
-    fn mirror_instances(&self, mut instances: EphemeralReconciler<'_>, latest: &LatestResults) {
+    fn run_ephemeral_loop(&self, mut instances: EphemeralReconciler<'_>, latest: &LatestResults) {
         let now = || self.clock.elapsed_ms();
         loop {
             let start_ms = now();
             if let Some(names) = latest.names.load_full() {
                 let has_same_id = latest.stored.load().as_ref().is_some_and(|it| it.is_same_server);
-                let mut round = instances.round(&names, has_same_id, start_ms);
+                let mut round = instances.run_round(&names, has_same_id, start_ms);
                 let saved =
                     instances.overrides.save(self.state).and(instances.holds.save(self.state));
                 round.failures.extend(saved.err().map(|error| error.to_string()));
                 latest
                     .round
                     .store(Some(Arc::new(RoundReport { took_ms: now() - start_ms, ..round })));
-                self.sleep_until_next(start_ms, INSTANCES_INTERVAL_MS);
+                self.sleep_until_next_round(start_ms, INSTANCES_INTERVAL_MS);
             } else {
-                self.sleep_until_next(start_ms, STATUS_INTERVAL_MS / 10);
+                self.sleep_until_next_round(start_ms, STATUS_INTERVAL_MS / 10);
             }
         }
     }
 
-    fn reconcile(&self, mut stored: StoredReconciler<'_>, latest: &LatestResults) {
+    fn run_stored_loop(&self, mut stored: StoredReconciler<'_>, latest: &LatestResults) {
         loop {
             let start_ms = self.clock.elapsed_ms();
             let Some(round) = latest.round.load_full() else {
-                self.sleep_until_next(start_ms, STATUS_INTERVAL_MS / 10);
+                self.sleep_until_next_round(start_ms, STATUS_INTERVAL_MS / 10);
                 continue;
             };
-            let error = stored.round(round.persistent.clone(), start_ms).err();
+            let error = stored.run_round(round.persistent.clone(), start_ms).err();
             let stalled_by = error.as_ref().map(ToString::to_string);
             latest.stored.store(Some(Arc::new(StoredReport { stalled_by, ..stored.report() })));
             if error.is_some() || !stored.has_queued() {
-                self.sleep_until_next(start_ms, STORED_INTERVAL_MS);
+                self.sleep_until_next_round(start_ms, STORED_INTERVAL_MS);
             }
         }
     }
@@ -186,12 +186,12 @@ impl Bridge<'_> {
                 (latest.round.load_full(), latest.stored.load_full())
             {
                 let status = self.status(&round, &stored, &resolve_command);
-                if let Err(error) = self.write_files(&status) {
+                if let Err(error) = self.write_status_files(&status) {
                     eprintln!("nacre: {error}");
                     return 2;
                 }
                 // Each problem is logged when it appears. A closed pipe must not stop the bridge.
-                let current = problems(&status);
+                let current = problem_lines(&status);
                 for line in current.iter().filter(|line| !logged.contains(*line)) {
                     let _ = writeln!(io::stderr(), "{line}");
                 }
@@ -204,10 +204,10 @@ impl Bridge<'_> {
                 }
                 if start_ms >= line_due_ms {
                     line_due_ms = start_ms + STATUS_LINE_INTERVAL_MS;
-                    let _ = writeln!(io::stdout(), "{}", status.line());
+                    let _ = writeln!(io::stdout(), "{}", status.summary_line());
                 }
             }
-            self.sleep_until_next(start_ms, STATUS_INTERVAL_MS);
+            self.sleep_until_next_round(start_ms, STATUS_INTERVAL_MS);
         }
     }
 
@@ -216,27 +216,27 @@ impl Bridge<'_> {
         round: &'s RoundReport,
         stored: &'s StoredReport,
         resolve_command: &'s str,
-    ) -> Status<'s> {
+    ) -> BridgeStatus<'s> {
         let (sides, mode, lag_ms) =
             (self.sides, self.options.mode, round.took_ms + INSTANCES_INTERVAL_MS);
-        Status { sides, mode, round, stored, lag_ms, resolve_command }
+        BridgeStatus { sides, mode, round, stored, lag_ms, resolve_command }
     }
 
-    fn write_files(&self, status: &Status<'_>) -> Result<(), StateError> {
+    fn write_status_files(&self, status: &BridgeStatus<'_>) -> Result<(), StateError> {
         if let Some(path) = self.status {
-            replace_file(path, &format!("{:#}\n", status.json()))?;
+            replace_file(path, &format!("{:#}\n", status.to_json()))?;
         }
-        self.metrics.map_or(Ok(()), |path| replace_file(path, &status.metrics()))
+        self.metrics.map_or(Ok(()), |path| replace_file(path, &status.to_metrics()))
     }
 
-    fn sleep_until_next(&self, start_ms: u64, interval_ms: u64) {
+    fn sleep_until_next_round(&self, start_ms: u64, interval_ms: u64) {
         let next = start_ms + interval_ms;
         thread::sleep(Duration::from_millis(next.saturating_sub(self.clock.elapsed_ms())));
     }
 }
 
 /// One line for each skipped change, hold, failure and conflict.
-fn problems(status: &Status<'_>) -> Vec<String> {
+fn problem_lines(status: &BridgeStatus<'_>) -> Vec<String> {
     let StoredReport { skipped, conflicts, .. } = status.stored;
     let mut lines: Vec<_> = skipped.iter().map(|it| format!("not copied: {it}")).collect();
     lines.extend(status.round.held.iter().map(|it| format!("held offline: {it}")));

@@ -50,7 +50,7 @@ impl fmt::Display for Name {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Listing {
+pub enum ListScope {
     Visible,
     /// Also lists the records, contents and encoded groups of the AI registry.
     WithInternal,
@@ -140,7 +140,7 @@ impl Config {
     }
 
     /// Fills unset attributes from `other`.
-    pub fn inherit(&mut self, other: &Self) {
+    pub fn inherit_attributes(&mut self, other: &Self) {
         for (field, inherited) in [
             (&mut self.app_name, &other.app_name),
             (&mut self.tags, &other.tags),
@@ -198,13 +198,13 @@ impl Server {
     pub fn for_each_config_page<E: From<HttpError>>(
         &self,
         namespace: &str,
-        listing: Listing,
+        listing: ListScope,
         page: &mut dyn FnMut(Vec<ConfigRow>, u64) -> Result<(), E>,
     ) -> Result<(), E> {
         let (mut from, mut size) = (0, PAGE_ROWS);
         loop {
             let (mut rows, total) =
-                match self.listed_page(namespace, listing, from / size + 1, size) {
+                match self.list_config_page(namespace, listing, from / size + 1, size) {
                     Err(error) if error.is_too_large() && size > 1 => {
                         // The new size must divide the old one, so that the page offset is kept.
                         size = if size % 2 == 0 { size / 2 } else { 1 };
@@ -227,8 +227,8 @@ impl Server {
             }
         }
         // List records before contents, so that all contents that they refer to are included.
-        for group in INTERNAL_GROUPS.iter().rev().filter(|_| listing == Listing::WithInternal) {
-            let rows = match self.internal_configs(namespace, group) {
+        for group in INTERNAL_GROUPS.iter().rev().filter(|_| listing == ListScope::WithInternal) {
+            let rows = match self.list_internal_configs(namespace, group) {
                 // Callers that copy AI resources report this error themselves.
                 Err(error) if is_unavailable(&error) => break,
                 rows => rows?,
@@ -245,13 +245,13 @@ impl Server {
         number: usize,
         size: usize,
     ) -> Result<(Vec<ConfigRow>, u64), HttpError> {
-        self.listed_page(namespace, Listing::Visible, number, size)
+        self.list_config_page(namespace, ListScope::Visible, number, size)
     }
 
-    fn listed_page(
+    fn list_config_page(
         &self,
         namespace: &str,
-        listing: Listing,
+        listing: ListScope,
         number: usize,
         size: usize,
     ) -> Result<(Vec<ConfigRow>, u64), HttpError> {
@@ -264,7 +264,7 @@ impl Server {
             ("pageNo", &*number),
             ("pageSize", &*size),
         ];
-        pairs.extend((listing == Listing::WithInternal).then_some(("includeInternal", "true")));
+        pairs.extend((listing == ListScope::WithInternal).then_some(("includeInternal", "true")));
         let page = self.get(LIST, &pairs)?;
         let total = page["totalCount"].as_u64().unwrap_or(0);
         let mut found = Vec::new();
@@ -309,10 +309,11 @@ impl Server {
         if self.generation == ApiVersion::V3 {
             return Ok(found);
         }
-        let listed = self.for_each_config_page(ALL_NAMESPACES, Listing::Visible, &mut |rows, _| {
-            found.extend(rows.into_iter().map(|row| row.name.namespace));
-            Ok::<(), HttpError>(())
-        });
+        let listed =
+            self.for_each_config_page(ALL_NAMESPACES, ListScope::Visible, &mut |rows, _| {
+                found.extend(rows.into_iter().map(|row| row.name.namespace));
+                Ok::<(), HttpError>(())
+            });
         match listed {
             Err(error) if error.is_retryable() => Err(error),
             _ => Ok(found),
@@ -321,7 +322,7 @@ impl Server {
 
     /// The number of configs that Nacos 1.x or 2.x stores under the literal tenant `public`, which
     /// is not its default namespace.
-    pub fn literal_public_configs(&self) -> Result<u64, HttpError> {
+    pub fn count_literal_public_configs(&self) -> Result<u64, HttpError> {
         let names = [("dataId", ""), ("group", ""), ("tenant", PUBLIC)];
         let first = [("search", "blur"), ("pageNo", "1"), ("pageSize", "1")];
         let page = self.get(LIST, &[names, first].concat())?;
@@ -338,16 +339,16 @@ impl Server {
     }
 
     pub fn config(&self, name: &Name) -> Result<Option<Config>, HttpError> {
-        self.detail(name)?.map(|value| Config::from_response(name, &value)).transpose()
+        self.get_config_json(name)?.map(|value| Config::from_response(name, &value)).transpose()
     }
 
     /// The id of a config's row in the server's store.
-    pub fn config_id(&self, name: &Name) -> Result<Option<String>, HttpError> {
-        Ok(self.detail(name)?.as_ref().map(row_id))
+    pub fn get_config_id(&self, name: &Name) -> Result<Option<String>, HttpError> {
+        Ok(self.get_config_json(name)?.as_ref().map(row_id))
     }
 
-    fn detail(&self, name: &Name) -> Result<Option<Value>, HttpError> {
-        if let Some(value) = self.internal_detail(name)? {
+    fn get_config_json(&self, name: &Name) -> Result<Option<Value>, HttpError> {
+        if let Some(value) = self.get_internal_config(name)? {
             return none_if_absent(Ok(value));
         }
         let mut pairs = self.name_params(name).to_vec();
@@ -358,7 +359,7 @@ impl Server {
     }
 
     /// Reads the beta release of a config and the client addresses that it targets.
-    pub fn beta(&self, name: &Name) -> Result<Option<(Config, String)>, HttpError> {
+    pub fn get_beta(&self, name: &Name) -> Result<Option<(Config, String)>, HttpError> {
         if is_internal_group(&name.group) {
             return Ok(None);
         }
@@ -452,7 +453,7 @@ impl Server {
     }
 
     /// The newest history row of a formal config.
-    pub fn revision(&self, name: &Name) -> Result<Revision, HttpError> {
+    pub fn latest_revision(&self, name: &Name) -> Result<Revision, HttpError> {
         let page = self.history(name, REVISION_ROWS)?;
         let newest = rows(&page, &["pageItems"]).iter().find(|row| row["publishType"] != "gray");
         Ok(newest.map_or_else(Revision::default, |row| Revision {
@@ -468,7 +469,7 @@ impl Server {
         let later =
             formal.rev().map(row_id).filter(|id| id.parse().is_ok_and(|id: u64| id > since));
         for id in later.take(LINEAGE_READS_MAX) {
-            let Some(row) = self.history_row(name, &id)? else { continue };
+            let Some(row) = self.get_history_row(name, &id)? else { continue };
             // The content may be decrypted, and the md5 column is outdated after an SQL edit.
             let stored = row["md5"].as_str().and_then(Md5::parse);
             if stored == Some(md5) || Md5::digest(&text(&row, &["content"])) == md5 {
@@ -478,7 +479,7 @@ impl Server {
         Ok(false)
     }
 
-    fn history_row(&self, name: &Name, id: &str) -> Result<Option<Value>, HttpError> {
+    fn get_history_row(&self, name: &Name, id: &str) -> Result<Option<Value>, HttpError> {
         let mut pairs = self.name_params(name).to_vec();
         pairs.push(("nid", id));
         none_if_absent(self.get(HISTORY_DETAIL, &pairs))
@@ -494,7 +495,7 @@ impl Server {
             if operation.trim() == "I" || text(row, &["publishType"]) == "gray" {
                 continue;
             }
-            let Some(value) = self.history_row(name, &row_id(row))? else { continue };
+            let Some(value) = self.get_history_row(name, &row_id(row))? else { continue };
             let extended: Value =
                 serde_json::from_str(&text(&value, &["extInfo"])).unwrap_or_default();
             // A version whose stored form cannot be restored is left out of the copied history.
@@ -553,7 +554,7 @@ mod tests {
     }
 
     #[test]
-    fn decrypted_content_gets_its_stored_form_back_or_is_rejected() {
+    fn decrypted_content_is_reencrypted_or_rejected() {
         let stored = encryption::encrypt("cipher-aes-a", "secret", None).unwrap();
         let md5 = Md5::digest(&stored.content).to_hex();
         for content in ["secret", &stored.content] {

@@ -5,8 +5,8 @@
 
 use super::ai_layout::{self, Layout, ResourceId, WriteStage};
 use super::ai_storage::is_unavailable;
-use super::configs::{Config, ConfigRow, Listing, Name};
-use super::copy_configs::{ConflictPolicy, Copier, CopyStats, STOPPED};
+use super::configs::{Config, ConfigRow, ListScope, Name};
+use super::copy_configs::{ConfigCopier, ConflictPolicy, CopyStats, STOPPED};
 use super::copy_services::{self, WriteOptions};
 use super::http::HttpError;
 use super::item::Item;
@@ -22,7 +22,7 @@ const PRIVATE_REASON: &str = "it is private, and Nacos would publish it";
 
 /// The parts of a resource on the source.
 #[derive(Debug, Default)]
-struct Resource {
+struct SourceResource {
     configs: Vec<ConfigRow>,
     services: Vec<ServiceName>,
     /// The reason why the resource is not copied.
@@ -31,7 +31,7 @@ struct Resource {
     is_abandoned: AtomicBool,
 }
 
-impl Resource {
+impl SourceResource {
     fn has_record(&self) -> bool {
         self.configs.iter().any(|row| WriteStage::new(&row.name) == WriteStage::Record)
     }
@@ -43,7 +43,7 @@ pub struct AiResources {
     namespace: String,
     source: Layout,
     target: Layout,
-    all: BTreeMap<ResourceId, Resource>,
+    resources: BTreeMap<ResourceId, SourceResource>,
     /// The error if a server's records cannot be read, in which case no resource is copied.
     unavailable: Option<String>,
 }
@@ -62,7 +62,7 @@ impl AiResources {
         };
         let (mut from, mut to) = (Vec::new(), Vec::new());
         source.for_each_config_page(namespace, &mut |rows, _| keep(&mut from, rows))?;
-        target.for_each_config_page(namespace, Listing::WithInternal, &mut |rows, _| {
+        target.for_each_config_page(namespace, ListScope::WithInternal, &mut |rows, _| {
             keep(&mut to, rows)
         })?;
         let content = |config: Option<Config>| config.map(|config| config.content);
@@ -75,9 +75,9 @@ impl AiResources {
         if !this.source.configs.is_empty() || !this.target.configs.is_empty() {
             this.check_records(source, target)?;
         }
-        this.all = this.compare_configs();
-        this.check_scopes(target);
-        let has_resources = !this.all.is_empty() || !this.target.roots.is_empty();
+        this.resources = this.compare_configs();
+        this.flag_scope_conflicts(target);
+        let has_resources = !this.resources.is_empty() || !this.target.roots.is_empty();
         if let Some(source) = source.server().filter(|_| has_resources) {
             this.compare_services(source, target, jobs)?;
         }
@@ -85,12 +85,13 @@ impl AiResources {
     }
 
     fn check_records(&mut self, source: &Source, target: &Server) -> Result<(), HttpError> {
-        let check = |side: &Server| match side.internal_configs(&self.namespace, AI_RECORD_GROUP) {
-            Err(error) if is_unavailable(&error) => {
-                Ok(Some(format!("{}: {error}", ai_layout::SCOPE_UNKNOWN_ERROR)))
-            }
-            result => result.map(|_| None),
-        };
+        let check =
+            |side: &Server| match side.list_internal_configs(&self.namespace, AI_RECORD_GROUP) {
+                Err(error) if is_unavailable(&error) => {
+                    Ok(Some(format!("{}: {error}", ai_layout::SCOPE_UNKNOWN_ERROR)))
+                }
+                result => result.map(|_| None),
+            };
         let (old, new) = (source.server().map_or(Ok(None), check)?, check(target)?);
         if old.is_some() {
             self.source.isolate_projections();
@@ -100,16 +101,16 @@ impl AiResources {
     }
 
     /// Marks resources as conflicting if copying could expose a private one.
-    fn check_scopes(&mut self, target: &Server) {
-        for (id, resource) in &mut self.all {
+    fn flag_scope_conflicts(&mut self, target: &Server) {
+        for (id, resource) in &mut self.resources {
             let is_private = self.source.records.get(id).is_some_and(|it| it["scope"] == "PRIVATE");
             let exposure = (is_private && !target.is_nacre()).then(|| PRIVATE_REASON.to_owned());
             resource.conflict = self.unavailable.clone().or(exposure).or(resource.conflict.take());
         }
     }
 
-    fn compare_configs(&self) -> BTreeMap<ResourceId, Resource> {
-        let mut all = BTreeMap::<ResourceId, Resource>::new();
+    fn compare_configs(&self) -> BTreeMap<ResourceId, SourceResource> {
+        let mut all = BTreeMap::<ResourceId, SourceResource>::new();
         for (name, row) in &self.source.configs {
             let id = self.owner(&name.group, &name.data_id);
             let is_deleted = |id: &&ResourceId| {
@@ -143,15 +144,16 @@ impl AiResources {
         target: &Server,
         jobs: usize,
     ) -> Result<(), HttpError> {
-        let mut names = source.services(&self.namespace)?;
+        let mut names = source.list_services(&self.namespace)?;
         names.retain(|name| self.owner(&name.group, &name.service).is_some());
-        let compared =
-            parallel::each(&names, jobs, |name| copy_services::is_compatible(source, target, name));
+        let compared = parallel::each(&names, jobs, |name| {
+            copy_services::is_target_compatible(source, target, name)
+        });
         for (name, is_compatible) in names.into_iter().zip(compared) {
             let id = self.owner(&name.group, &name.service).cloned();
             let Some(id) = id.filter(|id| !self.source.deleting.contains(id)) else { continue };
             let Some(is_compatible) = is_compatible? else { continue };
-            let resource = self.all.entry(id).or_default();
+            let resource = self.resources.entry(id).or_default();
             // If the source has only the service, copying it would add endpoints to the target's
             // own resource of that name.
             if !is_compatible || resource.configs.is_empty() {
@@ -167,26 +169,28 @@ impl AiResources {
     }
 
     /// Returns true if the config or service belongs to a resource that is not copied.
-    fn omits(&self, group: &str, name: &str) -> bool {
+    fn is_omitted(&self, group: &str, name: &str) -> bool {
         let is_copied =
-            |it: &Resource| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed);
-        self.owner(group, name).is_some_and(|id| !self.all.get(id).is_some_and(is_copied))
+            |it: &SourceResource| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed);
+        self.owner(group, name).is_some_and(|id| !self.resources.get(id).is_some_and(is_copied))
     }
 
     pub fn omits_config(&self, name: &Name) -> bool {
         let is_orphan =
             is_internal_group(&name.group) && self.owner(&name.group, &name.data_id).is_none();
-        is_orphan || self.source.tombstones.contains(name) || self.omits(&name.group, &name.data_id)
+        is_orphan
+            || self.source.tombstones.contains(name)
+            || self.is_omitted(&name.group, &name.data_id)
     }
 
     pub fn omits_service(&self, name: &ServiceName) -> bool {
-        self.omits(&name.group, &name.service)
+        self.is_omitted(&name.group, &name.service)
     }
 
     /// Whether a config may be copied only with its resource. Also true for records and MCP indexes
     /// created after the comparison.
-    pub fn has_config(&self, name: &Name) -> bool {
-        ai_layout::is_reserved(name) || self.owner(&name.group, &name.data_id).is_some()
+    pub fn is_resource_config(&self, name: &Name) -> bool {
+        ai_layout::is_record_or_mcp_index(name) || self.owner(&name.group, &name.data_id).is_some()
     }
 
     /// Whether the target has the record of a deleted resource under this name.
@@ -204,18 +208,18 @@ impl AiResources {
         let Some(id) = owner.filter(|id| self.target.titles.contains_key(*id)) else {
             return false;
         };
-        let conflict = &mut self.all.entry(id.clone()).or_default().conflict;
+        let conflict = &mut self.resources.entry(id.clone()).or_default().conflict;
         conflict.get_or_insert_with(|| format!("{item} was removed on the old server"));
         true
     }
 
     pub fn is_in_conflict(&self, item: &Item) -> bool {
         let id = group_and_name(item).and_then(|(group, name)| self.owner(group, name));
-        id.and_then(|id| self.all.get(id)).is_some_and(|resource| resource.conflict.is_some())
+        id.and_then(|id| self.resources.get(id)).is_some_and(|resource| resource.conflict.is_some())
     }
 
     /// One line for each resource that is left out because it differs, with the reason.
-    pub fn conflicts(&self) -> Vec<String> {
+    pub fn conflict_lines(&self) -> Vec<String> {
         self.skipped_lines(false)
     }
 
@@ -225,13 +229,13 @@ impl AiResources {
     }
 
     fn skipped_lines(&self, for_scope: bool) -> Vec<String> {
-        let line = |(id, it): (&ResourceId, &Resource)| {
+        let line = |(id, it): (&ResourceId, &SourceResource)| {
             let conflict = it.conflict.as_deref()?;
             let is_for_scope = self.unavailable.is_some() || conflict == PRIVATE_REASON;
             let reason = self.unavailable.as_deref().unwrap_or(conflict);
             (is_for_scope == for_scope).then(|| self.report_line(id, reason))
         };
-        self.all.iter().filter_map(line).collect()
+        self.resources.iter().filter_map(line).collect()
     }
 
     fn report_line(&self, id: &ResourceId, reason: &str) -> String {
@@ -245,17 +249,17 @@ impl AiResources {
     /// Fails if a server is unreachable or a signal has stopped the import.
     pub fn copy(
         &self,
-        copier: &Copier<'_>,
+        copier: &ConfigCopier<'_>,
         copied: &mut CopyStats,
     ) -> Result<Vec<String>, HttpError> {
         // A resource is not created again if a part of it was deleted on the target.
         let excluded = copier.excluded.iter().filter(|it| it.namespace() == Some(&*self.namespace));
         let ids =
             excluded.filter_map(group_and_name).filter_map(|(group, name)| self.owner(group, name));
-        for resource in ids.filter_map(|id| self.all.get(id)) {
+        for resource in ids.filter_map(|id| self.resources.get(id)) {
             resource.is_abandoned.store(true, Ordering::Relaxed);
         }
-        let mut selected: Vec<_> = self.all.iter().collect();
+        let mut selected: Vec<_> = self.resources.iter().collect();
         selected
             .retain(|(_, it)| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed));
         let mut rejected = self.copy_reservations(copier, copied)?;
@@ -292,7 +296,7 @@ impl AiResources {
     /// Copies the tombstones of private MCP servers. Returns those that were rejected.
     fn copy_reservations(
         &self,
-        copier: &Copier<'_>,
+        copier: &ConfigCopier<'_>,
         copied: &mut CopyStats,
     ) -> Result<Vec<String>, HttpError> {
         let (Self { source, target, namespace, .. }, mut rejected) = (self, Vec::new());
@@ -316,9 +320,9 @@ impl AiResources {
 
     fn copy_resource<'r>(
         &self,
-        copier: &Copier<'_>,
+        copier: &ConfigCopier<'_>,
         id: &ResourceId,
-        resource: &'r Resource,
+        resource: &'r SourceResource,
         written: &mut Vec<&'r ConfigRow>,
     ) -> Result<(), HttpError> {
         let record = ai_layout::record_name(&self.namespace, id);
@@ -345,7 +349,7 @@ impl AiResources {
         let is_index = |row: &&ConfigRow| WriteStage::new(&row.name) == WriteStage::Index;
         resource.configs.iter().filter(|row| !is_index(row)).try_for_each(&mut write)?;
         if let Some(source) = copier.source.server() {
-            let Copier { target, state, excluded, .. } = *copier;
+            let ConfigCopier { target, state, excluded, .. } = *copier;
             let writer = Some(WriteOptions { policy: ConflictPolicy::Skip, state, excluded });
             for name in &resource.services {
                 copier

@@ -9,7 +9,7 @@ use super::parallel;
 use super::progress::Progress;
 use super::side::Server;
 use super::source::Source;
-use super::state::{StateDirectory, write_record};
+use super::state::{StateDirectory, format_record};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::thread;
@@ -64,7 +64,7 @@ impl ConfigDiff {
         self.examples.truncate(LISTED_MAX);
     }
 
-    fn count(&mut self, name: &Name, Comparison { formal, beta }: Comparison) {
+    fn add_comparison(&mut self, name: &Name, ConfigComparison { formal, beta }: ConfigComparison) {
         match formal {
             Some(DiffState::Equal) => self.equal += 1,
             Some(DiffState::Missing) => self.missing += 1,
@@ -90,7 +90,7 @@ impl ConfigDiff {
 
 /// How a config and its beta release compare; `None` if the source has none.
 #[derive(Debug, Clone, Copy)]
-struct Comparison {
+struct ConfigComparison {
     formal: Option<DiffState>,
     beta: Option<DiffState>,
 }
@@ -104,7 +104,7 @@ pub struct CopyStats {
     pub rejections: u64,
 }
 
-pub struct Copier<'a> {
+pub struct ConfigCopier<'a> {
     pub source: &'a Source,
     pub target: &'a Server,
     pub policy: ConflictPolicy,
@@ -143,7 +143,7 @@ pub fn log_write(
     replaced: &serde_json::Value,
 ) -> Result<(), HttpError> {
     eprintln!("{item}: {action} on the new server");
-    let logged = state.map(|it| it.log_writes(&write_record(action, "new", item, replaced)));
+    let logged = state.map(|it| it.log_writes(&format_record(action, "new", item, replaced)));
     logged.unwrap_or(Ok(())).map_err(|error| HttpError::rejected(error.to_string()))
 }
 
@@ -156,7 +156,7 @@ struct CopyOutcome {
 /// A source config and its state according to the listings; `None` if it has only a beta release.
 type ListedConfig = (Name, Option<DiffState>);
 
-impl Copier<'_> {
+impl ConfigCopier<'_> {
     /// Calls `page` with the configs of a namespace. Returns how many only the target has.
     fn for_each_page(
         &self,
@@ -169,7 +169,7 @@ impl Copier<'_> {
         self.source.for_each_config_page(namespace, &mut |rows, _| {
             let compare = |ConfigRow { name, md5, kind, .. }| {
                 beta_only.retain(|it| **it != name);
-                let state = index.take(&name, md5, kind.as_deref());
+                let state = index.compare_and_remove(&name, md5, kind.as_deref());
                 let is_deleted = state == DiffState::Differs && self.ai.is_tombstone(&name);
                 let state = if is_deleted { DiffState::Missing } else { state };
                 (!self.ai.omits_config(&name)).then_some((name, Some(state)))
@@ -181,23 +181,23 @@ impl Copier<'_> {
     }
 
     /// Compares the configs of a namespace, and their beta releases if `betas` is true.
-    pub fn compare(&self, namespace: &str, betas: bool) -> Result<ConfigDiff, HttpError> {
+    pub fn compare_namespace(&self, namespace: &str, betas: bool) -> Result<ConfigDiff, HttpError> {
         let mut diff = ConfigDiff::default();
         let target_only = self.for_each_page(namespace, |rows| {
             let results = parallel::each(&rows, self.jobs, |(name, listed)| {
-                let formal = listed.map(|state| self.formal_state(name, state)).transpose()?;
+                let formal = listed.map(|state| self.diff_formal(name, state)).transpose()?;
                 let beta =
                     if betas { self.compare_beta(name)?.map(|beta| beta.state) } else { None };
                 match (formal, beta) {
                     (None, None) if betas => Err(HttpError::rejected(
                         "the beta release does not exist on the old server",
                     )),
-                    _ => Ok(Comparison { formal, beta }),
+                    _ => Ok(ConfigComparison { formal, beta }),
                 }
             });
             for ((name, _), result) in rows.iter().zip(results) {
                 match result {
-                    Ok(comparison) => diff.count(name, comparison),
+                    Ok(comparison) => diff.add_comparison(name, comparison),
                     Err(error) if error.is_retryable() => return Err(error),
                     Err(error) => diff.failures.push(format!("config {name}: {error}")),
                 }
@@ -209,7 +209,7 @@ impl Copier<'_> {
 
     /// Compares a config in full. `listed` is only a hint, because listings omit most attributes
     /// and do not reveal an interrupted history replay.
-    fn formal_state(&self, name: &Name, listed: DiffState) -> Result<DiffState, HttpError> {
+    fn diff_formal(&self, name: &Name, listed: DiffState) -> Result<DiffState, HttpError> {
         if listed == DiffState::Missing {
             return Ok(listed);
         }
@@ -235,7 +235,7 @@ impl Copier<'_> {
         let mut config = self.source.config(name)?;
         if let (None, Some(config), Some(existing)) = (self.source.server(), &mut config, existing)
         {
-            config.inherit(existing);
+            config.inherit_attributes(existing);
         }
         Ok(config)
     }
@@ -251,8 +251,8 @@ impl Copier<'_> {
 
     fn compare_beta(&self, name: &Name) -> Result<Option<BetaComparison>, HttpError> {
         let Some(side) = self.source.server() else { return Ok(None) };
-        let Some((config, addresses)) = side.beta(name)? else { return Ok(None) };
-        let existing = self.target.beta(name)?;
+        let Some((config, addresses)) = side.get_beta(name)? else { return Ok(None) };
+        let existing = self.target.get_beta(name)?;
         let state = match &existing {
             None => DiffState::Missing,
             Some((other, to)) if other.md5() == config.md5() && *to == addresses => {
@@ -311,12 +311,11 @@ impl Copier<'_> {
                 || state == DiffState::Differs && self.policy == ConflictPolicy::Overwrite
         };
         let listed = listed.filter(|_| !self.excluded.contains(&Item::Config(name.clone())));
-        let listed = listed.filter(|_| !self.ai.has_config(name));
+        let listed = listed.filter(|_| !self.ai.is_resource_config(name));
         // With equal listings only attributes can differ, and only `Overwrite` replaces those.
         let listed =
             listed.filter(|it| *it != DiffState::Equal || self.policy == ConflictPolicy::Overwrite);
-        if listed.map(|state| self.formal_state(name, state)).transpose()?.is_some_and(should_copy)
-        {
+        if listed.map(|state| self.diff_formal(name, state)).transpose()?.is_some_and(should_copy) {
             outcome.copied = self.copy_formal(name)?;
         }
         let is_excluded = self.excluded.contains(&Item::Beta(name.clone()));

@@ -49,21 +49,21 @@ impl ServiceDiff {
         self.examples.truncate(LISTED_MAX);
     }
 
-    fn count(&mut self, service: &Service, existing: Option<&Service>) {
+    fn add_service(&mut self, service: &Service, existing: Option<&Service>) {
         let item = |instance: &Instance| Item::Instance(service.name.clone(), instance.key());
         self.items.extend(persistent(service).map(item));
         let is_absent =
-            |it: &&Instance| existing.and_then(|existing| counterpart(it, existing)).is_none();
+            |it: &&Instance| existing.and_then(|existing| find_matching(it, existing)).is_none();
         self.absent.extend(persistent(service).filter(is_absent).map(item));
         let overridden =
             service.instances.iter().filter(|it| it.ephemeral && it.may_be_overridden());
         self.overridden += overridden.count() as u64;
-        let persistent = persistent(service).count() as u64;
-        self.ephemeral += service.instances.len() as u64 - persistent;
+        let persistent_count = persistent(service).count() as u64;
+        self.ephemeral += service.instances.len() as u64 - persistent_count;
         if !has_persistent_state(service) {
             return;
         }
-        self.instances += persistent;
+        self.instances += persistent_count;
         match compare_service(service, existing) {
             DiffState::Equal => self.equal += 1,
             DiffState::Missing => self.missing += 1,
@@ -91,10 +91,10 @@ fn has_same_settings(service: &Service, existing: &Service) -> bool {
 }
 
 fn has_equal_instance(instance: &Instance, existing: &Service) -> bool {
-    counterpart(instance, existing).is_some_and(|other| other.has_same_values(instance))
+    find_matching(instance, existing).is_some_and(|other| other.has_same_values(instance))
 }
 
-fn counterpart<'a>(instance: &Instance, existing: &'a Service) -> Option<&'a Instance> {
+fn find_matching<'a>(instance: &Instance, existing: &'a Service) -> Option<&'a Instance> {
     persistent(existing).find(|other| other.key() == instance.key())
 }
 
@@ -106,14 +106,14 @@ fn compare_service(service: &Service, existing: Option<&Service>) -> DiffState {
         return DiffState::Equal;
     }
     let differs =
-        |it: &Instance| counterpart(it, existing).is_some_and(|other| !other.has_same_values(it));
+        |it: &Instance| find_matching(it, existing).is_some_and(|other| !other.has_same_values(it));
     let replaces = !is_same && existing.has_settings() || persistent(service).any(differs);
     if replaces { DiffState::Differs } else { DiffState::Missing }
 }
 
 /// Returns whether the target's service is a subset of the source's, with no conflicting values.
 /// `None` if the source's service has nothing to copy.
-pub fn is_compatible(
+pub fn is_target_compatible(
     source: &Server,
     target: &Server,
     name: &ServiceName,
@@ -124,7 +124,7 @@ pub fn is_compatible(
     let Some(existing) = existing else { return Ok(Some(true)) };
     let is_shared = |it: &Instance| match it.ephemeral {
         true => persistent(&service).next().is_none(),
-        false => counterpart(it, &service).is_some(),
+        false => find_matching(it, &service).is_some(),
     };
     let differs = compare_service(&service, Some(&existing)) == DiffState::Differs;
     Ok(Some(!differs && existing.instances.iter().all(is_shared)))
@@ -149,7 +149,7 @@ pub fn sync_namespace(
     writer: Option<WriteOptions<'_>>,
 ) -> Result<(ServiceDiff, Vec<String>), HttpError> {
     let (mut diff, mut rejected) = (ServiceDiff::default(), Vec::new());
-    let mut names = source.services(namespace)?;
+    let mut names = source.list_services(namespace)?;
     names.retain(|name| !ai.omits_service(name));
     for names in names.chunks(CHUNK_SERVICES) {
         let result = parallel::each(names, jobs, |name| sync_service(source, target, name, writer));
@@ -157,7 +157,7 @@ pub fn sync_namespace(
             match result {
                 // The service was removed after it was listed.
                 Ok(None) => {}
-                Ok(Some((service, existing))) => diff.count(&service, existing.as_ref()),
+                Ok(Some((service, existing))) => diff.add_service(&service, existing.as_ref()),
                 Err(error) if error.is_retryable() => return Err(error),
                 Err(error) => rejected.push(format!("service {name}: {error}")),
             }
@@ -174,11 +174,11 @@ pub fn sync_service(
     name: &ServiceName,
     writer: Option<WriteOptions<'_>>,
 ) -> Result<Option<(Service, Option<Service>)>, HttpError> {
-    let Some(service) = source.service(name)? else { return Ok(None) };
+    let Some(service) = source.get_service(name)? else { return Ok(None) };
     if !has_persistent_state(&service) {
         return Ok(Some((service, None)));
     }
-    let existing = target.service(name)?;
+    let existing = target.get_service(name)?;
     let state = compare_service(&service, existing.as_ref());
     let should_copy = |writer: &WriteOptions<'_>| {
         state == DiffState::Missing
@@ -191,7 +191,7 @@ pub fn sync_service(
         copy_settings(target, &service, existing.as_ref())?;
         for instance in persistent(&service) {
             let item = Item::Instance(name.clone(), instance.key());
-            match existing.as_ref().and_then(|existing| counterpart(instance, existing)) {
+            match existing.as_ref().and_then(|existing| find_matching(instance, existing)) {
                 None if writer.excluded.contains(&item) => {}
                 None => target.register(name, instance)?,
                 Some(replaced) if replaced.has_same_values(instance) => {}

@@ -3,7 +3,7 @@
 use super::ai;
 use super::configs::Name;
 use super::copy_ai::AiResources;
-use super::copy_configs::{self, ConflictPolicy, Copier, CopyStats, LISTED_MAX, STOPPED};
+use super::copy_configs::{self, ConfigCopier, ConflictPolicy, CopyStats, LISTED_MAX, STOPPED};
 use super::copy_services::{self, WriteOptions};
 use super::http::HttpError;
 use super::item::Item;
@@ -86,7 +86,7 @@ impl ImportPlan {
     }
 
     /// Returns the number of items that `--conflict overwrite` would delete.
-    pub fn deletions(&self) -> usize {
+    pub fn deletion_count(&self) -> usize {
         self.removed_on_source.len()
     }
 
@@ -95,7 +95,7 @@ impl ImportPlan {
     }
 
     fn ai_conflicts(&self) -> Vec<String> {
-        self.ai.values().flat_map(AiResources::conflicts).collect()
+        self.ai.values().flat_map(AiResources::conflict_lines).collect()
     }
 
     fn ai_scope_errors(&self) -> Vec<String> {
@@ -108,7 +108,7 @@ impl Import<'_> {
     pub fn plan(&self) -> Result<ImportPlan, HttpError> {
         self.check_distinct()?;
         let mut plan = ImportPlan::default();
-        let (namespaces, existing) = (self.namespaces()?, self.target.namespaces()?);
+        let (namespaces, existing) = (self.select_namespaces()?, self.target.list_namespaces()?);
         for namespace in namespaces {
             let id = &namespace.id;
             let compared = AiResources::compare(self.source, self.target, id, self.options.jobs)
@@ -166,7 +166,7 @@ impl Import<'_> {
         betas: bool,
     ) -> Result<(copy_configs::ConfigDiff, copy_services::ServiceDiff, Vec<String>), HttpError>
     {
-        let mut configs = self.copier(&BTreeSet::new(), ai).compare(id, betas)?;
+        let mut configs = self.copier(&BTreeSet::new(), ai).compare_namespace(id, betas)?;
         let compare = |source| {
             copy_services::sync_namespace(source, self.target, id, ai, self.options.jobs, None)
         };
@@ -190,7 +190,7 @@ impl Import<'_> {
             plan.warnings.push(text.to_owned());
             return Ok(());
         };
-        let earlier = state.imported().map_err(|it| HttpError::rejected(it.to_string()))?;
+        let earlier = state.load_imported().map_err(|it| HttpError::rejected(it.to_string()))?;
         plan.imported.clusters = [source.cluster_id()?, self.target.cluster_id()?];
         // Keep the item list after a restore of the target, which may bring removed items back.
         let is_same_source = earlier.clusters[0] == plan.imported.clusters[0];
@@ -267,7 +267,7 @@ impl Import<'_> {
         plan.imported.copied = copied;
     }
 
-    fn save(&self, imported: &ImportedItems) -> Result<(), HttpError> {
+    fn save_imported(&self, imported: &ImportedItems) -> Result<(), HttpError> {
         let state = self.state.filter(|_| self.source.server().is_some());
         let saved = state.map_or(Ok(()), |state| state.save_imported(imported));
         saved.map_err(|error| HttpError::rejected(error.to_string()))
@@ -290,15 +290,15 @@ impl Import<'_> {
         };
         let mut imported = plan.imported.clone();
         imported.copied.extend(plan.absent.iter().filter(is_copied).cloned());
-        self.save(&imported)
+        self.save_imported(&imported)
     }
 
     fn plan_ai(&self, source: &Server, plan: &mut ImportPlan) -> Result<(), HttpError> {
         let namespaces = plan.namespaces.iter().map(|namespace| &*namespace.id);
-        let remainder = ai::find_uncopied([source, self.target], namespaces)?;
-        plan.ai_missing = remainder.missing;
-        plan.unsupported.extend(remainder.notes);
-        plan.failures.extend(remainder.failures);
+        let uncopied = ai::find_uncopied([source, self.target], namespaces)?;
+        plan.ai_missing = uncopied.missing;
+        plan.unsupported.extend(uncopied.notes);
+        plan.failures.extend(uncopied.failures);
         Ok(())
     }
 
@@ -306,7 +306,7 @@ impl Import<'_> {
         if !source.is_nacre() {
             return Ok(());
         }
-        match uncopied::describe(source, &plan.namespaces) {
+        match uncopied::plan_lines(source, &plan.namespaces) {
             Ok(lines) => plan.unsupported.extend(lines),
             Err(error) if error.is_retryable() => return Err(error),
             Err(error) => {
@@ -332,7 +332,7 @@ impl Import<'_> {
         }
         // Skip for an external database, where nacre itself writes rows with the tenant `public`.
         if source.generation == ApiVersion::V1 && !self.target.has_database {
-            match source.literal_public_configs() {
+            match source.count_literal_public_configs() {
                 Ok(0) => {}
                 Ok(count) => plan.unsupported.push(format!(
                     "{count} configs with the literal tenant_id 'public', which is not the default \
@@ -382,7 +382,7 @@ impl Import<'_> {
         let reason = "it grants nothing, because its user is deleted or its role has no members";
         plan.unsupported.extend(orphans.map(|item| format!("{item}: {reason}")));
         plan.accounts = from.missing_from(&existing);
-        let missing = plan.accounts.without_password(self.node.as_ref());
+        let missing = plan.accounts.users_without_password(self.node.as_ref());
         if !missing.is_empty() {
             plan.unsupported.push(format!(
                 "passwords of {}: these users are imported, but cannot log in until `nacre user \
@@ -402,7 +402,7 @@ impl Import<'_> {
         Some([from.items(), existing.items()])
     }
 
-    fn namespaces(&self) -> Result<Vec<Namespace>, HttpError> {
+    fn select_namespaces(&self) -> Result<Vec<Namespace>, HttpError> {
         let named = |id: &str| Namespace {
             id: id.to_owned(),
             name: id.to_owned(),
@@ -413,7 +413,7 @@ impl Import<'_> {
             Source::Server(side) => side,
             Source::File(file) => return Ok(vec![named(&file.namespace)]),
         };
-        let (mut found, selected) = (side.namespaces()?, &self.options.namespaces);
+        let (mut found, selected) = (side.list_namespaces()?, &self.options.namespaces);
         // Clients may use a namespace that was never created.
         let mut used = side.service_namespaces()?;
         used.extend(side.config_namespaces()?);
@@ -424,7 +424,7 @@ impl Import<'_> {
             if found.iter().any(|it| it.id == *id) {
                 continue;
             }
-            if side.config_page(id, 1, 1)?.1 == 0 && side.services(id)?.is_empty() {
+            if side.config_page(id, 1, 1)?.1 == 0 && side.list_services(id)?.is_empty() {
                 let available: Vec<_> = found.iter().map(|it| &*it.id).collect();
                 let text =
                     format!("namespace {id} does not exist; available: {}", available.join(", "));
@@ -440,8 +440,8 @@ impl Import<'_> {
         if (self.is_stopped)() { Err(HttpError::no_response(STOPPED)) } else { Ok(()) }
     }
 
-    fn copier<'c>(&'c self, excluded: &'c BTreeSet<Item>, ai: &'c AiResources) -> Copier<'c> {
-        Copier {
+    fn copier<'c>(&'c self, excluded: &'c BTreeSet<Item>, ai: &'c AiResources) -> ConfigCopier<'c> {
+        ConfigCopier {
             excluded,
             ai,
             source: self.source,
@@ -460,7 +460,7 @@ impl Import<'_> {
     /// # Errors
     /// Fails if a server is unreachable. Running the import again resumes it.
     pub fn run(&self, plan: &ImportPlan) -> Result<(String, bool), HttpError> {
-        self.save(&plan.imported)?;
+        self.save_imported(&plan.imported)?;
         let mut rejected = Vec::new();
         let mut isolate = |id: &str, result: Result<Vec<String>, HttpError>| {
             match result {
@@ -475,7 +475,7 @@ impl Import<'_> {
         }
         if self.source.server().is_some() {
             // Create users before their AI resources, because a newly created user owns nothing.
-            isolate("", Ok(plan.accounts.add_to(self.target, self.node.as_ref())?))?;
+            isolate("", Ok(plan.accounts.create_on(self.target, self.node.as_ref())?))?;
         }
         let ImportPlan { configs, .. } = plan;
         let total = configs.equal + configs.missing + configs.differing;
@@ -506,7 +506,7 @@ impl Import<'_> {
         let rejections = copied.rejections + rejected.len() as u64;
         rejected.extend(copied.rejected);
         append_section(&mut text, &format!("rejected by the new server: {rejections}"), &rejected);
-        let (is_complete, absent) = self.compare(plan, &mut text)?;
+        let (is_complete, absent) = self.verify(plan, &mut text)?;
         self.save_copied(plan, &absent, rejections > 0)?;
         let count =
             plan.ai_missing.len() + plan.ai_conflicts().len() + plan.ai_scope_errors().len();
@@ -520,7 +520,7 @@ impl Import<'_> {
 
     /// Compares both servers by md5 and appends the differences to `text`. Returns whether the
     /// target has everything, and the configs and instances that it lacks.
-    fn compare(
+    fn verify(
         &self,
         plan: &ImportPlan,
         text: &mut String,
@@ -564,7 +564,8 @@ impl Import<'_> {
         let mut text = format!("from {from} to {}\n", self.target.http.base());
         let new: Vec<_> = plan.new_namespaces.iter().map(|one| &*one.id).collect();
         let ImportPlan { configs, services, accounts, .. } = plan;
-        let _ = writeln!(text, "namespaces: {}, new: {}", plan.namespaces.len(), abbreviate(&new));
+        let _ =
+            writeln!(text, "namespaces: {}, new: {}", plan.namespaces.len(), format_names(&new));
         let _ = writeln!(
             text,
             "configs: {} new, {} equal, {} differ, {} only on the new server",
@@ -622,7 +623,7 @@ impl Import<'_> {
     }
 }
 
-fn abbreviate(names: &[&str]) -> String {
+fn format_names(names: &[&str]) -> String {
     match names {
         [] => "none".to_owned(),
         names if names.len() <= LISTED_MAX => names.join(", "),

@@ -1,6 +1,6 @@
 //! A compact in-memory index of a server's configs: 40 bytes per config of one namespace.
 
-use super::configs::{CONFIG_TYPES, Listing, Name};
+use super::configs::{CONFIG_TYPES, ListScope, Name};
 use super::http::HttpError;
 use super::side::Server;
 use nacre_shards::config::md5::Md5;
@@ -27,7 +27,7 @@ impl ConfigIndex {
     /// Fails if the server is unreachable or the namespace has more than [`CONFIGS_MAX`] configs.
     pub fn load(side: &Server, namespace: &str) -> Result<Self, HttpError> {
         let mut index = Self::default();
-        side.for_each_config_page(namespace, Listing::WithInternal, &mut |rows, _| {
+        side.for_each_config_page(namespace, ListScope::WithInternal, &mut |rows, _| {
             if index.0.len() + rows.len() > CONFIGS_MAX {
                 let text = format!("{namespace} has more than {CONFIGS_MAX} configs");
                 return Err(HttpError::new(400, text));
@@ -43,7 +43,7 @@ impl ConfigIndex {
 
     /// Compares a config and removes its entry, so the remaining entries exist only on the indexed
     /// server. An unknown `kind` matches any type.
-    pub fn take(&mut self, name: &Name, md5: Md5, kind: Option<&str>) -> DiffState {
+    pub fn compare_and_remove(&mut self, name: &Name, md5: Md5, kind: Option<&str>) -> DiffState {
         let Some(stored) = self.0.remove(&key(name)) else { return DiffState::Missing };
         let is_equal = match kind {
             Some(kind) => stored == fingerprint(md5, kind),
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn take_compares_and_removes_entry() {
+    fn comparison_reports_diff_state_and_removes_entry() {
         let name = |data_id: &str| Name {
             namespace: "public".to_owned(),
             group: "G".to_owned(),
@@ -85,11 +85,14 @@ mod tests {
         for data_id in ["a", "b", "c", "d", "f"] {
             index.0.insert(key(&name(data_id)), fingerprint(md5, "yaml"));
         }
-        assert_eq!(index.take(&name("a"), md5, Some("yaml")), DiffState::Equal);
-        assert_eq!(index.take(&name("b"), md5, Some("text")), DiffState::Differs);
-        assert_eq!(index.take(&name("c"), Md5::digest("y"), Some("yaml")), DiffState::Differs);
-        assert_eq!(index.take(&name("e"), md5, Some("yaml")), DiffState::Missing);
-        assert_eq!(index.take(&name("f"), md5, None), DiffState::Equal);
+        assert_eq!(index.compare_and_remove(&name("a"), md5, Some("yaml")), DiffState::Equal);
+        assert_eq!(index.compare_and_remove(&name("b"), md5, Some("text")), DiffState::Differs);
+        assert_eq!(
+            index.compare_and_remove(&name("c"), Md5::digest("y"), Some("yaml")),
+            DiffState::Differs
+        );
+        assert_eq!(index.compare_and_remove(&name("e"), md5, Some("yaml")), DiffState::Missing);
+        assert_eq!(index.compare_and_remove(&name("f"), md5, None), DiffState::Equal);
         assert_eq!(index.len(), 1);
     }
 }

@@ -25,16 +25,16 @@ impl Progress {
         let now = self.clock.elapsed_ms();
         if now >= self.reported_ms + REPORT_INTERVAL_MS {
             self.reported_ms = now;
-            eprintln!("{}", self.line(now));
+            eprintln!("{}", self.format_line(now));
         }
     }
 
     /// The final progress line, with count and rate.
     pub fn summary(&self) -> String {
-        self.line(self.clock.elapsed_ms())
+        self.format_line(self.clock.elapsed_ms())
     }
 
-    fn line(&self, now: u64) -> String {
+    fn format_line(&self, now: u64) -> String {
         let Self { label, total, done, started_ms, .. } = self;
         let ms = (now - started_ms).max(1);
         let rate = done * 1_000 / ms;

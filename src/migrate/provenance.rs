@@ -90,7 +90,7 @@ fn parse_overrides(provenance: &Value) -> HashMap<InstanceKey, Override> {
 }
 
 /// Maps an unsupported route or a missing resource to `null`.
-fn optional(response: Result<Value, HttpError>) -> Result<Value, HttpError> {
+fn null_if_unavailable(response: Result<Value, HttpError>) -> Result<Value, HttpError> {
     match response {
         Err(error) if error.is_absent() || error.is_unsupported_route() => Ok(Value::Null),
         response => response,
@@ -98,7 +98,7 @@ fn optional(response: Result<Value, HttpError>) -> Result<Value, HttpError> {
 }
 
 impl Server {
-    fn provenance(
+    fn get_provenance(
         &self,
         name: &ServiceName,
         key: Option<&InstanceKey>,
@@ -106,20 +106,20 @@ impl Server {
         if !self.is_nacre() {
             return Ok(Value::Null);
         }
-        let (grouped, port) = (name.grouped(), key.map(|it| it.1.to_string()));
+        let (grouped, port) = (name.grouped_name(), key.map(|it| it.1.to_string()));
         let mut pairs = self.service_params(name, &grouped);
         if let Some((key, port)) = key.zip(port.as_ref()) {
             pairs.extend([("ip", key.0.as_str()), ("port", port)]);
         }
-        optional(self.get_complete(Paths { v1: PROVENANCE, v3: PROVENANCE }, &pairs))
+        null_if_unavailable(self.get_complete(Paths { v1: PROVENANCE, v3: PROVENANCE }, &pairs))
     }
 
     /// The overrides in a service; none if the server does not report them.
-    pub fn overrides(
+    pub fn get_overrides(
         &self,
         name: &ServiceName,
     ) -> Result<HashMap<InstanceKey, Override>, HttpError> {
-        Ok(parse_overrides(&self.provenance(name, None)?))
+        Ok(parse_overrides(&self.get_provenance(name, None)?))
     }
 
     /// Loads a persistent instance's override from the server, and returns its registration stamp.
@@ -130,15 +130,15 @@ impl Server {
     ) -> Result<Option<Stamp>, HttpError> {
         let key = instance.key();
         let value = if self.is_nacre() {
-            let provenance = self.provenance(name, Some(&key))?;
+            let provenance = self.get_provenance(name, Some(&key))?;
             instance.overridden = parse_overrides(&provenance).remove(&key).unwrap_or_default();
             let numbers = provenance["revision"].as_u64().zip(provenance["renewal"].as_u64());
             numbers.map(|(revision, renewal)| revision ^ renewal.rotate_left(u32::BITS))
-        } else if self.has_overrides() {
+        } else if self.supports_overrides() {
             // This stamp is inexact: health checks, restarts and other services at the address
             // change it.
             let id = format!("{}:{}#false", instance.ip, instance.port);
-            optional(self.get(CLIENT, &[("clientId", &id)]))?["lastUpdatedTime"].as_u64()
+            null_if_unavailable(self.get(CLIENT, &[("clientId", &id)]))?["lastUpdatedTime"].as_u64()
         } else {
             instance.last_beat
         };
@@ -146,13 +146,13 @@ impl Server {
     }
 
     /// Returns false for Nacos 1.x, which has no overrides and edits the registration itself.
-    fn has_overrides(&self) -> bool {
+    fn supports_overrides(&self) -> bool {
         self.is_nacre() || !self.version.starts_with("1.")
     }
 
     /// Whether the server has overrides but does not report them.
     pub fn hides_overrides(&self) -> bool {
-        self.has_overrides() && !self.is_nacre()
+        self.supports_overrides() && !self.is_nacre()
     }
 
     /// Sets an operator's override. Nacos can only override weight and `enabled` together, which
@@ -164,13 +164,13 @@ impl Server {
         values: Override,
     ) -> Result<(), HttpError> {
         let (method, path) = match (values.weight, values.enabled) {
-            (Some(_), Some(_)) if self.has_overrides() => {
+            (Some(_), Some(_)) if self.supports_overrides() => {
                 (Method::Put, OVERRIDE.select(self.generation))
             }
             _ if self.is_nacre() => (Method::Patch, "/v2/ns/instance"),
             _ => return Ok(()),
         };
-        let (grouped, key, port) = (name.grouped(), instance.key(), instance.port.to_string());
+        let (grouped, key, port) = (name.grouped_name(), instance.key(), instance.port.to_string());
         let weight = values.weight.map(|it| it.to_string());
         let enabled = values.enabled.map(|it| it.to_string());
         let mut pairs = self.instance_params(name, &grouped, &key, &port, instance.ephemeral);
@@ -187,7 +187,7 @@ impl Server {
         key: &InstanceKey,
         keys: &[&str],
     ) -> Result<(), HttpError> {
-        if !self.has_overrides() {
+        if !self.supports_overrides() {
             return Ok(());
         }
         let metadata = keys.iter().map(|key| (*key, "")).collect();
@@ -212,7 +212,7 @@ impl Server {
         (ip, port, cluster): &InstanceKey,
         metadata: &BTreeMap<&str, &str>,
     ) -> Result<(), HttpError> {
-        let grouped = name.grouped();
+        let grouped = name.grouped_name();
         let instances = json!([{ "ip": ip, "port": port, "clusterName": cluster }]).to_string();
         let metadata = json!(metadata).to_string();
         let mut pairs = self.service_params(name, &grouped);
@@ -260,13 +260,13 @@ impl Server {
         key: &InstanceKey,
         is_written: &dyn Fn(Option<&Instance>) -> bool,
     ) -> Result<Option<Instance>, HttpError> {
-        let mut listed = self.persistent(name, key)?;
+        let mut listed = self.get_persistent(name, key)?;
         for _ in 0..LIST_POLLS_MAX {
             if is_written(listed.as_ref()) {
                 break;
             }
             thread::sleep(LIST_POLL_INTERVAL);
-            listed = self.persistent(name, key)?;
+            listed = self.get_persistent(name, key)?;
         }
         Ok(listed)
     }

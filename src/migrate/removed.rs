@@ -21,16 +21,16 @@ pub fn check_presence(
 ) -> Vec<Result<[bool; 2], HttpError>> {
     parallel::each(items, jobs, |item| match (item.namespace(), accounts) {
         (None, Some(accounts)) => Ok(accounts.each_ref().map(|all| all.contains(item))),
-        _ => Ok([!read(sides[0], item)?.is_null(), !read(sides[1], item)?.is_null()]),
+        _ => Ok([!read_item(sides[0], item)?.is_null(), !read_item(sides[1], item)?.is_null()]),
     })
 }
 
 /// Reads an item as JSON. Returns null if it is absent or has no value besides its name.
-fn read(side: &Server, item: &Item) -> Result<Value, HttpError> {
+fn read_item(side: &Server, item: &Item) -> Result<Value, HttpError> {
     Ok(match item {
         Item::Config(name) => json!(side.config(name)?),
-        Item::Beta(name) => json!(side.beta(name)?),
-        Item::Instance(name, key) => json!(side.persistent(name, key)?),
+        Item::Beta(name) => json!(side.get_beta(name)?),
+        Item::Instance(name, key) => json!(side.get_persistent(name, key)?),
         _ => Value::Null,
     })
 }
@@ -43,7 +43,8 @@ pub fn delete(
 ) -> Result<Vec<String>, HttpError> {
     let mut rejected = Vec::new();
     for item in items {
-        let logged = read(target, item).and_then(|value| log_write(state, "delete", item, &value));
+        let logged =
+            read_item(target, item).and_then(|value| log_write(state, "delete", item, &value));
         match logged.and_then(|()| delete_item(target, item)) {
             Err(error) if error.is_retryable() => return Err(error),
             Err(error) => rejected.push(format!("{item}: {error}")),

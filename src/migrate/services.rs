@@ -14,7 +14,8 @@ const PAGE_ROWS: usize = 500;
 
 const SERVICES: Paths<'_> =
     Paths { v1: "/v1/ns/catalog/services", v3: "/v3/admin/ns/service/list" };
-const DETAIL: Paths<'_> = Paths { v1: "/v1/ns/catalog/service", v3: "/v3/admin/ns/service" };
+const SERVICE_DETAIL: Paths<'_> =
+    Paths { v1: "/v1/ns/catalog/service", v3: "/v3/admin/ns/service" };
 const INSTANCES: Paths<'_> =
     Paths { v1: "/v1/ns/catalog/instances", v3: "/v3/admin/ns/instance/list" };
 const SERVICE: Paths<'_> = Paths { v1: "/v1/ns/service", v3: "/v3/admin/ns/service" };
@@ -45,14 +46,14 @@ pub struct ServiceName {
 
 impl ServiceName {
     /// The `group@@service` form that 1.x uses in a single parameter.
-    pub fn grouped(&self) -> String {
+    pub fn grouped_name(&self) -> String {
         format!("{}@@{}", self.group, self.service)
     }
 }
 
 impl fmt::Display for ServiceName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.namespace, self.grouped())
+        write!(f, "{} {}", self.namespace, self.grouped_name())
     }
 }
 
@@ -199,7 +200,7 @@ fn metadata(value: &Value) -> Metadata {
 }
 
 /// Drops empty members and `contextType`, which vary between versions.
-fn normalized(value: &Value) -> Value {
+fn normalize_object(value: &Value) -> Value {
     let Value::Object(members) = value else { return Value::Null };
     let is_set = |value: &Value| !value.is_null() && value != "" && *value != json!({});
     let kept = members.iter().filter(|(key, value)| is_set(value) && *key != "contextType");
@@ -208,7 +209,7 @@ fn normalized(value: &Value) -> Value {
 }
 
 impl Server {
-    pub fn services(&self, namespace: &str) -> Result<Vec<ServiceName>, HttpError> {
+    pub fn list_services(&self, namespace: &str) -> Result<Vec<ServiceName>, HttpError> {
         let mut names = Vec::new();
         let size = PAGE_ROWS.to_string();
         for number in 1.. {
@@ -245,7 +246,7 @@ impl Server {
     }
 
     /// Reads a service with its settings and all instances, or `None` if it does not exist.
-    pub fn service(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
+    pub fn get_service(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
         // On nacre, read the instances from the service detail: below the protection threshold, the
         // instance list reports all of them as healthy.
         let is_inline = self.is_nacre() && self.generation == ApiVersion::V3;
@@ -259,7 +260,7 @@ impl Server {
     }
 
     /// Reads a service without its instances, or `None` if it does not exist.
-    pub fn settings(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
+    pub fn get_settings(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
         self.service_detail(name, false)
     }
 
@@ -268,10 +269,10 @@ impl Server {
         name: &ServiceName,
         with_instances: bool,
     ) -> Result<Option<Service>, HttpError> {
-        let grouped = name.grouped();
+        let grouped = name.grouped_name();
         let mut pairs = self.service_params(name, &grouped);
         pairs.extend(with_instances.then_some(("withInstances", "true")));
-        let value = match self.get_complete(DETAIL, &pairs) {
+        let value = match self.get_complete(SERVICE_DETAIL, &pairs) {
             Err(error) if is_not_found(&error) => return Ok(None),
             value => value?,
         };
@@ -281,7 +282,7 @@ impl Server {
         let hosts = mapped.clone().filter(|_| with_instances).flat_map(|it| rows(it, &["hosts"]));
         let instances = hosts.map(Instance::from_json).collect();
         let clusters: Vec<Cluster> = listed.chain(mapped).map(parse_cluster).collect();
-        let selector = normalized(&settings["selector"]);
+        let selector = normalize_object(&settings["selector"]);
         Ok(Some(Service {
             name: name.clone(),
             protect_threshold: settings["protectThreshold"].as_f64().unwrap_or(0.0),
@@ -298,7 +299,7 @@ impl Server {
         name: &ServiceName,
         cluster: Option<&str>,
     ) -> Result<Vec<Instance>, HttpError> {
-        let grouped = name.grouped();
+        let grouped = name.grouped_name();
         let (mut found, size) = (Vec::new(), PAGE_ROWS.to_string());
         for number in 1.. {
             let number = number.to_string();
@@ -324,7 +325,7 @@ impl Server {
 
     /// Creates a service, or updates the settings of an existing one.
     pub fn set_service(&self, service: &Service, exists: bool) -> Result<(), HttpError> {
-        let grouped = service.name.grouped();
+        let grouped = service.name.grouped_name();
         let (threshold, metadata) =
             (service.protect_threshold.to_string(), json!(service.metadata).to_string());
         let selector = service.selector.to_string();
@@ -340,7 +341,7 @@ impl Server {
     }
 
     pub fn set_cluster(&self, name: &ServiceName, cluster: &Cluster) -> Result<(), HttpError> {
-        let grouped = name.grouped();
+        let grouped = name.grouped_name();
         let (port, checker) = (cluster.check_port.to_string(), cluster.checker.to_string());
         let metadata = json!(cluster.metadata).to_string();
         let mut pairs = self.service_params(name, &grouped);
@@ -355,17 +356,17 @@ impl Server {
     }
 
     /// The instances of a service, including disabled ones.
-    pub fn instances(&self, name: &ServiceName) -> Result<Vec<Instance>, HttpError> {
+    pub fn get_instances(&self, name: &ServiceName) -> Result<Vec<Instance>, HttpError> {
         let minor = self.version.strip_prefix("2.").and_then(|rest| rest.split('.').next());
         if minor.and_then(|minor| minor.parse::<u32>().ok()) >= Some(3) {
             return self.list_instances(name, None);
         }
-        Ok(self.service(name)?.map(|service| service.instances).unwrap_or_default())
+        Ok(self.get_service(name)?.map(|service| service.instances).unwrap_or_default())
     }
 
     /// The instances of all services of a namespace; only 3.x can list them in bulk. A service that
     /// is added or removed during paging may cause another one to be skipped.
-    pub fn all_instances(
+    pub fn list_namespace_instances(
         &self,
         namespace: &str,
     ) -> Result<Vec<(ServiceName, Vec<Instance>)>, HttpError> {
@@ -398,7 +399,7 @@ impl Server {
     /// Registers an instance, replacing an existing one.
     pub fn register(&self, name: &ServiceName, instance: &Instance) -> Result<(), HttpError> {
         let flag = |flag: bool| if flag { "true" } else { "false" };
-        let (grouped, port) = (name.grouped(), instance.port.to_string());
+        let (grouped, port) = (name.grouped_name(), instance.port.to_string());
         let (weight, metadata) =
             (instance.weight.to_string(), json!(instance.metadata).to_string());
         let mut pairs = self.service_params(name, &grouped);
@@ -412,7 +413,7 @@ impl Server {
             ("ephemeral", flag(instance.ephemeral)),
             ("metadata", &*metadata),
         ]);
-        self.change_instance(Method::Post, &pairs)
+        self.send_instance_request(Method::Post, &pairs)
     }
 
     /// Creates a mirror through a heartbeat, which registers it only if the address is free.
@@ -422,7 +423,7 @@ impl Server {
         if !mirror.healthy || !mirror.enabled {
             return Ok(false);
         }
-        let (grouped, port, key) = (name.grouped(), mirror.port.to_string(), mirror.key());
+        let (grouped, port, key) = (name.grouped_name(), mirror.port.to_string(), mirror.key());
         let beat = json!({
             "serviceName": grouped, "ip": mirror.ip, "port": mirror.port, "ephemeral": true,
             "cluster": mirror.cluster, "weight": mirror.weight, "metadata": mirror.metadata,
@@ -440,7 +441,7 @@ impl Server {
         name: &ServiceName,
         key: &InstanceKey,
     ) -> Result<Option<u64>, HttpError> {
-        let (grouped, port) = (name.grouped(), key.1.to_string());
+        let (grouped, port) = (name.grouped_name(), key.1.to_string());
         let response =
             self.v1_heartbeat(&self.instance_params(name, &grouped, key, &port, true))?;
         let is_known = |it: &Value| !UNKNOWN_INSTANCE_CODES.iter().any(|code| it["code"] == *code);
@@ -457,35 +458,36 @@ impl Server {
 
     /// Deregisters a persistent instance.
     pub fn deregister(&self, name: &ServiceName, key: &InstanceKey) -> Result<(), HttpError> {
-        let (grouped, port) = (name.grouped(), key.1.to_string());
+        let (grouped, port) = (name.grouped_name(), key.1.to_string());
         let pairs = self.instance_params(name, &grouped, key, &port, false);
-        self.change_instance(Method::Delete, &pairs)
+        self.send_instance_request(Method::Delete, &pairs)
     }
 
     /// Deregisters a mirror. A server without [`Server::has_conditional_mirrors`] ignores the
     /// condition, and would remove an HTTP client that has registered the address since.
     pub fn remove_mirror(&self, name: &ServiceName, key: &InstanceKey) -> Result<(), HttpError> {
-        let (grouped, port) = (name.grouped(), key.1.to_string());
+        let (grouped, port) = (name.grouped_name(), key.1.to_string());
         let mut pairs = self.instance_params(name, &grouped, key, &port, true);
         pairs.push(("mirrorOnly", "true"));
-        self.change_instance(Method::Delete, &pairs)
+        self.send_instance_request(Method::Delete, &pairs)
     }
 
-    pub fn persistent(
+    pub fn get_persistent(
         &self,
         name: &ServiceName,
         key: &InstanceKey,
     ) -> Result<Option<Instance>, HttpError> {
-        let found = self.instances(name)?.into_iter().find(|it| !it.ephemeral && it.key() == *key);
+        let found =
+            self.get_instances(name)?.into_iter().find(|it| !it.ephemeral && it.key() == *key);
         let Some(instance) = found else { return Ok(None) };
-        let service = if instance.healthy { None } else { self.settings(name)? };
+        let service = if instance.healthy { None } else { self.get_settings(name)? };
         Ok(Some(match service {
             Some(service) => service.with_manual_health(instance),
             None => instance,
         }))
     }
 
-    fn change_instance(&self, method: Method, pairs: &[Pair<'_>]) -> Result<(), HttpError> {
+    fn send_instance_request(&self, method: Method, pairs: &[Pair<'_>]) -> Result<(), HttpError> {
         let path = INSTANCE.select(self.generation);
         match self.generation {
             // The response is `ok`, without an envelope.
@@ -496,8 +498,8 @@ impl Server {
 
     /// Sends a heartbeat. Returns whether the server knows the instance: a restarted server may
     /// still list it without tracking its heartbeats.
-    pub fn heartbeat(&self, name: &ServiceName, key: &InstanceKey) -> Result<bool, HttpError> {
-        let (grouped, port) = (name.grouped(), key.1.to_string());
+    pub fn send_heartbeat(&self, name: &ServiceName, key: &InstanceKey) -> Result<bool, HttpError> {
+        let (grouped, port) = (name.grouped_name(), key.1.to_string());
         let mut pairs = self.instance_params(name, &grouped, key, &port, true);
         let response = match self.generation {
             ApiVersion::V1 => self.http.json(Method::Put, V1_HEARTBEAT, &pairs, &[]),
@@ -538,7 +540,7 @@ fn parse_cluster(value: &Value) -> Cluster {
     let port = value["healthyCheckPort"].as_u64().or(value["defaultCheckPort"].as_u64());
     let flags = ["useInstancePortForCheck", "useIpPort4Check", "useIPPort4Check"];
     let use_instance_port = flags.iter().find_map(|name| value[*name].as_bool());
-    let mut checker = normalized(&value["healthChecker"]);
+    let mut checker = normalize_object(&value["healthChecker"]);
     if checker["type"].is_null() {
         checker = json!({ "type": "TCP" });
     }

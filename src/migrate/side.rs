@@ -57,8 +57,8 @@ impl Server {
     /// # Errors
     /// Fails if the server is unreachable, is not Nacos-compatible, or rejects the login.
     pub fn connect(http: HttpClient) -> Result<Self, HttpError> {
-        let third = http.json(Method::Get, STATE.v3, &[], &[]);
-        let (generation, state) = match third {
+        let v3_state = http.json(Method::Get, STATE.v3, &[], &[]);
+        let (generation, state) = match v3_state {
             Ok(state) if state["version"].is_string() => (ApiVersion::V3, state),
             Err(error) if error.is_retryable() => return Err(error),
             _ => {
@@ -196,12 +196,12 @@ impl Server {
     }
 
     /// The number of gRPC clients; `None` before Nacos 2.x, which has only HTTP.
-    pub fn connections(&self) -> Option<u64> {
+    pub fn connection_count(&self) -> Option<u64> {
         let state = self.get(METRICS, &[("onlyStatus", "false")]).ok()?;
         state["connectionBasedClientCount"].as_u64()
     }
 
-    pub fn namespaces(&self) -> Result<Vec<Namespace>, HttpError> {
+    pub fn list_namespaces(&self) -> Result<Vec<Namespace>, HttpError> {
         const PATHS: Paths<'_> =
             Paths { v1: "/v1/console/namespaces", v3: "/v3/admin/core/namespace/list" };
         let all = self.get(PATHS, &[])?;

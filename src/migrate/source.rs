@@ -1,6 +1,6 @@
 //! The source of configs: a running server or an exported file.
 
-use super::configs::{Config, ConfigRow, Listing, Name, PAGE_ROWS};
+use super::configs::{Config, ConfigRow, ListScope, Name, PAGE_ROWS};
 use super::http::HttpError;
 use super::side::Server;
 use nacre_api::http_api::archive::{self, ArchiveError};
@@ -58,7 +58,7 @@ impl Source {
     ) -> Result<(), E> {
         let archive = match self {
             Self::Server(side) => {
-                return side.for_each_config_page(namespace, Listing::WithInternal, page);
+                return side.for_each_config_page(namespace, ListScope::WithInternal, page);
             }
             Self::File(archive) => archive,
         };

@@ -79,7 +79,7 @@ impl StateDirectory {
     /// Fails if another bridge holds the lock or the file cannot be created.
     pub fn lock(&self) -> Result<File, StateError> {
         let path = self.0.join(LOCK_FILE);
-        let file = append_to(&path).map_err(|error| StateError::new(&path, error))?;
+        let file = open_for_append(&path).map_err(|error| StateError::new(&path, error))?;
         match file.try_lock() {
             Ok(()) => Ok(file),
             Err(TryLockError::Error(error)) => Err(StateError::new(&path, error)),
@@ -120,14 +120,14 @@ impl StateDirectory {
     pub fn append(&self, name: &str, bytes: &[u8]) -> Result<(), StateError> {
         let path = self.0.join(name);
         let write = || {
-            let mut file = append_to(&path)?;
+            let mut file = open_for_append(&path)?;
             file.write_all(bytes)?;
             file.sync_data()
         };
         write().map_err(|error| StateError::new(&path, error))
     }
 
-    /// Appends [`format_log_line`] lines to the write log, before the writes are sent.
+    /// Appends [`format_record`] lines to the write log, before the writes are sent.
     ///
     /// # Errors
     /// Fails if the log cannot be written. The caller must then not send the writes.
@@ -141,7 +141,7 @@ impl StateDirectory {
     }
 
     /// Loads the items that earlier imports have seen on the source.
-    pub fn imported(&self) -> Result<ImportedItems, StateError> {
+    pub fn load_imported(&self) -> Result<ImportedItems, StateError> {
         let with_remedy = |StateError { path, cause }| {
             let text = format!(
                 "{cause}; repair the file, or delete it to discard the record of earlier imports"
@@ -156,7 +156,7 @@ impl StateDirectory {
     }
 }
 
-pub fn write_record(action: &str, server: &str, item: &Item, replaced: &Value) -> String {
+pub fn format_record(action: &str, server: &str, item: &Item, replaced: &Value) -> String {
     let record = json!({
         "time_ms": wall_ms(), "action": action, "server": server, "item": item, "replaced": replaced,
     });
@@ -172,6 +172,6 @@ fn network_suffix(bases: [&str; 2]) -> String {
     namespace.map(|it| format!("--net{}", it.ino())).unwrap_or_default()
 }
 
-fn append_to(path: &Path) -> io::Result<File> {
+fn open_for_append(path: &Path) -> io::Result<File> {
     File::options().create(true).append(true).mode(0o600).open(path)
 }

@@ -5,7 +5,7 @@ use super::side::{Namespace, Server, rows, text};
 use serde_json::Value;
 
 /// Returns one plan line for each kind of record that the source has, with all names.
-pub fn describe(source: &Server, namespaces: &[Namespace]) -> Result<Vec<String>, HttpError> {
+pub fn plan_lines(source: &Server, namespaces: &[Namespace]) -> Result<Vec<String>, HttpError> {
     let get = |path, pairs: &[Pair<'_>]| match source.http.json(Method::Get, path, pairs, &[]) {
         // Release 0.1 has none of these routes.
         Err(error) if matches!(error.status, 404 | 501) => Ok(Value::Null),

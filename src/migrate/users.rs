@@ -118,7 +118,7 @@ impl Accounts {
     }
 
     /// The users that need a new password, because their hash is unknown or cannot be transferred.
-    pub fn without_password(&self, node: Option<&TargetNode>) -> Vec<&str> {
+    pub fn users_without_password(&self, node: Option<&TargetNode>) -> Vec<&str> {
         let lacks = |user: &&User| node.is_none() || !user.has_hash();
         self.users.iter().filter(lacks).map(|user| &*user.name).collect()
     }
@@ -131,7 +131,7 @@ impl Accounts {
     }
 
     /// Adds the entries to a server. Returns those that were rejected.
-    pub fn add_to(
+    pub fn create_on(
         &self,
         side: &Server,
         node: Option<&TargetNode>,
@@ -146,7 +146,7 @@ impl Accounts {
             Ok(()) => Ok(()),
         };
         for user in &self.users {
-            record(format!("user {}", user.name), user.add_to(side, node))?;
+            record(format!("user {}", user.name), user.create_on(side, node))?;
         }
         for (role, user) in &self.roles {
             let pairs = [("role", role.as_str()), ("username", user)];
@@ -163,7 +163,7 @@ impl Accounts {
 }
 
 impl User {
-    fn add_to(&self, side: &Server, node: Option<&TargetNode>) -> Result<(), HttpError> {
+    fn create_on(&self, side: &Server, node: Option<&TargetNode>) -> Result<(), HttpError> {
         let name = self.name.clone();
         if let (Some(node), true) = (node, self.has_hash()) {
             let hash = Hash(self.hash.clone());

@@ -4,7 +4,7 @@ use super::Error;
 use super::{DELETIONS_MAX, Environment, Servers, jobs_parser};
 use clap::{Args, ValueEnum};
 use nacre_migrate::bridge::conflicts::{self, ConflictList};
-use nacre_migrate::bridge::options::{BridgeOptions, Mode, share_a_database};
+use nacre_migrate::bridge::options::{BridgeOptions, SyncMode, share_a_database};
 use nacre_migrate::bridge::{Bridge, NOT_COMPARED};
 use nacre_migrate::http::{self, HttpClient, HttpError, Limits, Login};
 use nacre_migrate::side::Server;
@@ -135,17 +135,17 @@ pub fn run(
     let clock = Epoch::now();
     let [old, new] = connect_servers(command, &state, environment, clock)?;
     let mode = match command.mode {
-        Some(ModeFlag::TwoWay) => Mode::TwoWay,
-        Some(ModeFlag::ToNew) => Mode::ToNew,
-        Some(ModeFlag::ToOld) => Mode::ToOld,
-        Some(ModeFlag::InstancesOnly) => Mode::InstancesOnly,
+        Some(ModeFlag::TwoWay) => SyncMode::TwoWay,
+        Some(ModeFlag::ToNew) => SyncMode::ToNew,
+        Some(ModeFlag::ToOld) => SyncMode::ToOld,
+        Some(ModeFlag::InstancesOnly) => SyncMode::InstancesOnly,
         None if share_a_database(&old, &new)? => {
             println!(
                 "both servers appear to use one database: configs are not copied (see --mode)"
             );
-            Mode::InstancesOnly
+            SyncMode::InstancesOnly
         }
-        None => Mode::TwoWay,
+        None => SyncMode::TwoWay,
     };
     let options = BridgeOptions {
         mode,

@@ -47,7 +47,7 @@ pub fn instance_digest(instance: &Instance) -> Md5 {
 }
 
 /// Reads a config or a persistent instance from `sides[at]`.
-pub fn read(sides: [&Server; 2], at: usize, item: &Item) -> Result<ItemState, HttpError> {
+pub fn read_item(sides: [&Server; 2], at: usize, item: &Item) -> Result<ItemState, HttpError> {
     match item {
         Item::Config(name) => {
             read_config(sides[at], name, sides.iter().all(|it| it.reports_usage()))
@@ -62,7 +62,7 @@ fn read_instance(
     name: &ServiceName,
     key: &InstanceKey,
 ) -> Result<ItemState, HttpError> {
-    let mut instance = side.persistent(name, key)?;
+    let mut instance = side.get_persistent(name, key)?;
     let stamp = instance.as_mut().map(|it| side.read_provenance(name, it)).transpose()?.flatten();
     let digest = instance.as_ref().map(|it| Digest {
         content: instance_digest(it),
@@ -78,7 +78,7 @@ pub fn has_equal_settings(
     name: &ServiceName,
     cluster: &str,
 ) -> Result<bool, HttpError> {
-    let both = sides[0].settings(name)?.zip(sides[1].settings(name)?);
+    let both = sides[0].get_settings(name)?.zip(sides[1].get_settings(name)?);
     Ok(both.is_none_or(|(old, new)| {
         old.has_same_settings(&new) && old.cluster(cluster) == new.cluster(cluster)
     }))
@@ -87,9 +87,9 @@ pub fn has_equal_settings(
 /// Reads a config with its revision. These need separate requests, so the read is retried until the
 /// revision is the same before and after the content was read.
 fn read_config(side: &Server, name: &Name, with_usage: bool) -> Result<ItemState, HttpError> {
-    let mut before = side.revision(name)?;
+    let mut before = side.latest_revision(name)?;
     for _ in 0..READ_ATTEMPTS {
-        let (config, after) = (side.config(name)?, side.revision(name)?);
+        let (config, after) = (side.config(name)?, side.latest_revision(name)?);
         if after == before {
             // A config that is absent without a recorded deletion was lost, so it gets revision 0.
             let revision = if config.is_some() || after.is_deletion { after.number } else { 0 };
@@ -112,7 +112,7 @@ fn read_config(side: &Server, name: &Name, with_usage: bool) -> Result<ItemState
 /// Only config publishes use compare-and-swap. Other writes can overwrite a concurrent change,
 /// though a config's history still keeps that change. After an error, the write may still have been
 /// applied.
-pub fn write(
+pub fn copy_item(
     sides: [&Server; 2],
     to: usize,
     item: &Item,
@@ -121,7 +121,7 @@ pub fn write(
 ) -> Result<(), HttpError> {
     let (origin, target) = (sides[1 - to], sides[to]);
     let (source, replaced) = (&states[1 - to], &states[to]);
-    let current = read(sides, to, item)?;
+    let current = read_item(sides, to, item)?;
     // Compare only exact stamps: inexact ones also change with other services at the same address.
     let exact = |state: &ItemState| state.stamp.filter(|it| it.is_exact);
     if current.version != replaced.version || exact(&current) != exact(replaced) {
@@ -134,12 +134,12 @@ pub fn write(
         (Item::Config(name), None) => target.remove_config(name),
         (Item::Instance(name, _), Some(Content::Instance(instance))) => {
             // Copy a new service's settings first: its health check affects what clients see.
-            if target.settings(name)?.is_none()
-                && let Some(service) = origin.service(name)?
+            if target.get_settings(name)?.is_none()
+                && let Some(service) = origin.get_service(name)?
                 && let Err(error) = copy_services::copy_settings(target, &service, None)
             {
                 // A concurrent write in this batch may have created the service.
-                let existing = target.settings(name)?.ok_or(error)?;
+                let existing = target.get_settings(name)?.ok_or(error)?;
                 copy_services::copy_settings(target, &service, Some(&existing))?;
             }
             target.replace_persistent(name, instance, is_forced)

@@ -4,7 +4,7 @@
 //! and of both its versions, so a request never applies to content that was not listed.
 
 use super::journal::Digest;
-use super::options::{Mode, REPLICAS, SIDE_NAMES, index};
+use super::options::{REPLICAS, SIDE_NAMES, SyncMode, index};
 use crate::item::Item;
 use crate::state::{StateDirectory, StateError};
 use nacre_reconcile::{Observation, Replica};
@@ -55,7 +55,7 @@ impl fmt::Display for Conflict {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConflictList {
-    pub mode: Mode,
+    pub mode: SyncMode,
     pub conflicts: Vec<Conflict>,
 }
 

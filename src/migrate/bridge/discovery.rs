@@ -1,7 +1,7 @@
 //! Finds the configs and persistent instances that may need to be reconciled.
 
-use super::options::{BridgeOptions, Mode, SIDE_NAMES};
-use super::scanner::Scanner;
+use super::options::{BridgeOptions, SIDE_NAMES, SyncMode};
+use super::scanner::ConfigScanner;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::side::{Namespace, PUBLIC, Server};
@@ -36,10 +36,10 @@ pub struct Changes {
 }
 
 /// Detects changed items by caching the digests of both servers.
-pub struct Discovery<'a> {
+pub struct Detector<'a> {
     sides: [&'a Server; 2],
     options: &'a BridgeOptions,
-    pub scanners: [Scanner<'a>; 2],
+    pub scanners: [ConfigScanner<'a>; 2],
     pub instances: Arc<PersistentInstances>,
     pub namespaces: BTreeSet<String>,
     count_due_ms: u64,
@@ -48,12 +48,12 @@ pub struct Discovery<'a> {
     pub failures: BTreeMap<(usize, String), String>,
 }
 
-impl<'a> Discovery<'a> {
+impl<'a> Detector<'a> {
     pub fn new(sides: [&'a Server; 2], options: &'a BridgeOptions) -> Self {
         Self {
             sides,
             options,
-            scanners: sides.map(Scanner::new),
+            scanners: sides.map(ConfigScanner::new),
             instances: Arc::default(),
             namespaces: options.namespaces.iter().cloned().chain([PUBLIC.to_owned()]).collect(),
             count_due_ms: 0,
@@ -62,9 +62,9 @@ impl<'a> Discovery<'a> {
         }
     }
 
-    pub fn digests(&self, item: &Item) -> [Option<Md5>; 2] {
+    pub fn cached_digests(&self, item: &Item) -> [Option<Md5>; 2] {
         match item {
-            Item::Config(name) => self.scanners.each_ref().map(|it| it.md5(name)),
+            Item::Config(name) => self.scanners.each_ref().map(|it| it.cached_md5(name)),
             _ => self.instances.digests.get(item).copied().unwrap_or_default(),
         }
     }
@@ -79,11 +79,12 @@ impl<'a> Discovery<'a> {
         now_ms: u64,
     ) -> Result<Changes, HttpError> {
         let mut changes = Changes::default();
-        if self.options.mode != Mode::InstancesOnly {
+        if self.options.mode != SyncMode::InstancesOnly {
             if now_ms >= self.count_due_ms {
-                self.list(&mut changes, now_ms)?;
+                self.refresh_listings(&mut changes, now_ms)?;
             }
-            let notified = self.scanners.iter_mut().flat_map(|it| it.changed(self.options.jobs));
+            let notified =
+                self.scanners.iter_mut().flat_map(|it| it.poll_changed(self.options.jobs));
             changes.notified.extend(notified.map(Item::Config));
         }
         let (before, now) = (&self.instances.digests, &instances.digests);
@@ -96,8 +97,8 @@ impl<'a> Discovery<'a> {
         Ok(changes)
     }
 
-    fn list(&mut self, changes: &mut Changes, now_ms: u64) -> Result<(), HttpError> {
-        let created = [self.sides[0].namespaces()?, self.sides[1].namespaces()?];
+    fn refresh_listings(&mut self, changes: &mut Changes, now_ms: u64) -> Result<(), HttpError> {
+        let created = [self.sides[0].list_namespaces()?, self.sides[1].list_namespaces()?];
         self.namespaces.extend(created.iter().flatten().map(|it| it.id.clone()));
         changes.namespaces = Some(created);
         let is_due = now_ms >= self.list_due_ms;
@@ -114,7 +115,7 @@ impl<'a> Discovery<'a> {
         self.failures.clear();
         for (at, scanner) in self.scanners.iter_mut().enumerate() {
             for id in &self.namespaces {
-                match scanner.list(id, is_due) {
+                match scanner.refresh(id, is_due) {
                     Ok(names) => changes.listed.extend(names.into_iter().map(Item::Config)),
                     Err(error) => {
                         let text =

@@ -28,7 +28,7 @@ const OVERRIDE_LIFETIME_MS: u64 = 50_000;
 const PROBE_TIMEOUT_MS: u64 = 15_000;
 
 /// The precision of [`Observation::listed_ms`], which limits how often the file is written.
-const TIME_STEP_MS: u64 = 5_000;
+const TIME_PRECISION_MS: u64 = 5_000;
 
 /// What the bridge has observed at an address that was disabled on Nacos. Times are Unix ms.
 #[derive(Debug, Clone, Copy)]
@@ -46,7 +46,7 @@ impl Observation {
     }
 }
 
-type Saved = Vec<(ServiceName, InstanceKey, u64)>;
+type SavedObservations = Vec<(ServiceName, InstanceKey, u64)>;
 
 /// Sets the hold at an address on nacre, or releases it.
 pub type HoldChange = (InstanceKey, Option<Hold>);
@@ -55,11 +55,11 @@ pub type HoldChange = (InstanceKey, Option<Hold>);
 #[derive(Default)]
 pub struct HoldTracker {
     observations: BTreeMap<ServiceName, BTreeMap<InstanceKey, Observation>>,
-    saved: Saved,
+    saved: SavedObservations,
 }
 
 /// Indexes ephemeral instances by address. A client's instance takes precedence over a mirror.
-fn by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
+fn ephemeral_by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
     let mirrors = list.iter().filter(|it| is_mirror(it));
     let clients = list.iter().filter(|it| it.ephemeral && !is_mirror(it));
     mirrors.chain(clients).map(|it| (it.key(), it)).collect()
@@ -70,7 +70,7 @@ impl HoldTracker {
         Ok(Self::from_saved(state.load(FILE)?.unwrap_or_default()))
     }
 
-    fn from_saved(saved: Saved) -> Self {
+    fn from_saved(saved: SavedObservations) -> Self {
         let mut tracker = Self { saved, ..Self::default() };
         for (name, key, listed_ms) in &tracker.saved {
             let observations = tracker.observations.entry(name.clone()).or_default();
@@ -79,7 +79,7 @@ impl HoldTracker {
         tracker
     }
 
-    fn to_saved(&self) -> Saved {
+    fn to_saved(&self) -> SavedObservations {
         let all = self.observations.iter().flat_map(|(name, observations)| {
             observations.iter().map(|(key, it)| (name.clone(), key.clone(), it.listed_ms))
         });
@@ -127,10 +127,11 @@ impl HoldTracker {
         if !self.observations.contains_key(name) && !old.iter().chain(new).any(is_relevant) {
             return Vec::new();
         }
-        let (old, new) = (by_address(old), by_address(new));
+        let (old, new) = (ephemeral_by_address(old), ephemeral_by_address(new));
         let observations = self.observations.entry(name.clone()).or_default();
         for (key, _) in old.iter().filter(|(_, it)| !it.enabled && !is_mirror(it)) {
-            observations.insert(key.clone(), Observation::new(unix_ms - unix_ms % TIME_STEP_MS));
+            observations
+                .insert(key.clone(), Observation::new(unix_ms - unix_ms % TIME_PRECISION_MS));
         }
         for (key, observation) in observations.iter_mut() {
             if new.get(key).is_none_or(|it| is_mirror(it)) {
@@ -147,7 +148,7 @@ impl HoldTracker {
     }
 
     /// Returns report lines for the held instances on nacre: all, and the unresolved ones.
-    pub fn describe(&self, lists: &HashMap<ServiceName, Vec<Instance>>) -> [Vec<String>; 2] {
+    pub fn report_lines(&self, lists: &HashMap<ServiceName, Vec<Instance>>) -> [Vec<String>; 2] {
         let (mut held, mut unresolved) = (Vec::new(), Vec::new());
         for (name, list) in lists {
             for instance in list.iter().filter(|it| it.is_held()) {

@@ -10,7 +10,7 @@ use super::mirrors::{self, BRIDGE_KEYS, MARK, MirrorRecord, MirrorRecords, Mirro
 use super::options::SIDE_NAMES;
 use super::overrides::{OverrideTracker, Time};
 use super::service_names::ServiceNames;
-use super::writer::{MirrorWriter, WriteResult};
+use super::writer::{MirrorWriteResult, MirrorWriter};
 use crate::ai_layout::MCP_SERVICE_GROUP;
 use crate::http::HttpError;
 use crate::item::Item;
@@ -70,7 +70,7 @@ struct ServerState<'a> {
     originals: Originals,
     /// When the server last became reachable. Instances not listed since then get a grace period:
     /// [`REREGISTER_MS`], or [`ADOPTED_GRACE_MS`] if the server has never been seen down.
-    since_ms: u64,
+    up_since_ms: u64,
     has_been_down: bool,
     /// When the server became unreachable; `None` while it is up.
     down_since_ms: Option<u64>,
@@ -134,7 +134,7 @@ impl<'a> EphemeralReconciler<'a> {
             records: HashMap::new(),
             connections: None,
             originals: Originals::new(),
-            since_ms: clock.elapsed_ms(),
+            up_since_ms: clock.elapsed_ms(),
             has_been_down: false,
             down_since_ms: None,
             is_write_only: false,
@@ -156,7 +156,7 @@ impl<'a> EphemeralReconciler<'a> {
     }
 
     /// Reads both servers and syncs their mirrors. `has_same_id`: both report the same cluster ID.
-    pub fn round(
+    pub fn run_round(
         &mut self,
         names: &[ServiceNames; 2],
         has_same_id: bool,
@@ -182,7 +182,8 @@ impl<'a> EphemeralReconciler<'a> {
         if now_ms >= self.connections_due_ms {
             self.connections_due_ms = now_ms + CONNECTIONS_POLL_MS;
             for server in &mut self.servers {
-                server.connections = server.reachable().ok().and_then(Server::connections);
+                server.connections =
+                    server.require_reachable().ok().and_then(Server::connection_count);
             }
         }
         for at in [0, 1] {
@@ -191,18 +192,18 @@ impl<'a> EphemeralReconciler<'a> {
         if self.servers[0].side.hides_overrides() && self.same_since_ms.is_none() && !has_same_id {
             self.track_overrides(&mut lists[0], now_ms);
         }
-        self.adopt(&lists);
+        self.adopt_existing_mirrors(&lists);
         for at in [0, 1] {
             self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
         }
         if self.same_since_ms.is_some() || has_same_id || is_same_server(&lists) {
             // The old server is gone, so all remaining holds are unresolved.
-            let [held, unsynced] = HoldTracker::default().describe(&lists[1]);
-            return RoundReport { held, unsynced, ..self.round_after_takeover(&lists, now_ms) };
+            let [held, unsynced] = HoldTracker::default().report_lines(&lists[1]);
+            return RoundReport { held, unsynced, ..self.run_round_after_takeover(&lists, now_ms) };
         }
         // Sync holds before mirrors: a hold can be changed only while its address has an instance.
         let hold_changes = self.sync_holds(&lists, now_ms);
-        let [held, unresolved] = self.holds.describe(&lists[1]);
+        let [held, unresolved] = self.holds.report_lines(&lists[1]);
         for at in [0, 1] {
             self.servers[at].update_originals(&lists[at], now_ms);
             if self.servers[at].is_write_only {
@@ -260,7 +261,7 @@ impl<'a> EphemeralReconciler<'a> {
         };
         let names: Vec<_> = lists.iter().filter(is_read).map(|(name, _)| name.clone()).collect();
         let results =
-            parallel::each(&names, self.jobs, |name| server.call(|it| it.overrides(name)));
+            parallel::each(&names, self.jobs, |name| server.call(|it| it.get_overrides(name)));
         for (name, result) in names.iter().zip(results) {
             match result {
                 Ok(overrides) => lists.get_mut(name).into_iter().flatten().for_each(|instance| {
@@ -320,7 +321,7 @@ impl<'a> EphemeralReconciler<'a> {
     }
 
     /// Adopts the mirrors left by an earlier bridge run, the first time that a server is read.
-    fn adopt(&mut self, lists: &Lists) {
+    fn adopt_existing_mirrors(&mut self, lists: &Lists) {
         for (to, from) in [(0, 1), (1, 0)] {
             if self.servers[to].has_adopted {
                 continue;
@@ -359,7 +360,7 @@ impl<'a> EphemeralReconciler<'a> {
     fn persistent_instances(&self, lists: &Lists, now_ms: u64) -> PersistentInstances {
         let incarnation = |server: &ServerState<'_>| {
             let is_current = server.down_since_ms.is_none() && !server.is_replaying(now_ms);
-            is_current.then_some(server.since_ms)
+            is_current.then_some(server.up_since_ms)
         };
         let incarnations = self.servers.each_ref().map(incarnation);
         let mut found = PersistentInstances { incarnations, ..PersistentInstances::default() };
@@ -377,7 +378,7 @@ impl<'a> EphemeralReconciler<'a> {
 
     /// Runs a round after the new server has taken over the old server's address. Mirrors are kept
     /// until the old server's clients have re-registered.
-    fn round_after_takeover(&mut self, lists: &Lists, now_ms: u64) -> RoundReport {
+    fn run_round_after_takeover(&mut self, lists: &Lists, now_ms: u64) -> RoundReport {
         let since_ms = *self.same_since_ms.get_or_insert(now_ms);
         let originals = &mut self.servers[0].originals;
         if now_ms >= since_ms + REREGISTER_MS {
@@ -417,12 +418,12 @@ impl<'a> EphemeralReconciler<'a> {
             .flat_map(|name| [(0, name.clone()), (1, name.clone())])
             .filter(|(at, _)| self.servers[*at].down_since_ms.is_none())
             .collect();
-        let (mut lists, mut is_unreachable) = self.namespace_lists(&queries);
+        let (mut lists, mut is_unreachable) = self.read_namespace_lists(&queries);
         let mut queries = queries;
         queries.retain(|(at, name)| !is_unreachable[*at] && !lists[*at].contains_key(name));
         let servers = &self.servers;
         let result = parallel::each(&queries, self.jobs, |(at, name)| {
-            servers[*at].call(|it| it.instances(name))
+            servers[*at].call(|it| it.get_instances(name))
         });
         for ((at, name), result) in queries.into_iter().zip(result) {
             match result {
@@ -452,14 +453,14 @@ impl<'a> EphemeralReconciler<'a> {
 
     /// Lists the instances of whole namespaces (3.x only), and returns which servers are
     /// unreachable. A service that these lists omit may still exist, so it is queried separately.
-    fn namespace_lists(&mut self, queries: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
+    fn read_namespace_lists(&mut self, queries: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
         let servers = &self.servers;
         let is_v3 = |at: usize| servers[at].side.generation == ApiVersion::V3;
         let namespaces: BTreeSet<(usize, &str)> =
             queries.iter().map(|(at, name)| (*at, &*name.namespace)).collect();
         let namespaces: Vec<_> = namespaces.into_iter().filter(|(at, _)| is_v3(*at)).collect();
         let result = parallel::each(&namespaces, self.jobs, |(at, namespace)| {
-            servers[*at].call(|side| side.all_instances(namespace))
+            servers[*at].call(|side| side.list_namespace_instances(namespace))
         });
         let (mut lists, mut is_unreachable) = (Lists::default(), [false; 2]);
         for ((at, namespace), result) in namespaces.into_iter().zip(result) {
@@ -484,7 +485,7 @@ impl<'a> EphemeralReconciler<'a> {
         let names = origin.originals.keys().filter(|name| name.group == MCP_SERVICE_GROUP);
         let names: Vec<_> = names.filter(|name| lists[to].contains_key(*name)).cloned().collect();
         let results = parallel::each(&names, self.jobs, |it| {
-            origin.reachable()?.scope_mismatch(target.reachable()?, it)
+            origin.require_reachable()?.scope_mismatch(target.require_reachable()?, it)
         });
         let mut withheld = HashSet::new();
         for (name, result) in names.into_iter().zip(results) {
@@ -547,7 +548,7 @@ impl<'a> EphemeralReconciler<'a> {
                 || writer(*to, *name, step).conditional_form().is_some()
         });
         let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
-            execute([&servers[1 - *to], &servers[*to]], &writer(*to, *name, step), step)
+            execute_mirror_step([&servers[1 - *to], &servers[*to]], &writer(*to, *name, step), step)
         });
         // Re-read the clock, so that a slow round does not make a mirror look older than it is.
         let now_ms = self.clock.elapsed_ms();
@@ -569,11 +570,11 @@ impl<'a> EphemeralReconciler<'a> {
     }
 }
 
-fn execute(
+fn execute_mirror_step(
     [origin, target]: [&ServerState<'_>; 2],
     writer: &MirrorWriter<'_>,
     step: &MirrorStep,
-) -> WriteResult {
+) -> MirrorWriteResult {
     let name = writer.service;
     match step {
         MirrorStep::Register { original, with_override, occupant } => {
@@ -595,13 +596,13 @@ fn execute(
         MirrorStep::InheritOverride(mirror) => {
             // Read the original's override, because lists hide one with default values. It must not
             // be overwritten.
-            let own =
-                origin.call(|it| it.overrides(name))?.remove(&mirror.key()).unwrap_or_default();
+            let existing =
+                origin.call(|it| it.get_overrides(name))?.remove(&mirror.key()).unwrap_or_default();
             let values = Override {
-                weight: own.weight.or(Some(mirror.weight)),
-                enabled: own.enabled.or(Some(mirror.enabled)),
+                weight: existing.weight.or(Some(mirror.weight)),
+                enabled: existing.enabled.or(Some(mirror.enabled)),
             };
-            let server = if own.is_complete() { target } else { origin };
+            let server = if existing.is_complete() { target } else { origin };
             server.call(|it| it.set_override(name, mirror, values)).map(|()| None)
         }
         MirrorStep::RemoveBridgeKeys(mirror) => target
@@ -611,7 +612,7 @@ fn execute(
 }
 
 impl ServerState<'_> {
-    fn reachable(&self) -> Result<&Server, HttpError> {
+    fn require_reachable(&self) -> Result<&Server, HttpError> {
         let responds = self.down_since_ms.is_none() || self.is_write_only;
         match responds && !self.has_timed_out.load(Ordering::Relaxed) {
             true => Ok(self.side),
@@ -625,7 +626,7 @@ impl ServerState<'_> {
         &self,
         request: impl FnOnce(&Server) -> Result<T, HttpError>,
     ) -> Result<T, HttpError> {
-        request(self.reachable()?).inspect_err(|error| {
+        request(self.require_reachable()?).inspect_err(|error| {
             self.has_timed_out.fetch_or(error.is_timeout(), Ordering::Relaxed);
         })
     }
@@ -649,7 +650,7 @@ impl ServerState<'_> {
         let is_ready = responds && is_listed && self.side.is_ready();
         self.is_write_only = responds && !is_ready && self.side.has_conditional_mirrors();
         if is_ready {
-            (self.down_since_ms, self.since_ms) = (None, now_ms);
+            (self.down_since_ms, self.up_since_ms) = (None, now_ms);
             return;
         }
         self.mark_down(now_ms);
@@ -667,7 +668,7 @@ impl ServerState<'_> {
 
     /// Whether the server is a Nacos that may still be applying its Raft log.
     fn is_replaying(&self, now_ms: u64) -> bool {
-        self.has_been_down && !self.side.is_nacre() && now_ms < self.since_ms + REPLAY_MS
+        self.has_been_down && !self.side.is_nacre() && now_ms < self.up_since_ms + REPLAY_MS
     }
 
     fn mark_down(&mut self, now_ms: u64) {
@@ -688,7 +689,7 @@ impl ServerState<'_> {
         self.records.retain(|name, records| {
             if let Some(list) = lists.get_mut(name) {
                 mirrors::mark_recorded_mirrors(list, records, side_name, now_ms);
-                mirrors::update_records(list, records, self.since_ms, now_ms);
+                mirrors::update_records(list, records, self.up_since_ms, now_ms);
             }
             !records.is_empty()
         });
@@ -714,9 +715,9 @@ impl ServerState<'_> {
             // Remove nothing if the server restarted in this round: its lists may be empty.
             if self.down_since_ms.is_none() {
                 let grace_ms = if self.has_been_down { REREGISTER_MS } else { ADOPTED_GRACE_MS };
-                let is_over = now_ms >= self.since_ms + grace_ms;
+                let is_over = now_ms >= self.up_since_ms + grace_ms;
                 originals.retain(|address, seen| {
-                    let may_return = !is_over && seen.at_ms < Some(self.since_ms);
+                    let may_return = !is_over && seen.at_ms < Some(self.up_since_ms);
                     may_return || addresses.contains(address)
                 });
             }
@@ -745,7 +746,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_server_at_both_addresses_is_recognised() {
+    fn mirror_marks_reveal_one_server_behind_both_addresses() {
         let text = str::to_owned;
         let name = ServiceName { namespace: text("public"), group: text("G"), service: text("s") };
         let marked = |side: &str| Instance {

@@ -83,7 +83,7 @@ pub fn with_attributes(
     Baseline { digest, ..baseline.clone() }
 }
 
-pub struct Journal<'a> {
+pub struct BaselineJournal<'a> {
     directory: &'a StateDirectory,
     entries: HashMap<Item, Entry>,
     /// Encoded records that have not been committed yet.
@@ -92,7 +92,7 @@ pub struct Journal<'a> {
     records: Option<usize>,
 }
 
-impl<'a> Journal<'a> {
+impl<'a> BaselineJournal<'a> {
     /// Loads the journal. Ignores a partial last line left by a crash: it was never committed.
     pub fn open(directory: &'a StateDirectory) -> Result<Self, StateError> {
         let path = directory.0.join(FILE);
@@ -123,7 +123,7 @@ impl<'a> Journal<'a> {
     /// Stores an entry; it is durable after [`Self::commit`].
     pub fn put(&mut self, item: &Item, entry: Entry) {
         if self.get(item) != Some(&entry) {
-            encode(&mut self.unwritten, item, &entry);
+            encode_record(&mut self.unwritten, item, &entry);
             self.records = self.records.map(|records| records + 1);
             self.entries.insert(item.clone(), entry);
         }
@@ -143,7 +143,7 @@ impl<'a> Journal<'a> {
             self.records = Some(records);
         } else {
             let mut all = Vec::new();
-            self.entries.iter().for_each(|(item, entry)| encode(&mut all, item, entry));
+            self.entries.iter().for_each(|(item, entry)| encode_record(&mut all, item, entry));
             self.directory.replace(FILE, &all)?;
             self.records = Some(self.entries.len());
         }
@@ -152,7 +152,7 @@ impl<'a> Journal<'a> {
     }
 }
 
-fn encode(out: &mut Vec<u8>, item: &Item, entry: &Entry) {
+fn encode_record(out: &mut Vec<u8>, item: &Item, entry: &Entry) {
     serde_json::to_writer(&mut *out, &(item, entry)).expect("a record has no map keys");
     out.push(b'\n');
 }

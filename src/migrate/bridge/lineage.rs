@@ -12,7 +12,7 @@ use crate::side::Server;
 use nacre_reconcile::{Baseline, Conflict, Decision, Observation, Replica, decide};
 
 /// Returns a conflict if the config histories show that the write chosen by [`decide`] is unsafe.
-pub fn check(
+pub fn find_history_conflict(
     sides: [&Server; 2],
     name: &Name,
     baseline: &Baseline<Digest>,
@@ -27,7 +27,7 @@ pub fn check(
     let (Some(settled), Some(replaced)) = (settled, observed.version(target).digest) else {
         return Ok(None);
     };
-    let has_held = |side: Replica, digest: Digest| {
+    let had_digest = |side: Replica, digest: Digest| {
         let since = settled.revision(side);
         match observed.version(side).revision > since {
             true => sides[index(side)].had_content(name, digest.content, since.unwrap_or(0)),
@@ -35,11 +35,11 @@ pub fn check(
         }
     };
     let source = target.other();
-    if !has_held(source, replaced)? {
+    if !had_digest(source, replaced)? {
         return Ok(Some(Conflict::RolledBack(source)));
     }
     // History rows are compared by content, so they cannot detect a reverted change of attributes.
     let written = observed.version(source).digest.filter(|it| it.content != replaced.content);
-    let was_reverted = written.map(|digest| has_held(target, digest)).transpose()?;
+    let was_reverted = written.map(|digest| had_digest(target, digest)).transpose()?;
     Ok((was_reverted == Some(true)).then_some(Conflict::BothChanged))
 }

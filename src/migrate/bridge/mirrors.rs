@@ -199,7 +199,7 @@ pub fn with_probe_values<'a>(
 
 /// Builds a disabled, unhealthy instance that replaces `duplicate` on Nacos. HTTP registrations are
 /// keyed by IP and port, but overrides also by cluster, so removing it deletes no override.
-pub fn tombstone(duplicate: &Instance, side: &str) -> Instance {
+pub fn tombstone_instance(duplicate: &Instance, side: &str) -> Instance {
     let instance = Instance {
         ip: duplicate.ip.clone(),
         port: duplicate.port,
@@ -349,20 +349,23 @@ pub fn plan_steps<'a>(
     now_ms: u64,
 ) -> Vec<MirrorStep> {
     let clients = listed.iter().filter(|it| !is_mirror(it));
-    let others: HashSet<_> = clients.clone().map(Instance::key).collect();
+    let client_addresses: HashSet<_> = clients.clone().map(Instance::key).collect();
     let live: HashSet<_> =
         clients.filter(|it| it.healthy || !it.ephemeral).map(Instance::key).collect();
     let mut mirrors = mirrors_by_address(listed);
     // A server keeps one mirror per IP and port, whatever the cluster, so it must be replaced.
-    let taken: HashSet<_> = mirrors.values().map(|it| (it.ip.as_str(), it.port)).collect();
+    let mirror_addresses: HashSet<_> =
+        mirrors.values().map(|it| (it.ip.as_str(), it.port)).collect();
     let mut steps = Vec::new();
     for original in originals {
         let address = original.key();
-        let occupant = match others.contains(&address) {
+        let occupant = match client_addresses.contains(&address) {
             // A client that is on both sides needs no mirror.
             true if live.contains(&address) || !original.healthy => continue,
             true => Occupant::UnhealthyClient,
-            false if taken.contains(&(original.ip.as_str(), original.port)) => Occupant::Mirror,
+            false if mirror_addresses.contains(&(original.ip.as_str(), original.port)) => {
+                Occupant::Mirror
+            }
             false => Occupant::Vacant,
         };
         steps.extend(plan_refresh(

@@ -20,7 +20,7 @@ pub fn index(replica: Replica) -> usize {
 /// The sync direction of configs and persistent instances; ephemeral ones always go both ways.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Mode {
+pub enum SyncMode {
     TwoWay,
     ToNew,
     ToOld,
@@ -28,7 +28,7 @@ pub enum Mode {
     InstancesOnly,
 }
 
-impl Mode {
+impl SyncMode {
     pub fn writes_to(self, target: Replica) -> bool {
         !matches!((self, target), (Self::ToNew, Replica::Remote) | (Self::ToOld, Replica::Local))
     }
@@ -41,7 +41,7 @@ impl Mode {
 
 #[derive(Debug, Clone)]
 pub struct BridgeOptions {
-    pub mode: Mode,
+    pub mode: SyncMode,
     /// Resolve conflicts in favour of [`SyncMode::winner`].
     pub overwrite: bool,
     /// Maximum deletions per minute. Above it, all deletions wait for confirmation.
@@ -60,7 +60,7 @@ pub fn share_a_database(old: &Server, new: &Server) -> Result<bool, HttpError> {
         return Ok(false);
     }
     let (mut equal, mut different, mut is_empty) = (0, 0, true);
-    for namespace in old.namespaces()? {
+    for namespace in old.list_namespaces()? {
         let sample = |side: &Server| match side.config_page(&namespace.id, 1, SAMPLE_ROWS) {
             Err(error) if error.is_retryable() => Err(error),
             page => Ok(page.unwrap_or_default()),
@@ -68,7 +68,7 @@ pub fn share_a_database(old: &Server, new: &Server) -> Result<bool, HttpError> {
         let rows = sample(old)?.0;
         is_empty &= rows.is_empty() && sample(new)?.0.is_empty();
         for row in rows {
-            let is_equal = new.config_id(&row.name)? == Some(row.id);
+            let is_equal = new.get_config_id(&row.name)? == Some(row.id);
             *(if is_equal { &mut equal } else { &mut different }) += 1;
         }
     }

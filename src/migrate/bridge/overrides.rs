@@ -35,7 +35,7 @@ const PROBE_INTERVAL_MS: u64 = 5_007;
 const PROBE_TIMEOUT_MS: u64 = 10_000;
 
 /// The precision of [`SavedOverride::copied_ms`], which limits how often the file is written.
-const TIME_STEP_MS: u64 = 60_000;
+const TIME_PRECISION_MS: u64 = 60_000;
 
 /// An override that is known to have existed.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -45,7 +45,7 @@ struct SavedOverride {
     copied_ms: u64,
 }
 
-type Saved = Vec<(ServiceName, InstanceKey, SavedOverride)>;
+type SavedOverrides = Vec<(ServiceName, InstanceKey, SavedOverride)>;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Time {
@@ -91,7 +91,7 @@ impl AddressState {
 
     /// Records an override that applies to a mirror or probe.
     fn record_override(&mut self, mirror: &Instance, now: Time) {
-        let copied_ms = now.unix_ms.next_multiple_of(TIME_STEP_MS);
+        let copied_ms = now.unix_ms.next_multiple_of(TIME_PRECISION_MS);
         self.known = Some(SavedOverride { values: Override::from_instance(mirror), copied_ms });
         self.is_lost = false;
     }
@@ -104,7 +104,7 @@ impl AddressState {
         now: Time,
     ) -> Vec<OverrideStep> {
         if let Some(probe) = listed.probe {
-            let restoration = listed.client.and_then(|it| self.read_probe(probe, it, now));
+            let restoration = listed.client.and_then(|it| self.evaluate_probe(probe, it, now));
             let (probe, has_client) = (probe.clone(), listed.client.is_some());
             let removal = OverrideStep::RemoveProbe { probe, has_client };
             return restoration.into_iter().chain([removal]).collect();
@@ -135,7 +135,7 @@ impl AddressState {
         vec![OverrideStep::Probe(client.clone())]
     }
 
-    fn read_probe(
+    fn evaluate_probe(
         &mut self,
         probe: &Instance,
         client: &Instance,
@@ -157,7 +157,7 @@ impl AddressState {
 #[derive(Default)]
 pub struct OverrideTracker {
     entries: BTreeMap<ServiceName, BTreeMap<InstanceKey, AddressState>>,
-    saved: Saved,
+    saved: SavedOverrides,
 }
 
 impl OverrideTracker {
@@ -165,7 +165,7 @@ impl OverrideTracker {
         Ok(Self::from_saved(state.load(FILE)?.unwrap_or_default()))
     }
 
-    fn from_saved(saved: Saved) -> Self {
+    fn from_saved(saved: SavedOverrides) -> Self {
         let mut tracker = Self { saved, ..Self::default() };
         for (name, key, known) in &tracker.saved {
             let entry = AddressState { known: Some(*known), ..AddressState::default() };
@@ -176,7 +176,7 @@ impl OverrideTracker {
 
     /// Writes the known overrides if they have changed.
     pub fn save(&mut self, state: &StateDirectory) -> Result<(), StateError> {
-        let current = self.known(|_| true);
+        let current = self.collect_overrides(|_| true);
         if current != self.saved {
             state.save(FILE, &current)?;
             self.saved = current;
@@ -184,7 +184,7 @@ impl OverrideTracker {
         Ok(())
     }
 
-    fn known(&self, is_selected: fn(&AddressState) -> bool) -> Saved {
+    fn collect_overrides(&self, is_selected: fn(&AddressState) -> bool) -> SavedOverrides {
         let all = self.entries.iter().flat_map(|(name, entries)| {
             let selected = entries.iter().filter(move |(_, it)| is_selected(it));
             selected.filter_map(|(key, it)| Some((name.clone(), key.clone(), it.known?)))
@@ -198,7 +198,7 @@ impl OverrideTracker {
 
     /// Returns a report line for each override that is gone and was not restored.
     pub fn describe_lost(&self) -> Vec<String> {
-        let lost = self.known(|it| it.is_lost).into_iter().map(|(name, key, known)| {
+        let lost = self.collect_overrides(|it| it.is_lost).into_iter().map(|(name, key, known)| {
             let (item, values) = (Item::Instance(name, key), known.values);
             format!("{item}: the old server has deleted its override ({values}); set it again")
         });
@@ -295,7 +295,7 @@ impl OverrideStep {
         let interval = || target.heartbeat_interval(service, &key);
         match self {
             Self::Probe(client) => {
-                if target.heartbeat(service, &key)? && interval()? != Some(PROBE_INTERVAL_MS) {
+                if target.send_heartbeat(service, &key)? && interval()? != Some(PROBE_INTERVAL_MS) {
                     return Ok(false);
                 }
                 target.register(service, &probe(client))?;

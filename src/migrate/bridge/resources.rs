@@ -5,9 +5,9 @@ mod plan;
 mod snapshot;
 
 use super::conflicts::{self, Conflict, ID_DIGITS};
-use super::discovery::{Changes, Discovery};
+use super::discovery::{Changes, Detector};
 use super::journal::Digest;
-use super::options::{BridgeOptions, Mode, REPLICAS, SIDE_NAMES, index};
+use super::options::{BridgeOptions, REPLICAS, SIDE_NAMES, SyncMode, index};
 use super::stored::StoredReport;
 use crate::ai_layout::{self, ResourceId};
 use crate::ai_storage::is_unavailable;
@@ -16,12 +16,12 @@ use crate::copy_ai::copy_config;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::side::Server;
-use crate::state::{ImportedItems, StateDirectory, StateError, write_record};
+use crate::state::{ImportedItems, StateDirectory, StateError, format_record};
 use nacre_reconcile::Replica;
 use nacre_reconcile::deletions::DeletionWindow;
 use nacre_shards::config::class::AI_RECORD_GROUP;
 use nacre_shards::config::md5::Md5;
-use plan::{Baseline, Clusters, ConfigDigests, Plan};
+use plan::{Baseline, ClusterIds, ConfigDigests, ResourcePlan};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use snapshot::Snapshot;
@@ -69,7 +69,7 @@ pub struct ResourceReconciler<'a> {
     options: &'a BridgeOptions,
     directory: &'a StateDirectory,
     baselines: Baselines,
-    clusters: Clusters,
+    clusters: ClusterIds,
     /// The configs in the registry's groups that an import has seen on each server.
     imported: [BTreeSet<Name>; 2],
     namespaces: BTreeMap<String, NamespaceState>,
@@ -115,7 +115,7 @@ impl<'a> ResourceReconciler<'a> {
             .filter_map(|it| if let Problem::Conflict(it) = it { Some(it) } else { None })
     }
 
-    pub fn report(&self, report: &mut StoredReport) {
+    pub fn add_to_report(&self, report: &mut StoredReport) {
         for at in 0..2 {
             report.copied[at] += self.copied[at];
             report.removed[at] += self.removed[at];
@@ -135,7 +135,7 @@ impl<'a> ResourceReconciler<'a> {
     }
 
     /// Resets the cached state. Call it at startup, and after a server was restored or replaced.
-    pub fn restart(&mut self, clusters: Clusters, imported: &ImportedItems) {
+    pub fn reset(&mut self, clusters: ClusterIds, imported: &ImportedItems) {
         let name = |item: &Item| match item {
             Item::Config(name) if ai_layout::is_registry_group(&name.group) => Some(name.clone()),
             _ => None,
@@ -146,7 +146,7 @@ impl<'a> ResourceReconciler<'a> {
     }
 
     /// Reads the namespaces whose resources may have changed; removes their configs from `changes`.
-    pub fn scan(&mut self, discovery: &mut Discovery<'_>, changes: &mut Changes, now_ms: u64) {
+    pub fn scan(&mut self, discovery: &mut Detector<'_>, changes: &mut Changes, now_ms: u64) {
         for items in [&mut changes.listed, &mut changes.notified] {
             items.retain(|item| match item {
                 Item::Config(name) if ai_layout::is_registry_group(&name.group) => {
@@ -159,9 +159,9 @@ impl<'a> ResourceReconciler<'a> {
         }
         let is_unlisted = |it: &NamespaceState| it.is_due && it.records.is_none();
         let is_poll_due = now_ms >= self.poll_due_ms || self.namespaces.values().any(is_unlisted);
-        if is_poll_due && self.options.mode != Mode::InstancesOnly {
+        if is_poll_due && self.options.mode != SyncMode::InstancesOnly {
             self.poll_due_ms = now_ms + POLL_INTERVAL_MS;
-            discovery.namespaces.iter().for_each(|id| self.poll(id));
+            discovery.namespaces.iter().for_each(|id| self.poll_records(id));
         }
         for (id, namespace) in self.namespaces.iter_mut().filter(|(_, it)| it.is_due) {
             namespace.is_due = false;
@@ -176,16 +176,16 @@ impl<'a> ResourceReconciler<'a> {
             for name in std::mem::take(&mut namespace.changed) {
                 // Without the records, a projection of a private resource looks like any config.
                 if namespace.error().is_some() && ai_layout::is_projection(&name) {
-                    let exists = (0..2).any(|at| snapshot.row(at, &name).is_some());
+                    let exists = (0..2).any(|at| snapshot.config_row(at, &name).is_some());
                     namespace.changed.extend(exists.then_some(name));
                     continue;
                 }
-                if !snapshot.contains(&name) {
+                if !snapshot.is_resource_config(&name) {
                     changes.notified.push(Item::Config(name));
                     continue;
                 }
                 for (at, scanner) in discovery.scanners.iter_mut().enumerate() {
-                    scanner.update(&name, snapshot.row(at, &name).map(|row| row.md5));
+                    scanner.update_md5(&name, snapshot.config_row(at, &name).map(|row| row.md5));
                 }
             }
             self.snapshots.push((id.clone(), snapshot));
@@ -193,7 +193,7 @@ impl<'a> ResourceReconciler<'a> {
     }
 
     /// Polls the AI records of a namespace, because config listeners do not report their changes.
-    fn poll(&mut self, id: &str) {
+    fn poll_records(&mut self, id: &str) {
         let namespace = self.namespaces.entry(id.to_owned()).or_default();
         let is_denied = |error: &String| error.starts_with(ai_layout::SCOPE_UNKNOWN_ERROR);
         // Do not retry a denied request unless the namespace has resources.
@@ -202,7 +202,7 @@ impl<'a> ResourceReconciler<'a> {
         }
         let mut listed = String::new();
         let result = self.sides.iter().try_for_each(|side| {
-            let rows = side.internal_configs(id, AI_RECORD_GROUP)?;
+            let rows = side.list_internal_configs(id, AI_RECORD_GROUP)?;
             listed.extend(rows.into_iter().map(|row| row.md5.to_hex()).chain([" ".to_owned()]));
             Ok::<(), HttpError>(())
         });
@@ -262,7 +262,7 @@ impl<'a> ResourceReconciler<'a> {
     ) -> Result<Vec<Problem>, StateError> {
         let saved = self.baselines.namespaces.remove(namespace).unwrap_or_default();
         let is_deleted = |(id, baseline): &(&ResourceId, &Baseline)| {
-            let [old, new] = snapshot.parts(id);
+            let [old, new] = snapshot.config_digests(id);
             let is_valid = baseline.clusters == self.clusters;
             is_valid && !baseline.configs.is_empty() && old.is_empty() != new.is_empty()
         };
@@ -286,7 +286,7 @@ impl<'a> ResourceReconciler<'a> {
         Ok(problems)
     }
 
-    fn baseline(
+    fn new_baseline(
         &self,
         snapshot: &Snapshot<'_>,
         id: &ResourceId,
@@ -298,13 +298,13 @@ impl<'a> ResourceReconciler<'a> {
 
     /// Calls [`plan::plan_sync`], detecting deletions and rollbacks from histories and earlier
     /// imports.
-    fn plan(
+    fn plan_resource(
         &self,
         NamespacePass { snapshot, pauses_deletions, .. }: &NamespacePass<'_>,
         id: &ResourceId,
         baseline: Option<&Baseline>,
         parts: &[ConfigDigests; 2],
-    ) -> Result<Plan, HttpError> {
+    ) -> Result<ResourcePlan, HttpError> {
         let valid = baseline.filter(|it| it.clusters == self.clusters);
         let mut was_deleted = [false; 2];
         for at in (0..2).filter(|at| parts[*at].is_empty() && !parts[1 - at].is_empty()) {
@@ -312,12 +312,12 @@ impl<'a> ResourceReconciler<'a> {
             let is_imported = configs.any(|row| self.imported[at].contains(&row.name));
             was_deleted[at] = valid.is_none() && (is_imported || snapshot.has_deleted(at, id)?);
         }
-        let plan = plan::plan(baseline, self.clusters, parts, was_deleted);
-        let (&Plan::CopyFrom(from), Some(valid)) = (&plan, valid) else { return Ok(plan) };
+        let plan = plan::plan_sync(baseline, self.clusters, parts, was_deleted);
+        let (&ResourcePlan::CopyFrom(from), Some(valid)) = (&plan, valid) else { return Ok(plan) };
         Ok(if snapshot.is_outdated(from, id, valid.nacos_revision)? {
-            Plan::Conflict(conflicts::rollback_reason(from))
+            ResourcePlan::Conflict(conflicts::rollback_reason(from))
         } else if parts[from].is_empty() && *pauses_deletions {
-            Plan::Conflict("too many deletions in a minute".to_owned())
+            ResourcePlan::Conflict("too many deletions in a minute".to_owned())
         } else {
             plan
         })
@@ -330,20 +330,20 @@ impl<'a> ResourceReconciler<'a> {
         baseline: &mut Option<Baseline>,
     ) -> Result<Option<Problem>, HttpError> {
         let NamespacePass { namespace, snapshot, .. } = *pass;
-        let (parts, title) = (snapshot.parts(id), snapshot.title(id));
-        let (from, reason) = match self.plan(pass, id, baseline.as_ref(), &parts)? {
-            Plan::InSync => {
+        let (parts, title) = (snapshot.config_digests(id), snapshot.title(id));
+        let (from, reason) = match self.plan_resource(pass, id, baseline.as_ref(), &parts)? {
+            ResourcePlan::InSync => {
                 let is_current =
                     |it: &Baseline| it.clusters == self.clusters && it.configs == parts[0];
                 if !baseline.as_ref().is_some_and(is_current) {
-                    *baseline = Some(self.baseline(snapshot, id, &parts[0])?);
+                    *baseline = Some(self.new_baseline(snapshot, id, &parts[0])?);
                 }
                 return Ok(self
                     .describe_omission(snapshot, id)
                     .or(self.copy_reservation(snapshot, id)?));
             }
-            Plan::Conflict(reason) => (None, reason),
-            Plan::CopyFrom(from) => (Some(from), String::new()),
+            ResourcePlan::Conflict(reason) => (None, reason),
+            ResourcePlan::CopyFrom(from) => (Some(from), String::new()),
         };
         let conflict = conflict(&title, &reason, &parts);
         let overwrites =
@@ -377,16 +377,16 @@ impl<'a> ResourceReconciler<'a> {
         }
         let item = Item::Config(ai_layout::record_name(namespace, id));
         let record =
-            write_record(action, SIDE_NAMES[to], &item, &snapshot.replaced_configs(from, id)?);
+            format_record(action, SIDE_NAMES[to], &item, &snapshot.replaced_configs(from, id)?);
         self.directory
             .log_writes(&record)
             .map_err(|error| HttpError::no_response(error.to_string()))?;
-        snapshot.copy(from, id)?;
+        snapshot.copy_resource(from, id)?;
         // A closed pipe must not stop the bridge.
         let _ = writeln!(io::stdout(), "{line}");
         (if is_deletion { &mut self.removed } else { &mut self.copied })[to] += 1;
         self.deletions.record(usize::from(is_deletion), pass.now_ms);
-        *baseline = Some(self.baseline(snapshot, id, &parts[from])?);
+        *baseline = Some(self.new_baseline(snapshot, id, &parts[from])?);
         Ok(self.describe_omission(snapshot, id))
     }
 
@@ -403,10 +403,10 @@ impl<'a> ResourceReconciler<'a> {
             return Ok(Some(Problem::Skipped(line)));
         }
         self.directory
-            .log_writes(&write_record("create", SIDE_NAMES[to], &item, &json!(null)))
+            .log_writes(&format_record("create", SIDE_NAMES[to], &item, &json!(null)))
             .map_err(|error| HttpError::no_response(error.to_string()))?;
         let tombstone = self.sides[from].config(&row.name)?;
-        copy_config(tombstone, self.sides[to], row, snapshot.row(to, &row.name), true)?;
+        copy_config(tombstone, self.sides[to], row, snapshot.config_row(to, &row.name), true)?;
         let _ = writeln!(io::stdout(), "{line}");
         self.copied[to] += 1;
         Ok(None)

@@ -4,7 +4,7 @@
 //! listing a namespace when its count changes. The results are only hints: every decision re-reads
 //! the config.
 
-use crate::configs::{Listing, Name};
+use crate::configs::{ListScope, Name};
 use crate::http::{HttpError, Method};
 use crate::parallel;
 use crate::side::{PUBLIC, Server};
@@ -19,14 +19,14 @@ const LISTEN_BATCH_MAX: usize = 3_000;
 const CONFIGS_MAX: u64 = 1_000_000;
 
 /// Caches the MD5 of each config of one server, by namespace, to detect changes.
-pub struct Scanner<'a> {
+pub struct ConfigScanner<'a> {
     side: &'a Server,
     cache: BTreeMap<String, HashMap<Name, Md5>>,
     /// Namespaces polled by listing because their listener request fails, as always on Nacos 3.2.
     polled: BTreeSet<String>,
 }
 
-impl<'a> Scanner<'a> {
+impl<'a> ConfigScanner<'a> {
     pub fn new(side: &'a Server) -> Self {
         Self { side, cache: BTreeMap::new(), polled: BTreeSet::new() }
     }
@@ -35,12 +35,12 @@ impl<'a> Scanner<'a> {
         self.cache.values().map(HashMap::len).sum()
     }
 
-    pub fn md5(&self, name: &Name) -> Option<Md5> {
+    pub fn cached_md5(&self, name: &Name) -> Option<Md5> {
         self.cache.get(&name.namespace)?.get(name).copied()
     }
 
     /// Updates the cached MD5 after the config was read or written.
-    pub fn update(&mut self, name: &Name, md5: Option<Md5>) {
+    pub fn update_md5(&mut self, name: &Name, md5: Option<Md5>) {
         let Some(cache) = self.cache.get_mut(&name.namespace) else { return };
         match md5 {
             Some(md5) => cache.insert(name.clone(), md5),
@@ -52,7 +52,7 @@ impl<'a> Scanner<'a> {
     ///
     /// # Errors
     /// Fails if a request fails or the namespace has more than [`CONFIGS_MAX`] configs.
-    pub fn list(&mut self, namespace: &str, is_due: bool) -> Result<Vec<Name>, HttpError> {
+    pub fn refresh(&mut self, namespace: &str, is_due: bool) -> Result<Vec<Name>, HttpError> {
         let count = self.side.config_page(namespace, 1, 1)?.1;
         if count > CONFIGS_MAX {
             return Err(HttpError::rejected(format!("more than {CONFIGS_MAX} configs")));
@@ -63,7 +63,7 @@ impl<'a> Scanner<'a> {
             return Ok(Vec::new());
         }
         let mut listed = HashMap::new();
-        self.side.for_each_config_page(namespace, Listing::Visible, &mut |rows, _| {
+        self.side.for_each_config_page(namespace, ListScope::Visible, &mut |rows, _| {
             listed.extend(rows.into_iter().map(|row| (row.name, row.md5)));
             Ok::<(), HttpError>(())
         })?;
@@ -75,7 +75,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Sends listener requests, and returns the configs whose MD5 differs from the cached one.
-    pub fn changed(&mut self, jobs: usize) -> Vec<Name> {
+    pub fn poll_changed(&mut self, jobs: usize) -> Vec<Name> {
         let listened = self.cache.iter().filter(|(id, _)| !self.polled.contains(*id));
         let cached: Vec<Vec<_>> = listened.map(|(_, cache)| cache.iter().collect()).collect();
         let batches: Vec<_> =
@@ -83,7 +83,7 @@ impl<'a> Scanner<'a> {
         let side = self.side;
         let mut changed = Vec::new();
         for (batch, names) in
-            batches.iter().zip(parallel::each(&batches, jobs, |it| listen(side, it)))
+            batches.iter().zip(parallel::each(&batches, jobs, |it| query_listener(side, it)))
         {
             match names {
                 Ok(names) => changed.extend(names),
@@ -96,7 +96,7 @@ impl<'a> Scanner<'a> {
 }
 
 /// Sends a config listener request that returns immediately with the changed configs.
-fn listen(side: &Server, cached: &[(&Name, &Md5)]) -> Result<Vec<Name>, HttpError> {
+fn query_listener(side: &Server, cached: &[(&Name, &Md5)]) -> Result<Vec<Name>, HttpError> {
     let mut request = String::new();
     for (Name { namespace, group, data_id }, md5) in cached {
         request.push_str(&format!(
@@ -116,10 +116,10 @@ fn listen(side: &Server, cached: &[(&Name, &Md5)]) -> Result<Vec<Name>, HttpErro
     let response = nacre_transport::http1::form::decode(response.trim_ascii());
     let response =
         response.map_err(|_| HttpError::no_response("invalid response to a listening request"))?;
-    Ok(response.split(RECORD_SEPARATOR).filter_map(changed_name).collect())
+    Ok(response.split(RECORD_SEPARATOR).filter_map(parse_changed_name).collect())
 }
 
-fn changed_name(line: &str) -> Option<Name> {
+fn parse_changed_name(line: &str) -> Option<Name> {
     let mut words = line.split(FIELD_SEPARATOR);
     let (data_id, group) = (words.next()?, words.next()?);
     let namespace = words.next().filter(|tenant| !tenant.is_empty()).unwrap_or(PUBLIC);
@@ -135,14 +135,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_changed_names() {
+    fn listener_response_is_parsed_into_config_names() {
         let name = |namespace: &str| Name {
             namespace: namespace.to_owned(),
             group: "G".to_owned(),
             data_id: "a".to_owned(),
         };
         let read: Vec<_> = "a\u{2}G\u{1}a\u{2}G\u{2}dev\u{1}".split(RECORD_SEPARATOR).collect();
-        let read: Vec<_> = read.into_iter().filter_map(changed_name).collect();
+        let read: Vec<_> = read.into_iter().filter_map(parse_changed_name).collect();
         assert_eq!(read, [name(PUBLIC), name("dev")]);
     }
 }

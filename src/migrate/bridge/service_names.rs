@@ -21,7 +21,7 @@ impl ServiceNames {
     pub fn refresh(&self, side: &Server, extra_namespaces: &[String]) -> Self {
         let failure =
             |what: &str, error: &HttpError| format!("{what} on {}: {error}", side.http.base());
-        let listed = side.namespaces().and_then(|all| Ok((all, side.service_namespaces()?)));
+        let listed = side.list_namespaces().and_then(|all| Ok((all, side.service_namespaces()?)));
         let (created, mut ids) = match listed {
             Ok(listed) => listed,
             Err(error) => {
@@ -31,7 +31,7 @@ impl ServiceNames {
         ids.extend(created.into_iter().map(|it| it.id).chain(extra_namespaces.iter().cloned()));
         let mut fresh = Self { is_listed: true, ..Self::default() };
         for id in ids {
-            let listed = side.services(&id).and_then(|names| {
+            let listed = side.list_services(&id).and_then(|names| {
                 let fits = fresh.names.len() + names.len() <= SERVICES_MAX;
                 let too_many = || HttpError::rejected(format!("more than {SERVICES_MAX} services"));
                 fits.then_some(names).ok_or_else(too_many)

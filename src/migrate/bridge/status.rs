@@ -1,7 +1,7 @@
 //! The state of a bridge as a log line, as JSON and as Prometheus metrics.
 
 use super::instances::RoundReport;
-use super::options::{Mode, SIDE_NAMES};
+use super::options::{SIDE_NAMES, SyncMode};
 use super::stored::StoredReport;
 use crate::side::Server;
 use serde_json::{Value, json};
@@ -11,16 +11,16 @@ use std::fmt::Write;
 const LISTED_MAX: usize = 100;
 
 /// The latest reports of the ephemeral and the stored reconciler.
-pub struct Status<'a> {
+pub struct BridgeStatus<'a> {
     pub sides: [&'a Server; 2],
-    pub mode: Mode,
+    pub mode: SyncMode,
     pub round: &'a RoundReport,
     pub stored: &'a StoredReport,
     pub lag_ms: u64,
     pub resolve_command: &'a str,
 }
 
-impl Status<'_> {
+impl BridgeStatus<'_> {
     pub fn failures(&self) -> impl Iterator<Item = &String> {
         self.stored.failures.iter().chain(&self.round.failures)
     }
@@ -30,7 +30,7 @@ impl Status<'_> {
         self.stored.unsynced.iter().chain(&self.round.unsynced)
     }
 
-    pub fn line(&self) -> String {
+    pub fn summary_line(&self) -> String {
         let Self { round, stored, lag_ms, .. } = self;
         if round.is_same_server {
             return "both addresses point to the new server; waiting for the remaining clients"
@@ -69,7 +69,7 @@ impl Status<'_> {
         line
     }
 
-    pub fn json(&self) -> Value {
+    pub fn to_json(&self) -> Value {
         let Self { round, stored, .. } = self;
         let side = |at: usize| {
             json!({
@@ -111,7 +111,7 @@ impl Status<'_> {
     }
 
     /// Renders the status in Prometheus' text format, for node_exporter's textfile collector.
-    pub fn metrics(&self) -> String {
+    pub fn to_metrics(&self) -> String {
         let Self { round, stored, .. } = self;
         let mut text = String::new();
         let head = |text: &mut String, name: &str, help: &str| {

@@ -6,9 +6,9 @@ mod private;
 
 use super::access::{self, ItemState};
 use super::conflicts::{self, Conflict, ConflictList};
-use super::discovery::{Discovery, PersistentInstances};
-use super::journal::{Digest, Entry, Journal};
-use super::options::{BridgeOptions, Mode, REPLICAS, SIDE_NAMES, index};
+use super::discovery::{Detector, PersistentInstances};
+use super::journal::{BaselineJournal, Digest, Entry};
+use super::options::{BridgeOptions, REPLICAS, SIDE_NAMES, SyncMode, index};
 use super::resources::ResourceReconciler;
 use super::sweep::Sweep;
 use crate::http::HttpError;
@@ -16,12 +16,12 @@ use crate::item::Item;
 use crate::parallel;
 use crate::services::ServiceName;
 use crate::side::{Namespace, Server};
-use crate::state::{StateDirectory, StateError, write_record};
+use crate::state::{StateDirectory, StateError, format_record};
 use nacre_reconcile::deletions::DeletionWindow;
 use nacre_reconcile::instance::Registrations;
 use nacre_reconcile::{Baseline, ClusterId, Replica};
 use observed::{ObservedItem, PlannedWrite};
-use plan::{Evidence, Plan, WriteReason};
+use plan::{ItemEvidence, ItemPlan, WriteReason};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt;
@@ -105,7 +105,7 @@ enum ProblemCause {
     Unconfirmed,
 }
 
-struct Problem {
+struct ItemProblem {
     cause: ProblemCause,
     /// The [`conflicts::conflict_id`] of the latest observed state, and when that state was first
     /// seen.
@@ -118,8 +118,8 @@ pub struct StoredReconciler<'a> {
     sides: [&'a Server; 2],
     options: &'a BridgeOptions,
     directory: &'a StateDirectory,
-    journal: Journal<'a>,
-    discovery: Discovery<'a>,
+    journal: BaselineJournal<'a>,
+    discovery: Detector<'a>,
     resources: ResourceReconciler<'a>,
     /// The cluster ids that the caches belong to; `None` before the first scan.
     clusters: Option<[Option<ClusterId>; 2]>,
@@ -130,7 +130,7 @@ pub struct StoredReconciler<'a> {
     sweep: Sweep,
     /// Services and clusters whose settings differ.
     settings_mismatches: BTreeSet<(ServiceName, String)>,
-    problems: BTreeMap<Item, Problem>,
+    problems: BTreeMap<Item, ItemProblem>,
     /// Persistent instances that matched their baseline on each server since it last started.
     matched_since_start: [HashSet<Item>; 2],
     paused: BTreeSet<Item>,
@@ -153,8 +153,8 @@ impl<'a> StoredReconciler<'a> {
             sides,
             options,
             directory,
-            journal: Journal::open(directory)?,
-            discovery: Discovery::new(sides, options),
+            journal: BaselineJournal::open(directory)?,
+            discovery: Detector::new(sides, options),
             resources: ResourceReconciler::open(sides, options, directory)?,
             clusters: None,
             imported: BTreeSet::new(),
@@ -173,7 +173,7 @@ impl<'a> StoredReconciler<'a> {
     }
 
     /// Scans both servers if that is due, and reconciles one batch of items.
-    pub fn round(
+    pub fn run_round(
         &mut self,
         instances: Arc<PersistentInstances>,
         now_ms: u64,
@@ -187,14 +187,15 @@ impl<'a> StoredReconciler<'a> {
         if now_ms >= self.scan_due_ms || self.clusters != Some(clusters) {
             self.scan(clusters, instances, now_ms)?;
             self.scan_due_ms = now_ms + SCAN_INTERVAL_MS;
-            let swept = self.sweep.next(&self.journal, self.options.mode != Mode::InstancesOnly);
+            let swept =
+                self.sweep.next_batch(&self.journal, self.options.mode != SyncMode::InstancesOnly);
             batch.extend(swept.into_iter().filter(|item| !self.problems.contains_key(item)));
         }
         batch.extend(self.queues.iter().flatten().take(BATCH_ITEMS).cloned());
         if !batch.is_empty() {
-            self.reconcile(batch, clusters, now_ms)?;
+            self.reconcile_batch(batch, clusters, now_ms)?;
         }
-        Ok(self.save()?)
+        Ok(self.save_state()?)
     }
 
     pub fn has_queued(&self) -> bool {
@@ -234,7 +235,7 @@ impl<'a> StoredReconciler<'a> {
                 ProblemCause::Unconfirmed => {}
             }
         }
-        self.resources.report(&mut report);
+        self.resources.add_to_report(&mut report);
         report
     }
 
@@ -244,11 +245,11 @@ impl<'a> StoredReconciler<'a> {
 
     /// The new server's cluster ID, which baselines record. It is 0 for an older nacre, whose
     /// restores can be detected only by revisions.
-    fn cluster(&self) -> ClusterId {
+    fn baseline_cluster_id(&self) -> ClusterId {
         self.clusters.and_then(|ids| ids[1]).unwrap_or(ClusterId(0))
     }
 
-    fn old_cluster(&self) -> Option<ClusterId> {
+    fn old_cluster_id(&self) -> Option<ClusterId> {
         self.clusters.and_then(|ids| ids[0])
     }
 
@@ -262,7 +263,8 @@ impl<'a> StoredReconciler<'a> {
         baseline: Baseline<Digest>,
         registrations: Registrations,
     ) {
-        self.journal.put(item, Entry { old_cluster: self.old_cluster(), baseline, registrations });
+        self.journal
+            .put(item, Entry { old_cluster: self.old_cluster_id(), baseline, registrations });
     }
 
     fn registrations(&self, item: &Item) -> Registrations {
@@ -272,8 +274,8 @@ impl<'a> StoredReconciler<'a> {
 
     /// The baseline of an item, if it was recorded for these two servers.
     fn valid_baseline(&self, item: &Item) -> Option<&Baseline<Digest>> {
-        let entry = self.journal.get(item).filter(|it| it.old_cluster == self.old_cluster())?;
-        Some(&entry.baseline).filter(|it| it.cluster == self.cluster())
+        let entry = self.journal.get(item).filter(|it| it.old_cluster == self.old_cluster_id())?;
+        Some(&entry.baseline).filter(|it| it.cluster == self.baseline_cluster_id())
     }
 
     /// Queues changed items, items due for a retry, and conflicts that a user has resolved.
@@ -285,10 +287,11 @@ impl<'a> StoredReconciler<'a> {
     ) -> Result<(), RoundError> {
         let is_new = self.clusters != Some(clusters);
         if is_new {
-            self.discovery = Discovery::new(self.sides, self.options);
-            let imported = Some(self.directory.imported()?).filter(|it| it.clusters == clusters);
+            self.discovery = Detector::new(self.sides, self.options);
+            let imported =
+                Some(self.directory.load_imported()?).filter(|it| it.clusters == clusters);
             let imported = imported.unwrap_or_default();
-            self.resources.restart(clusters, &imported);
+            self.resources.reset(clusters, &imported);
             let items = imported.items.into_iter();
             self.imported =
                 items.filter(|it| matches!(it, Item::Instance(..) | Item::Namespace(_))).collect();
@@ -297,7 +300,7 @@ impl<'a> StoredReconciler<'a> {
         let mut changes = self.discovery.scan(instances.clone(), now_ms)?;
         self.clusters = Some(clusters);
         if is_new {
-            let syncs_configs = self.options.mode != Mode::InstancesOnly;
+            let syncs_configs = self.options.mode != SyncMode::InstancesOnly;
             let is_synced = |item: &&Item| match item {
                 Item::Config(_) => syncs_configs,
                 item => matches!(item, Item::Instance(..)),
@@ -313,7 +316,7 @@ impl<'a> StoredReconciler<'a> {
         let unnoticed = differing.filter(|(item, _)| !self.problems.contains_key(item));
         changes.listed.extend(unnoticed.map(|(item, _)| item.clone()));
         for item in changes.listed {
-            let [old, new] = self.discovery.digests(&item);
+            let [old, new] = self.discovery.cached_digests(&item);
             let baseline = self.valid_baseline(&item).filter(|it| it.pending.is_none());
             if old != new || self.problems.contains_key(&item) {
                 self.queues[0].insert(item);
@@ -325,7 +328,7 @@ impl<'a> StoredReconciler<'a> {
         if let Some(namespaces) = changes.namespaces {
             self.create_namespaces(&namespaces)?;
         }
-        self.queue_problems(now_ms)?;
+        self.queue_due_retries(now_ms)?;
         Ok(self.resources.reconcile(&self.requests, now_ms)?)
     }
 
@@ -341,7 +344,7 @@ impl<'a> StoredReconciler<'a> {
         }
     }
 
-    fn queue_problems(&mut self, now_ms: u64) -> Result<(), RoundError> {
+    fn queue_due_retries(&mut self, now_ms: u64) -> Result<(), RoundError> {
         let before =
             std::mem::replace(&mut self.requests, conflicts::pending_requests(self.directory)?);
         for (item, problem) in &self.problems {
@@ -375,14 +378,14 @@ impl<'a> StoredReconciler<'a> {
                     }
                     let _ =
                         writeln!(io::stdout(), "{item}: create on the {} server", SIDE_NAMES[to]);
-                    self.directory.log_writes(&write_record(
+                    self.directory.log_writes(&format_record(
                         "create",
                         SIDE_NAMES[to],
                         &item,
                         &json!(null),
                     ))?;
                 }
-                let (cluster, none) = (self.cluster(), None);
+                let (cluster, none) = (self.baseline_cluster_id(), None);
                 let baseline = Baseline {
                     cluster,
                     digest: None,
@@ -396,13 +399,13 @@ impl<'a> StoredReconciler<'a> {
         Ok(())
     }
 
-    fn reconcile(
+    fn reconcile_batch(
         &mut self,
         batch: BTreeSet<Item>,
         clusters: [Option<ClusterId>; 2],
         now_ms: u64,
     ) -> Result<(), RoundError> {
-        let (sides, cluster) = (self.sides, self.cluster());
+        let (sides, cluster) = (self.sides, self.baseline_cluster_id());
         let jobs: Vec<_> = batch.iter().map(|item| (item, self.valid_baseline(item))).collect();
         let results = parallel::each(&jobs, self.options.jobs, |(item, baseline)| {
             ObservedItem::read(sides, item, cluster, *baseline)
@@ -417,9 +420,9 @@ impl<'a> StoredReconciler<'a> {
             }
             match result {
                 Ok(observed @ ObservedItem { scope_mismatch: Some(mismatch), .. }) => {
-                    self.withhold(&observed, mismatch, now_ms)?;
+                    self.withhold_instance(&observed, mismatch, now_ms)?;
                 }
-                Ok(observed) => writes.extend(self.decide(observed, now_ms)),
+                Ok(observed) => writes.extend(self.plan_write(observed, now_ms)),
                 Err(error) => self.schedule_retry(
                     &item,
                     ProblemCause::Failure(error.to_string()),
@@ -430,18 +433,18 @@ impl<'a> StoredReconciler<'a> {
         }
         self.pause_mass_deletion(&mut writes, now_ms);
         if self.options.dry_run {
-            writes.drain(..).for_each(|write| self.skip(&write, now_ms));
+            writes.drain(..).for_each(|write| self.skip_write(&write, now_ms));
         }
-        self.write(writes, now_ms)
+        self.execute_writes(writes, now_ms)
     }
 
-    fn decide(&mut self, observed: ObservedItem, now_ms: u64) -> Option<PlannedWrite> {
+    fn plan_write(&mut self, observed: ObservedItem, now_ms: u64) -> Option<PlannedWrite> {
         self.update_caches(&observed);
-        let ObservedItem { item, id, states, seen, lineage_conflict, .. } = &observed;
+        let ObservedItem { item, id, states, observation: seen, lineage_conflict, .. } = &observed;
         let first_seen = self.problems.get(item).and_then(|problem| problem.first_seen.as_ref());
-        let evidence = Evidence {
+        let evidence = ItemEvidence {
             entry: self.journal.get(item),
-            old_cluster: self.old_cluster(),
+            old_cluster: self.old_cluster_id(),
             is_stable: first_seen.is_some_and(|(it, ms)| it == id && now_ms >= ms + RETRY_MS_MIN),
             has_stayed_up: self.matched_since_start.each_ref().map(|it| it.contains(item)),
             lineage_conflict: *lineage_conflict,
@@ -449,8 +452,8 @@ impl<'a> StoredReconciler<'a> {
             is_paused: self.paused.contains(item),
             request: self.requests.get(id).copied(),
         };
-        let cause = match plan::plan(item, states, seen, &evidence, self.options) {
-            Plan::InSync => {
+        let cause = match plan::plan_item(item, states, seen, &evidence, self.options) {
+            ItemPlan::InSync => {
                 let previous = evidence.entry.filter(|it| it.old_cluster == evidence.old_cluster);
                 let previous = previous.map(|it| &it.baseline);
                 let pending = previous.and_then(|it| it.pending.as_ref()).map(|it| it.target);
@@ -460,16 +463,16 @@ impl<'a> StoredReconciler<'a> {
                 self.mark_in_sync(item);
                 return None;
             }
-            Plan::Write { target, write_reason } => {
+            ItemPlan::Write { target, write_reason } => {
                 let write = PlannedWrite { observed, target, write_reason };
                 if self.options.mode.writes_to(target) {
                     return Some(write);
                 }
-                self.skip(&write, now_ms);
+                self.skip_write(&write, now_ms);
                 return None;
             }
-            Plan::Conflict(reason) => observed.conflict(reason),
-            Plan::ReadAgain => ProblemCause::Unconfirmed,
+            ItemPlan::Conflict(reason) => observed.to_conflict(reason),
+            ItemPlan::ReadAgain => ProblemCause::Unconfirmed,
         };
         self.schedule_retry(item, cause, Some(id), now_ms);
         None
@@ -506,7 +509,7 @@ impl<'a> StoredReconciler<'a> {
 
     fn cache_digest(&mut self, at: usize, item: &Item, state: &ItemState) {
         if let Item::Config(name) = item {
-            self.discovery.scanners[at].update(name, state.version.digest.map(|it| it.content));
+            self.discovery.scanners[at].update_md5(name, state.version.digest.map(|it| it.content));
         }
     }
 
@@ -517,12 +520,12 @@ impl<'a> StoredReconciler<'a> {
         self.mark_matches_baseline(1, item);
     }
 
-    fn skip(&mut self, write: &PlannedWrite, now_ms: u64) {
+    fn skip_write(&mut self, write: &PlannedWrite, now_ms: u64) {
         let ObservedItem { item, id, .. } = &write.observed;
         self.paused.remove(item);
         // In a one-way mode, an item that exists only on the mode's destination counts as a
         // required change only with `overwrite`.
-        let is_missed = write.observed.seen.version(write.target).digest.is_some();
+        let is_missed = write.observed.observation.version(write.target).digest.is_some();
         let is_required =
             !self.options.mode.writes_to(write.target) && (is_missed || self.options.overwrite);
         self.schedule_retry(
@@ -547,7 +550,7 @@ impl<'a> StoredReconciler<'a> {
             (seen, delay_ms) = (id.map(|id| (id.clone(), now_ms)), 0);
         }
         delay_ms = (2 * delay_ms).clamp(RETRY_MS_MIN, RETRY_MS_MAX);
-        let problem = Problem { cause, first_seen: seen, delay_ms, due_ms: now_ms + delay_ms };
+        let problem = ItemProblem { cause, first_seen: seen, delay_ms, due_ms: now_ms + delay_ms };
         self.problems.insert(item.clone(), problem);
     }
 
@@ -562,23 +565,23 @@ impl<'a> StoredReconciler<'a> {
             return;
         }
         for PlannedWrite { observed, .. } in writes.extract_if(.., |write| is_counted(write)) {
-            let cause = observed.conflict(plan::MASS_DELETION.to_owned());
+            let cause = observed.to_conflict(plan::MASS_DELETION.to_owned());
             self.schedule_retry(&observed.item, cause, Some(&observed.id), now_ms);
             self.paused.insert(observed.item);
         }
     }
 
-    fn write(&mut self, writes: Vec<PlannedWrite>, now_ms: u64) -> Result<(), RoundError> {
+    fn execute_writes(&mut self, writes: Vec<PlannedWrite>, now_ms: u64) -> Result<(), RoundError> {
         if writes.is_empty() {
             return Ok(());
         }
         let mut records = String::new();
         for write @ PlannedWrite { observed, target, .. } in &writes {
-            let ObservedItem { item, id, states, seen, .. } = observed;
+            let ObservedItem { item, id, states, observation: seen, .. } = observed;
             // Keep the item due until the write is done, even if the state cannot be saved.
             self.schedule_retry(item, ProblemCause::Unconfirmed, Some(id), now_ms);
             let (at, action) = (index(*target), write.action());
-            records += &write_record(action, SIDE_NAMES[at], item, &json!(states[at].content));
+            records += &format_record(action, SIDE_NAMES[at], item, &json!(states[at].content));
             if let Some(pending) = seen.before_write(self.valid_baseline(item), *target) {
                 self.set_baseline(item, pending);
             }
@@ -588,8 +591,14 @@ impl<'a> StoredReconciler<'a> {
         let sides = self.sides;
         let results = parallel::each(&writes, self.options.jobs, |write| {
             let (ObservedItem { item, states, .. }, to) = (&write.observed, index(write.target));
-            access::write(sides, to, item, states, write.write_reason != WriteReason::Baseline)?;
-            Ok::<_, HttpError>(access::read(sides, to, item).ok())
+            access::copy_item(
+                sides,
+                to,
+                item,
+                states,
+                write.write_reason != WriteReason::Baseline,
+            )?;
+            Ok::<_, HttpError>(access::read_item(sides, to, item).ok())
         });
         for (write, result) in writes.iter().zip(results) {
             let ObservedItem { item, id, .. } = &write.observed;
@@ -606,7 +615,8 @@ impl<'a> StoredReconciler<'a> {
 
     /// Records an acknowledged write.
     fn record_write(&mut self, write: &PlannedWrite, read_back: Option<&ItemState>) {
-        let (ObservedItem { item, seen, states, .. }, at) = (&write.observed, index(write.target));
+        let (ObservedItem { item, observation: seen, states, .. }, at) =
+            (&write.observed, index(write.target));
         // A closed pipe must not stop the bridge.
         let _ = writeln!(io::stdout(), "{item}: {}", write.describe());
         let counts =
@@ -640,7 +650,7 @@ impl<'a> StoredReconciler<'a> {
     }
 
     /// Saves the journal, paused deletions and conflicts, and removes obsolete resolution requests.
-    fn save(&mut self) -> Result<(), StateError> {
+    fn save_state(&mut self) -> Result<(), StateError> {
         if self.options.dry_run {
             return Ok(());
         }

@@ -1,7 +1,7 @@
 //! Re-reads all items round-robin, to find changes that no list or listener reports: config
 //! attributes, service settings, and re-registrations with equal content.
 
-use super::journal::Journal;
+use super::journal::BaselineJournal;
 use crate::ai_layout::may_belong_to_resource;
 use crate::item::Item;
 
@@ -14,7 +14,7 @@ pub struct Sweep([Vec<Item>; 2]);
 
 impl Sweep {
     /// Returns the next items to re-read, among those whose baseline is not a deletion.
-    pub fn next(&mut self, journal: &Journal<'_>, with_configs: bool) -> Vec<Item> {
+    pub fn next_batch(&mut self, journal: &BaselineJournal<'_>, with_configs: bool) -> Vec<Item> {
         let mut next = Vec::new();
         for (remaining, is_config_list) in self.0.iter_mut().zip([true, false]) {
             let is_swept = |item: &&Item| match item {

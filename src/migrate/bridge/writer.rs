@@ -13,7 +13,7 @@ pub struct MirrorWriter<'a> {
 }
 
 /// The form of the mirror, if one was registered.
-pub type WriteResult = Result<Option<MirrorForm>, HttpError>;
+pub type MirrorWriteResult = Result<Option<MirrorForm>, HttpError>;
 
 impl MirrorWriter<'_> {
     /// The form of the existing mirror, if the server can distinguish it from a client's
@@ -27,7 +27,7 @@ impl MirrorWriter<'_> {
     }
 
     /// Registers a mirror in the first form whose metadata fits, unless a client has the address.
-    pub fn register(&self, original: &Instance, occupant: Occupant) -> WriteResult {
+    pub fn register(&self, original: &Instance, occupant: Occupant) -> MirrorWriteResult {
         let mut result = self.register_as(original, FORMS[0], occupant);
         for form in &FORMS[1..] {
             if result.as_ref().is_err_and(|error| error.text.contains("Param 'Metadata'")) {
@@ -42,7 +42,7 @@ impl MirrorWriter<'_> {
         original: &Instance,
         form: MirrorForm,
         occupant: Occupant,
-    ) -> WriteResult {
+    ) -> MirrorWriteResult {
         let mirror = mirrors::to_mirror(original, self.side_name, form);
         if !self.is_conditional(form) {
             if self.target.has_conditional_mirrors() {
@@ -65,7 +65,7 @@ impl MirrorWriter<'_> {
         if occupant == Occupant::UnhealthyClient {
             // Only an HTTP registration, which a heartbeat finds, can be replaced. A gRPC client
             // would stay listed next to the mirror.
-            return self.target.heartbeat(self.service, &mirror.key());
+            return self.target.send_heartbeat(self.service, &mirror.key());
         }
         let interval = self.target.heartbeat_interval(self.service, &mirror.key())?;
         let expected = self.record.and_then(MirrorRecord::live_mirror).unwrap_or(mirror);
@@ -87,17 +87,17 @@ impl MirrorWriter<'_> {
         if interval.is_some_and(|ms| !mirrors::matches_interval(mirror, ms)) {
             return Ok(());
         }
-        let tombstone = mirrors::tombstone(mirror, self.side_name);
+        let tombstone = mirrors::tombstone_instance(mirror, self.side_name);
         self.target.register(self.service, &tombstone)?;
         self.target.remove_mirror(self.service, &tombstone.key())
     }
 
     /// Keeps the mirror of a healthy original alive.
-    pub fn renew(&self, original: &Instance) -> WriteResult {
+    pub fn renew(&self, original: &Instance) -> MirrorWriteResult {
         match self.conditional_form() {
             // Re-register instead: this server would attribute a heartbeat to a client.
             Some(form) => self.register_as(original, form, Occupant::Mirror).map(|_| None),
-            None if self.target.heartbeat(self.service, &original.key())? => Ok(None),
+            None if self.target.send_heartbeat(self.service, &original.key())? => Ok(None),
             None => self.register(original, Occupant::Vacant),
         }
     }

@@ -3,14 +3,14 @@ use crate::bridge::mirrors::{self, MirrorForm};
 use crate::provenance::Override;
 
 /// The state of a bridge that saw a disabled client on Nacos at [`LISTED_MS`].
-fn fixture() -> Saved {
+fn saved_state() -> SavedObservations {
     serde_json::from_str(include_str!("../../../../tests/moving/recorded/holds.json")).unwrap()
 }
 
 const LISTED_MS: u64 = 5_000;
 
 fn client(enabled: bool, hold: Option<Hold>) -> Instance {
-    let (ip, port, cluster) = fixture().remove(0).1;
+    let (ip, port, cluster) = saved_state().remove(0).1;
     let address = Instance { ip, port, cluster, ephemeral: true, ..Instance::default() };
     Instance { weight: 1.0, healthy: true, enabled, hold, ..address }
 }
@@ -31,7 +31,7 @@ fn round(
     unix_ms: u64,
 ) -> Vec<Option<Hold>> {
     tracker.expire(unix_ms);
-    let changes = tracker.plan(&fixture().remove(0).0, [&old, &new], false, unix_ms);
+    let changes = tracker.plan(&saved_state().remove(0).0, [&old, &new], false, unix_ms);
     changes.into_iter().map(|(_, hold)| hold).collect()
 }
 
@@ -39,7 +39,7 @@ fn round(
 fn hold_follows_the_state_of_the_client_on_nacos() {
     let (tracker, held) = (&mut HoldTracker::default(), Some(Hold::OnNacos));
     assert_eq!(round(tracker, [vec![client(false, None)], vec![mirror(None)]], LISTED_MS), [held]);
-    assert_eq!(tracker.to_saved(), fixture());
+    assert_eq!(tracker.to_saved(), saved_state());
     assert_eq!(round(tracker, [vec![client(false, None)], vec![mirror(held)]], LISTED_MS), []);
     assert_eq!(round(tracker, [vec![client(true, None)], vec![mirror(held)]], LISTED_MS), [None]);
     assert_eq!(round(tracker, [vec![], vec![mirror(held)]], LISTED_MS), [Some(Hold::LeftNacos)]);
@@ -52,12 +52,12 @@ fn client_that_is_served_on_nacre_is_not_held() {
 }
 
 #[test]
-fn restarted_bridge_releases_a_hold_only_before_an_override_could_expire() {
+fn restarted_bridge_releases_hold_only_within_override_lifetime() {
     let (tracker, deadline_ms) =
-        (&mut HoldTracker::from_saved(fixture()), LISTED_MS + OVERRIDE_LIFETIME_MS);
+        (&mut HoldTracker::from_saved(saved_state()), LISTED_MS + OVERRIDE_LIFETIME_MS);
     let unresolved = |tracker: &HoldTracker| {
         let [_, new] = switched();
-        tracker.describe(&[(fixture().remove(0).0, new)].into())[1].len()
+        tracker.report_lines(&[(saved_state().remove(0).0, new)].into())[1].len()
     };
     assert_eq!((round(tracker, switched(), deadline_ms - 1), unresolved(tracker)), (vec![None], 0));
     assert_eq!((round(tracker, switched(), deadline_ms), unresolved(tracker)), (vec![], 1));
@@ -67,7 +67,7 @@ fn restarted_bridge_releases_a_hold_only_before_an_override_could_expire() {
 
 #[test]
 fn hold_of_a_slowly_restarting_client_is_released() {
-    let (tracker, end_ms) = (&mut HoldTracker::from_saved(fixture()), 2 * OVERRIDE_LIFETIME_MS);
+    let (tracker, end_ms) = (&mut HoldTracker::from_saved(saved_state()), 2 * OVERRIDE_LIFETIME_MS);
     for unix_ms in (LISTED_MS..end_ms).step_by(1_000) {
         round(tracker, Default::default(), unix_ms);
     }
@@ -76,15 +76,15 @@ fn hold_of_a_slowly_restarting_client_is_released() {
 
 #[test]
 fn hold_is_kept_while_nacos_replays_its_log() {
-    let ((name, ..), [probe, new]) = (fixture().remove(0), switched());
+    let ((name, ..), [probe, new]) = (saved_state().remove(0), switched());
     for old in [probe, vec![client(true, None)]] {
-        let mut tracker = HoldTracker::from_saved(fixture());
+        let mut tracker = HoldTracker::from_saved(saved_state());
         assert_eq!(tracker.plan(&name, [&old, &new], true, LISTED_MS), []);
     }
 }
 
 #[test]
-fn operators_edit_on_nacre_ends_a_hold() {
+fn operator_edit_on_nacre_releases_hold() {
     let overridden = Override { weight: None, enabled: Some(false) };
     let edited = Instance { overridden, ..client(false, Some(Hold::LeftNacos)) };
     assert_eq!(round(&mut HoldTracker::default(), [vec![], vec![edited]], LISTED_MS), [None]);

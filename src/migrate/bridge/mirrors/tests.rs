@@ -19,7 +19,7 @@ fn full_mirror(instance: &Instance) -> Instance {
     to_mirror(instance, "new", MirrorForm::Full)
 }
 
-fn register_step(original: &Instance, with_override: bool) -> [MirrorStep; 1] {
+fn replace_step(original: &Instance, with_override: bool) -> [MirrorStep; 1] {
     [MirrorStep::Register { original: original.clone(), with_override, occupant: Occupant::Mirror }]
 }
 
@@ -66,7 +66,7 @@ fn mirror_is_registered_renewed_and_removed() {
 }
 
 #[test]
-fn mirror_that_fails_to_expire_counts_as_a_client_while_healthy() {
+fn healthy_mirror_past_its_ttl_is_claimed_by_a_client() {
     let (one, records) = (instance(1), &mut MirrorRecords::new());
     round(records, &[&one], &[], 0);
     let mut is_claimed = |healthy, up_since_ms, now_ms| {
@@ -83,7 +83,7 @@ fn mirror_that_fails_to_expire_counts_as_a_client_while_healthy() {
 }
 
 #[test]
-fn unhealthy_mirror_that_recovers_by_itself_counts_as_a_client() {
+fn unhealthy_mirror_that_recovers_is_claimed_by_a_client() {
     let (dead, records) = (Instance { healthy: false, ..instance(1) }, &mut MirrorRecords::new());
     round(records, &[&dead], &[], 0);
     round(records, &[&dead], &[full_mirror(&dead)], LIST_LAG_MS);
@@ -98,14 +98,14 @@ fn a_mirror_in_another_cluster_is_replaced() {
     round(records, &[&one], &[], 0);
     assert_eq!(
         round(records, &[&moved], &[full_mirror(&one)], 1)[..1],
-        register_step(&moved, false)
+        replace_step(&moved, false)
     );
 }
 
 #[test]
 fn unmarked_mirror_counts_as_a_client_if_it_stays_healthy() {
     let (one, records) = (instance(1), &mut MirrorRecords::new());
-    let [step] = register_step(&one, false);
+    let [step] = replace_step(&one, false);
     record_step(records, step, Some(MirrorForm::Unmarked), "new", 0);
     let mut counts_as_mirror = |healthy, now_ms| {
         let mut listed = [Instance { healthy, ..instance(1) }];
@@ -119,19 +119,19 @@ fn unmarked_mirror_counts_as_a_client_if_it_stays_healthy() {
 }
 
 #[test]
-fn a_client_on_both_sides_has_no_mirror() {
+fn mirror_is_removed_when_client_is_on_both_servers() {
     let (one, records) = (instance(1), &mut MirrorRecords::new());
     round(records, &[&one], &[], 0);
     let listed = [one.clone(), full_mirror(&one)];
     let removal = [MirrorStep::RemoveDuplicate(full_mirror(&one))];
     assert_eq!(round(records, &[&one], &listed, 1), removal);
     assert_eq!(round(records, &[&one], &listed, 2 * LIST_LAG_MS), removal, "the list lags");
-    let listed = [one.clone(), tombstone(&one, "new")];
+    let listed = [one.clone(), tombstone_instance(&one, "new")];
     assert_eq!(round(records, &[&one], &listed, 3 * LIST_LAG_MS), []);
 }
 
 #[test]
-fn a_mirror_replaces_the_unhealthy_registration_that_its_client_left_behind() {
+fn mirror_replaces_stale_unhealthy_registration_of_its_client() {
     let (one, records) = (instance(1), &mut MirrorRecords::new());
     let left = [Instance { healthy: false, ..instance(1) }];
     assert_eq!(round(records, &[&left[0]], &left, 0), [], "the client is dead");
@@ -150,7 +150,7 @@ fn mirror_has_the_health_of_its_original() {
     round(records, &[&one], &[], 0);
     assert_eq!(
         round(records, &[&unhealthy], &[full_mirror(&one)], 1),
-        register_step(&unhealthy, false)
+        replace_step(&unhealthy, false)
     );
     assert_eq!(
         round(records, &[&unhealthy], &[full_mirror(&unhealthy)], 2 * HEARTBEAT_INTERVAL_MS),
@@ -167,7 +167,7 @@ fn only_an_operators_values_are_copied_as_an_override() {
     let (one, records) = (instance(1), &mut MirrorRecords::new());
     let drained = Instance { enabled: false, weight: 5.0, ..instance(1) };
     assert_eq!(round(records, &[&drained], &[], 0), create_step(&drained));
-    assert_eq!(round(records, &[&one], &[full_mirror(&drained)], 1), register_step(&one, false));
+    assert_eq!(round(records, &[&one], &[full_mirror(&drained)], 1), replace_step(&one, false));
     assert_eq!(
         round(records, &[&one], &[full_mirror(&drained)], 1 + LIST_LAG_MS),
         [],
@@ -178,11 +178,11 @@ fn only_an_operators_values_are_copied_as_an_override() {
     let (offline, online, now_ms) = (edited(&drained), edited(&one), 2 * LIST_LAG_MS);
     assert_eq!(
         round(records, &[&offline], &[full_mirror(&one)], now_ms),
-        register_step(&offline, true)
+        replace_step(&offline, true)
     );
     assert_eq!(
         round(records, &[&online], &[full_mirror(&offline)], now_ms),
-        register_step(&online, true)
+        replace_step(&online, true)
     );
 }
 

@@ -4,13 +4,13 @@ const OFFLINE: Override = Override { weight: Some(3.0), enabled: Some(false) };
 const ONLINE: Override = Override { weight: Some(1.0), enabled: Some(true) };
 
 /// The state of a bridge that stopped while a mirror had the override [`OFFLINE`].
-fn fixture() -> Saved {
+fn saved_state() -> SavedOverrides {
     serde_json::from_str(include_str!("../../../../tests/moving/recorded/overrides.json")).unwrap()
 }
 
 /// A model of one address on Nacos.
 #[derive(Default)]
-struct Nacos {
+struct FakeNacos {
     is_drained: bool,
     uses_http: bool,
     overridden: Override,
@@ -18,9 +18,9 @@ struct Nacos {
     probes: usize,
 }
 
-impl Nacos {
+impl FakeNacos {
     fn list(&self) -> Vec<Instance> {
-        let (ip, port, cluster) = fixture().remove(0).1;
+        let (ip, port, cluster) = saved_state().remove(0).1;
         let client = Instance { ip, port, cluster, weight: 1.0, ..Instance::default() };
         let client =
             Instance { healthy: true, enabled: !self.is_drained, ephemeral: true, ..client };
@@ -33,8 +33,8 @@ impl Nacos {
     }
 
     /// Runs rounds until one has no steps. Returns the override on Nacos.
-    fn settle(&mut self, tracker: &mut OverrideTracker, unix_ms: u64) -> Override {
-        let name = fixture().remove(0).0;
+    fn run_until_stable(&mut self, tracker: &mut OverrideTracker, unix_ms: u64) -> Override {
+        let name = saved_state().remove(0).0;
         for elapsed_ms in 0..10 {
             let mut list = self.list();
             let steps =
@@ -62,25 +62,25 @@ impl Nacos {
 
 #[test]
 fn the_override_of_a_mirror_is_saved_until_the_address_is_empty() {
-    let (name, key, _) = fixture().remove(0);
-    let listed = Nacos { overridden: OFFLINE, ..Nacos::default() }.list().remove(0);
+    let (name, key, _) = saved_state().remove(0);
+    let listed = FakeNacos { overridden: OFFLINE, ..FakeNacos::default() }.list().remove(0);
     let original = Instance { overridden: OFFLINE, ..listed };
     let mirror = mirrors::to_mirror(&original, "old", MirrorForm::Full);
     let records = [(key, MirrorRecord::adopted(&mirror, Some(&original)))].into();
     let (mut tracker, now) = (OverrideTracker::default(), Time { elapsed_ms: 0, unix_ms: 1 });
     assert_eq!(tracker.plan(&name, &mut vec![mirror], &records, now), []);
-    assert_eq!(tracker.known(|_| true), fixture());
+    assert_eq!(tracker.collect_overrides(|_| true), saved_state());
     assert_eq!(tracker.plan(&name, &mut Vec::new(), &MirrorRecords::new(), now), []);
     assert_eq!(tracker.services().count(), 0);
 }
 
 #[test]
-fn a_restarted_bridge_restores_a_deleted_override_but_keeps_an_edited_one() {
+fn restarted_bridge_restores_deleted_override_but_keeps_edited_one() {
     for (found, expected) in [(Override::default(), OFFLINE), (OFFLINE, OFFLINE), (ONLINE, ONLINE)]
     {
-        let mut nacos = Nacos { overridden: found, ..Nacos::default() };
+        let mut nacos = FakeNacos { overridden: found, ..FakeNacos::default() };
         assert_eq!(
-            nacos.settle(&mut OverrideTracker::from_saved(fixture()), RETENTION_MS),
+            nacos.run_until_stable(&mut OverrideTracker::from_saved(saved_state()), RETENTION_MS),
             expected
         );
         assert!(nacos.probes > 0, "a pending deletion is cancelled");
@@ -88,32 +88,36 @@ fn a_restarted_bridge_restores_a_deleted_override_but_keeps_an_edited_one() {
 }
 
 #[test]
-fn an_old_override_is_reported_until_an_operator_sets_one() {
-    let (mut nacos, tracker) = (Nacos::default(), &mut OverrideTracker::from_saved(fixture()));
-    assert!(nacos.settle(tracker, 2 * RETENTION_MS).is_empty());
+fn lost_override_past_retention_is_reported_until_set_again() {
+    let (mut nacos, tracker) =
+        (FakeNacos::default(), &mut OverrideTracker::from_saved(saved_state()));
+    assert!(nacos.run_until_stable(tracker, 2 * RETENTION_MS).is_empty());
     assert!(tracker.describe_lost()[0].contains("override (weight=3 enabled=false)"));
     nacos.overridden = OFFLINE;
-    assert_eq!(nacos.settle(tracker, 2 * RETENTION_MS), OFFLINE);
+    assert_eq!(nacos.run_until_stable(tracker, 2 * RETENTION_MS), OFFLINE);
     assert!(tracker.describe_lost().is_empty());
 }
 
 #[test]
 fn an_override_that_expired_without_a_mirror_is_not_restored() {
-    let mut tracker = OverrideTracker::from_saved(fixture());
-    assert_eq!(Nacos { overridden: OFFLINE, ..Nacos::default() }.settle(&mut tracker, 0), OFFLINE);
-    let mut restarted = OverrideTracker::from_saved(tracker.known(|_| true));
-    assert!(Nacos::default().settle(&mut restarted, 0).is_empty());
+    let mut tracker = OverrideTracker::from_saved(saved_state());
+    assert_eq!(
+        FakeNacos { overridden: OFFLINE, ..FakeNacos::default() }.run_until_stable(&mut tracker, 0),
+        OFFLINE
+    );
+    let mut restarted = OverrideTracker::from_saved(tracker.collect_overrides(|_| true));
+    assert!(FakeNacos::default().run_until_stable(&mut restarted, 0).is_empty());
 }
 
 #[test]
 fn only_a_client_with_a_saved_override_is_probed() {
-    let mut nacos = Nacos { is_drained: true, ..Nacos::default() };
-    nacos.settle(&mut OverrideTracker::default(), 0);
+    let mut nacos = FakeNacos { is_drained: true, ..FakeNacos::default() };
+    nacos.run_until_stable(&mut OverrideTracker::default(), 0);
     assert_eq!(nacos.probes, 0);
 }
 
 #[test]
 fn no_override_is_restored_for_an_http_client() {
-    let mut nacos = Nacos { uses_http: true, ..Nacos::default() };
-    assert!(nacos.settle(&mut OverrideTracker::from_saved(fixture()), 0).is_empty());
+    let mut nacos = FakeNacos { uses_http: true, ..FakeNacos::default() };
+    assert!(nacos.run_until_stable(&mut OverrideTracker::from_saved(saved_state()), 0).is_empty());
 }

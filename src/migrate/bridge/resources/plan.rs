@@ -10,21 +10,21 @@ use std::collections::BTreeMap;
 pub type ConfigDigests = BTreeMap<String, Digest>;
 
 /// The cluster ids of the old and the new server; Nacos has none.
-pub type Clusters = [Option<ClusterId>; 2];
+pub type ClusterIds = [Option<ClusterId>; 2];
 
 /// The state of a resource when both servers were last in sync.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Baseline {
     /// The cluster IDs of the servers for which this baseline is valid.
-    pub clusters: Clusters,
+    pub clusters: ClusterIds,
     /// The resource's configs. Empty after a deletion, so that restoring a backup cannot revive it.
     pub configs: ConfigDigests,
     pub nacos_revision: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Plan {
+pub enum ResourcePlan {
     InSync,
     /// Copy from the server with this index: 0 is old, 1 is new.
     CopyFrom(usize),
@@ -33,21 +33,21 @@ pub enum Plan {
 
 /// Plans one resource by the same rules as a config. `was_deleted` is true for a server that lacks
 /// the resource but is known to have had it; it is used only without a valid baseline.
-pub fn plan(
+pub fn plan_sync(
     baseline: Option<&Baseline>,
-    clusters: Clusters,
+    clusters: ClusterIds,
     sides: &[ConfigDigests; 2],
     was_deleted: [bool; 2],
-) -> Plan {
+) -> ResourcePlan {
     if sides[0] == sides[1] {
-        return Plan::InSync;
+        return ResourcePlan::InSync;
     }
-    let conflict = |conflict: Conflict| Plan::Conflict(conflict.to_string());
+    let conflict = |conflict: Conflict| ResourcePlan::Conflict(conflict.to_string());
     let is_replaced = |at: usize| baseline.is_some_and(|it| it.clusters[at] != clusters[at]);
     let from = match (baseline, [0, 1].map(is_replaced)) {
         (Some(baseline), [false, false]) => {
             let from = changed_side(&baseline.configs, sides);
-            return from.map_or_else(|| conflict(Conflict::BothChanged), Plan::CopyFrom);
+            return from.map_or_else(|| conflict(Conflict::BothChanged), ResourcePlan::CopyFrom);
         }
         (_, [true, false]) if sides[0].is_empty() => 1,
         (_, [false, true]) if sides[1].is_empty() => 0,
@@ -59,8 +59,8 @@ pub fn plan(
         },
     };
     match was_deleted[1 - from] {
-        true => Plan::Conflict(conflicts::early_deletion_reason(1 - from)),
-        false => Plan::CopyFrom(from),
+        true => ResourcePlan::Conflict(conflicts::early_deletion_reason(1 - from)),
+        false => ResourcePlan::CopyFrom(from),
     }
 }
 
@@ -81,56 +81,56 @@ mod tests {
     use nacre_shards::config::md5::Md5;
 
     /// Builds configs from words: a word's first letter is the name, and the word is the content.
-    fn parts(words: &str) -> ConfigDigests {
+    fn digests(words: &str) -> ConfigDigests {
         words.split_whitespace().map(|it| (it[..1].to_owned(), Md5::digest(it).into())).collect()
     }
 
-    fn clusters(ids: [u128; 2]) -> Clusters {
+    fn clusters(ids: [u128; 2]) -> ClusterIds {
         ids.map(|id| Some(ClusterId(id)))
     }
 
     fn baseline(words: &str) -> Baseline {
-        Baseline { clusters: clusters([1, 2]), configs: parts(words), nacos_revision: 0 }
+        Baseline { clusters: clusters([1, 2]), configs: digests(words), nacos_revision: 0 }
     }
 
     #[test]
     fn changes_on_both_sides_conflict_instead_of_merging() {
-        let conflict = || Plan::Conflict(Conflict::BothChanged.to_string());
+        let conflict = || ResourcePlan::Conflict(Conflict::BothChanged.to_string());
         for (base, old, new, expected) in [
-            ("", "r1 a1", "r1 a1", Plan::InSync),
-            ("", "r1 a1", "", Plan::CopyFrom(0)),
-            ("", "r1 a1", "a1", Plan::CopyFrom(0)),
+            ("", "r1 a1", "r1 a1", ResourcePlan::InSync),
+            ("", "r1 a1", "", ResourcePlan::CopyFrom(0)),
+            ("", "r1 a1", "a1", ResourcePlan::CopyFrom(0)),
             ("", "r1", "r2", conflict()),
-            ("r1 a1", "r1 a1", "r2 a1 b1", Plan::CopyFrom(1)),
-            ("r1 a1", "r1 a1 b1", "r2 a1 b1", Plan::CopyFrom(1)),
-            ("r1 a1", "", "r1 a1", Plan::CopyFrom(0)),
+            ("r1 a1", "r1 a1", "r2 a1 b1", ResourcePlan::CopyFrom(1)),
+            ("r1 a1", "r1 a1 b1", "r2 a1 b1", ResourcePlan::CopyFrom(1)),
+            ("r1 a1", "", "r1 a1", ResourcePlan::CopyFrom(0)),
             ("r1 a1", "r1 a2", "r2 a1", conflict()),
             ("r1 a1", "", "r1 a1 b1", conflict()),
         ] {
-            let sides = [parts(old), parts(new)];
+            let sides = [digests(old), digests(new)];
             let was_deleted = sides.each_ref().map(ConfigDigests::is_empty);
-            let found = plan(Some(&baseline(base)), clusters([1, 2]), &sides, was_deleted);
+            let found = plan_sync(Some(&baseline(base)), clusters([1, 2]), &sides, was_deleted);
             assert_eq!(found, expected, "{base} | {old} | {new}");
         }
     }
 
     #[test]
     fn no_deletion_is_undone_without_a_valid_baseline() {
-        let conflict = |conflict: Conflict| Plan::Conflict(conflict.to_string());
-        let deleted = |at| Plan::Conflict(conflicts::early_deletion_reason(at));
+        let conflict = |conflict: Conflict| ResourcePlan::Conflict(conflict.to_string());
+        let deleted = |at| ResourcePlan::Conflict(conflicts::early_deletion_reason(at));
         for (base, ids, old, new, was_deleted, expected) in [
-            (None, [1, 2], "r1", "", [false, false], Plan::CopyFrom(0)),
+            (None, [1, 2], "r1", "", [false, false], ResourcePlan::CopyFrom(0)),
             (None, [1, 2], "r1", "", [false, true], deleted(1)),
             (None, [1, 2], "", "r1", [true, false], deleted(0)),
             (None, [1, 2], "r1", "r2", [false, false], conflict(Conflict::NoBaseline)),
             (Some(""), [3, 2], "r1", "", [false, false], conflict(Conflict::ClusterChanged)),
             (Some("r2"), [1, 3], "r2", "r1", [false, false], conflict(Conflict::ClusterChanged)),
-            (Some("r1"), [1, 3], "r1", "", [false, false], Plan::CopyFrom(0)),
+            (Some("r1"), [1, 3], "r1", "", [false, false], ResourcePlan::CopyFrom(0)),
             (Some("r1"), [3, 2], "", "r1", [true, false], deleted(0)),
-            (Some("r1"), [3, 4], "", "r1", [false, false], Plan::CopyFrom(1)),
+            (Some("r1"), [3, 4], "", "r1", [false, false], ResourcePlan::CopyFrom(1)),
         ] {
-            let sides = [parts(old), parts(new)];
-            let found = plan(base.map(baseline).as_ref(), clusters(ids), &sides, was_deleted);
+            let sides = [digests(old), digests(new)];
+            let found = plan_sync(base.map(baseline).as_ref(), clusters(ids), &sides, was_deleted);
             assert_eq!(found, expected, "{base:?} | {ids:?} | {old} | {new}");
         }
     }

@@ -3,7 +3,7 @@
 use super::super::journal::Digest;
 use super::plan::ConfigDigests;
 use crate::ai_layout::{self, Layout, ResourceId, WriteStage};
-use crate::configs::{Config, ConfigRow, Listing, Name};
+use crate::configs::{Config, ConfigRow, ListScope, Name};
 use crate::copy_ai::copy_config;
 use crate::http::HttpError;
 use crate::side::{Server, rows};
@@ -24,7 +24,7 @@ impl<'a> Snapshot<'a> {
     pub fn read(sides: [&'a Server; 2], namespace: &str, jobs: usize) -> Result<Self, HttpError> {
         let layout = |side: &Server| {
             let mut configs = Vec::new();
-            side.for_each_config_page(namespace, Listing::WithInternal, &mut |mut rows, _| {
+            side.for_each_config_page(namespace, ListScope::WithInternal, &mut |mut rows, _| {
                 rows.retain(|row| ai_layout::is_registry_group(&row.name.group));
                 configs.append(&mut rows);
                 Ok::<(), HttpError>(())
@@ -58,7 +58,7 @@ impl<'a> Snapshot<'a> {
 
     /// Returns true if a config is copied only as part of its resource. A config in the prompt
     /// index group counts only if it has an owner, because applications use that group too.
-    pub fn contains(&self, name: &Name) -> bool {
+    pub fn is_resource_config(&self, name: &Name) -> bool {
         let Name { group, data_id, .. } = name;
         self.is_owned(name)
             || (group != PROMPT_INDEX_GROUP && !ConfigClass::from_key(group, data_id).is_user())
@@ -68,7 +68,7 @@ impl<'a> Snapshot<'a> {
         self.layouts.iter().any(|layout| layout.owner(&name.group, &name.data_id).is_some())
     }
 
-    pub fn row(&self, at: usize, name: &Name) -> Option<&ConfigRow> {
+    pub fn config_row(&self, at: usize, name: &Name) -> Option<&ConfigRow> {
         self.layouts[at].configs.get(name)
     }
 
@@ -117,7 +117,7 @@ impl<'a> Snapshot<'a> {
             .collect()
     }
 
-    pub fn parts(&self, id: &ResourceId) -> [ConfigDigests; 2] {
+    pub fn config_digests(&self, id: &ResourceId) -> [ConfigDigests; 2] {
         let part = |ConfigRow { name, md5, .. }: &ConfigRow| {
             (format!("{} {}", name.group, name.data_id), Digest::from(*md5))
         };
@@ -132,7 +132,7 @@ impl<'a> Snapshot<'a> {
     /// The revision of the resource's index on the old server, or 0 if that server is not Nacos.
     pub fn nacos_revision(&self, id: &ResourceId) -> Result<u64, HttpError> {
         let index = self.index_name(id).filter(|_| !self.sides[0].is_nacre());
-        index.map_or(Ok(0), |name| Ok(self.sides[0].revision(name)?.number))
+        index.map_or(Ok(0), |name| Ok(self.sides[0].latest_revision(name)?.number))
     }
 
     /// Whether a server has recorded a deletion of the resource.
@@ -140,7 +140,8 @@ impl<'a> Snapshot<'a> {
         if let Some(record) = self.record(at, id) {
             return Ok(ai_layout::is_tombstone(record));
         }
-        self.index_name(id).map_or(Ok(false), |name| Ok(self.sides[at].revision(name)?.is_deletion))
+        self.index_name(id)
+            .map_or(Ok(false), |name| Ok(self.sides[at].latest_revision(name)?.is_deletion))
     }
 
     /// Whether the state on a server is older than the baseline, as after a restore or a stale
@@ -160,8 +161,8 @@ impl<'a> Snapshot<'a> {
             return Ok(false);
         }
         let Some(index) = self.index_name(id) else { return Ok(false) };
-        let found = self.sides[at].revision(index)?;
-        let is_lost = self.row(at, index).is_none() && !found.is_deletion;
+        let found = self.sides[at].latest_revision(index)?;
+        let is_lost = self.config_row(at, index).is_none() && !found.is_deletion;
         // Revision 0 does not indicate a rollback, because old history rows expire.
         Ok(is_lost || (at == 0 && (1..nacos_revision).contains(&found.number)))
     }
@@ -189,7 +190,7 @@ impl<'a> Snapshot<'a> {
 
     /// Copies a resource from server `from` to the other server. The record is written after its
     /// contents, and exists as long as any config in Nacos' layout does.
-    pub fn copy(&self, from: usize, id: &ResourceId) -> Result<(), HttpError> {
+    pub fn copy_resource(&self, from: usize, id: &ResourceId) -> Result<(), HttpError> {
         let (to, desired) = (1 - from, self.portable_configs(from, id));
         let (source, target) = (self.sides[from], self.sides[to]);
         let is_record = |row: &ConfigRow| WriteStage::new(&row.name) == WriteStage::Record;
@@ -197,7 +198,7 @@ impl<'a> Snapshot<'a> {
         let mut extra: Vec<&ConfigRow> = self.resources[id][to].iter().collect();
         extra.retain(|row| desired.iter().all(|it| it.name != row.name));
         let record = extra.iter().find(|row| is_record(row)).copied();
-        let tombstone = record.map(|_| self.tombstone(to, id)).transpose()?;
+        let tombstone = record.map(|_| self.build_tombstone(to, id)).transpose()?;
         let remove = |row: &ConfigRow| match has_record || record.is_some() {
             true => target.remove_ai_config(&row.name),
             false => target.remove_config(&row.name),
@@ -214,7 +215,7 @@ impl<'a> Snapshot<'a> {
             target.publish_ai_config(&row.name, &tombstone, Some(row.md5))?;
         }
         for row in desired {
-            let existing = self.row(to, &row.name);
+            let existing = self.config_row(to, &row.name);
             if existing.is_none_or(|existing| existing.md5 != row.md5) {
                 copy_config(source.config(&row.name)?, target, row, existing, has_record)?;
             }
@@ -233,7 +234,7 @@ impl<'a> Snapshot<'a> {
 
     /// Builds the tombstone that replaces a record which the source lacks. The registry then serves
     /// the resource from Nacos' layout.
-    fn tombstone(&self, at: usize, id: &ResourceId) -> Result<Config, HttpError> {
+    fn build_tombstone(&self, at: usize, id: &ResourceId) -> Result<Config, HttpError> {
         let mut record = self.record(at, id).cloned().unwrap_or_default();
         let is_online = rows(&record, &["versions"]).iter().all(|it| it["status"] == "online");
         if !record.is_object()

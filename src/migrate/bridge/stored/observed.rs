@@ -17,7 +17,7 @@ pub struct ObservedItem {
     pub item: Item,
     pub id: String,
     pub states: [ItemState; 2],
-    pub seen: Observation<Digest>,
+    pub observation: Observation<Digest>,
     pub lineage_conflict: Option<nacre_reconcile::Conflict>,
     /// The item's valid baseline, completed by [`journal::with_attributes`].
     pub baseline: Option<Baseline<Digest>>,
@@ -35,11 +35,11 @@ pub struct PlannedWrite {
 
 impl PlannedWrite {
     pub fn is_deletion(&self) -> bool {
-        self.observed.seen.version(self.target.other()).digest.is_none()
+        self.observed.observation.version(self.target.other()).digest.is_none()
     }
 
     pub fn action(&self) -> &'static str {
-        match self.observed.seen.version(self.target).digest {
+        match self.observed.observation.version(self.target).digest {
             _ if self.is_deletion() => "delete",
             Some(_) => "update",
             None => "create",
@@ -59,7 +59,7 @@ impl ObservedItem {
         cluster: ClusterId,
         baseline: Option<&Baseline<Digest>>,
     ) -> Result<Self, HttpError> {
-        let states = [access::read(sides, 0, item)?, access::read(sides, 1, item)?];
+        let states = [access::read_item(sides, 0, item)?, access::read_item(sides, 1, item)?];
         let [remote, local] = states.each_ref().map(|it| it.version.clone());
         let seen = Observation { cluster, local, remote };
         let baseline = baseline.map(|it| journal::with_attributes(it, &seen));
@@ -70,7 +70,9 @@ impl ObservedItem {
             _ => false,
         };
         let lineage_conflict = match (item, &baseline) {
-            (Item::Config(name), Some(baseline)) => lineage::check(sides, name, baseline, &seen)?,
+            (Item::Config(name), Some(baseline)) => {
+                lineage::find_history_conflict(sides, name, baseline, &seen)?
+            }
             _ => None,
         };
         let mut scope_mismatch = None;
@@ -86,7 +88,7 @@ impl ObservedItem {
             item: item.clone(),
             id,
             states,
-            seen,
+            observation: seen,
             lineage_conflict,
             baseline,
             settings_differ: has_other_settings,
@@ -94,7 +96,7 @@ impl ObservedItem {
         })
     }
 
-    pub(super) fn conflict(&self, reason: String) -> ProblemCause {
+    pub(super) fn to_conflict(&self, reason: String) -> ProblemCause {
         let [old, new] = self.states.each_ref().map(|it| Some(it.version.digest?.content.into()));
         ProblemCause::Conflict(Conflict {
             id: self.id.clone(),

@@ -12,7 +12,7 @@ use nacre_reconcile::{ClusterId, Conflict, Decision, Observation, Replica, decid
 pub const MASS_DELETION: &str = "paused: more deletions than --max-deletions allows";
 
 /// What is known about an item besides its two versions.
-pub struct Evidence<'a> {
+pub struct ItemEvidence<'a> {
     pub entry: Option<&'a Entry>,
     pub old_cluster: Option<ClusterId>,
     /// An earlier read returned the same versions.
@@ -39,7 +39,7 @@ pub enum WriteReason {
     Request,
 }
 
-pub enum Plan {
+pub enum ItemPlan {
     InSync,
     Write {
         target: Replica,
@@ -50,18 +50,18 @@ pub enum Plan {
     ReadAgain,
 }
 
-pub fn plan(
+pub fn plan_item(
     item: &Item,
     states: &[ItemState; 2],
     observed: &Observation<Digest>,
-    evidence: &Evidence<'_>,
+    evidence: &ItemEvidence<'_>,
     options: &BridgeOptions,
-) -> Plan {
+) -> ItemPlan {
     if observed.local.digest == observed.remote.digest {
-        return Plan::InSync;
+        return ItemPlan::InSync;
     }
     if let Some(keep) = evidence.request {
-        return Plan::Write { target: keep.other(), write_reason: WriteReason::Request };
+        return ItemPlan::Write { target: keep.other(), write_reason: WriteReason::Request };
     }
     let is_replayed = |side| states[index(side)].config().is_some_and(|it| it.user == REPLAY_USER);
     let winner = options.mode.winner();
@@ -75,18 +75,18 @@ pub fn plan(
         |target| !options.mode.writes_to(target) && observed.version(winner).digest.is_some();
     let (target, write_reason) = match target {
         Ok(target) if !may_overwrite || !is_reverted(target) => (target, WriteReason::Baseline),
-        Err(reason) if !may_overwrite => return Plan::Conflict(reason),
+        Err(reason) if !may_overwrite => return ItemPlan::Conflict(reason),
         _ => (winner.other(), WriteReason::Overwrite),
     };
     // Instances need a second read: their lists lag behind writes, and no revision reveals that.
     let needs_second_read =
         write_reason == WriteReason::Overwrite || matches!(item, Item::Instance(..));
     if evidence.is_paused && observed.version(target.other()).digest.is_none() {
-        Plan::Conflict(MASS_DELETION.to_owned())
+        ItemPlan::Conflict(MASS_DELETION.to_owned())
     } else if needs_second_read && !evidence.is_stable {
-        Plan::ReadAgain
+        ItemPlan::ReadAgain
     } else {
-        Plan::Write { target, write_reason }
+        ItemPlan::Write { target, write_reason }
     }
 }
 
@@ -95,7 +95,7 @@ fn write_target(
     item: &Item,
     states: &[ItemState; 2],
     observed: &Observation<Digest>,
-    evidence: &Evidence<'_>,
+    evidence: &ItemEvidence<'_>,
 ) -> Result<Replica, String> {
     let is_same_old = |entry: &Entry| entry.old_cluster == evidence.old_cluster;
     // Ignore a journal entry that was recorded for two other servers at the same addresses.

@@ -5,7 +5,7 @@ use super::{ProblemCause, StoredReconciler};
 use crate::ai_storage::ScopeMismatch;
 use crate::bridge::options::{REPLICAS, SIDE_NAMES};
 use crate::item::Item;
-use crate::state::{StateError, write_record};
+use crate::state::{StateError, format_record};
 use nacre_reconcile::Baseline;
 use nacre_reconcile::instance::Registrations;
 use serde_json::json;
@@ -13,7 +13,7 @@ use serde_json::json;
 impl StoredReconciler<'_> {
     /// Reports an instance that must not be copied. Removes any copy that the bridge made on Nacos
     /// while the MCP server was public.
-    pub(super) fn withhold(
+    pub(super) fn withhold_instance(
         &mut self,
         observed: &ObservedItem,
         mismatch: ScopeMismatch,
@@ -23,8 +23,8 @@ impl StoredReconciler<'_> {
         let (mode, write) = (self.options.mode, mismatch.reason().to_owned());
         if mismatch == ScopeMismatch::Differs {
             // Keep the instances and the baseline: the sync resumes when the record is copied.
-            let is_due = |at: usize| states[at].content.is_some();
-            let is_required = (0..2).any(|at| is_due(at) && mode.writes_to(REPLICAS[1 - at]));
+            let exists = |at: usize| states[at].content.is_some();
+            let is_required = (0..2).any(|at| exists(at) && mode.writes_to(REPLICAS[1 - at]));
             self.schedule_retry(
                 item,
                 ProblemCause::Skipped { write, is_required },
@@ -44,7 +44,7 @@ impl StoredReconciler<'_> {
             && !self.options.dry_run
         {
             let replaced = json!(states[at].content);
-            self.directory.log_writes(&write_record("delete", SIDE_NAMES[at], item, &replaced))?;
+            self.directory.log_writes(&format_record("delete", SIDE_NAMES[at], item, &replaced))?;
             match self.sides[at].deregister(name, key) {
                 Ok(()) => (digest, self.report.removed[at]) = (None, self.report.removed[at] + 1),
                 Err(error) => cause = ProblemCause::Failure(error.to_string()),
@@ -54,7 +54,7 @@ impl StoredReconciler<'_> {
         // server becomes public again.
         if digest.is_none() && baseline.as_ref().is_some_and(|it| it.digest.is_some()) {
             let baseline = Baseline {
-                cluster: self.cluster(),
+                cluster: self.baseline_cluster_id(),
                 digest: None,
                 local_revision: None,
                 remote_revision: None,
