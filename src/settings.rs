@@ -3,7 +3,7 @@
 use crate::settings::source::{NOT_SHOWN, Origin, SettingError, SettingLayers};
 use inventory::{IgnoredSetting, Inventory};
 use keys::{Key, ValueType};
-use nacre_node::hooks::Plugins;
+use nacre_node::hooks::PluginSettings;
 use nacre_node::kms::Kms;
 use nacre_proto::list;
 use nacre_runtime::engine::Kind;
@@ -97,7 +97,7 @@ pub struct Settings {
     pub console: Option<ConsoleSettings>,
     pub auth: AuthSettings,
     pub config: ConfigSettings,
-    pub plugins: Plugins,
+    pub plugins: PluginSettings,
     pub database: Option<DatabaseSettings>,
     /// `None` if the node runs alone.
     pub cluster: Option<ClusterSettings>,
@@ -391,7 +391,7 @@ impl Reader<'_> {
             http_api: self.read_http_api(),
             auth: AuthSettings::default(),
             config: self.read_config(),
-            plugins: Plugins::default(),
+            plugins: PluginSettings::default(),
             database: None,
             cluster: None,
             consistency: consistency::read(self),

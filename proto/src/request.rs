@@ -68,8 +68,8 @@ macro_rules! requests {
             ];
 
             /// Looks up a type name. Case matters, as in Nacos.
-            pub fn from_type_name(type_name: &str) -> Kind {
-                match type_name {
+            pub fn from_type_name(resolve_tag: &str) -> Kind {
+                match resolve_tag {
                     "HealthCheckRequest" => Kind::HealthCheck,
                     $($name => Kind::$variant,)*
                     "NotifySubscriberResponse"
@@ -77,7 +77,7 @@ macro_rules! requests {
                     | "ConfigChangeNotifyResponse" => Kind::Response,
                     "ServerCheckRequest" => Kind::ServerCheck,
                     "ConnectionSetupRequest" => Kind::ConnectionSetup,
-                    _ => lookup_rare_kind(type_name),
+                    _ => lookup_rare_kind(resolve_tag),
                 }
             }
 

@@ -10,7 +10,7 @@ use nacre_auth::credentials::OwnedCredentials;
 use nacre_auth::{Credentials, Scope};
 use nacre_node::audit::{self, Request as AuditRequest, RequestSource};
 use nacre_node::jobs::Tenant;
-use nacre_node::reactor::payload_calls::{Connection, PayloadCall, PayloadCalls};
+use nacre_node::reactor::payload_calls::{ConnectionHandle, PayloadCall, PayloadCalls};
 use nacre_runtime::executor;
 use nacre_shards::auth::resource::for_ai;
 use nacre_shards::message::body::{Body, Json};
@@ -62,7 +62,7 @@ struct Request {
     credentials: OwnedCredentials,
     peer: IpAddr,
     client_ip: String,
-    connection: Connection,
+    connection: ConnectionHandle,
 }
 
 fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'_>) {

@@ -10,7 +10,7 @@ use nacre_api::http_api::extension::Backend;
 use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
 use nacre_node::jobs::Tenant;
-use nacre_node::reactor::payload_calls::Connection;
+use nacre_node::reactor::payload_calls::ConnectionHandle;
 use nacre_runtime::executor;
 use nacre_shards::auth::{Action, Denial, Resource};
 use std::net::IpAddr;
@@ -34,7 +34,7 @@ pub struct Session {
     pub claims: Option<Rc<Claims>>,
     pub source: IpAddr,
     /// `None` for HTTP.
-    pub connection: Option<Connection>,
+    pub connection: Option<ConnectionHandle>,
     /// True for a client's read, which must fail if the instance lists are incomplete.
     pub is_client_read: bool,
 }

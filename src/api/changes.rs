@@ -8,7 +8,7 @@ use bytes::Bytes;
 use nacre_auth::Authenticator;
 use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
-use nacre_node::hooks::{Plugins, encryption};
+use nacre_node::hooks::{PluginSettings, encryption};
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
@@ -51,7 +51,7 @@ pub struct ChangeSession<'a> {
     pub shard_client: &'a ShardClient,
     pub authenticator: &'a Authenticator,
     pub read_barrier: Option<&'a ReadBarrier>,
-    pub plugins: &'a Plugins,
+    pub plugins: &'a PluginSettings,
     pub settings: &'a ConfigSettings,
     pub metrics: &'a metrics::CoreMetricsHandle,
     pub claims: Option<Rc<Claims>>,
@@ -89,10 +89,10 @@ pub fn published_content<'b>(
     let Some(publish) = contents::publishes(batch).find(|it| it.name == name) else {
         return Ok(None);
     };
-    let _reservation = encryption::reserve_decoding(publish.content.len())?;
+    let _reservation = encryption::reserve_decoding_memory(publish.content.len())?;
     let mut details = publish.details;
     let key = details.encrypted_data_key;
-    let content = encryption::decrypted(name.data_id, key, publish.content.into());
+    let content = encryption::decrypt(name.data_id, key, publish.content.into());
     if content != publish.content {
         details.encrypted_data_key = "";
     }

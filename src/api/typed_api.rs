@@ -31,15 +31,15 @@ pub use lists::ListCache;
 use nacre_auth::{Authenticator, Scope};
 use nacre_node::audit::{is_enabled as is_audited, scope};
 use nacre_node::grpc_api::is_service_enabled;
-use nacre_node::hooks::Plugins;
+use nacre_node::hooks::PluginSettings;
 use nacre_node::rate_limit::{Point, RateLimits};
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::reactor::task_calls::{
-    Call, CallOutput, ClientHandle, EncodedMessage, Handler, ReplyHandle,
+    CallOutput, ClientHandle, EncodedMessage, ReplyHandle, TaskCall, TaskCallHandler,
 };
 use nacre_node::telemetry::counter::Counter;
-use nacre_node::telemetry::health::{Readiness, State};
+use nacre_node::telemetry::health::{Readiness, ReadinessState};
 use nacre_node::telemetry::metrics;
 use nacre_proto::request::ELEMENTS_MAX;
 use nacre_proto::standard::Message;
@@ -154,7 +154,7 @@ pub struct TypedApi {
     pub authenticator: Authenticator,
     pub tables: Arc<Tables>,
     pub config_settings: ConfigSettings,
-    pub plugins: Arc<Plugins>,
+    pub plugins: Arc<PluginSettings>,
     pub limits: Arc<RateLimits>,
     pub readiness: Readiness,
     /// `None` on a standalone node.
@@ -169,7 +169,7 @@ pub struct TypedApi {
 
 type RpcResult<T> = Result<T, RpcError>;
 
-impl Handler for TypedApi {
+impl TaskCallHandler for TypedApi {
     fn method(&self, path: &[u8]) -> Option<Method> {
         let at = METHODS.iter().position(|(method_path, ..)| method_path.as_bytes() == path)?;
         let (path, _, kind) = METHODS[at];
@@ -204,14 +204,14 @@ impl Handler for TypedApi {
             Ok((call, encoder)) => {
                 let api = Rc::clone(&self);
                 let then = move |result| reply.end(to_response(encoder.encode(&api, result)));
-                self.shard_client.call_then(call, then);
+                self.shard_client.call_with_callback(call, then);
             }
             Err(error) => reply.end(to_response::<EncodedMessage>(Err(error))),
         }
         None
     }
 
-    fn handle(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
+    fn handle(self: Rc<Self>, call: TaskCall) -> Pin<Box<dyn Future<Output = ()>>> {
         let (api, op) = (self, METHODS[usize::from(call.method.id - FIRST_METHOD_ID)].1);
         // A future is as large as its largest branch, so each long-lived stream gets its own.
         match op {
@@ -233,7 +233,7 @@ impl Handler for TypedApi {
 fn serve_call<M: Into<EncodedMessage>>(
     api: Rc<TypedApi>,
     op: Op,
-    call: Call,
+    call: TaskCall,
     handler: impl AsyncFnOnce(&Caller<'_>, &[u8], &ClientHandle) -> RpcResult<M>,
 ) -> impl Future<Output = ()> {
     async move {
@@ -343,7 +343,7 @@ impl TypedApi {
     }
 
     fn is_stopping(&self) -> bool {
-        self.readiness.get() == State::Stopping
+        self.readiness.state() == ReadinessState::Stopping
     }
 }
 

@@ -133,7 +133,7 @@ impl NameCache {
         });
         index.set(at);
         names.by_key.insert(label.key().into(), at);
-        self.metrics.gauge(Gauge::DnsNames, names.entries.len() as u64);
+        self.metrics.set_gauge(Gauge::DnsNames, names.entries.len() as u64);
         read(&NameState::Pending)
     }
 
@@ -282,7 +282,7 @@ impl NameCache {
     fn evict(&self, at: u32) {
         let mut names = self.names.borrow_mut();
         names.remove(at);
-        self.metrics.gauge(Gauge::DnsNames, names.entries.len() as u64);
+        self.metrics.set_gauge(Gauge::DnsNames, names.entries.len() as u64);
     }
 
     fn log_collision(&self, keys: &[ServiceKey]) {

@@ -158,7 +158,7 @@ impl Config {
     /// The content as an HTTP client reads it.
     pub fn plain_text(&self, name: &Name) -> String {
         let content = self.content.as_str().into();
-        encryption::decrypted(&name.data_id, &self.encrypted_data_key, content).into_owned()
+        encryption::decrypt(&name.data_id, &self.encrypted_data_key, content).into_owned()
     }
 }
 

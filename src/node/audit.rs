@@ -10,7 +10,7 @@ mod rate_limit;
 
 pub use rate_limit::metrics;
 
-use command::Change;
+use command::AuditedChange;
 use nacre_runtime::executor::with_task_local;
 use nacre_shards::auth::{Denial, Resource, ResourceKind};
 use nacre_shards::config::change::{self, ChangeEvent};
@@ -92,7 +92,7 @@ pub struct Request {
     source: RequestSource,
     user: RefCell<String>,
     params: RefCell<String>,
-    change: RefCell<Change>,
+    change: RefCell<AuditedChange>,
     needs_record: Cell<bool>,
     denial: Cell<Option<Denial>>,
     /// True if the response reports a failure, regardless of its HTTP status.
@@ -109,7 +109,7 @@ impl Request {
             source,
             user: RefCell::default(),
             params: RefCell::default(),
-            change: RefCell::new(Change { operation: "write", ..Change::default() }),
+            change: RefCell::new(AuditedChange { operation: "write", ..AuditedChange::default() }),
             needs_record: Cell::new(is_durable),
             denial: Cell::new(None),
             has_failed: Cell::new(false),
@@ -135,7 +135,10 @@ impl Request {
         request.user.replace(event.user.clone());
         request.set_params(format!("change=\"{}\"", change.id));
         if is_enabled() {
-            request.record(&Change::from_transition(change, event), &Outcome::from_status(200, ""));
+            request.record(
+                &AuditedChange::from_transition(change, event),
+                &Outcome::from_status(200, ""),
+            );
         }
         request
     }
@@ -174,7 +177,7 @@ impl Request {
         }
     }
 
-    fn record(&self, change: &Change, outcome: &Outcome<'_>) {
+    fn record(&self, change: &AuditedChange, outcome: &Outcome<'_>) {
         let RequestSource { api, route, peer, from, client_ip } = &self.source;
         tracing::info!(
             target: "nacre::audit",
@@ -219,9 +222,9 @@ pub fn current() -> Option<Rc<Request>> {
 }
 
 /// Describes a change that the current request makes outside the stores, e.g. to membership.
-pub fn describe(operation: &'static str, object: String, detail: String) {
+pub fn describe_change(operation: &'static str, object: String, detail: String) {
     if let Some(request) = current() {
-        *request.change.borrow_mut() = Change { operation, object, detail };
+        *request.change.borrow_mut() = AuditedChange { operation, object, detail };
     }
 }
 
@@ -254,15 +257,16 @@ pub fn record_in_advance() {
 pub struct CommandSubmission {
     request: Rc<Request>,
     /// The changes to record. Empty once they are recorded.
-    changes: Vec<Change>,
+    changes: Vec<AuditedChange>,
 }
 
 impl CommandSubmission {
     /// Starts auditing a command. Returns `None` if the audit log is disabled or the command is
     /// housekeeping. A command without a request is attributed to the server.
     pub fn new(request: Option<Rc<Request>>, command: &[u8]) -> Option<Self> {
-        let changes =
-            is_enabled().then(|| Change::from_command(command)).filter(|it| !it.is_empty())?;
+        let changes = is_enabled()
+            .then(|| AuditedChange::from_command(command))
+            .filter(|it| !it.is_empty())?;
         let request = request.unwrap_or_else(|| Request::from_component("internal"));
         request.needs_record.set(false);
         Some(Self { request, changes })

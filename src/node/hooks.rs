@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 /// The plugin settings. Read once at startup, and identical on every core.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Plugins {
+pub struct PluginSettings {
     pub encryption: bool,
     /// Whether contents are validated against their config type.
     pub formats: bool,
@@ -21,13 +21,13 @@ pub struct Plugins {
     pub rules: Option<PathBuf>,
 }
 
-impl Default for Plugins {
+impl Default for PluginSettings {
     fn default() -> Self {
         Self { encryption: true, formats: false, imported_types: None, webhook: None, rules: None }
     }
 }
 
-impl Plugins {
+impl PluginSettings {
     pub fn may_import(&self, config_type: &str) -> bool {
         self.imported_types.as_ref().is_none_or(|types| types.iter().any(|it| it == config_type))
     }

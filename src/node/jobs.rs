@@ -95,11 +95,11 @@ pub async fn run<T: Send + 'static>(
     component: &'static str,
     job: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JobError> {
-    run_until(component, move |_| Some(job())).await
+    run_with_deadline(component, move |_| Some(job())).await
 }
 
 /// Runs a job that returns `None` once its deadline has passed.
-pub async fn run_until<T: Send + 'static>(
+pub async fn run_with_deadline<T: Send + 'static>(
     component: &'static str,
     job: impl FnOnce(Deadline) -> Option<T> + Send + 'static,
 ) -> Result<T, JobError> {
@@ -124,7 +124,7 @@ async fn run_erased(
         };
         run_tenant_job(isolated).await?.ok_or(JobError::RunTimeout)
     };
-    result.await.inspect_err(|error| METRICS.count(*error))
+    result.await.inspect_err(|error| METRICS.record_failure(*error))
 }
 
 struct QueuedJob {
@@ -182,15 +182,15 @@ impl Drop for QueueEntry {
 static METRICS: LazyLock<Arc<Metrics>> = LazyLock::new(|| {
     let help = "Searches, exports, imports, format checks and reviews that failed, by reason";
     let reasons = ["queue_full", "wait_timeout", "run_timeout", "panic"];
-    let tally = |reason| SharedCounter::new("nacre_jobs_failed", help, [("reason", reason)]);
-    Arc::new(Metrics(reasons.map(tally)))
+    let new_counter = |reason| SharedCounter::new("nacre_jobs_failed", help, [("reason", reason)]);
+    Arc::new(Metrics(reasons.map(new_counter)))
 });
 
 #[derive(Debug)]
 struct Metrics([SharedCounter; 4]);
 
 impl Metrics {
-    fn count(&self, error: JobError) {
+    fn record_failure(&self, error: JobError) {
         let [queue_full, wait_timeout, run_timeout, panic] = &self.0;
         match error {
             JobError::QueueFull => queue_full.inc(),
@@ -236,7 +236,7 @@ mod tests {
 
     #[test]
     fn timed_out_job_is_counted_and_maps_to_a_busy_error() {
-        let error = executor::run(run_until("test", |_| None::<()>)).unwrap().unwrap_err();
+        let error = executor::run(run_with_deadline("test", |_| None::<()>)).unwrap().unwrap_err();
         assert_eq!((error, CallError::from(error).reason), (JobError::RunTimeout, ErrorKind::Busy));
         assert!(METRICS.0[2].count() >= 1);
     }

@@ -63,7 +63,7 @@ impl Kms {
     }
 
     /// Decrypts an envelope's data key. Fails if the service is unreachable or lacks the key.
-    pub fn open_key(&self, envelope: Envelope) -> io::Result<DataKeyStore> {
+    pub fn unwrap_key(&self, envelope: Envelope) -> io::Result<DataKeyStore> {
         let key = Arc::new(self.decrypt(&envelope)?);
         Ok(DataKeyStore { key, envelope: Envelope { kms: self.socket.clone(), ..envelope } })
     }
@@ -108,7 +108,7 @@ impl Kms {
         request: &impl Message,
     ) -> io::Result<T> {
         let request = request.encode_to_vec();
-        let exchange = || panic::isolate("kms", || self.exchange(path, &request));
+        let exchange = || panic::isolate("kms", || self.call_blocking(path, &request));
         // The calling thread may already run an executor, and executors cannot be nested.
         let response = thread::scope(|scope| {
             let worker = thread::Builder::new().name("kms".to_owned());
@@ -125,7 +125,7 @@ impl Kms {
         T::decode(response).map_err(|error| self.io_error(&error.to_string()))
     }
 
-    fn exchange(&self, path: &'static str, message: &[u8]) -> Result<Bytes, CallError> {
+    fn call_blocking(&self, path: &'static str, message: &[u8]) -> Result<Bytes, CallError> {
         let stream = self.connect()?;
         let options = Options {
             is_tls: false,
@@ -155,7 +155,7 @@ impl Kms {
 
 /// Opens an existing data directory. If it is encrypted, its key envelope names the KMS to use.
 pub fn open_files(directory: Directory) -> io::Result<Arc<dyn Files>> {
-    let open = |envelope: Envelope| Kms::new(envelope.kms.clone()).open_key(envelope);
+    let open = |envelope: Envelope| Kms::new(envelope.kms.clone()).unwrap_key(envelope);
     let key = Envelope::read(directory.path())?.map(open).transpose()?;
     Ok(sealed::files(directory, key.as_ref()))
 }

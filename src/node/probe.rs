@@ -44,7 +44,7 @@ impl Prober {
     pub fn start(&self, check: ProbeRequest) {
         let shared = self.0.clone();
         executor::spawn(async move {
-            let outcome = peer::check(check.to, &check.probe).await;
+            let outcome = peer::run_probe(check.to, &check.probe).await;
             shared.results.borrow_mut().push_back((check.id, outcome));
             shared.core_waker.wake_if_asleep();
         })
@@ -55,7 +55,7 @@ impl Prober {
         self.0.results.borrow_mut().pop_front()
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub fn has_no_results(&self) -> bool {
         self.0.results.borrow().is_empty()
     }
 }

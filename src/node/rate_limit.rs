@@ -17,7 +17,7 @@ use std::time::Duration;
 use watched::MonitoredClients;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rule {
+pub struct RateLimitRule {
     pub max: u32,
     pub period_ms: u32,
     /// If true, requests over the limit are rejected; if false, they are only counted.
@@ -28,7 +28,7 @@ pub struct Rule {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuleStatus {
     pub point: Point,
-    pub rule: Rule,
+    pub rule: RateLimitRule,
     /// Recent request rate, including rejected requests.
     pub per_second: u64,
     pub passed: u64,
@@ -93,7 +93,7 @@ impl RateLimits {
         let limiter = &self.limiters[point as usize];
         match limiter.period_ms.load(Ordering::Relaxed) {
             0 => Ok(()),
-            period_ms => limiter.count(now_ms() / u64::from(period_ms)),
+            period_ms => limiter.count_request(now_ms() / u64::from(period_ms)),
         }
     }
 
@@ -103,7 +103,7 @@ impl RateLimits {
     }
 
     /// Whether one more connection or long poll fits the limit. `open` returns the current count.
-    pub fn admits(&self, open: impl FnOnce() -> u64) -> bool {
+    pub fn admit_connection(&self, open: impl FnOnce() -> u64) -> bool {
         let max = self.connections_max.load(Ordering::Relaxed);
         if max < 0 || open() < max as u64 {
             return true;
@@ -112,26 +112,26 @@ impl RateLimits {
         false
     }
 
-    pub fn set(&self, point: Point, rule: Option<Rule>) {
+    pub fn set_rule(&self, point: Point, rule: Option<RateLimitRule>) {
         let limiter = &self.limiters[point as usize];
-        let Rule { max, period_ms, intercepts } =
-            rule.unwrap_or(Rule { max: 0, period_ms: 0, intercepts: false });
+        let RateLimitRule { max, period_ms, intercepts } =
+            rule.unwrap_or(RateLimitRule { max: 0, period_ms: 0, intercepts: false });
         limiter.max.store(max, Ordering::Relaxed);
         limiter.intercepts.store(intercepts, Ordering::Relaxed);
         limiter.period_ms.store(period_ms, Ordering::Relaxed);
     }
 
     /// Sets the connection limit. A negative value disables it.
-    pub fn set_connections(&self, max: i64) {
+    pub fn set_connection_limit(&self, max: i64) {
         self.connections_max.store(max, Ordering::Relaxed);
     }
 
     /// The connection limit (negative: none) and the number of rejected connections.
-    pub fn connections(&self) -> (i64, u64) {
+    pub fn connection_limit_status(&self) -> (i64, u64) {
         (self.connections_max.load(Ordering::Relaxed), self.rejected_connections.count())
     }
 
-    pub fn statuses(&self) -> Vec<RuleStatus> {
+    pub fn rule_statuses(&self) -> Vec<RuleStatus> {
         let limiters = Point::ALL.iter().zip(&self.limiters);
         limiters.filter_map(|(point, limiter)| limiter.status(*point)).collect()
     }
@@ -139,7 +139,7 @@ impl RateLimits {
     pub fn update_rates(&self, since: Duration) {
         let since_ms = since.as_millis().max(1) as u64;
         for limiter in &self.limiters {
-            let total = limiter.total();
+            let total = limiter.total_requests();
             let delta = total - limiter.last_total.swap(total, Ordering::Relaxed);
             let per_second = (delta * 1_000 + since_ms / 2) / since_ms;
             limiter.per_second.store(per_second, Ordering::Relaxed);
@@ -167,12 +167,12 @@ impl Limiter {
         }
     }
 
-    fn total(&self) -> u64 {
+    fn total_requests(&self) -> u64 {
         self.passed.count() + self.monitored.count() + self.denied.count()
     }
 
     fn status(&self, point: Point) -> Option<RuleStatus> {
-        let rule = Rule {
+        let rule = RateLimitRule {
             max: self.max.load(Ordering::Relaxed),
             period_ms: self.period_ms.load(Ordering::Relaxed),
             intercepts: self.intercepts.load(Ordering::Relaxed),
@@ -187,7 +187,7 @@ impl Limiter {
         })
     }
 
-    fn count(&self, period: u64) -> Result<(), RateLimitError> {
+    fn count_request(&self, period: u64) -> Result<(), RateLimitError> {
         let max = self.max.load(Ordering::Relaxed);
         let intercepts = self.intercepts.load(Ordering::Relaxed);
         let mut is_over = false;
@@ -236,7 +236,7 @@ mod tests {
 
     fn limits_with_rule(max: u32, intercepts: bool) -> RateLimits {
         let limits = RateLimits::default();
-        limits.set(POINT, Some(Rule { max, period_ms: 1_000, intercepts }));
+        limits.set_rule(POINT, Some(RateLimitRule { max, period_ms: 1_000, intercepts }));
         limits
     }
 
@@ -253,7 +253,7 @@ mod tests {
         assert_eq!(count_allowed(&limits, 5, 2_000), 3, "the clock was set back");
         assert_eq!(limits.check(POINT, || 2_000).unwrap_err().to_string(), "tps over limit :3");
         assert!(limits.check(Point::ConfigQuery, || unreachable!()).is_ok());
-        limits.set(POINT, None);
+        limits.set_rule(POINT, None);
         assert_eq!(count_allowed(&limits, 5, 2_000), 5);
     }
 
@@ -270,14 +270,14 @@ mod tests {
         let limits = limits_with_rule(3, true);
         count_allowed(&limits, 5, 0);
         limits.update_rates(Duration::from_millis(500));
-        let rule = Rule { max: 3, period_ms: 1_000, intercepts: true };
+        let rule = RateLimitRule { max: 3, period_ms: 1_000, intercepts: true };
         let expected =
             RuleStatus { point: POINT, rule, per_second: 10, passed: 3, monitored: 0, denied: 2 };
-        assert_eq!(limits.statuses(), std::slice::from_ref(&expected));
+        assert_eq!(limits.rule_statuses(), std::slice::from_ref(&expected));
         limits.update_rates(Duration::from_millis(500));
-        assert_eq!(limits.statuses(), [RuleStatus { per_second: 0, ..expected }]);
-        limits.set(POINT, None);
-        assert_eq!(limits.statuses(), []);
+        assert_eq!(limits.rule_statuses(), [RuleStatus { per_second: 0, ..expected }]);
+        limits.set_rule(POINT, None);
+        assert_eq!(limits.rule_statuses(), []);
     }
 
     #[test]
@@ -298,21 +298,21 @@ mod tests {
         let limits = limits_with_rule(u32::MAX, true);
         for (what, point) in [("no rule", Point::ConfigQuery), ("a rule", POINT)] {
             const ITERATIONS: u32 = 10_000_000;
-            let begun = nacre_runtime::executor::now();
+            let started_at = nacre_runtime::executor::now();
             let passed = (0..ITERATIONS)
                 .filter(|at| std::hint::black_box(&limits).check(point, || u64::from(*at)).is_ok());
             assert_eq!(passed.count(), ITERATIONS as usize);
-            println!("{what}: {} ns", begun.elapsed().as_nanos() / u128::from(ITERATIONS));
+            println!("{what}: {} ns", started_at.elapsed().as_nanos() / u128::from(ITERATIONS));
         }
     }
 
     #[test]
     fn connection_limit_is_enforced() {
         let limits = RateLimits::default();
-        assert!(limits.admits(|| unreachable!("not counted without a rule")));
-        limits.set_connections(2);
-        assert!(limits.admits(|| 1) && !limits.admits(|| 2));
-        limits.set_connections(0);
-        assert!(!limits.admits(|| 0));
+        assert!(limits.admit_connection(|| unreachable!("not counted without a rule")));
+        limits.set_connection_limit(2);
+        assert!(limits.admit_connection(|| 1) && !limits.admit_connection(|| 2));
+        limits.set_connection_limit(0);
+        assert!(!limits.admit_connection(|| 0));
     }
 }

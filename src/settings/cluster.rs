@@ -281,7 +281,7 @@ fn read_cluster_secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
             (text, &keys::CLUSTER_SECRET, NOT_SHOWN.to_owned(), origin)
         }
     };
-    match Secret::read(&text) {
+    match Secret::parse(&text) {
         Ok(secret) => Some(Ok(secret)),
         Err(error) => {
             reader.reject(key, &value, origin, error.to_string());

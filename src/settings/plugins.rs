@@ -3,8 +3,8 @@
 use super::{Module, Reader, Settings};
 use crate::settings::keys;
 use crate::settings::source::NOT_SHOWN;
-use nacre_node::hooks::Plugins;
-use nacre_node::hooks::webhook::{Address, Format, Secret, Settings as Webhook};
+use nacre_node::hooks::PluginSettings;
+use nacre_node::hooks::webhook::{Format, Secret, Settings as Webhook, WebhookAddress};
 use nacre_proto::list;
 use std::path::{Path, PathBuf};
 
@@ -26,8 +26,8 @@ pub(super) fn unknown_control_plugin_warning(reader: &mut Reader<'_>) -> Option<
     (!is_known).then(|| format!("{key}={name} is ignored: {reason}; allowed: {BUILT_IN}"))
 }
 
-pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Plugins {
-    Plugins {
+pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> PluginSettings {
+    PluginSettings {
         encryption: reader.flag(&keys::ENCRYPTION),
         formats: reader.flag(&keys::FORMAT_CHECK),
         imported_types: imported_types(reader),
@@ -62,7 +62,7 @@ fn read_webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     // The URL may contain a token, so errors omit it.
     let (url, origin) = reader.text(&keys::WEBHOOK_URL);
     let trust = || super::auth::trust_roots(reader, &keys::WEBHOOK_AUTHORITIES);
-    let address = match Address::parse(url.trim(), trust) {
+    let address = match WebhookAddress::parse(url.trim(), trust) {
         Ok(address) => address,
         Err(reason) => {
             reader.reject(&keys::WEBHOOK_URL, NOT_SHOWN, origin, reason.to_string());

@@ -586,9 +586,9 @@ fn reads_nacos_plugin_settings() {
     const HOOKS: &str = "nacos.core.config.plugin";
     const CONTROL: &str = "nacos.plugin.control";
     let plugins = |file: &str| read(file).unwrap().plugins;
-    assert_eq!(plugins(""), Plugins::default());
+    assert_eq!(plugins(""), PluginSettings::default());
     let off = format!("{HOOKS}.whitelist.suffixs=odd\n{HOOKS}.webhook.url=odd");
-    assert_eq!(plugins(&off), Plugins::default(), "disabled plugins are not validated");
+    assert_eq!(plugins(&off), PluginSettings::default(), "disabled plugins are not validated");
     let types = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=yml, JSON");
     assert_eq!(plugins(&types).imported_types, Some(vec!["yaml".into(), "json".into()]));
     let odd = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=ini");

@@ -1,7 +1,7 @@
 //! Sets up the memory budget of a node, keeps it up to date, and reports on it.
 
 use crate::settings::Settings;
-use nacre_node::reactor::node::Node;
+use nacre_node::reactor::node::NodeState;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
 use nacre_runtime::executor::{now, sleep};
@@ -49,7 +49,7 @@ pub fn create(settings: &Settings) -> Arc<Budget> {
     Arc::new(budget)
 }
 
-pub async fn monitor(budget: Arc<Budget>, node: Arc<Node>, members: Members) {
+pub async fn monitor(budget: Arc<Budget>, node: Arc<NodeState>, members: Members) {
     let (mut rejections, mut exhausted_at) = (0, None);
     let (detected, mut overheads) = (MemoryLimit::detect(), [0; OVERHEAD_SAMPLES]);
     loop {

@@ -6,7 +6,7 @@ use crate::startup::saved_instances::REDO_WINDOW;
 use crate::startup::secret_file::SecretFile;
 use bytes::{Buf, Bytes};
 use nacre_node::cluster::bootstrap::list_checksum;
-use nacre_node::cluster::core_links::setup::Upgrade;
+use nacre_node::cluster::core_links::setup::LinkUpgrade;
 use nacre_node::cluster::hello::LocalNode;
 use nacre_node::cluster::links::Service;
 use nacre_node::cluster::port::{Handler, InboundPeer, PeerPort, ResponseFuture};
@@ -108,8 +108,8 @@ impl Handler for PeerDispatcher {
         })
     }
 
-    fn upgrade(&self, from: &InboundPeer, upgrade: Upgrade) {
-        self.distro.upgrade(&from.hello, from.connection, upgrade);
+    fn upgrade(&self, from: &InboundPeer, upgrade: LinkUpgrade) {
+        self.distro.handle_link_request(&from.hello, from.connection, upgrade);
     }
 
     fn on_disconnect(&self, from: &InboundPeer) {
@@ -179,7 +179,7 @@ impl Node {
                 }
             });
         }
-        self.prober.watch(self.settings.members.iter().cloned());
+        self.prober.set_targets(self.settings.members.iter().cloned());
     }
 
     pub fn serve_raft(&self, group: &Group<Replica>) {

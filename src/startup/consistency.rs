@@ -64,7 +64,7 @@ pub fn start(
     }
     let dir = settings.data.join(raft::DIR);
     let checker = state_check::StateChecker { group, dir, readiness, members, metrics };
-    let is_diverged = checker.restore().map_err(|error| {
+    let is_diverged = checker.restore_diverged_state().map_err(|error| {
         FatalError::new(exit::DATA, format!("cannot read raft/diverged: {error}"))
     })?;
     executor::spawn(checker.run(interval, is_diverged)).detach();

@@ -8,7 +8,7 @@ use nacre_node::reactor::datagram::DatagramSocket;
 use nacre_node::reactor::deferred::DeferredCalls;
 use nacre_node::reactor::limits::PUSH_BURST_MAX;
 use nacre_node::reactor::locks::LockService;
-use nacre_node::reactor::node::Node;
+use nacre_node::reactor::node::NodeState;
 use nacre_node::reactor::parker::Parker;
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::replica::ReplicaHandle;
@@ -63,7 +63,7 @@ pub struct CoreParts {
     pub core: usize,
     pub tables: Arc<Tables>,
     pub port: ChannelPort,
-    pub node: Arc<Node>,
+    pub node: Arc<NodeState>,
     pub epoch: Epoch,
     pub metrics: CoreMetrics,
     pub readiness: Readiness,
@@ -111,7 +111,7 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
         metrics,
         node,
     );
-    core_state.datagrams = settings.http.first().and_then(|at| DatagramSocket::open(at.ip()).ok());
+    core_state.datagrams = settings.http.first().and_then(|at| DatagramSocket::bind(at.ip()).ok());
     let drain_ms = u64::from(settings.drain_ms);
     let (epoch, metrics) = (core_state.clock.epoch(), core_state.metrics.clone());
     let locks = replica.clone().map(|replica| LockService::new(replica, epoch, metrics));
@@ -124,7 +124,7 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
         parker,
         stop,
         drain_ms,
-        report,
+        reporter: report,
         capacity,
         push_budget: PUSH_BURST_MAX,
         stopping_since_ms: None,

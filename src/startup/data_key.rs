@@ -91,7 +91,7 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
         (Some(envelope), kms) => {
             // Prefer the configured socket, because it may have changed since the last start.
             let kms = kms.clone().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
-            retry_while_unreachable(signals, || kms.open_key(envelope.clone())).map_err(failed)?
+            retry_while_unreachable(signals, || kms.unwrap_key(envelope.clone())).map_err(failed)?
         }
         (None, Some(kms)) => {
             let key_store =

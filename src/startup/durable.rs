@@ -217,7 +217,7 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
             let now_ms = clock.tick().now.unix_ms;
             let before_ms = now_ms.saturating_sub(DAY_MS * u64::from(retention_days));
             // A rejected sweep is repeated at the next interval.
-            let _ = durable.put(Command::SweepHistory { before_ms }.encode()).await;
+            let _ = durable.execute(Command::SweepHistory { before_ms }.encode()).await;
             continue;
         }
         let Some(group) = durable.group().filter(|_| !epoch.has_unconfirmed_jump()) else {

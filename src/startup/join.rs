@@ -5,10 +5,10 @@ use crate::startup::cluster::Node;
 use crate::startup::monitor::Monitor;
 use crate::startup::saved_instances::REDO_WINDOW;
 use futures_lite::future;
-use nacre_node::cluster::bootstrap::{Candidate, Decision};
+use nacre_node::cluster::bootstrap::{BootstrapCandidate, Decision};
 use nacre_node::cluster::hello::Hello;
 use nacre_node::cluster::limits::{BOOTSTRAP_DELAY, WARN_INTERVAL};
-use nacre_node::cluster::probe::Outcome;
+use nacre_node::cluster::probe::PeerProbeOutcome;
 use nacre_node::cluster::survey::{ClusterSurvey, HistoryConflict};
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::health::Impairment;
@@ -96,7 +96,7 @@ pub async fn discover_cluster(node: &Node, dir: &Path) -> io::Result<InitMode> {
         let observations = node.prober.observations();
         let hellos: Vec<&Hello> = observations.values().filter_map(|seen| seen.hello()).collect();
         let (address, policy) = (node.local_node.address.as_str(), node.settings.bootstrap);
-        let candidate = Candidate { address, listed, policy, is_joining, hellos: &hellos };
+        let candidate = BootstrapCandidate { address, listed, policy, is_joining, hellos: &hellos };
         node.local_node.view.borrow_mut().nominee = candidate.nominee().map(str::to_owned);
         if candidate.has_found_cluster() && !is_joining {
             Marker::Joining.set(dir)?;
@@ -177,12 +177,12 @@ async fn step_down_on_shutdown(node: Rc<Node>, group: Group<Replica>) {
 async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), StoreError> {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
-        if let Some(conflict) = node.survey(&status, &observations).conflict() {
+        if let Some(conflict) = node.survey(&status, &observations).history_conflict() {
             return Err(StoreError::Rejected(conflict.to_string()));
         }
         let is_pending = observations.values().any(|seen| match &seen.outcome {
-            Outcome::Responded(hello) => hello.identity.is_none() && hello.view.is_loading,
-            outcome => matches!(outcome, Outcome::Pending),
+            PeerProbeOutcome::Responded(hello) => hello.identity.is_none() && hello.view.is_loading,
+            outcome => matches!(outcome, PeerProbeOutcome::Pending),
         });
         if !is_pending || group.is_joining() || group.has_other_voters().await? {
             return Ok(());
@@ -196,16 +196,16 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
         let cluster = node.survey(&status, &observations);
-        let others = cluster.same_cluster().filter_map(|hello| {
+        let others = cluster.same_cluster_nodes().filter_map(|hello| {
             Some((hello.identity?.node, hello.address.clone())).filter(|peer| peer.0 != status.node)
         });
-        let error = match cluster.original_address(&node.local_node) {
+        let error = match cluster.duplicate_node_address(&node.local_node) {
             Some(address) => Some(JoinError::Duplicate(address.to_owned())),
             None => group.join(&others.collect::<Vec<_>>()).await.err(),
         };
         node.join_error.replace(error.clone());
         // During startup, `catch_up` returns these errors.
-        let failure = match (error, cluster.conflict()) {
+        let failure = match (error, cluster.history_conflict()) {
             _ if !node.is_member.get() => None,
             (Some(JoinError::Removed), _) => {
                 // An operator removed this node, so the exit code is 0.
@@ -234,7 +234,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
         let cluster = node.survey(&status, &observations);
-        if let Some(conflict) = cluster.conflict() {
+        if let Some(conflict) = cluster.history_conflict() {
             return Err(StoreError::Rejected(conflict.to_string()));
         }
         let join_error = node.join_error.borrow().clone();
@@ -253,7 +253,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
         } else {
             group.mark_joined().map_err(|error| StoreError::Rejected(error.to_string()))?;
             if status.is_current {
-                target = Some(cluster.committed().min(target.unwrap_or(u64::MAX)));
+                target = Some(cluster.commit_index().min(target.unwrap_or(u64::MAX)));
             }
             not_ready_reason(node, &cluster, target, now() - started_at)
         };
@@ -288,12 +288,12 @@ fn not_ready_reason(
         None if waited < QUORUM_TIMEOUT || (waited < retention && cluster.may_be_partitioned()) => {
             return Some("no quorum".to_owned());
         }
-        None => cluster.committed(),
+        None => cluster.commit_index(),
     };
     if applied < target {
         return Some("catching up with the cluster".to_owned());
     }
-    let connected = node.port.clients();
+    let connected = node.port.connected_peers();
     let mut peers = cluster.peers().map(|hello| &hello.address);
     let isolated = peers.find(|address| connected.iter().all(|(at, _)| at != *address));
     let isolated = isolated.filter(|_| waited < CONNECT_TIMEOUT)?;
@@ -310,7 +310,8 @@ async fn await_instances(node: &Node) -> InstanceSync {
         let mut hellos = observations.values().filter_map(|seen| seen.hello());
         let is_early = !node.awaits_clients.get()
             && now() < started_at + REDO_WINDOW * 2
-            && hellos.any(|hello| hello.view.awaits_clients && !node.local_node.is_foreign(hello));
+            && hellos
+                .any(|hello| hello.view.awaits_clients && !node.local_node.is_other_cluster(hello));
         if let Some(instances) =
             node.distro.initial_sync_result(now() - started_at).filter(|_| !is_early)
         {

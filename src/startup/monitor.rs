@@ -3,13 +3,13 @@
 use crate::startup::cluster::Node;
 use crate::startup::redirect;
 use nacre_node::cluster::hello::{ClusterView, Hello};
-use nacre_node::cluster::lag::Lag;
+use nacre_node::cluster::lag::LagDetector;
 use nacre_node::cluster::limits::LAG_MAX;
 use nacre_node::cluster::routes;
 use nacre_node::cluster::survey::ClusterSurvey;
 use nacre_node::reactor::replica::Replica;
-use nacre_node::telemetry::counter::CONNECTIONS;
-use nacre_node::telemetry::health::{Impairment, State};
+use nacre_node::telemetry::counter::CONNECTION_GAUGES;
+use nacre_node::telemetry::health::{Impairment, ReadinessState};
 use nacre_node::telemetry::members::{ClusterHealth, Member, MemberStatus};
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::Phase;
@@ -43,7 +43,7 @@ const INCOMPLETE_ALERT: &str = "instance lists are incomplete, because the insta
 pub struct Monitor {
     node: Rc<Node>,
     group: Group<Replica>,
-    lag: Lag,
+    lag: LagDetector,
     started_at: Instant,
     transfer_at: Instant,
     /// When the cluster last had a quorum.
@@ -60,7 +60,7 @@ impl Monitor {
         Self {
             node,
             group,
-            lag: Lag::default(),
+            lag: LagDetector::default(),
             started_at: now(),
             transfer_at: now(),
             quorum_at: None,
@@ -86,15 +86,16 @@ impl Monitor {
         let members = || status.members.iter().map(|(id, address, _)| (*id, address.as_str()));
         let moved = node
             .port
-            .clients()
+            .connected_peers()
             .into_iter()
             .filter(|(_, id)| id.is_some_and(|id| members().any(|(member, _)| member == id)));
         let recorded = members().map(|(_, address)| address.to_owned());
-        let leaders = cluster.same_cluster().filter_map(|hello| hello.view.leader.clone());
+        let leaders = cluster.same_cluster_nodes().filter_map(|hello| hello.view.leader.clone());
         let listed = node.settings.members.iter().cloned();
-        node.prober.watch(recorded.chain(moved.map(|(at, _)| at)).chain(leaders).chain(listed));
+        node.prober
+            .set_targets(recorded.chain(moved.map(|(at, _)| at)).chain(leaders).chain(listed));
         let own = (self.group.identity(), node.local_node.address.as_str());
-        self.group.set_routes(routes::resolve(own, members(), &observations));
+        self.group.set_routes(routes::resolve_routes(own, members(), &observations));
         let assessment = self.assess(&cluster);
         self.update_readiness(&cluster, &assessment);
         self.update_leadership(&cluster, &assessment);
@@ -120,10 +121,11 @@ impl Monitor {
         let inputs = AssessmentInputs {
             node: cluster.status.node,
             is_serving: node.local_node.is_serving.get(),
-            is_running: readiness.get() != State::Stopping,
+            is_running: readiness.state() != ReadinessState::Stopping,
             has_stale_store: readiness.has_stale_store(),
             leader: cluster.leader(),
-            voters: &cluster.voters(|member, incarnation| node.distro.inbound(member, incarnation)),
+            voters: &cluster
+                .other_voters(|member, incarnation| node.distro.inbound_state(member, incarnation)),
             retention_ms: node.settings.unreachable_retention_ms,
         };
         let assessment =
@@ -159,7 +161,7 @@ impl Monitor {
         let readiness = &self.node.shared.readiness;
         let (applied, has_leader) =
             (cluster.status.applied.unwrap_or(0), cluster.status.is_current);
-        self.lag.observe(now(), applied, cluster.committed(), has_leader);
+        self.lag.observe(now(), applied, cluster.commit_index(), has_leader);
         // A follower with a hung disk still applies some entries from memory, late and in bursts.
         let is_stalled = cluster.status.disk_stall >= LAG_MAX
             && (assessment.has_quorum || readiness.has(Impairment::Behind));
@@ -179,7 +181,7 @@ impl Monitor {
         readiness.set_replacement(complete.or_else(|| least_loaded(ready, mode)));
         self.group.set_ineligible(match self.node.shared.stop.phase() {
             Phase::Running => {
-                (readiness.get() == State::Impaired).then_some("the node is not ready")
+                (readiness.state() == ReadinessState::Impaired).then_some("the node is not ready")
             }
             Phase::Drain | Phase::Now => Some("the node is stopping"),
         });
@@ -205,7 +207,7 @@ impl Monitor {
         // The grace period keeps a leadership transfer from being reported as a loss of quorum.
         let grace = self.node.settings.timing.election_min();
         let has_quorum = self.quorum_at.is_some_and(|at| now() - at < grace);
-        let (foreign, unreachable) = (cluster.foreign_nodes(), cluster.unreachable());
+        let (foreign, unreachable) = (cluster.foreign_nodes(), cluster.unreachable_members());
         let is_forked = cluster.status.is_forked;
         let addresses: Vec<&str> = foreign.iter().map(|hello| &*hello.address).collect();
         let foreign_alert = format!(
@@ -230,7 +232,7 @@ impl Monitor {
         self.set_alert("links-down", (!failing.is_empty()).then(message));
         let message = || format!("unreachable members: {}", unreachable.join(", "));
         shared.members.set_alert("members", (!unreachable.is_empty()).then(message));
-        let unready = cluster.unready(now());
+        let unready = cluster.unready_members(now());
         let message = || format!("members are not ready: {}", unready.join(", "));
         shared.members.set_alert("members-not-ready", (!unready.is_empty()).then(message));
         shared.members.set_health(ClusterHealth {
@@ -264,7 +266,7 @@ impl Monitor {
         node.local_node.view.replace(ClusterView {
             leader: leader.map(|(_, address, _)| address.clone()),
             is_quorum_lost: status.role == Role::Leader && leader.is_none(),
-            is_ready: node.shared.readiness.get() == State::Up,
+            is_ready: node.shared.readiness.state() == ReadinessState::Up,
             applied: status.applied.unwrap_or(0),
             voters: status.voters() as u16,
             membership_index: status.membership_index.unwrap_or(0),
@@ -274,13 +276,13 @@ impl Monitor {
             report: Some(assessment.report.clone()),
             ..ClusterView::default()
         });
-        let clients = CONNECTIONS[..5].iter().map(|gauge| node.shared.metrics.gauge(*gauge));
+        let clients = CONNECTION_GAUGES[..5].iter().map(|gauge| node.shared.metrics.gauge(*gauge));
         node.local_node.clients.set(clients.sum());
     }
 
     fn publish_members(&mut self, cluster: &ClusterSurvey<'_>) {
         let (node, status) = (self.node.clone(), cluster.status);
-        let differences = node.distro.differences();
+        let differences = node.distro.mismatched_slots();
         let mut members = BTreeMap::<&str, Member>::new();
         for (id, address, is_voter) in &status.members {
             let differ = differences.iter().find(|(at, _)| at == address).and_then(|entry| entry.1);
@@ -315,7 +317,7 @@ impl Monitor {
         }
         self.log_changes(&members);
         node.shared.members.set(members);
-        node.shared.members.set_rejected(node.port.rejected());
+        node.shared.members.set_rejected_connections(node.port.rejected_count());
         node.shared.members.set_losses(node.distro.sudden_losses(), node.distro.deferred_losses());
     }
 

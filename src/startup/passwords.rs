@@ -58,7 +58,7 @@ pub fn maintain_baselines(authenticator: &Authenticator, replica: Option<&Rc<Rep
         while !replica.tables.is_ready() {
             executor::sleep(READY_POLL).await;
         }
-        let propose = async |command| replica.put(command).await.map(drop);
+        let propose = async |command| replica.execute(command).await.map(drop);
         baselines::maintain_baselines(&authenticator, &replica.tables, propose).await;
     })
     .detach();

@@ -1,11 +1,11 @@
 //! Redirects clients to other nodes, to balance the load or because this node is degraded.
 
 use crate::startup::cluster::Node;
-use nacre_node::cluster::balance::{Backoff, surplus};
+use nacre_node::cluster::balance::{RedirectBackoff, plan_redirects};
 use nacre_node::cluster::hello::Hello;
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::counter::Gauge;
-use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::health::ReadinessState;
 use nacre_runtime::executor::sleep;
 use nacre_shards::key::Core;
 use nacre_shards::message::call::Call;
@@ -17,7 +17,7 @@ use std::time::Duration;
 const ROUND_SECONDS: u64 = 2;
 
 pub async fn run(node: Rc<Node>, group: Group<Replica>) {
-    let mut backoff = Backoff::default();
+    let mut backoff = RedirectBackoff::default();
     loop {
         sleep(Duration::from_secs(ROUND_SECONDS)).await;
         let (status, observations) = (group.status(), node.prober.observations());
@@ -30,12 +30,12 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
             cluster.peers().chain(cluster.foreign_nodes()).any(|it| is_eligible(&it));
         let (own, readiness) = (node.local_node.clients.get(), &node.shared.readiness);
         let replacement = readiness.replacement();
-        match readiness.get() {
-            State::Starting | State::Stopping => {}
+        match readiness.state() {
+            ReadinessState::Starting | ReadinessState::Stopping => {}
             _ if readiness.has_stale_store() && has_alternative => {
                 redirect(&node, |_| RedirectScope::Any(own as usize), None).await;
             }
-            State::Impaired if replacement.is_some() => {
+            ReadinessState::Impaired if replacement.is_some() => {
                 // Always redirect subscribers: only they are affected by incomplete instance lists.
                 redirect(&node, |_| RedirectScope::Subscribers, replacement.clone()).await;
                 if backoff.is_due(own) {
@@ -51,8 +51,11 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
                 }
             }
             state => {
-                backoff = Backoff::default();
-                if state == State::Up && node.settings.balances && !node.distro.awaits_clients() {
+                backoff = RedirectBackoff::default();
+                if state == ReadinessState::Up
+                    && node.settings.balances
+                    && !node.distro.awaits_clients()
+                {
                     rebalance(&node, cluster.peers().filter(is_eligible)).await;
                 }
             }
@@ -64,7 +67,8 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
 async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
     let targets = peers.filter(|hello| hello.is_balancing_target());
     let others: Vec<_> = targets.map(|hello| (hello.address.clone(), hello.clients)).collect();
-    let Some((count, to)) = surplus(node.local_node.clients.get(), &others, ROUND_SECONDS) else {
+    let Some((count, to)) = plan_redirects(node.local_node.clients.get(), &others, ROUND_SECONDS)
+    else {
         return;
     };
     let cores = u64::from(node.shared.cores);

@@ -22,7 +22,7 @@ use nacre_auth::{AuthPolicy, worker};
 use nacre_node::cluster::CoreLinks;
 use nacre_node::cluster::transfer::TransferSlot;
 use nacre_node::rate_limit::RateLimits;
-use nacre_node::reactor::node::Node;
+use nacre_node::reactor::node::NodeState;
 use nacre_node::reactor::report;
 use nacre_node::reactor::turn::StartupSender;
 use nacre_node::telemetry::health::Readiness;
@@ -210,11 +210,11 @@ fn open_peer_listeners(settings: &Settings) -> Result<Vec<TcpListener>, FatalErr
     ports::PEER.open(settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen))
 }
 
-fn new_node(settings: &Settings) -> Node {
+fn new_node(settings: &Settings) -> NodeState {
     let own_ip = settings.grpc.first().map_or("127.0.0.1".into(), |at| at.ip().to_string());
     let transport = &settings.transport;
     let connections_max = u64::from(transport.connections_max);
-    Node::new(settings.cores.len() as u16, &own_ip, connections_max, transport.reflection)
+    NodeState::new(settings.cores.len() as u16, &own_ip, connections_max, transport.reflection)
 }
 
 fn metrics_config(

@@ -21,7 +21,7 @@ impl SecretFile {
     pub async fn reload(&mut self) {
         let Some(path) = self.path.clone() else { return };
         let read = run_blocking(move || read_secret(&path)).await;
-        match read.and_then(|text| Secret::read(&text).map_err(|error| error.to_string())) {
+        match read.and_then(|text| Secret::parse(&text).map_err(|error| error.to_string())) {
             Ok(secret) if secret == self.secret.get() => self.last_error = None,
             Ok(secret) => {
                 self.secret.set(secret);

@@ -23,7 +23,7 @@ use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::reactor::turn::{Reactor, StartupSender};
 use nacre_node::telemetry::counter::{Counter, Gauge};
-use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::health::ReadinessState;
 use nacre_node::telemetry::history;
 use nacre_node::telemetry::metrics::CoreMetricsHandle;
 use nacre_runtime::channels::CoreWaker;
@@ -87,7 +87,7 @@ pub(super) async fn serve(
     dns_sockets.serve(&reactor_state, &shared);
     shared.core_links.start(core, shard_client.clone());
     if let Some(datagrams) = &reactor_state.core_state.datagrams {
-        executor::spawn(datagrams.receive(shard_client.clone())?).detach();
+        executor::spawn(datagrams.ack_receiver_task(shard_client.clone())?).detach();
     }
     let (replica, peer_client) = (reactor_state.replica.clone(), shard_client.clone());
     let raft_core = replica.clone().zip(reactor_state.locks.clone());
@@ -179,7 +179,7 @@ fn spawn_background_tasks(
     let (node, timeout_ms) = (Arc::clone(&shared.node), shared.settings.drain_ms);
     executor::spawn(async move {
         if stop.requested(core).await.is_ok() {
-            readiness.set(State::Stopping);
+            readiness.set_state(ReadinessState::Stopping);
             let clients = node.connections();
             core_waker.wake();
             // Any core may log this, because a core without clients can exit before this task runs.
@@ -350,7 +350,7 @@ async fn open_store(
     let cluster = it.map(|it| cluster::Node::new(it, node, peers, console)).transpose();
     let cluster = cluster.map_err(|error| FatalError::new(exit::MACHINE, error.to_string()))?;
     if let Some(local_node) = cluster.as_ref().map(|node| node.local_node.clone()) {
-        replica.on_cluster_version(move |version| local_node.cluster_version.set(version));
+        replica.set_version_listener(move |version| local_node.cluster_version.set(version));
     }
     let others = (cluster, saved_instances, &shared.stop);
     let (stop, it) = (shared.stop.clone(), replica.clone());
@@ -479,11 +479,11 @@ async fn update_gauges(server: &Server, api: &Api, metrics: &CoreMetricsHandle) 
             (Counter::HttpRefusals, &counters.status_4xx),
             (Counter::HttpFailures, &counters.status_5xx),
         ] {
-            metrics.set(counter, cell.get());
+            metrics.set_counter(counter, cell.get());
         }
-        metrics.gauge(Gauge::HttpConnections, server.connections() as u64);
-        metrics.gauge(Gauge::HttpHeadsHeld, server.head_bytes() as u64);
-        metrics.gauge(Gauge::HttpBodiesHeld, api.body_bytes() as u64);
-        metrics.gauge(Gauge::ConfigExports, api.active_exports() as u64);
+        metrics.set_gauge(Gauge::HttpConnections, server.connections() as u64);
+        metrics.set_gauge(Gauge::HttpHeadsHeld, server.head_bytes() as u64);
+        metrics.set_gauge(Gauge::HttpBodiesHeld, api.body_bytes() as u64);
+        metrics.set_gauge(Gauge::ConfigExports, api.active_exports() as u64);
     }
 }

@@ -6,8 +6,8 @@ use nacre_api::http_api::NodeInfo;
 use nacre_auth::{AuthPolicy, worker};
 use nacre_node::cluster::CoreLinks;
 use nacre_node::hooks::webhook::Queue;
-use nacre_node::reactor::node::Node;
-use nacre_node::telemetry::health::{Readiness, State};
+use nacre_node::reactor::node::NodeState;
+use nacre_node::telemetry::health::{Readiness, ReadinessState};
 use nacre_node::telemetry::metrics::Metrics;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::Epoch;
@@ -25,7 +25,7 @@ pub(super) struct NodeContext {
     pub metrics: Arc<Metrics>,
     pub readiness: Readiness,
     pub info: Arc<NodeInfo>,
-    pub node: Arc<Node>,
+    pub node: Arc<NodeState>,
     pub epoch: Epoch,
     pub redo: ReregistrationPeriod,
     pub http_tls: Option<Arc<tls::Port>>,
@@ -42,7 +42,7 @@ pub(super) struct NodeContext {
 impl NodeContext {
     pub fn set_ready(&self) {
         self.redo.begin();
-        self.readiness.set(State::Up);
+        self.readiness.set_state(ReadinessState::Up);
     }
 }
 

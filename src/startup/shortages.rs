@@ -40,7 +40,7 @@ pub async fn monitor(metrics: CoreMetricsHandle, members: Members) {
             }
             (false, _) => {}
         }
-        metrics.set(Counter::LimitOpenFiles, rejections);
-        metrics.set(Counter::LimitUploads, upload::rejections());
+        metrics.set_counter(Counter::LimitOpenFiles, rejections);
+        metrics.set_counter(Counter::LimitUploads, upload::rejections());
     }
 }

@@ -38,7 +38,7 @@ use limits::PERMISSION_CHECK_INTERVAL;
 use nacre_api::typed_api::{RpcError, StreamAccess};
 use nacre_auth::Authenticator;
 use nacre_node::reactor::shard_client::ShardClient;
-use nacre_node::reactor::task_calls::{Call, CallOutput, ClientHandle, Handler, Inbox};
+use nacre_node::reactor::task_calls::{CallOutput, ClientHandle, Inbox, TaskCall, TaskCallHandler};
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics;
@@ -149,17 +149,17 @@ pub struct Xds {
 
 type Outcome<T> = Result<T, RpcError>;
 
-impl Handler for Xds {
+impl TaskCallHandler for Xds {
     fn method(&self, path: &[u8]) -> Option<Method> {
         let at = METHODS.iter().position(|(it, ..)| it.as_bytes() == path)?;
         Some(Method { id: FIRST_METHOD_ID + at as u8, kind: CallKind::Bidi })
     }
 
-    fn handle(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>> {
+    fn handle(self: Rc<Self>, call: TaskCall) -> Pin<Box<dyn Future<Output = ()>>> {
         let xds = self;
         Box::pin(async move {
             let (_, protocol, fixed_type) = METHODS[usize::from(call.method.id - FIRST_METHOD_ID)];
-            let Call { message, mut inbox, metadata, peer, client, .. } = call;
+            let TaskCall { message, mut inbox, metadata, peer, client, .. } = call;
             let _open = StreamGuard::new(&xds);
             let result = async {
                 // The metadata holds only credentials, so empty metadata means an anonymous client.
@@ -236,8 +236,8 @@ impl Xds {
     }
 
     fn update_gauges(&self) {
-        self.metrics.gauge(Gauge::XdsStreams, self.streams.get());
-        self.metrics.gauge(Gauge::XdsServices, self.services.len() as u64);
+        self.metrics.set_gauge(Gauge::XdsStreams, self.streams.get());
+        self.metrics.set_gauge(Gauge::XdsServices, self.services.len() as u64);
     }
 
     /// Whether providers may still be re-registering their instances after a restart.
@@ -260,10 +260,10 @@ impl Session {
         let mut inbox = Some(inbox);
         loop {
             self.check_node()?;
-            client.ready().await;
+            client.wait_for_capacity().await;
             while let Some(response) = self.next_response() {
                 client.push(response).await;
-                client.ready().await;
+                client.wait_for_capacity().await;
             }
             self.xds.update_gauges();
             if inbox.is_none() && self.is_up_to_date() {

@@ -39,7 +39,7 @@ impl Node {
             ReplicaHandle::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
         let disk = StorageThreads::start(directory(path)).unwrap();
         let settings = Settings { reserve_bytes: 0, ..Settings::default() };
-        let group = Group::open(disk, settings, replica.state_machine()).await.unwrap();
+        let group = Group::open(disk, settings, replica.new_state_machine()).await.unwrap();
         group.set_max_version(version::SUPPORTED);
         replica.set_group(group.clone());
         Self { replica, group }
@@ -52,7 +52,7 @@ impl Node {
     async fn put_examples(&self, kind: &KindDescriptor) -> Vec<CommandReply> {
         let mut replies = Vec::new();
         for command in (kind.examples)() {
-            replies.push(self.replica.put(command).await.unwrap());
+            replies.push(self.replica.execute(command).await.unwrap());
         }
         replies
     }
@@ -131,7 +131,8 @@ async fn check_mixed_versions(kind: &KindDescriptor, root: &Path, oldest: u16) {
     let mut rejected = Vec::new();
     for command in (kind.examples)().into_iter().filter(|it| !Command::is_raise_version(it)) {
         let is_newer = Command::decode(&command).unwrap().required_version() > oldest;
-        let error = node.replica.put(command.clone()).await.err().map(|error| error.to_string());
+        let error =
+            node.replica.execute(command.clone()).await.err().map(|error| error.to_string());
         let expected = is_newer.then(|| CommitError::ClusterVersion.message());
         assert_eq!(error.as_deref(), expected, "{name} at version {oldest}");
         rejected.extend(is_newer.then_some(command));
@@ -143,7 +144,7 @@ async fn check_mixed_versions(kind: &KindDescriptor, root: &Path, oldest: u16) {
     assert!(meta.totals.0.keys().all(|table| tables.contains(table)), "{name}");
     node.group.set_max_version(version::SUPPORTED);
     for command in rejected {
-        node.replica.put(command).await.unwrap();
+        node.replica.execute(command).await.unwrap();
     }
     node.group.stop().await;
 }

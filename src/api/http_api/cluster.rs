@@ -4,7 +4,7 @@ use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
 use super::{Api, CallError, Outcome, response};
-use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::health::ReadinessState;
 use nacre_node::telemetry::members::{Member, MemberStatus};
 use nacre_proto::code::Code;
 use nacre_shards::message::result::ErrorKind;
@@ -83,10 +83,10 @@ fn leave_disabled_message(input: &Input<'_>) -> &'static str {
 }
 
 fn node_state(api: &Api) -> &'static str {
-    match api.info.readiness.get() {
-        State::Up => "UP",
-        State::Starting => "STARTING",
-        State::Stopping | State::Impaired => "DOWN",
+    match api.info.readiness.state() {
+        ReadinessState::Up => "UP",
+        ReadinessState::Starting => "STARTING",
+        ReadinessState::Stopping | ReadinessState::Impaired => "DOWN",
     }
 }
 

@@ -32,7 +32,7 @@ use super::{Api, CallError, Outcome};
 use archive::MetadataFormat;
 pub(super) use listeners::{ListenerQuery, local_listeners as own_listeners, visit_listeners};
 use nacre_node::jobs::JobError;
-use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::health::ReadinessState;
 use nacre_proto::code::Code;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_shards::durable::answer as durable;
@@ -79,7 +79,7 @@ impl IntoOutcome for HandlerResult {
 pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outcome {
     let is_variant = read == ConfigRead::Get && selects_other_operation(input);
     let readiness = &api.info.readiness;
-    if readiness.get() == State::Impaired && readiness.has_stale_store() && !is_variant {
+    if readiness.state() == ReadinessState::Impaired && readiness.has_stale_store() && !is_variant {
         // HTTP clients do not check readiness, but they try the next server after a 503.
         return Err(CallError::busy("this node is not ready; use another node"));
     }

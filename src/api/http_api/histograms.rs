@@ -19,7 +19,7 @@ pub(super) async fn export(api: &Api) -> Outcome {
 }
 
 pub(super) async fn reset(api: &Api) -> Outcome {
-    audit::describe("histograms.reset", "histograms".to_owned(), String::new());
+    audit::describe_change("histograms.reset", "histograms".to_owned(), String::new());
     let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.metrics.1);
     run_blocking(move || histogram_log::reset(&metrics, epoch)).await;
     Ok(response::ok_envelope(b"null"))

@@ -5,7 +5,7 @@ use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
 use super::{Api, CallError, Outcome, Reply, response, unexpected_result};
-use nacre_node::telemetry::counter::{CONNECTIONS, Gauge};
+use nacre_node::telemetry::counter::{CONNECTION_GAUGES, Gauge};
 use nacre_node::telemetry::members::MemberStatus;
 use nacre_node::telemetry::process::ProcessStats;
 use nacre_shards::key::{ConnKey, Core};
@@ -159,7 +159,7 @@ fn cluster_load_json(api: &Api, input: &Input<'_>) -> Value {
         gauges.iter().map(|gauge| api.info.metrics.gauge(*gauge)).sum()
     };
     // Only SDKs use the gRPC port; `sdk` excludes connections that are not yet identified.
-    let (all, sdk) = (count(&CONNECTIONS), count(&CONNECTIONS[..5]));
+    let (all, sdk) = (count(&CONNECTION_GAUGES), count(&CONNECTION_GAUGES[..5]));
     let process = ProcessStats::read();
     let mut detail = vec![json!({
         "address": input.local.to_string(),

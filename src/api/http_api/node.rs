@@ -9,12 +9,12 @@ use bytes::Bytes;
 use nacre_auth::AuthPolicy;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::exposition::{self, Format, Page};
-use nacre_node::telemetry::health::{self, Probe, ResponseFormat, State};
+use nacre_node::telemetry::health::{self, HealthProbe, ReadinessState, ResponseFormat};
 use nacre_node::telemetry::process::{self, ProcessStats};
 use nacre_transport::http1::{StatusCode, reply};
 
-pub(super) fn health_reply(info: &NodeInfo, probe: Probe, format: ResponseFormat) -> Reply {
-    health::respond(probe, format, info.readiness.get())
+pub(super) fn health_reply(info: &NodeInfo, probe: HealthProbe, format: ResponseFormat) -> Reply {
+    health::respond(probe, format, info.readiness.state())
 }
 
 /// Spring Boot Actuator's discovery page. Links omit scheme and host, which a proxy may change.
@@ -37,7 +37,7 @@ pub(super) fn metrics_reply(info: &NodeInfo, input: &Input<'_>) -> Reply {
     let format = Format::from_accept(input.accept);
     let is_full = input.path.contains("/actuator/");
     let page = if is_full { Page::Full } else { Page::Conformant };
-    let text = exposition::write(&info.metrics, format, page);
+    let text = exposition::render_metrics(&info.metrics, format, page);
     reply::with_type(StatusCode::OK, format.content_type(), text)
 }
 
@@ -92,10 +92,10 @@ pub(super) fn naming_health_reply(info: &NodeInfo) -> Reply {
 /// Reports the naming status, and the metrics too if `onlyStatus` is false.
 pub(super) async fn get_naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
     let info = &api.info;
-    let status = match info.readiness.get() {
-        State::Up => "UP",
-        State::Starting => "STARTING",
-        State::Stopping | State::Impaired => "DOWN",
+    let status = match info.readiness.state() {
+        ReadinessState::Up => "UP",
+        ReadinessState::Starting => "STARTING",
+        ReadinessState::Stopping | ReadinessState::Impaired => "DOWN",
     };
     let status = api.tables.switches().load().overridden_status.unwrap_or(status);
     let mut metrics = serde_json::json!({ "status": status });

@@ -4,7 +4,7 @@ use super::console_api::ProblemCache;
 use super::{consul, ops};
 use nacre_auth::bootstrap_token::BootstrapToken;
 use nacre_node::cluster::transfer::TransferSlot;
-use nacre_node::hooks::Plugins;
+use nacre_node::hooks::PluginSettings;
 use nacre_node::rate_limit::RateLimits;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
@@ -53,7 +53,7 @@ pub struct NodeInfo {
     pub problems: ProblemCache,
     pub push_baseline: ops::PushBaseline,
     pub config: ConfigSettings,
-    pub plugins: Arc<Plugins>,
+    pub plugins: Arc<PluginSettings>,
     /// The rate and connection limit rules.
     pub limits: Arc<RateLimits>,
     /// Set once the replicated log is open.

@@ -8,7 +8,7 @@ use super::route::{Access, CompatibilityLabel, Route, Verb};
 use super::{Api, CONTENT_BYTES_MAX, ConsulHandler, FORM_BYTES_MAX, NodeInfo, Outcome};
 use super::{CallError, Reply};
 use nacre_node::rate_limit::Point;
-use nacre_node::telemetry::histogram::HttpRequest;
+use nacre_node::telemetry::histogram::HttpRequestKind;
 use nacre_shards::config::function_mode::Module;
 use serde_json::Value;
 use std::fmt;
@@ -144,7 +144,7 @@ pub struct Operation {
     /// The rate limit point of the operation (`wire/plugins.md` 7.4).
     pub point: Option<Point>,
     /// The latency histogram. Only client operations have one: each takes megabytes per core.
-    pub histogram: Option<HttpRequest>,
+    pub histogram: Option<HttpRequestKind>,
     pub body_bytes_max: usize,
     pub has_content: bool,
     /// Whether another thread parses the parameters, which may then have any number of elements.
@@ -221,7 +221,7 @@ impl Operation {
         effect(effect: Effect) { effect: Some(effect) }
         enabled_if(test: fn(&NodeInfo) -> bool) { is_enabled: test }
         point(point: Point) { point: Some(point) }
-        histogram(histogram: HttpRequest) { histogram: Some(histogram) }
+        histogram(histogram: HttpRequestKind) { histogram: Some(histogram) }
         body_limit(bytes: usize) { body_bytes_max: bytes }
         content() { body_bytes_max: CONTENT_BYTES_MAX, has_content: true }
         parses_off_core() { parses_off_core: true }
@@ -354,7 +354,7 @@ pub(super) mod prelude {
     pub use crate::http_api::route::Verb::{Any, Delete, Get, Patch, Post, Put};
     use crate::http_api::route::{Access, Action, Scope};
     pub use nacre_node::rate_limit::Point;
-    pub use nacre_node::telemetry::histogram::HttpRequest;
+    pub use nacre_node::telemetry::histogram::HttpRequestKind;
 
     /// Marks a route that is open in Nacos; `permissions::required_auth` still protects it.
     pub const NO_PERMISSION: Access = None;

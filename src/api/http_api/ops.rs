@@ -156,7 +156,7 @@ fn set_log_level(input: &Input<'_>) -> Outcome {
         param.ok_or_else(|| super::input::missing_param(name, input.version))
     };
     let (name, level) = (param("logName", body.log_name)?, param("logLevel", body.log_level)?);
-    audit::describe("log.set_level", format!("log/{name}"), format!("level={level}"));
+    audit::describe_change("log.set_level", format!("log/{name}"), format!("level={level}"));
     audit::record_in_advance();
     log::set_level(name.trim(), level.trim())
         .map_err(|error| CallError::invalid(error.to_string()))?;
@@ -220,7 +220,7 @@ async fn run_raft_command(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V3 => response::ok_envelope(b"null"),
         Version::V1 | Version::V2 => response::rest_result(b"null"),
     };
-    audit::describe("raft.command", format!("member/{value}"), format!("command={command}"));
+    audit::describe_change("raft.command", format!("member/{value}"), format!("command={command}"));
     let is_clustered = api.info.members.health().is_some();
     match command {
         "transferLeader" if is_clustered => Ok(transfer_leader(api, input, value)

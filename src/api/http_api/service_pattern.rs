@@ -48,7 +48,7 @@ impl ServicePattern {
             let page = services.iter().skip(skipped).take(size).cloned().collect();
             (!deadline.has_passed()).then_some((services.len(), page))
         };
-        Ok(jobs::run_until("search", filter).await?)
+        Ok(jobs::run_with_deadline("search", filter).await?)
     }
 }
 

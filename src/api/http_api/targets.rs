@@ -9,7 +9,7 @@ use super::{Api, CallError, Outcome, identity, unexpected_result};
 use bytes::{Buf, Bytes};
 use futures_lite::{StreamExt, stream};
 use futures_util::FutureExt;
-use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::health::ReadinessState;
 use nacre_proto::json;
 use nacre_runtime::executor::yield_if_slice_ended;
 use nacre_shards::auth::resource::for_service;
@@ -45,7 +45,7 @@ pub enum TargetScope {
 
 pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Outcome {
     // An empty list before the log is replayed would remove all of Prometheus' targets.
-    if api.info.readiness.get() != State::Up {
+    if api.info.readiness.state() != ReadinessState::Up {
         return Err(CallError::busy("server is STARTING now, please try again later!"));
     }
     let _searching = api.searches.acquire()?;

@@ -49,5 +49,5 @@ pub(super) fn describe_member_change(change: &MemberChange) {
         MemberChange::TransferLeader { address } => ("member.transfer_leader", address, None),
     };
     let detail = replaces.map(|other| format!("replaces={other}")).unwrap_or_default();
-    audit::describe(operation, format!("member/{address}"), detail);
+    audit::describe_change(operation, format!("member/{address}"), detail);
 }

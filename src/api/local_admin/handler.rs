@@ -7,7 +7,7 @@ use nacre_auth::known_passwords::KnownPasswords;
 use nacre_node::cluster::links::peer_address;
 use nacre_node::reactor::core_query::CoreQuery;
 use nacre_node::reactor::locks::LockService;
-use nacre_node::reactor::node::Node;
+use nacre_node::reactor::node::NodeState;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::health::Readiness;
@@ -45,7 +45,7 @@ pub struct AdminContext {
     pub members: Members,
     pub metrics: Arc<Metrics>,
     pub core_metrics: metrics::CoreMetricsHandle,
-    pub node: Arc<Node>,
+    pub node: Arc<NodeState>,
     pub shard_client: ShardClient,
     pub replica: Rc<ReplicaHandle>,
     pub locks: Rc<LockService>,
@@ -93,7 +93,7 @@ impl AdminHandler {
             Request::User(change) => {
                 self.group()?;
                 let replica = &self.context.replica;
-                let put = async |command| replica.put(command).await;
+                let put = async |command| replica.execute(command).await;
                 users::apply_change(&replica.tables, put, &change).await
             }
             Request::Member(change) => {
@@ -142,7 +142,7 @@ impl AdminHandler {
 }
 
 async fn unblock_locks(context: &AdminContext) -> CommandResult {
-    nacre_node::audit::describe("locks.unblock", "lock/*".to_owned(), String::new());
+    nacre_node::audit::describe_change("locks.unblock", "lock/*".to_owned(), String::new());
     let unblocked = context.locks.unblock().await;
     let was_blocked = unblocked
         .map_err(|error| CommandError::rejected(format!("failed to unblock locks: {error}")))?;

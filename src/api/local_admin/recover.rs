@@ -33,7 +33,7 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
     let kms = envelope.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
     // The backup gets a new data key. The store keeps its key, because other files also use it.
     let backup_key_store = kms.as_ref().map(Kms::create_key).transpose().map_err(failed)?;
-    let key_store = kms.as_ref().zip(envelope).map(|(kms, envelope)| kms.open_key(envelope));
+    let key_store = kms.as_ref().zip(envelope).map(|(kms, envelope)| kms.unwrap_key(envelope));
     let key_store = key_store.transpose().map_err(failed)?;
     let backup = data.join(format!("recovery-{now_ms}.backup"));
     let mut writer = BackupWriter::new(&backup, backup_key_store)?;

@@ -81,7 +81,7 @@ pub type BackupKey = Option<Arc<DataKey>>;
 fn decrypt_backup_key(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<BackupKey> {
     let Some(envelope) = &manifest.key else { return Ok(None) };
     let kms = kms.cloned().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
-    Ok(Some(kms.open_key(envelope.clone())?.key))
+    Ok(Some(kms.unwrap_key(envelope.clone())?.key))
 }
 
 #[derive(Debug)]

@@ -10,7 +10,7 @@ pub use metrics::BackupMetrics;
 
 use error::BackupError;
 use job::BackupJob;
-use nacre_node::telemetry::health::{Readiness, State};
+use nacre_node::telemetry::health::{Readiness, ReadinessState};
 use nacre_node::telemetry::members::Members;
 use std::io;
 use std::path::PathBuf;
@@ -65,7 +65,7 @@ impl BackupSchedule {
             let job = BackupJob { schedule: self, is_resuming };
             let overdue = || self.report_outcome(Some(&BackupError::Overdue(DURATION_MAX)));
             let result = run_with_watchdog(DURATION_MAX, || job.run(), overdue);
-            if self.readiness.get() == State::Stopping {
+            if self.readiness.state() == ReadinessState::Stopping {
                 return;
             }
             let result = result.map_err(BackupError::Thread).flatten();
@@ -93,10 +93,10 @@ impl BackupSchedule {
     /// backups never displace current ones.
     fn wait_until_started(&self) -> bool {
         loop {
-            match self.readiness.get() {
-                State::Stopping => return false,
-                State::Up | State::Impaired => return true,
-                State::Starting => thread::sleep(READINESS_POLL),
+            match self.readiness.state() {
+                ReadinessState::Stopping => return false,
+                ReadinessState::Up | ReadinessState::Impaired => return true,
+                ReadinessState::Starting => thread::sleep(READINESS_POLL),
             }
         }
     }

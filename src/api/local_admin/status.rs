@@ -41,11 +41,11 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
     let sum = |pick: fn(&ShardMetrics) -> usize| responsive().map(pick).sum::<usize>();
     let process = ProcessStats::read();
     let group = context.replica.group().map(|group| group.status());
-    let state = match context.readiness.get() {
-        health::State::Starting => "starting",
-        health::State::Up => "up",
-        health::State::Stopping => "stopping",
-        health::State::Impaired => "not ready",
+    let state = match context.readiness.state() {
+        health::ReadinessState::Starting => "starting",
+        health::ReadinessState::Up => "up",
+        health::ReadinessState::Stopping => "stopping",
+        health::ReadinessState::Impaired => "not ready",
     };
     let store = group.as_ref().map(store_json);
     let limits = limits_json(handler, &cores, &process, group.as_ref());

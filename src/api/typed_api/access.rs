@@ -5,7 +5,7 @@ use nacre_auth::Scope;
 use nacre_auth::credentials::Credentials;
 use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
-use nacre_node::reactor::task_calls::Metadata;
+use nacre_node::reactor::task_calls::CallMetadata;
 use nacre_runtime::executor::sleep;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
@@ -21,7 +21,7 @@ const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 pub struct Caller<'a> {
     pub api: &'a TypedApi,
-    pub metadata: &'a Metadata,
+    pub metadata: &'a CallMetadata,
     pub peer: IpAddr,
     /// `None` for calls that do not wait, and while authentication is off.
     pub grant: Option<&'a Grant>,

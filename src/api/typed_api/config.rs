@@ -164,7 +164,11 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     }
     let (namespace, author) = required("writes", first)?;
     let operation = if validate_only { "config.batch.check" } else { "config.batch" };
-    audit::describe(operation, format!("namespace/{namespace}"), format!("items={}", items.len()));
+    audit::describe_change(
+        operation,
+        format!("namespace/{namespace}"),
+        format!("items={}", items.len()),
+    );
     let tenant = Tenant::new(&author.user, &namespace);
     let mut batch = BatchRequest {
         namespace,
@@ -225,7 +229,7 @@ pub async fn get(
     caller.authorize(Action::Read, &for_config(&key)).await?;
     caller.wait_for_read_barrier().await?;
     let bytes = |lookup: &RpcResult<ReadResult>| lookup.as_ref().ok().map(content_bytes);
-    let lookup = client.ready_with(|| caller.find_config(&key), bytes).await?;
+    let lookup = client.when_ready(|| caller.find_config(&key), bytes).await?;
     let absent = || RpcError::new(Status::NotFound, "there is no such configuration");
     let variant = lookup.variant().ok_or_else(absent)?;
     let response = GetConfigResponse {

@@ -265,7 +265,7 @@ pub async fn query(
         caller.authorize_service(Action::Read, name).await?;
     }
     // Apply backpressure. The response size is still unknown, so wait only for a stalled client.
-    client.ready_with(|| (), |()| None).await;
+    client.when_ready(|| (), |()| None).await;
     encoder.encode(caller.api, caller.api.call_shard(call).await?)
 }
 

@@ -6,7 +6,7 @@ use nacre_auth::authenticator::Authenticator;
 use nacre_auth::credentials::Credentials;
 use nacre_auth::ext_authz::{NamespaceAccess, Protocol};
 use nacre_auth::token::Claims;
-use nacre_node::reactor::task_calls::Metadata;
+use nacre_node::reactor::task_calls::CallMetadata;
 use nacre_shards::auth::{Action, Resource, Subject, private};
 use nacre_shards::key::ServiceKey;
 use std::net::IpAddr;
@@ -14,7 +14,7 @@ use std::rc::Rc;
 
 pub struct StreamAccess {
     authenticator: Authenticator,
-    metadata: Metadata,
+    metadata: CallMetadata,
     peer: IpAddr,
     /// `None` for an anonymous reader, and if client authentication is off.
     user: Option<Subject>,
@@ -30,7 +30,7 @@ impl StreamAccess {
     /// Authenticates the client of a stream, if authentication is required.
     pub async fn new(
         authenticator: &Authenticator,
-        metadata: Metadata,
+        metadata: CallMetadata,
         peer: IpAddr,
     ) -> Result<Self, RpcError> {
         Self::open(authenticator, metadata, peer, None).await
@@ -42,12 +42,12 @@ impl StreamAccess {
         peer: IpAddr,
         namespaces: Rc<[String]>,
     ) -> Result<Self, RpcError> {
-        Self::open(authenticator, Metadata::new(), peer, Some(namespaces)).await
+        Self::open(authenticator, CallMetadata::new(), peer, Some(namespaces)).await
     }
 
     async fn open(
         authenticator: &Authenticator,
-        metadata: Metadata,
+        metadata: CallMetadata,
         peer: IpAddr,
         namespaces: Option<Rc<[String]>>,
     ) -> Result<Self, RpcError> {

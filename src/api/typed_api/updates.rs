@@ -35,7 +35,7 @@ pub async fn send_latest<S, T>(
             Ok(Some((_, bytes))) => Some(*bytes),
             _ => None,
         };
-        let Some((state, _)) = client.ready_with(&mut read, bytes).await? else { return Ok(None) };
+        let Some((state, _)) = client.when_ready(&mut read, bytes).await? else { return Ok(None) };
         let error = match encode(state) {
             Ok((message, sent)) if message.fits_in_memory() => break (message, sent),
             Ok(_) => RpcError::from(CallError::busy(heap::RESPONSE_REJECTED)),

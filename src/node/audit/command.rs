@@ -19,13 +19,13 @@ use nacre_shards::naming::switches::BASELINES_ENTRY;
 const INSTANCES_MAX: usize = 16;
 
 #[derive(Debug, Default)]
-pub struct Change {
+pub struct AuditedChange {
     pub operation: &'static str,
     pub object: String,
     pub detail: String,
 }
 
-impl Change {
+impl AuditedChange {
     pub fn from_transition(change: &change::Change, event: &ChangeEvent) -> Self {
         let (kind, reason, digest) =
             (event.kind.name(), event.reason.name(), hex::encode(change.digest));

@@ -15,7 +15,8 @@ const PER_NODE_MAX: u32 = 2_000;
 /// Number of hash buckets. Addresses in the same bucket share a limit.
 const BUCKETS: usize = 1_024;
 
-static LIMITER: LazyLock<Arc<Limiter>> = LazyLock::new(|| Arc::new(Limiter::new()));
+static LIMITER: LazyLock<Arc<AuditRateLimiter>> =
+    LazyLock::new(|| Arc::new(AuditRateLimiter::new()));
 
 pub fn admit(address: &str) -> bool {
     let window = (executor::now() - LIMITER.started).as_secs() / WINDOW_SECONDS;
@@ -35,7 +36,7 @@ pub fn metrics() -> Arc<dyn MetricSource> {
 struct WindowCounter(AtomicU64);
 
 impl WindowCounter {
-    fn increment_below(&self, max: u32, window: u32) -> bool {
+    fn try_increment(&self, max: u32, window: u32) -> bool {
         let next = |packed: u64| {
             let count = if (packed >> 32) as u32 == window { packed as u32 } else { 0 };
             (count < max).then(|| u64::from(window) << 32 | u64::from(count + 1))
@@ -45,7 +46,7 @@ impl WindowCounter {
 }
 
 #[derive(Debug)]
-struct Limiter {
+struct AuditRateLimiter {
     started: Instant,
     hasher: ahash::RandomState,
     addresses: Vec<WindowCounter>,
@@ -55,7 +56,7 @@ struct Limiter {
     suppressed: SharedCounter,
 }
 
-impl Limiter {
+impl AuditRateLimiter {
     fn new() -> Self {
         let help = "Audit records, by outcome; only those of failed requests are suppressed";
         let counter =
@@ -73,13 +74,13 @@ impl Limiter {
 
     fn admit(&self, address: &str, window: u32) -> bool {
         let bucket = &self.addresses[self.hasher.hash_one(address) as usize % BUCKETS];
-        if bucket.increment_below(PER_ADDRESS_MAX, window)
-            && self.node.increment_below(PER_NODE_MAX, window)
+        if bucket.try_increment(PER_ADDRESS_MAX, window)
+            && self.node.try_increment(PER_NODE_MAX, window)
         {
             return true;
         }
         self.suppressed.inc();
-        if self.warnings.increment_below(1, window) {
+        if self.warnings.try_increment(1, window) {
             tracing::warn!(
                 target: "nacre::audit",
                 from = %address,
@@ -91,7 +92,7 @@ impl Limiter {
     }
 }
 
-impl MetricSource for Limiter {
+impl MetricSource for AuditRateLimiter {
     fn counters(&self) -> Vec<&SharedCounter> {
         vec![&self.written, &self.suppressed]
     }
@@ -103,7 +104,7 @@ mod tests {
 
     #[test]
     fn records_are_limited_per_address_and_per_node() {
-        let limiter = Limiter::new();
+        let limiter = AuditRateLimiter::new();
         let flood = |window| (0..5_000).filter(|_| limiter.admit("flood", window)).count();
         assert_eq!(flood(0), PER_ADDRESS_MAX as usize);
         let others = (0..5_000).filter(|n| limiter.admit(&format!("address {n}"), 0)).count();

@@ -14,7 +14,7 @@ const TOLERATED_PERCENT: u64 = 10;
 const TOLERATED_CLIENTS: u64 = 10;
 
 /// Returns how many clients to redirect and to which node, `seconds` after the previous round.
-pub fn surplus(local: u64, others: &[(String, u64)], seconds: u64) -> Option<(u64, &str)> {
+pub fn plan_redirects(local: u64, others: &[(String, u64)], seconds: u64) -> Option<(u64, &str)> {
     let (emptiest, _) = others.iter().min_by_key(|(_, clients)| clients)?;
     let total = local + others.iter().map(|(_, clients)| clients).sum::<u64>();
     let average = total / (others.len() as u64 + 1);
@@ -34,20 +34,20 @@ const PAUSE_ROUNDS_MAX: u32 = 64;
 /// Paces the optional redirects of a node without a quorum or with incomplete lists. Clients that
 /// find no other node come back, so the pause doubles whenever their number has not fallen.
 #[derive(Debug)]
-pub struct Backoff {
+pub struct RedirectBackoff {
     pause_rounds: u32,
     waited_rounds: u32,
     /// The number of clients at the last redirect.
     clients: Option<u64>,
 }
 
-impl Default for Backoff {
+impl Default for RedirectBackoff {
     fn default() -> Self {
         Self { pause_rounds: FIRST_PAUSE_ROUNDS, waited_rounds: 0, clients: None }
     }
 }
 
-impl Backoff {
+impl RedirectBackoff {
     pub fn is_due(&mut self, clients: u64) -> bool {
         self.waited_rounds = self.waited_rounds.saturating_add(1);
         if self.clients.is_some_and(|before| clients < before) {
@@ -70,7 +70,7 @@ mod tests {
     #[test]
     fn optional_redirects_back_off_unless_clients_leave() {
         let rounds = |clients: fn(u64) -> u64| {
-            let mut backoff = Backoff::default();
+            let mut backoff = RedirectBackoff::default();
             (1..=200).filter(|round| backoff.is_due(clients(*round))).collect::<Vec<_>>()
         };
         assert_eq!(rounds(|_| 50), [4, 12, 28, 60, 124, 188]);
@@ -92,9 +92,9 @@ mod tests {
             (0, [500, 0], None),
         ] {
             let others = [("a".to_owned(), others[0]), ("b".to_owned(), others[1])];
-            assert_eq!(surplus(own, &others, 1), expected, "{own} beside {others:?}");
+            assert_eq!(plan_redirects(own, &others, 1), expected, "{own} beside {others:?}");
         }
-        assert_eq!(surplus(100, &[], 1), None);
+        assert_eq!(plan_redirects(100, &[], 1), None);
     }
 
     #[test]
@@ -107,7 +107,7 @@ mod tests {
                     .filter(|other| *other != node)
                     .map(|other| (other.to_string(), nodes[other]))
                     .collect();
-                if let Some((count, to)) = surplus(nodes[node], &others, 1) {
+                if let Some((count, to)) = plan_redirects(nodes[node], &others, 1) {
                     let to: usize = to.parse().unwrap();
                     (nodes[node], nodes[to]) = (nodes[node] - count, nodes[to] + count);
                     moved += count;

@@ -30,7 +30,7 @@ impl Policy {
 }
 
 /// A node without data, and the inputs of its bootstrap decision.
-pub struct Candidate<'a> {
+pub struct BootstrapCandidate<'a> {
     pub address: &'a str,
     /// The member list, including this node.
     pub listed: &'a [String],
@@ -93,7 +93,7 @@ impl fmt::Display for WaitReason {
     }
 }
 
-impl<'a> Candidate<'a> {
+impl<'a> BootstrapCandidate<'a> {
     /// Whether a listed node belongs to a cluster. This node must then never bootstrap.
     pub fn has_found_cluster(&self) -> bool {
         self.hellos.iter().any(|hello| hello.identity.is_some() || hello.view.is_loading)
@@ -170,32 +170,33 @@ pub fn list_checksum(listed: &[String]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::hello::tests::member;
+    use crate::cluster::hello::tests::member_hello;
 
     fn listed() -> Vec<String> {
         ["a", "b", "c"].map(str::to_owned).to_vec()
     }
 
-    fn empty_node(address: &str, nominee: &str) -> Hello {
-        let mut hello = Hello { identity: None, ..member(address, 0, 0) };
+    fn empty_node_hello(address: &str, nominee: &str) -> Hello {
+        let mut hello = Hello { identity: None, ..member_hello(address, 0, 0) };
         (hello.list_checksum, hello.view.nominee) =
             (list_checksum(&listed()), Some(nominee.to_owned()));
         hello
     }
 
-    fn with_leader(address: &str, cluster: u128, voters: u16) -> Hello {
-        let mut hello = member(address, 1, cluster);
+    fn hello_with_leader(address: &str, cluster: u128, voters: u16) -> Hello {
+        let mut hello = member_hello(address, 1, cluster);
         (hello.view.leader, hello.view.voters) = (Some(address.to_owned()), voters);
         hello
     }
 
     fn decide(address: &str, policy: Policy, is_joining: bool, hellos: &[&Hello]) -> Decision {
-        Candidate { address, listed: &listed(), policy, is_joining, hellos }.decide()
+        BootstrapCandidate { address, listed: &listed(), policy, is_joining, hellos }.decide()
     }
 
     #[test]
     fn only_the_node_that_enough_others_nominate_bootstraps() {
-        let (a, b, c) = (empty_node("a", "a"), empty_node("b", "a"), empty_node("c", "a"));
+        let (a, b, c) =
+            (empty_node_hello("a", "a"), empty_node_hello("b", "a"), empty_node_hello("c", "a"));
         let bootstrap = |is_unanimous| Decision::Bootstrap { is_unanimous };
         let wait_for = |address: &str| Decision::Wait(WaitReason::Nominated(address.to_owned()));
         assert_eq!(decide("a", Policy::All, false, &[&b, &c]), bootstrap(true));
@@ -204,22 +205,23 @@ mod tests {
         let too_few = Decision::Wait(WaitReason::TooFewNodes(vec!["c".to_owned()]));
         assert_eq!(decide("a", Policy::All, false, &[&b]), too_few);
         // b and c have not seen a yet, and b may be bootstrapping.
-        let (b, c) = (empty_node("b", "b"), empty_node("c", "b"));
+        let (b, c) = (empty_node_hello("b", "b"), empty_node_hello("c", "b"));
         assert_eq!(decide("a", Policy::Majority, false, &[&b, &c]), wait_for("a"));
-        let other_list = Hello { list_checksum: 1, ..empty_node("b", "a") };
+        let other_list = Hello { list_checksum: 1, ..empty_node_hello("b", "a") };
         let decision = decide("a", Policy::Majority, false, &[&other_list]);
         assert!(matches!(decision, Decision::Wait(WaitReason::TooFewNodes(_))));
     }
 
     #[test]
     fn a_node_that_has_found_a_cluster_never_bootstraps() {
-        let (b, c, survivor) = (empty_node("b", "a"), empty_node("c", "a"), member("c", 3, 7));
+        let (b, c, survivor) =
+            (empty_node_hello("b", "a"), empty_node_hello("c", "a"), member_hello("c", 3, 7));
         let wait = Decision::Wait;
         assert_eq!(
             decide("a", Policy::Majority, false, &[&b, &survivor]),
             wait(WaitReason::NoLeader)
         );
-        let mut loading = Hello { identity: None, ..member("c", 0, 0) };
+        let mut loading = Hello { identity: None, ..member_hello("c", 0, 0) };
         loading.view.is_loading = true;
         assert_eq!(
             decide("a", Policy::Majority, false, &[&b, &loading]),
@@ -231,11 +233,11 @@ mod tests {
 
     #[test]
     fn a_formed_cluster_is_preferred_and_ambiguity_is_reported() {
-        let (restored, formed) = (with_leader("b", 7, 1), with_leader("c", 8, 3));
+        let (restored, formed) = (hello_with_leader("b", 7, 1), hello_with_leader("c", 8, 3));
         let join = |cluster| Decision::Join { cluster };
         assert_eq!(decide("a", Policy::Never, true, &[&restored]), join(7));
         assert_eq!(decide("a", Policy::All, false, &[&restored, &formed]), join(8));
-        let decision = decide("a", Policy::All, false, &[&restored, &with_leader("c", 9, 1)]);
+        let decision = decide("a", Policy::All, false, &[&restored, &hello_with_leader("c", 9, 1)]);
         assert_eq!(decision, Decision::Wait(WaitReason::SeveralClusters));
     }
 }

@@ -97,7 +97,7 @@ impl CoreLinks {
 
     async fn serve(self, core: usize, shard_client: ShardClient) {
         let (inbox, core) = (&self.inboxes[core], Core(core as u16));
-        let shard = Shard { core, shard_client, metrics: self.metrics.clone() };
+        let shard = LinkRunner { core, shard_client, metrics: self.metrics.clone() };
         loop {
             let next = poll_fn(|cx| {
                 inbox.waker.store(Some(Arc::new(cx.waker().clone())));
@@ -105,56 +105,56 @@ impl CoreLinks {
                 inbox.connections.pop().map_or(Poll::Pending, Poll::Ready)
             });
             let (stream, role) = next.await;
-            spawn(shard.clone().run(stream, role)).detach();
+            spawn(shard.clone().run_link(stream, role)).detach();
         }
     }
 }
 
 #[derive(Clone)]
-struct Shard {
+struct LinkRunner {
     core: Core,
     shard_client: ShardClient,
     metrics: Arc<Metrics>,
 }
 
-impl Shard {
-    async fn run(self, stream: DetachedStream, role: Role) {
+impl LinkRunner {
+    async fn run_link(self, stream: DetachedStream, role: Role) {
         let (direction, end) = match role {
             Role::Sender { link } => (Direction::Sent, LinkRequest::Close { link }),
             Role::Receiver { connection } => (Direction::Received, LinkRequest::End { connection }),
         };
         self.metrics.link_opened(self.core, direction);
         let outcome = match (stream.attach(), role) {
-            (Ok(io), Role::Sender { link }) => self.send(io, link).await,
-            (Ok(io), Role::Receiver { connection }) => self.receive(io, connection).await,
+            (Ok(io), Role::Sender { link }) => self.send_messages(io, link).await,
+            (Ok(io), Role::Receiver { connection }) => self.receive_messages(io, connection).await,
             (Err(error), _) => Err(error.into()),
         };
         self.metrics.link_closed(self.core, direction);
         if let Err(error) = outcome {
             self.metrics.link_failed(&error);
         }
-        self.request(end).await;
+        self.call_shard(end).await;
     }
 
-    async fn send(&self, io: TokioStream, link: u32) -> Result<(), LinkError> {
+    async fn send_messages(&self, io: TokioStream, link: u32) -> Result<(), LinkError> {
         let next = async |response| {
-            let message = self.request(LinkRequest::Next { link, response }).await?;
+            let message = self.call_shard(LinkRequest::Next { link, response }).await?;
             self.metrics.count_link_bytes(self.core, Direction::Sent, message.len());
             Some(message)
         };
         http2::send_all(io, next).await
     }
 
-    async fn receive(&self, io: TokioStream, connection: u64) -> Result<(), LinkError> {
+    async fn receive_messages(&self, io: TokioStream, connection: u64) -> Result<(), LinkError> {
         let apply = async |message: Bytes| {
             self.metrics.count_link_bytes(self.core, Direction::Received, message.len());
-            self.request(LinkRequest::Receive { connection, message }).await
+            self.call_shard(LinkRequest::Receive { connection, message }).await
         };
         http2::receive_all(io, apply).await
     }
 
     /// Passes a request to the shard. Returns bytes for the peer, or `None` if the link is closed.
-    async fn request(&self, request: LinkRequest) -> Option<Bytes> {
+    async fn call_shard(&self, request: LinkRequest) -> Option<Bytes> {
         match call_core(&self.shard_client, self.core, Request::Link(request)).await {
             Reply::Link(LinkReply::Send(bytes)) => Some(bytes),
             _ => None,

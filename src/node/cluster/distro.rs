@@ -2,7 +2,7 @@
 //! how to handle departed nodes; this module performs the I/O.
 
 use super::core_links::metrics::Direction;
-use super::core_links::setup::{self, Upgrade};
+use super::core_links::setup::{self, LinkUpgrade};
 use super::core_links::{self, CoreLinks, LinkError, Role};
 use super::hello::Hello;
 use super::limits::{CALL_TIMEOUT, DISTRO_TIMEOUT, LINK_SETUP_TIMEOUT, MEMBER_CHECK_INTERVAL};
@@ -33,7 +33,7 @@ pub struct Distro {
     core_links: CoreLinks,
     peers: RefCell<Peers>,
     /// Incoming core link requests that [`Peers`] has not admitted yet, by connection ID.
-    upgrades: RefCell<HashMap<u64, Upgrade>>,
+    upgrades: RefCell<HashMap<u64, LinkUpgrade>>,
     /// Reply channels for in-flight messages and calls from other nodes, by request number.
     pending_replies: RefCell<HashMap<u64, LocalOneshotSender<Bytes>>>,
     last_request: Cell<u64>,
@@ -69,7 +69,7 @@ impl Distro {
 
     pub fn start(self: &Rc<Self>, node_id: u64, stop: Stop) {
         self.peers.borrow_mut().start(node_id);
-        self.check_version();
+        self.enable_links_if_supported();
         self.run_actions();
         let distro = self.clone();
         spawn(async move {
@@ -81,7 +81,7 @@ impl Distro {
         let distro = self.clone();
         spawn(async move {
             loop {
-                distro.check_version();
+                distro.enable_links_if_supported();
                 distro.peers.borrow_mut().tick(distro.now_ms());
                 distro.run_actions();
                 sleep(MEMBER_CHECK_INTERVAL).await;
@@ -89,7 +89,7 @@ impl Distro {
         });
     }
 
-    fn check_version(&self) {
+    fn enable_links_if_supported(&self) {
         if self.links.cluster_version() >= link::MIN_VERSION {
             self.peers.borrow_mut().enable_core_links();
         }
@@ -101,7 +101,7 @@ impl Distro {
     }
 
     /// The state of replication from a member. `incarnation` is from its last response.
-    pub fn inbound(&self, node: u64, incarnation: Option<u64>) -> Inbound {
+    pub fn inbound_state(&self, node: u64, incarnation: Option<u64>) -> Inbound {
         self.peers.borrow().inbound(node, incarnation)
     }
 
@@ -129,7 +129,7 @@ impl Distro {
     }
 
     /// Per peer, the number of slots that differed at the last comparison; `None` if unreachable.
-    pub fn differences(&self) -> Vec<(String, Option<usize>)> {
+    pub fn mismatched_slots(&self) -> Vec<(String, Option<usize>)> {
         self.peers.borrow().mismatched_slots()
     }
 
@@ -144,7 +144,7 @@ impl Distro {
 
     /// Applies a peer's message and returns the slots that differ. `connection` IDs only increase.
     pub async fn receive(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
-        let Some(run) = from.run() else { return Bytes::new() };
+        let Some(run) = from.run_id() else { return Bytes::new() };
         self.core_links.metrics.count_control_bytes(Direction::Received, message.len());
         let caller = MessageSource { run, address: from.address.clone(), connection };
         let (number, reply) = self.register_request();
@@ -155,8 +155,13 @@ impl Distro {
 
     /// Handles a peer's request for a core link, even if this node has not yet applied the cluster
     /// version that enables core links.
-    pub fn upgrade(self: &Rc<Self>, from: &Hello, connection: u64, upgrade: Upgrade) {
-        let Some((run, slots)) = from.run().zip(upgrade.slots()) else {
+    pub fn handle_link_request(
+        self: &Rc<Self>,
+        from: &Hello,
+        connection: u64,
+        upgrade: LinkUpgrade,
+    ) {
+        let Some((run, slots)) = from.run_id().zip(upgrade.slots()) else {
             let error = LinkError::Protocol("invalid request for a core link");
             return self.core_links.metrics.link_failed(&error);
         };
@@ -174,7 +179,7 @@ impl Distro {
     }
 
     pub fn on_disconnect(self: &Rc<Self>, from: &Hello, connection: u64) {
-        let Some(run) = from.run() else { return };
+        let Some(run) = from.run_id() else { return };
         self.peers.borrow_mut().on_disconnect(run, connection);
         self.run_actions();
     }
@@ -204,16 +209,16 @@ impl Distro {
                     spawn(async move { distro.send_hello(feed, &to).await });
                 }
                 PeerAction::Send { feed, to, message } => {
-                    spawn(async move { distro.send(feed, &to, &message).await });
+                    spawn(async move { distro.send_message(feed, &to, &message).await });
                 }
                 PeerAction::Call { to, core, call } => {
                     spawn(async move { distro.forward_call(&to, core, &call).await });
                 }
                 PeerAction::Connect { link, to, run, core, slots } => {
-                    spawn(async move { distro.connect(link, (&to, run), core, slots).await });
+                    spawn(async move { distro.connect_link(link, (&to, run), core, slots).await });
                 }
                 PeerAction::Admit { connection, core } => {
-                    spawn(async move { distro.admit(connection, core).await });
+                    spawn(async move { distro.admit_link(connection, core).await });
                 }
                 PeerAction::Overflowed { to } => self.report_overflow(&to),
                 PeerAction::Respond { number, response } => {
@@ -279,7 +284,7 @@ impl Distro {
         self.run_actions();
     }
 
-    async fn connect(
+    async fn connect_link(
         self: &Rc<Self>,
         link: u32,
         (to, run): (&str, RunId),
@@ -294,7 +299,7 @@ impl Distro {
         self.run_actions();
     }
 
-    async fn admit(&self, connection: u64, core: Option<Core>) {
+    async fn admit_link(&self, connection: u64, core: Option<Core>) {
         let upgrade = self.upgrades.borrow_mut().remove(&connection);
         let Some((upgrade, core)) = upgrade.zip(core) else { return };
         if !self.send_to_core(core, upgrade.accept().await, Role::Receiver { connection }) {
@@ -320,7 +325,7 @@ impl Distro {
         let hello = response.ok().and_then(|bytes| Hello::decode(bytes).ok());
         let identity = hello.and_then(|(hello, _)| {
             Some(PeerIdentity {
-                run: hello.run()?,
+                run: hello.run_id()?,
                 is_settled: hello.is_settled,
                 serves: hello.is_serving,
             })
@@ -329,11 +334,11 @@ impl Distro {
         self.run_actions();
     }
 
-    async fn send(self: &Rc<Self>, feed: u32, to: &str, message: &Bytes) {
+    async fn send_message(self: &Rc<Self>, feed: u32, to: &str, message: &Bytes) {
         let (channel, service) = (PeerChannel::Changes, Service::Distro);
         self.core_links.metrics.count_control_bytes(Direction::Sent, message.len());
         let response = self.links.request(to, channel, service, message, DISTRO_TIMEOUT).await;
-        let hello = self.links.hello(to, channel);
+        let hello = self.links.last_hello(to, channel);
         let response = response.ok().zip(hello.map(|hello| hello.incarnation));
         self.peers.borrow_mut().on_sent(self.now_ms(), feed, response);
         self.run_actions();

@@ -97,7 +97,7 @@ impl LocalNode {
         }
     }
 
-    pub fn is_foreign(&self, other: &Hello) -> bool {
+    pub fn is_other_cluster(&self, other: &Hello) -> bool {
         self.identity
             .get()
             .zip(other.identity)
@@ -153,7 +153,7 @@ pub enum HelloError {
 
 impl Hello {
     /// Returns the node's ID and incarnation, or `None` while it belongs to no cluster.
-    pub fn run(&self) -> Option<RunId> {
+    pub fn run_id(&self) -> Option<RunId> {
         Some(RunId { node: self.identity?.node, incarnation: self.incarnation })
     }
 
@@ -194,7 +194,7 @@ impl Hello {
         bytes.put_u8(u8::from(self.is_settled));
         bytes.put_u64_le(self.clients);
         bytes.put_u8(u8::from(self.is_serving));
-        self.view.put(&mut bytes);
+        self.view.encode(&mut bytes);
         bytes.into()
     }
 
@@ -233,8 +233,11 @@ impl Hello {
         };
         // Hellos from releases without `is_serving` end here.
         let serves = bytes.try_get_u8().is_ok_and(|serves| serves != 0);
-        let view =
-            if bytes.is_empty() { ClusterView::default() } else { ClusterView::take(&mut bytes)? };
+        let view = if bytes.is_empty() {
+            ClusterView::default()
+        } else {
+            ClusterView::decode(&mut bytes)?
+        };
         Ok((
             Self {
                 version,
@@ -253,7 +256,7 @@ impl Hello {
 }
 
 impl ClusterView {
-    fn put(&self, out: &mut Vec<u8>) {
+    fn encode(&self, out: &mut Vec<u8>) {
         put_text(out, self.leader.as_deref().unwrap_or_default());
         out.put_u8(u8::from(self.is_quorum_lost));
         out.put_u8(u8::from(self.is_ready));
@@ -275,7 +278,7 @@ impl ClusterView {
         }
     }
 
-    fn take(bytes: &mut Bytes) -> Result<Self, HelloError> {
+    fn decode(bytes: &mut Bytes) -> Result<Self, HelloError> {
         let truncated = |_| HelloError::Truncated;
         let optional = |text: String| Some(text).filter(|text| !text.is_empty());
         Ok(Self {
@@ -292,14 +295,14 @@ impl ClusterView {
             // A node that sends no mode serves both modules.
             function_mode: bytes.try_get_u8().map(FunctionMode::from_bits).unwrap_or_default(),
             report: (!bytes.is_empty())
-                .then(|| take_report(bytes))
+                .then(|| decode_report(bytes))
                 .transpose()
                 .map_err(truncated)?,
         })
     }
 }
 
-fn take_report(bytes: &mut Bytes) -> Result<AssessmentReport, TryGetError> {
+fn decode_report(bytes: &mut Bytes) -> Result<AssessmentReport, TryGetError> {
     use ListState::{Complete, Incomplete, Isolated, Stale, Unknown};
     let states = [Unknown, Complete, Incomplete, Isolated, Stale];
     let lists = states.get(usize::from(bytes.try_get_u8()?)).copied().unwrap_or_default();
@@ -328,7 +331,7 @@ fn take_text(bytes: &mut Bytes) -> Result<String, HelloError> {
 pub(super) mod tests {
     use super::*;
 
-    pub fn member(address: &str, node: u64, cluster: u128) -> Hello {
+    pub fn member_hello(address: &str, node: u64, cluster: u128) -> Hello {
         Hello {
             version: VERSION,
             address: address.to_owned(),
@@ -359,8 +362,8 @@ pub(super) mod tests {
             report: None,
         };
         let mut encoded_view = Vec::new();
-        view.put(&mut encoded_view);
-        let hello = Hello { view, ..member("10.0.0.1:8848", 1, 2) };
+        view.encode(&mut encoded_view);
+        let hello = Hello { view, ..member_hello("10.0.0.1:8848", 1, 2) };
         let bytes = hello.encode(PeerChannel::Bulk);
         assert_eq!(Hello::decode(bytes.clone()), Ok((hello, PeerChannel::Bulk)));
         let released = bytes.len() - encoded_view.len();
@@ -381,7 +384,7 @@ pub(super) mod tests {
 
     /// Fixtures of the wire format; see the README of this directory.
     #[test]
-    fn the_hellos_of_both_versions_are_decoded() {
+    fn version_1_and_version_2_hellos_are_decoded() {
         let head = |version: u8| {
             let ids = [7, 8, 1, 2, 0].map(u64::to_le_bytes).concat();
             [&b"1rcn"[..], &[version, 0, 0], b"\x03\0a:1", &ids].concat()
@@ -389,7 +392,7 @@ pub(super) mod tests {
         let status = b"\x01\x0a\0\0\0\0\0\0\0\x01";
         let founders = b"\x01\0\x03\0b:2\x09\0\0\0\0\0\0\0";
         let (hello, _) = Hello::decode([&head(1)[..], founders, status].concat().into()).unwrap();
-        assert_eq!(hello, Hello { version: 1, ..member("a:1", 1, 2) });
+        assert_eq!(hello, Hello { version: 1, ..member_hello("a:1", 1, 2) });
 
         let view = b"\x03\0b:2\0\x01\x0b\0\0\0\0\0\0\0\x03\0\x05\0\0\0\0\0\0\0\0\0\0\0";
         let version_2 = [&head(2)[..], b"\0\0", status, view, b"\0\0\0\x40\0\0\0\0"].concat();
@@ -409,7 +412,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn only_a_settled_node_with_complete_lists_is_a_balancing_target() {
+    fn balancing_target_needs_complete_lists_and_elapsed_grace_period() {
         for (is_settled, lists, expected) in [
             (true, None, true),
             (true, Some(ListState::Complete), true),
@@ -417,7 +420,7 @@ pub(super) mod tests {
             (true, Some(ListState::Unknown), false),
             (false, Some(ListState::Complete), false),
         ] {
-            let mut hello = Hello { is_settled, ..member("a:1", 1, 2) };
+            let mut hello = Hello { is_settled, ..member_hello("a:1", 1, 2) };
             hello.view.report = lists.map(|lists| AssessmentReport { lists, ..Default::default() });
             assert_eq!(hello.is_balancing_target(), expected, "{is_settled}, {lists:?}");
         }
@@ -431,7 +434,7 @@ pub(super) mod tests {
             reachable_voters: vec![5],
             sources: vec![],
         };
-        let mut hello = member("a:1", 1, 2);
+        let mut hello = member_hello("a:1", 1, 2);
         let older = hello.encode(PeerChannel::Control);
         hello.view.report = Some(report);
         let bytes = hello.encode(PeerChannel::Control);

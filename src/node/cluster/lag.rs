@@ -5,13 +5,13 @@ use super::limits::LAG_MAX;
 use std::time::Instant;
 
 #[derive(Debug, Default)]
-pub struct Lag {
+pub struct LagDetector {
     /// A committed index that is not applied yet, and when it became known.
     target: Option<(u64, Instant)>,
     is_behind: bool,
 }
 
-impl Lag {
+impl LagDetector {
     /// Records progress. `committed` is the leader's commit index or, without a leader, the highest
     /// index that any member reports.
     pub fn observe(&mut self, now: Instant, applied: u64, committed: u64, has_leader: bool) {
@@ -43,7 +43,7 @@ mod tests {
 
     /// Whether the node is behind after each observation of (second, applied, committed).
     fn behind_after_each(observations: &[(u64, u64, u64)]) -> Vec<bool> {
-        let (start, mut lag) = (now(), Lag::default());
+        let (start, mut lag) = (now(), LagDetector::default());
         let observe = |&(second, applied, committed)| {
             lag.observe(start + Duration::from_secs(second), applied, committed, committed > 0);
             lag.is_behind()
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stuck_follower_is_behind_until_it_has_caught_up_even_without_peers() {
+    fn stuck_follower_stays_behind_without_peers_until_it_catches_up() {
         let observations = [(0, 1, 2), (9, 1, 5), (10, 1, 0), (11, 5, 5)];
         assert_eq!(behind_after_each(&observations), [false, true, true, false]);
     }

@@ -4,8 +4,8 @@
 use super::hello::{Hello, LocalNode};
 use super::limits::{CALLS_MAX, HELLO_TIMEOUT, PORT_OFFSET, RECONNECT_DELAY};
 use super::secret::CurrentSecret;
-use super::stream::Stream;
-use super::wire::{Outbox, Reader, send};
+use super::stream::PeerStream;
+use super::wire::{MessageReader, Outbox, send};
 use bytes::{BufMut, Bytes};
 use futures_lite::future;
 use nacre_runtime::executor::{now, sleep, with_timeout};
@@ -58,12 +58,12 @@ impl Links {
         request: &[u8],
         timeout: Duration,
     ) -> Result<Bytes, CallError> {
-        self.link(address, channel).call(None, service, request, timeout).await
+        self.get_or_spawn_link(address, channel).call(None, service, request, timeout).await
     }
 
     /// Fetches the current hello of the node at `address`, even if it belongs to another cluster.
     pub async fn fetch_hello(&self, address: &str) -> Option<Hello> {
-        let link = self.link(address, PeerChannel::Control);
+        let link = self.get_or_spawn_link(address, PeerChannel::Control);
         match link.call(None, Service::Hello, &[], HELLO_TIMEOUT).await {
             Ok(response) => Hello::decode(response).ok().map(|(hello, _)| hello),
             Err(_) => link.foreign_hello.take(),
@@ -71,7 +71,7 @@ impl Links {
     }
 
     /// The last hello of the node at `address`, if connected.
-    pub fn hello(&self, address: &str, channel: PeerChannel) -> Option<Hello> {
+    pub fn last_hello(&self, address: &str, channel: PeerChannel) -> Option<Hello> {
         let links = self.links.borrow();
         links.get(&(address.to_owned(), channel))?.hello.borrow().clone()
     }
@@ -89,11 +89,11 @@ impl Links {
     }
 
     /// Opens a dedicated connection, which the caller owns.
-    pub(super) async fn open(
+    pub(super) async fn open_dedicated(
         &self,
         address: &str,
         channel: PeerChannel,
-    ) -> io::Result<(Stream, Reader, Hello)> {
+    ) -> io::Result<(PeerStream, MessageReader, Hello)> {
         let (stream, reader, hello) =
             handshake(address, channel, &self.local, &self.secret).await?;
         self.local.check_peer(&hello).map_err(io::Error::other)?;
@@ -107,7 +107,7 @@ impl Links {
         }
     }
 
-    fn link(&self, address: &str, channel: PeerChannel) -> Rc<Link> {
+    fn get_or_spawn_link(&self, address: &str, channel: PeerChannel) -> Rc<Link> {
         let mut links = self.links.borrow_mut();
         let link = links.entry((address.to_owned(), channel)).or_insert_with(|| {
             let link = Rc::new(Link::default());
@@ -128,7 +128,7 @@ impl Transport for Links {
         request: Bytes,
         timeout: Duration,
     ) -> ResponseFuture {
-        let link = self.link(address, channel);
+        let link = self.get_or_spawn_link(address, channel);
         // Include the expected member ID: the node at this address may have a new one after a disk
         // loss.
         let mut message = Vec::with_capacity(8 + request.len());
@@ -205,9 +205,9 @@ impl Link {
         }
     }
 
-    async fn receive_all(&self, stream: &Stream, mut reader: Reader) -> io::Error {
+    async fn receive_all(&self, stream: &PeerStream, mut reader: MessageReader) -> io::Error {
         loop {
-            match reader.next(stream).await {
+            match reader.read(stream).await {
                 Ok((number, response)) => {
                     let call = self.calls.borrow_mut().remove(&number);
                     // The call may have timed out already.
@@ -228,14 +228,14 @@ async fn run_link(
     secret: CurrentSecret,
 ) {
     loop {
-        link.outbox.ready().await;
+        link.outbox.wait_for_message().await;
         if link.outbox.is_closed() {
             return link.fail_all("the connection was closed because it is unused");
         }
         let connected = handshake(&address, channel, &local, &secret).await;
         link.last_attempt.set(Some((now(), connected.as_ref().err().map(io::Error::kind))));
         let hello = connected.as_ref().ok().map(|(.., hello)| hello);
-        link.foreign_hello.replace(hello.filter(|hello| local.is_foreign(hello)).cloned());
+        link.foreign_hello.replace(hello.filter(|hello| local.is_other_cluster(hello)).cloned());
         let reason = match connected
             .and_then(|parts| local.check_peer(&parts.2).map_err(io::Error::other).and(Ok(parts)))
         {
@@ -257,12 +257,12 @@ async fn handshake(
     channel: PeerChannel,
     local: &LocalNode,
     secret: &CurrentSecret,
-) -> io::Result<(Stream, Reader, Hello)> {
-    let stream = Stream::connect(&peer_address(address)?, &secret.get()).await?;
+) -> io::Result<(PeerStream, MessageReader, Hello)> {
+    let stream = PeerStream::connect(&peer_address(address)?, &secret.get()).await?;
     send(&stream, 0, &local.hello().encode(channel)).await?;
-    let mut reader = Reader::default();
+    let mut reader = MessageReader::default();
     let timed_out = || io::Error::from(io::ErrorKind::TimedOut);
-    let read = with_timeout(super::limits::HANDSHAKE_TIMEOUT, reader.next(&stream))
+    let read = with_timeout(super::limits::HANDSHAKE_TIMEOUT, reader.read(&stream))
         .await
         .ok_or_else(timed_out)?;
     let (hello, _) = Hello::decode(read?.1).map_err(io::Error::other)?;

@@ -1,12 +1,12 @@
 //! The peer port: accepts connections from other nodes and dispatches their requests.
 
-use super::core_links::setup::Upgrade;
+use super::core_links::setup::LinkUpgrade;
 use super::hello::{Hello, LocalNode};
 use super::limits::{HANDSHAKE_TIMEOUT, HANDSHAKES_MAX, REQUESTS_MAX, WARN_INTERVAL};
 use super::links::Service;
 use super::secret::CurrentSecret;
-use super::stream::Stream;
-use super::wire::{Outbox, Reader, send};
+use super::stream::PeerStream;
+use super::wire::{MessageReader, Outbox, send};
 use bytes::{Buf, Bytes};
 use futures_lite::future;
 use nacre_runtime::executor::{Pollable, now, sleep, with_timeout};
@@ -33,7 +33,7 @@ pub trait Handler {
     fn handle(&self, from: &Rc<InboundPeer>, service: Service, request: Bytes) -> ResponseFuture;
 
     /// Called when a peer asks to turn its connection into a core link.
-    fn upgrade(&self, from: &InboundPeer, upgrade: Upgrade);
+    fn upgrade(&self, from: &InboundPeer, upgrade: LinkUpgrade);
 
     /// Called when a peer's connection for instance changes has closed.
     fn on_disconnect(&self, from: &InboundPeer);
@@ -47,8 +47,8 @@ pub struct PeerPort {
     handler: Rc<dyn Handler>,
     handshakes: Cell<usize>,
     connections: Cell<u64>,
-    clients: RefCell<BTreeMap<u64, (String, Option<u64>)>>,
-    rejected: Cell<u64>,
+    connected_peers: RefCell<BTreeMap<u64, (String, Option<u64>)>>,
+    rejected_count: Cell<u64>,
     last_warning: Cell<Option<Instant>>,
 }
 
@@ -60,19 +60,19 @@ impl PeerPort {
             handler,
             handshakes: Cell::new(0),
             connections: Cell::new(0),
-            clients: RefCell::default(),
-            rejected: Cell::new(0),
+            connected_peers: RefCell::default(),
+            rejected_count: Cell::new(0),
             last_warning: Cell::new(None),
         })
     }
 
-    pub fn rejected(&self) -> u64 {
-        self.rejected.get()
+    pub fn rejected_count(&self) -> u64 {
+        self.rejected_count.get()
     }
 
     /// Address and member id of the node on each open connection.
-    pub fn clients(&self) -> Vec<(String, Option<u64>)> {
-        self.clients.borrow().values().cloned().collect()
+    pub fn connected_peers(&self) -> Vec<(String, Option<u64>)> {
+        self.connected_peers.borrow().values().cloned().collect()
     }
 
     pub async fn serve(self: Rc<Self>, listener: TcpListener) -> io::Result<()> {
@@ -93,11 +93,11 @@ impl PeerPort {
     }
 
     fn reject(&self, peer: SocketAddr, reason: &str) {
-        self.rejected.set(self.rejected.get() + 1);
+        self.rejected_count.set(self.rejected_count.get() + 1);
         let is_due = self.last_warning.get().is_none_or(|last| now() >= last + WARN_INTERVAL);
         if is_due {
             self.last_warning.set(Some(now()));
-            let count = self.rejected.get();
+            let count = self.rejected_count.get();
             tracing::warn!(
                 target: "nacre::cluster::port",
                 %peer,
@@ -123,10 +123,10 @@ impl PeerPort {
     async fn handshake(
         &self,
         socket: TcpStream,
-    ) -> io::Result<(Stream, Reader, Hello, PeerChannel)> {
-        let stream = Stream::accept(socket, &self.secret.get()).await?;
-        let mut reader = Reader::default();
-        let (_, first) = reader.next(&stream).await?;
+    ) -> io::Result<(PeerStream, MessageReader, Hello, PeerChannel)> {
+        let stream = PeerStream::accept(socket, &self.secret.get()).await?;
+        let mut reader = MessageReader::default();
+        let (_, first) = reader.read(&stream).await?;
         let (hello, channel) = Hello::decode(first).map_err(io::Error::other)?;
         // Reply even to an incompatible peer, so that it can report the mismatch too.
         send(&stream, 0, &self.local.hello().encode(channel)).await?;
@@ -137,20 +137,20 @@ impl PeerPort {
     /// Handles requests until the connection ends: instance changes in order, others concurrently.
     async fn serve_requests(
         &self,
-        stream: Stream,
-        mut reader: Reader,
+        stream: PeerStream,
+        mut reader: MessageReader,
         hello: Hello,
         channel: PeerChannel,
     ) {
-        let responses = Rc::new(Responses::default());
+        let responses = Rc::new(ResponseQueue::default());
         self.connections.set(self.connections.get() + 1);
         let from = Rc::new(InboundPeer { hello, connection: self.connections.get() });
         let client =
             (from.hello.address.clone(), from.hello.identity.map(|identity| identity.node));
-        self.clients.borrow_mut().insert(from.connection, client);
+        self.connected_peers.borrow_mut().insert(from.connection, client);
         let receiving = async {
             loop {
-                let (call, mut request) = reader.next(&stream).await?;
+                let (call, mut request) = reader.read(&stream).await?;
                 // This node may have joined a cluster, or raised its version, since the handshake.
                 self.local.check_peer(&from.hello).map_err(io::Error::other)?;
                 let service = match request.try_get_u8() {
@@ -182,7 +182,7 @@ impl PeerPort {
         let sending = async { Err(responses.outbox.send_all(&stream).await) };
         match future::or(receiving, sending).await {
             Ok((call, request)) => {
-                self.handler.upgrade(&from, Upgrade { stream, reader, call, request });
+                self.handler.upgrade(&from, LinkUpgrade { stream, reader, call, request });
             }
             Err(error) => tracing::debug!(
                 target: "nacre::cluster::port",
@@ -191,7 +191,7 @@ impl PeerPort {
                 "peer connection closed"
             ),
         }
-        self.clients.borrow_mut().remove(&from.connection);
+        self.connected_peers.borrow_mut().remove(&from.connection);
         if channel == PeerChannel::Changes {
             self.handler.on_disconnect(&from);
         }
@@ -200,13 +200,13 @@ impl PeerPort {
 
 /// The response queue of one connection, and its number of in-flight requests.
 #[derive(Default)]
-struct Responses {
+struct ResponseQueue {
     outbox: Outbox,
     in_flight: Cell<usize>,
     waiters: RefCell<WakerSet>,
 }
 
-impl Responses {
+impl ResponseQueue {
     /// Counts a request as in flight, first waiting until fewer than [`REQUESTS_MAX`] are.
     async fn begin_request(&self) {
         poll_fn(|cx| {

@@ -13,15 +13,15 @@ use std::time::Instant;
 
 /// The result of the last probe of one address.
 #[derive(Debug, Clone)]
-pub struct Observation {
-    pub outcome: Outcome,
+pub struct ProbeObservation {
+    pub outcome: PeerProbeOutcome,
     pub probed_at: Instant,
     /// When the peer's current incarnation first responded, or the current kind of failure began.
     pub since: Instant,
 }
 
 #[derive(Debug, Clone)]
-pub enum Outcome {
+pub enum PeerProbeOutcome {
     /// The first probe has not finished.
     Pending,
     /// The node responded. It may belong to another cluster.
@@ -34,21 +34,21 @@ pub enum Outcome {
     Unreachable,
 }
 
-impl Observation {
+impl ProbeObservation {
     pub fn hello(&self) -> Option<&Hello> {
         match &self.outcome {
-            Outcome::Responded(hello) => Some(hello),
+            PeerProbeOutcome::Responded(hello) => Some(hello),
             _ => None,
         }
     }
 }
 
-pub type Observations = BTreeMap<String, Observation>;
+pub type Observations = BTreeMap<String, ProbeObservation>;
 
 pub struct Prober {
     local: Rc<LocalNode>,
     links: Rc<Links>,
-    targets: RefCell<BTreeMap<String, Rc<RefCell<Observation>>>>,
+    targets: RefCell<BTreeMap<String, Rc<RefCell<ProbeObservation>>>>,
 }
 
 impl Prober {
@@ -57,17 +57,20 @@ impl Prober {
     }
 
     /// Sets the addresses to probe. This node's own is skipped.
-    pub fn watch(&self, addresses: impl IntoIterator<Item = String>) {
+    pub fn set_targets(&self, addresses: impl IntoIterator<Item = String>) {
         let addresses: BTreeSet<String> =
             addresses.into_iter().filter(|address| *address != self.local.address).collect();
         let mut targets = self.targets.borrow_mut();
         targets.retain(|address, _| addresses.contains(address));
         for address in addresses {
             targets.entry(address.clone()).or_insert_with(|| {
-                let pending =
-                    Observation { outcome: Outcome::Pending, probed_at: now(), since: now() };
+                let pending = ProbeObservation {
+                    outcome: PeerProbeOutcome::Pending,
+                    probed_at: now(),
+                    since: now(),
+                };
                 let target = Rc::new(RefCell::new(pending));
-                spawn(poll(
+                spawn(run_probe_loop(
                     self.local.clone(),
                     self.links.clone(),
                     address,
@@ -84,16 +87,16 @@ impl Prober {
     }
 }
 
-async fn poll(
+async fn run_probe_loop(
     local: Rc<LocalNode>,
     links: Rc<Links>,
     address: String,
-    target: Weak<RefCell<Observation>>,
+    target: Weak<RefCell<ProbeObservation>>,
 ) {
     while target.strong_count() > 0 {
         let probed = now();
         let outcome = match (links.fetch_hello(&address).await, links.connect_error(&address)) {
-            (Some(hello), _) => Outcome::Responded(Box::new(hello)),
+            (Some(hello), _) => PeerProbeOutcome::Responded(Box::new(hello)),
             (
                 None,
                 Some(
@@ -102,24 +105,24 @@ async fn poll(
                     | ErrorKind::BrokenPipe
                     | ErrorKind::UnexpectedEof,
                 ),
-            ) => Outcome::Down,
-            (None, Some(ErrorKind::NotFound)) => Outcome::Unresolved,
-            (None, _) => Outcome::Unreachable,
+            ) => PeerProbeOutcome::Down,
+            (None, Some(ErrorKind::NotFound)) => PeerProbeOutcome::Unresolved,
+            (None, _) => PeerProbeOutcome::Unreachable,
         };
         let is_steady = local.is_serving.get()
-            && matches!(&outcome, Outcome::Responded(hello) if hello.is_serving);
+            && matches!(&outcome, PeerProbeOutcome::Responded(hello) if hello.is_serving);
         if let Some(target) = target.upgrade() {
             let mut last = target.borrow_mut();
             let since = if is_same_outcome(&last.outcome, &outcome) { last.since } else { now() };
-            *last = Observation { outcome, probed_at: probed, since };
+            *last = ProbeObservation { outcome, probed_at: probed, since };
         }
         sleep(if is_steady { PROBE_INTERVAL } else { PROBE_RETRY }).await;
     }
 }
 
-fn is_same_outcome(last: &Outcome, next: &Outcome) -> bool {
+fn is_same_outcome(last: &PeerProbeOutcome, next: &PeerProbeOutcome) -> bool {
     match (last, next) {
-        (Outcome::Responded(last), Outcome::Responded(next)) => {
+        (PeerProbeOutcome::Responded(last), PeerProbeOutcome::Responded(next)) => {
             last.incarnation == next.incarnation
         }
         _ => std::mem::discriminant(last) == std::mem::discriminant(next),

@@ -6,12 +6,12 @@
 
 use super::hello::Hello;
 use super::limits::MOVE_TIMEOUT;
-use super::probe::{Observation, Observations, Outcome};
+use super::probe::{Observations, PeerProbeOutcome, ProbeObservation};
 use nacre_storage::raft::network::Routes;
 use nacre_storage::raft::store::redb_file::Identity;
 
 /// Resolves the current address of each member. `members` yields their IDs and recorded addresses.
-pub fn resolve<'a>(
+pub fn resolve_routes<'a>(
     (own, own_address): (Identity, &str),
     members: impl Iterator<Item = (u64, &'a str)>,
     observations: &Observations,
@@ -24,16 +24,16 @@ pub fn resolve<'a>(
             let hello = seen.hello().filter(is_member);
             *address != recorded && hello.is_some_and(|hello| hello.address == **address)
         });
-        let elsewhere: Vec<(&String, &Observation)> = elsewhere.collect();
+        let elsewhere: Vec<(&String, &ProbeObservation)> = elsewhere.collect();
         let at_recorded = observations.get(recorded);
-        let is_checked = |seen: &Observation| {
+        let is_checked = |seen: &ProbeObservation| {
             at_recorded.is_some_and(|at_recorded| at_recorded.probed_at > seen.since)
         };
         // Use the address that the process reports, which may be an alias of the recorded one.
         let running_at = match node == own.node {
             true => Some(own_address),
             false => at_recorded
-                .and_then(Observation::hello)
+                .and_then(ProbeObservation::hello)
                 .filter(is_member)
                 .map(|hello| &*hello.address),
         };
@@ -59,12 +59,12 @@ pub fn resolve<'a>(
 }
 
 /// Whether a member that did not respond at its recorded address can be considered gone from it.
-fn is_vacated(recorded: &Observation) -> bool {
+fn is_vacated(recorded: &ProbeObservation) -> bool {
     match &recorded.outcome {
-        Outcome::Pending => false,
-        Outcome::Responded(hello) => !hello.view.is_loading,
-        Outcome::Down => true,
-        Outcome::Unresolved | Outcome::Unreachable => {
+        PeerProbeOutcome::Pending => false,
+        PeerProbeOutcome::Responded(hello) => !hello.view.is_loading,
+        PeerProbeOutcome::Down => true,
+        PeerProbeOutcome::Unresolved | PeerProbeOutcome::Unreachable => {
             recorded.probed_at >= recorded.since + MOVE_TIMEOUT
         }
     }
@@ -73,38 +73,39 @@ fn is_vacated(recorded: &Observation) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::hello::tests::member;
+    use crate::cluster::hello::tests::member_hello;
     use nacre_runtime::executor::now;
     use std::time::Duration;
 
     /// Returns the resolved address of member 2, recorded at "old", and whether "new" is a
     /// duplicate of it. `home` is the outcome of probing "old" at second `probed_s`; "new" was
     /// first seen at second 1.
-    fn locate(home: Outcome, probed_s: u64) -> (String, bool) {
+    fn locate(home: PeerProbeOutcome, probed_s: u64) -> (String, bool) {
         let start = now();
         let at = |seconds| start + Duration::from_secs(seconds);
-        let outcome = Outcome::Responded(Box::new(member("new", 2, 7)));
+        let outcome = PeerProbeOutcome::Responded(Box::new(member_hello("new", 2, 7)));
         let observations = Observations::from([
             (
                 "old".to_owned(),
-                Observation { outcome: home, probed_at: at(probed_s), since: start },
+                ProbeObservation { outcome: home, probed_at: at(probed_s), since: start },
             ),
-            ("new".to_owned(), Observation { outcome, probed_at: at(1), since: at(1) }),
+            ("new".to_owned(), ProbeObservation { outcome, probed_at: at(1), since: at(1) }),
         ]);
         let own = (Identity { node: 1, cluster: 7 }, "own");
-        let routes = resolve(own, [(1, "own"), (2, "old")].into_iter(), &observations);
+        let routes = resolve_routes(own, [(1, "own"), (2, "old")].into_iter(), &observations);
         (routes.addresses[&2].clone(), routes.duplicates.contains(&(2, "new".to_owned())))
     }
 
     #[test]
-    fn a_member_has_moved_only_if_it_is_gone_from_its_recorded_address() {
-        let responded = |address, node| Outcome::Responded(Box::new(member(address, node, 7)));
+    fn member_moves_only_after_its_recorded_address_is_vacated() {
+        let responded =
+            |address, node| PeerProbeOutcome::Responded(Box::new(member_hello(address, node, 7)));
         for (home, probed_s, address, is_copy) in [
-            (Outcome::Down, 2, "new", false),
-            (Outcome::Down, 0, "old", false),
-            (Outcome::Pending, 2, "old", false),
-            (Outcome::Unreachable, 2, "old", false),
-            (Outcome::Unreachable, 20, "new", false),
+            (PeerProbeOutcome::Down, 2, "new", false),
+            (PeerProbeOutcome::Down, 0, "old", false),
+            (PeerProbeOutcome::Pending, 2, "old", false),
+            (PeerProbeOutcome::Unreachable, 2, "old", false),
+            (PeerProbeOutcome::Unreachable, 20, "new", false),
             (responded("old", 2), 2, "old", true),
             // The response may predate a quick move.
             (responded("old", 2), 0, "old", false),

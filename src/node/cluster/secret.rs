@@ -88,7 +88,7 @@ pub enum SecretError {
 impl Secret {
     /// Parses one secret per line, two during rotation. This node presents the first and accepts
     /// all.
-    pub fn read(text: &str) -> Result<Self, SecretError> {
+    pub fn parse(text: &str) -> Result<Self, SecretError> {
         let lines: Vec<&str> =
             text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         if lines.iter().any(|line| line.len() < SECRET_BYTES_MIN) || lines.is_empty() {
@@ -147,7 +147,7 @@ impl SecretVerifier {
         Err(Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure))
     }
 
-    fn verify(
+    fn verify_signature(
         &self,
         message: &[u8],
         key: &CertificateDer<'_>,
@@ -190,7 +190,7 @@ impl ServerCertVerifier for SecretVerifier {
         key: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verify(message, key, signature)
+        self.verify_signature(message, key, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -231,7 +231,7 @@ impl ClientCertVerifier for SecretVerifier {
         key: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verify(message, key, signature)
+        self.verify_signature(message, key, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

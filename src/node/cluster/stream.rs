@@ -16,12 +16,12 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-pub struct Stream {
+pub struct PeerStream {
     socket: Pollable<TcpStream>,
     tls: RefCell<Connection>,
 }
 
-impl Stream {
+impl PeerStream {
     /// Connects to a node's peer port, at the first address of `host` that completes a handshake.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 
 use super::hello::{Hello, LocalNode};
 use super::limits::STARTUP_GRACE;
-use super::probe::{Observations, Outcome};
+use super::probe::{Observations, PeerProbeOutcome};
 use nacre_shards::distro::assessment::{Inbound, ProbeResponse, Voter};
 use nacre_storage::raft::Status;
 use std::fmt;
@@ -54,14 +54,14 @@ impl<'a> ClusterSurvey<'a> {
     /// The responding members of this cluster.
     pub fn peers(&self) -> impl Iterator<Item = &'a Hello> {
         let status = self.status;
-        self.same_cluster().filter(move |hello| {
+        self.same_cluster_nodes().filter(move |hello| {
             let node = hello.identity.map(|identity| identity.node);
             status.members.iter().any(|(id, ..)| Some(*id) == node && *id != status.node)
         })
     }
 
     /// The responding nodes with this cluster's id. This node may not know them as members yet.
-    pub fn same_cluster(&self) -> impl Iterator<Item = &'a Hello> {
+    pub fn same_cluster_nodes(&self) -> impl Iterator<Item = &'a Hello> {
         let cluster = self.status.cluster;
         let hellos = self.observations.values().filter_map(|seen| seen.hello());
         hellos.filter(move |hello| hello.identity.is_some_and(|id| id.cluster == cluster))
@@ -84,14 +84,14 @@ impl<'a> ClusterSurvey<'a> {
 
     /// The members that do not respond, as address and id, because another node may use the
     /// address.
-    pub fn unreachable(&self) -> Vec<String> {
+    pub fn unreachable_members(&self) -> Vec<String> {
         let is_missing = |node: u64, address: &String| {
             node != self.status.node
                 && self.peers().all(|hello| hello.identity.is_none_or(|id| id.node != node))
                 && self
                     .observations
                     .get(address)
-                    .is_none_or(|seen| !matches!(seen.outcome, Outcome::Pending))
+                    .is_none_or(|seen| !matches!(seen.outcome, PeerProbeOutcome::Pending))
         };
         let members = self.status.members.iter();
         let missing = members.filter(|(node, at, _)| is_missing(*node, at));
@@ -99,7 +99,7 @@ impl<'a> ClusterSurvey<'a> {
     }
 
     /// The addresses of the members that respond but are not ready, and have had time to start.
-    pub fn unready(&self, now: Instant) -> Vec<&'a str> {
+    pub fn unready_members(&self, now: Instant) -> Vec<&'a str> {
         let has_started = |hello: &Hello| {
             self.observations
                 .get(&hello.address)
@@ -111,11 +111,9 @@ impl<'a> ClusterSurvey<'a> {
 
     /// Whether a member's address times out, so that a quorum may exist across a network partition.
     pub fn may_be_partitioned(&self) -> bool {
-        self.status
-            .members
-            .iter()
-            .filter_map(|(_, at, _)| self.observations.get(at))
-            .any(|seen| matches!(seen.outcome, Outcome::Pending | Outcome::Unreachable))
+        self.status.members.iter().filter_map(|(_, at, _)| self.observations.get(at)).any(|seen| {
+            matches!(seen.outcome, PeerProbeOutcome::Pending | PeerProbeOutcome::Unreachable)
+        })
     }
 
     /// The leader, unless it reports a lost quorum, which its heartbeats would not reveal.
@@ -129,7 +127,7 @@ impl<'a> ClusterSurvey<'a> {
     }
 
     /// The other voters. `inbound` is called with each one's ID and last reported incarnation.
-    pub fn voters(&self, inbound: impl Fn(u64, Option<u64>) -> Inbound) -> Vec<Voter<'a>> {
+    pub fn other_voters(&self, inbound: impl Fn(u64, Option<u64>) -> Inbound) -> Vec<Voter<'a>> {
         let voter = |node: u64| {
             let hello = self.peer(node);
             let response = hello.map(|it| ProbeResponse {
@@ -150,18 +148,18 @@ impl<'a> ClusterSurvey<'a> {
 
     /// The cluster's commit index: the leader's, or without a leader the highest that a responding
     /// member has applied. Followers are otherwise ignored, so that none can make others unready.
-    pub fn committed(&self) -> u64 {
+    pub fn commit_index(&self) -> u64 {
         let is_source = |hello: &&Hello| {
             self.status
                 .leader
                 .is_none_or(|leader| hello.identity.is_some_and(|id| id.node == leader))
         };
-        let applied = self.same_cluster().filter(is_source).map(|hello| hello.view.applied);
+        let applied = self.same_cluster_nodes().filter(is_source).map(|hello| hello.view.applied);
         applied.chain(self.status.leader_committed).max().unwrap_or(0)
     }
 
     /// This member's recorded address, if another process with its id is running there.
-    pub fn original_address(&self, local: &LocalNode) -> Option<&'a str> {
+    pub fn duplicate_node_address(&self, local: &LocalNode) -> Option<&'a str> {
         let (_, recorded, _) =
             self.status.members.iter().find(|(id, ..)| *id == self.status.node)?;
         let hello = self.observations.get(recorded)?.hello()?;
@@ -186,7 +184,7 @@ impl<'a> ClusterSurvey<'a> {
 
     /// Detects a history conflict, which only a single voter can have. A learner whose log ends
     /// while the cluster had one voter is merely behind.
-    pub fn conflict(&self) -> Option<HistoryConflict> {
+    pub fn history_conflict(&self) -> Option<HistoryConflict> {
         let voters = self.status.members.iter().filter(|(.., is_voter)| *is_voter);
         if !voters.map(|(node, ..)| *node).eq([self.status.node]) {
             return None;
@@ -198,7 +196,7 @@ impl<'a> ClusterSurvey<'a> {
         }
         let own = self.status.membership_index.unwrap_or(0);
         let is_newer = |hello: &&Hello| hello.view.voters > 1 && hello.view.membership_index > own;
-        let newer = self.same_cluster().find(is_newer)?;
+        let newer = self.same_cluster_nodes().find(is_newer)?;
         Some(HistoryConflict::Outdated(newer.address.clone()))
     }
 }
@@ -206,8 +204,8 @@ impl<'a> ClusterSurvey<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::hello::tests::member;
-    use crate::cluster::probe::Observation;
+    use crate::cluster::hello::tests::member_hello;
+    use crate::cluster::probe::ProbeObservation;
     use nacre_runtime::executor::now;
     use nacre_storage::raft::{CounterSnapshot, Role, State};
     use std::collections::BTreeMap;
@@ -215,7 +213,7 @@ mod tests {
 
     /// Returns the conflict of `node`, whose log ends with voter 1 and learner 2, when another node
     /// reports a later membership with two voters.
-    fn conflict_of(node: u64) -> Option<HistoryConflict> {
+    fn conflict_seen_by(node: u64) -> Option<HistoryConflict> {
         let status = Status {
             state: State::Ok,
             role: Role::None,
@@ -237,17 +235,18 @@ mod tests {
             purged: None,
             counters: CounterSnapshot::default(),
         };
-        let mut hello = member("c", 3, 7);
+        let mut hello = member_hello("c", 3, 7);
         (hello.view.voters, hello.view.membership_index) = (2, 5);
-        let outcome = Outcome::Responded(Box::new(hello));
-        let seen = Observation { outcome, probed_at: now(), since: now() };
+        let outcome = PeerProbeOutcome::Responded(Box::new(hello));
+        let seen = ProbeObservation { outcome, probed_at: now(), since: now() };
         let observations = Observations::from([("c".to_owned(), seen)]);
-        ClusterSurvey { status: &status, observations: &observations, listed: &[] }.conflict()
+        ClusterSurvey { status: &status, observations: &observations, listed: &[] }
+            .history_conflict()
     }
 
     #[test]
-    fn a_newer_membership_stops_a_single_voter_but_not_its_learner() {
-        assert_eq!(conflict_of(1), Some(HistoryConflict::Outdated("c".to_owned())));
-        assert_eq!(conflict_of(2), None);
+    fn newer_membership_conflicts_with_single_voter_but_not_learner() {
+        assert_eq!(conflict_seen_by(1), Some(HistoryConflict::Outdated("c".to_owned())));
+        assert_eq!(conflict_seen_by(2), None);
     }
 }

@@ -1,7 +1,7 @@
 //! Message framing: length, call number, payload. Integers are little-endian.
 
 use super::limits::{MESSAGE_BYTES_MAX, QUEUE_BYTES_MAX};
-use super::stream::Stream;
+use super::stream::PeerStream;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use nacre_storage::raft::runtime::WakerSet;
 use std::cell::{Cell, RefCell};
@@ -54,7 +54,7 @@ impl Outbox {
     }
 
     /// Waits until a message is queued or the outbox is closed.
-    pub async fn ready(&self) {
+    pub async fn wait_for_message(&self) {
         poll_fn(|cx| {
             if self.is_closed.get() || !self.queue.borrow().is_empty() {
                 return Poll::Ready(());
@@ -66,9 +66,9 @@ impl Outbox {
     }
 
     /// Sends queued messages until the connection fails.
-    pub async fn send_all(&self, stream: &Stream) -> io::Error {
+    pub async fn send_all(&self, stream: &PeerStream) -> io::Error {
         loop {
-            self.ready().await;
+            self.wait_for_message().await;
             if self.is_closed.get() {
                 return io::Error::other("the connection was closed because it is unused");
             }
@@ -81,7 +81,7 @@ impl Outbox {
     }
 }
 
-pub async fn send(stream: &Stream, call: u32, message: &[u8]) -> io::Result<()> {
+pub async fn send(stream: &PeerStream, call: u32, message: &[u8]) -> io::Result<()> {
     let mut bytes = Vec::with_capacity(HEADER_BYTES + message.len());
     bytes.put_u32_le(message.len() as u32);
     bytes.put_u32_le(call);
@@ -91,16 +91,16 @@ pub async fn send(stream: &Stream, call: u32, message: &[u8]) -> io::Result<()> 
 
 /// Reads framed messages. Owned by a single task.
 #[derive(Debug, Default)]
-pub struct Reader(BytesMut);
+pub struct MessageReader(BytesMut);
 
-impl Reader {
+impl MessageReader {
     pub fn into_unread(self) -> BytesMut {
         self.0
     }
 
     /// Returns the call number and payload of the next message. Fails if the connection is closed
     /// or broken, or the message is too long.
-    pub async fn next(&mut self, stream: &Stream) -> io::Result<(u32, Bytes)> {
+    pub async fn read(&mut self, stream: &PeerStream) -> io::Result<(u32, Bytes)> {
         while self.0.len() < HEADER_BYTES {
             stream.read(&mut self.0).await?;
         }

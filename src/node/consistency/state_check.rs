@@ -36,7 +36,7 @@ pub async fn propose_checks(replica: Rc<ReplicaHandle>, group: Group<Replica>, i
         sleep(interval).await;
         if group.status().role == Role::Leader
             && replica.cluster_version() >= command.required_version()
-            && let Err(error) = replica.put(command.encode()).await
+            && let Err(error) = replica.execute(command.encode()).await
         {
             tracing::debug!(target: "nacre::consistency::state_check", %error, "failed to propose a state check");
         }
@@ -61,7 +61,7 @@ struct DigestComparison {
 
 impl DigestComparison {
     /// Whether a quorum agrees on a digest that differs from this node's.
-    fn is_contradicted(&self, roster: &MemberList) -> bool {
+    fn quorum_disagrees(&self, roster: &MemberList) -> bool {
         self.peer_digests.values().filter(|digest| **digest != self.local).any(|digest| {
             let agreeing = self.peer_digests.iter().filter(|(_, other)| *other == digest);
             roster.is_quorum(&agreeing.map(|(node, _)| *node).collect())
@@ -71,7 +71,7 @@ impl DigestComparison {
 
 impl StateChecker {
     /// Takes the node out of service, and returns true, if an earlier run marked it as diverged.
-    pub fn restore(&self) -> io::Result<bool> {
+    pub fn restore_diverged_state(&self) -> io::Result<bool> {
         let is_marked = is_marked_diverged(&self.dir, self.group.identity())?;
         if is_marked {
             self.stop_serving();
@@ -98,7 +98,7 @@ impl StateChecker {
             let roster = self.group.roster();
             mismatched.retain(|node| roster.peers.contains_key(node));
             self.report_mismatches(&mismatched, &roster);
-            if !is_diverged && round.is_contradicted(&roster) {
+            if !is_diverged && round.quorum_disagrees(&roster) {
                 is_diverged = true;
                 if let Err(error) = write_marker(&self.dir, self.group.identity()) {
                     tracing::error!(target: "nacre::consistency::state_check", %error, "failed to persist that this node has diverged");
@@ -135,7 +135,7 @@ impl StateChecker {
     }
 
     fn report_mismatches(&self, mismatched: &BTreeSet<u64>, roster: &MemberList) {
-        self.metrics.gauge(Gauge::StateMismatch, mismatched.len() as u64);
+        self.metrics.set_gauge(Gauge::StateMismatch, mismatched.len() as u64);
         let addresses: Vec<&str> = mismatched.iter().map(|node| &*roster.peers[node]).collect();
         let alert = (!addresses.is_empty())
             .then(|| format!("the state of {} differs from this node's", addresses.join(", ")));
@@ -144,7 +144,7 @@ impl StateChecker {
 
     fn stop_serving(&self) {
         tracing::error!(target: "nacre::consistency::state_check", "{DIVERGED_MESSAGE}");
-        self.metrics.gauge(Gauge::StateDiverged, 1);
+        self.metrics.set_gauge(Gauge::StateDiverged, 1);
         self.members.set_alert(DIVERGED_ALERT, Some(DIVERGED_MESSAGE.to_owned()));
         self.readiness.set_impairment(Impairment::Diverged, true);
     }
@@ -186,7 +186,7 @@ mod tests {
             peer_digests.iter().map(|(node, checksum)| (*node, digest(*checksum))).collect();
         let voters = voters.iter().map(|set| set.iter().copied().collect()).collect();
         let roster = MemberList { peers: BTreeMap::new(), voters };
-        DigestComparison { index: 1, local: digest(0), peer_digests }.is_contradicted(&roster)
+        DigestComparison { index: 1, local: digest(0), peer_digests }.quorum_disagrees(&roster)
     }
 
     #[test]

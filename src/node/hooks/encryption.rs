@@ -58,23 +58,23 @@ pub fn encrypt_with_key(key: &str, content: &str) -> Option<String> {
 }
 
 /// Reserves memory to decode or decrypt a stored content of `bytes`, and to copy the result.
-pub fn reserve_decoding(bytes: usize) -> Result<Reservation, CallError> {
+pub fn reserve_decoding_memory(bytes: usize) -> Result<Reservation, CallError> {
     heap::reserve_copies(bytes, 2).ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))
 }
 
 /// Like [`plaintext`], but fails if the memory budget is exhausted.
 pub fn try_plaintext<'a>(data_id: &str, variant: &'a Variant) -> Result<Cow<'a, str>, CallError> {
-    reserve_decoding(variant.escaped.len()).map(|_reservation| plaintext(data_id, variant))
+    reserve_decoding_memory(variant.escaped.len()).map(|_reservation| plaintext(data_id, variant))
 }
 
 /// Returns a variant's decrypted content, for readers without an encryption plugin. The caller must
 /// have accounted for its memory.
 pub fn plaintext<'a>(data_id: &str, variant: &'a Variant) -> Cow<'a, str> {
-    decrypted(data_id, variant.details().encrypted_data_key, variant.content())
+    decrypt(data_id, variant.details().encrypted_data_key, variant.content())
 }
 
 /// Decrypts stored content. Returns it unchanged if it is not encrypted with this key.
-pub fn decrypted<'a>(data_id: &str, key: &str, content: Cow<'a, str>) -> Cow<'a, str> {
+pub fn decrypt<'a>(data_id: &str, key: &str, content: Cow<'a, str>) -> Cow<'a, str> {
     if key.trim().is_empty() || !uses_encryption(data_id) {
         return content;
     }
@@ -82,14 +82,14 @@ pub fn decrypted<'a>(data_id: &str, key: &str, content: Cow<'a, str>) -> Cow<'a,
 }
 
 /// Whether stored content is ciphertext that only clients with its data key can decrypt.
-pub fn is_opaque(data_id: &str, key: &str, content: &str) -> bool {
+pub fn is_client_encrypted(data_id: &str, key: &str, content: &str) -> bool {
     !key.trim().is_empty() && (!uses_encryption(data_id) || aes::decrypt(key, content).is_none())
 }
 
-pub fn is_opaque_variant(data_id: &str, variant: &Variant) -> bool {
+pub fn is_client_encrypted_variant(data_id: &str, variant: &Variant) -> bool {
     let key = variant.details().encrypted_data_key;
     // Check the key first, to avoid unescaping the content of unencrypted configs.
-    !key.is_empty() && is_opaque(data_id, key, &variant.content())
+    !key.is_empty() && is_client_encrypted(data_id, key, &variant.content())
 }
 
 /// Maps a client's MD5 of the plaintext to the MD5 of the stored ciphertext.
@@ -137,12 +137,12 @@ mod tests {
         assert_eq!(encrypt("cipher-aes-app", " \n", None), None);
         let encrypted = encrypt("cipher-aes-app", "text", None).unwrap();
         assert_ne!(encrypted.content, "text");
-        let read = |data_id, key| decrypted(data_id, key, Cow::Borrowed(&encrypted.content));
+        let read = |data_id, key| decrypt(data_id, key, Cow::Borrowed(&encrypted.content));
         assert_eq!(read("cipher-aes-app", &encrypted.key), "text");
         assert_eq!(read("app", &encrypted.key), encrypted.content);
         assert_eq!(read("cipher-aes-app", ""), encrypted.content);
         let plain =
-            decrypted("cipher-aes-app", &encrypted.key, Cow::Borrowed("stored in plain text"));
+            decrypt("cipher-aes-app", &encrypted.key, Cow::Borrowed("stored in plain text"));
         assert_eq!(plain, "stored in plain text");
         let other = encrypt("cipher-aes-app", "text", None).unwrap();
         assert_ne!(encrypted.key, other.key);

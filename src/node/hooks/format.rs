@@ -66,12 +66,12 @@ pub fn check(config_type: &str, content: &str, deadline: Deadline) -> Result<(),
 pub fn problems(config_type: &str, content: &str, deadline: Deadline) -> Vec<Problem> {
     let first = |checked: Result<(), Problem>| checked.err().into_iter().collect();
     match config_type.trim() {
-        "json" => first(json::check(content).and_then(|()| json::check_keys(content))),
+        "json" => first(json::check(content).and_then(|()| json::check_duplicate_keys(content))),
         "yaml" => first(yaml::check(content, deadline)),
         "xml" => first(xml::check(content)),
         "html" => first(check_html(content)),
         "toml" => toml::problems(content),
-        "properties" => duplicate_keys(content).unwrap_or_else(|problem| vec![problem]),
+        "properties" => duplicate_property_keys(content).unwrap_or_else(|problem| vec![problem]),
         _ => Vec::new(),
     }
 }
@@ -95,7 +95,7 @@ fn nth_line(content: &str, number: usize) -> &str {
 }
 
 /// Finds duplicate keys, of which only the last value takes effect.
-fn duplicate_keys(content: &str) -> Result<Vec<Problem>, Problem> {
+fn duplicate_property_keys(content: &str) -> Result<Vec<Problem>, Problem> {
     let (mut seen, mut problems) = (HashMap::new(), Vec::new());
     let (mut texts, mut consumed) = (content.lines(), 0);
     visit_properties(content, |properties::Property { key, first_line: number, .. }| {

@@ -1,6 +1,6 @@
 //! Validates and encrypts configs published by clients other than the Nacos SDKs.
 
-use super::{Plugins, encryption, format};
+use super::{PluginSettings, encryption, format};
 use crate::jobs::{self, Deadline, JobError};
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::Text;
@@ -26,16 +26,16 @@ type Request = ConfigPublishRequest<'static>;
 /// Sets `content_md5`, yielding between chunks. The content must not change afterwards.
 pub async fn hash_content(request: &mut Request) {
     /// The chunk size between yields. Hashing one chunk takes about 0.1 ms.
-    const STEP_BYTES: usize = 64 << 10;
+    const CHUNK_BYTES: usize = 64 << 10;
     let mut hasher = Md5Hasher::default();
-    for step in request.content.as_deref().unwrap_or_default().as_bytes().chunks(STEP_BYTES) {
+    for step in request.content.as_deref().unwrap_or_default().as_bytes().chunks(CHUNK_BYTES) {
         hasher.update(step);
         yield_if_slice_ended().await;
     }
     request.content_md5 = Some(hasher.finish().0);
 }
 
-impl Plugins {
+impl PluginSettings {
     /// Checks the content's format, encrypts it if the dataId selects encryption, and hashes it.
     pub async fn prepare(&self, tables: &Tables, request: &mut Request) -> Result<(), CallError> {
         let has_key =
@@ -51,7 +51,7 @@ impl Plugins {
         Ok(())
     }
 
-    /// Runs [`Self::prepare_publish`] on each publish of a batch. As for a single write, the
+    /// Runs [`Self::prepare`] on each publish of a batch. As for a single write, the
     /// expected MD5 of an encrypted config may be that of its plaintext.
     pub async fn prepare_batch(
         &self,
@@ -87,7 +87,7 @@ impl Plugins {
                 let checked = format::check(&config_type, text, deadline);
                 (checked.is_ok() || !deadline.has_passed()).then_some((checked, content))
             };
-            let (checked, content) = jobs::run_until("format", check).await?;
+            let (checked, content) = jobs::run_with_deadline("format", check).await?;
             request.content = content;
             checked
         };

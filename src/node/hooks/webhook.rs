@@ -10,14 +10,14 @@ mod queue;
 mod sender;
 mod sign;
 
-pub use post::{Address, AddressError};
+pub use post::{AddressError, WebhookAddress};
 pub use queue::{BACKLOG_FILE, Queue, load_backlog};
 pub use sender::run;
 pub use sign::Secret;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    pub address: Address,
+    pub address: WebhookAddress,
     /// Maximum length of the content in an event, in UTF-16 units.
     pub content_units_max: usize,
     pub format: Format,

@@ -1,7 +1,7 @@
 //! A minimal HTTP client: sends one GET and reads the response status.
 
 use super::limits::{READ_CHUNK_BYTES, RESPONSE_BYTES_MAX};
-use super::peer::{Peer, classify_error};
+use super::peer::{ProbeSocket, classify_error};
 use nacre_shards::health::check::ProbeOutcome;
 use nacre_shards::health::probe::HttpProbe;
 use std::io::{self, Read, Write};
@@ -25,11 +25,11 @@ fn encode_request(to: SocketAddr, get: &HttpProbe) -> Vec<u8> {
 
 /// Sends the request and reads the status. Also returns the number of bytes read.
 pub(super) async fn fetch_status(
-    peer: &Peer,
+    peer: &ProbeSocket,
     to: SocketAddr,
     get: &HttpProbe,
 ) -> Result<(u16, usize), ProbeOutcome> {
-    send(peer, &encode_request(to, get)).await.map_err(classify_error)?;
+    write_all(peer, &encode_request(to, get)).await.map_err(classify_error)?;
     let mut start = [0; STATUS_PREFIX_BYTES];
     let mut filled = 0;
     while filled < STATUS_PREFIX_BYTES {
@@ -37,7 +37,7 @@ pub(super) async fn fetch_status(
             0 => return Err(ProbeOutcome::Failed),
             count => filled += count,
         }
-        if !is_response_prefix(&start[..filled]) {
+        if !is_status_line_prefix(&start[..filled]) {
             return Err(ProbeOutcome::Failed);
         }
     }
@@ -45,7 +45,7 @@ pub(super) async fn fetch_status(
     Ok((digit(CODE_OFFSET) * 100 + digit(CODE_OFFSET + 1) * 10 + digit(CODE_OFFSET + 2), filled))
 }
 
-fn is_response_prefix(start: &[u8]) -> bool {
+fn is_status_line_prefix(start: &[u8]) -> bool {
     start.iter().enumerate().all(|(at, byte)| match at {
         0..=6 => *byte == b"HTTP/1."[at],
         7 | 9..=11 => byte.is_ascii_digit(),
@@ -55,7 +55,7 @@ fn is_response_prefix(start: &[u8]) -> bool {
 }
 
 /// Reads the rest of the response, up to a limit, so that the peer's write does not fail.
-pub(super) async fn drain(peer: &Peer, read_before: usize) {
+pub(super) async fn drain_response(peer: &ProbeSocket, read_before: usize) {
     let mut chunk = [0; READ_CHUNK_BYTES];
     let mut total = read_before;
     while total < RESPONSE_BYTES_MAX {
@@ -66,7 +66,7 @@ pub(super) async fn drain(peer: &Peer, read_before: usize) {
     }
 }
 
-pub(super) async fn send(peer: &Peer, mut bytes: &[u8]) -> io::Result<()> {
+pub(super) async fn write_all(peer: &ProbeSocket, mut bytes: &[u8]) -> io::Result<()> {
     while !bytes.is_empty() {
         match peer.get_ref().write(bytes) {
             Ok(count) => bytes = &bytes[count..],
@@ -79,7 +79,7 @@ pub(super) async fn send(peer: &Peer, mut bytes: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-pub(super) async fn read(peer: &Peer, buffer: &mut [u8]) -> io::Result<usize> {
+pub(super) async fn read(peer: &ProbeSocket, buffer: &mut [u8]) -> io::Result<usize> {
     loop {
         match peer.get_ref().read(buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -107,10 +107,10 @@ mod tests {
     #[test]
     fn only_http1_status_lines_are_valid_prefixes() {
         for good in ["HTTP/1.1 200 ", "HTTP/1.0 503\r", "HTTP/1.1 404\n", "HTTP/1.1 2", "H", ""] {
-            assert!(is_response_prefix(good.as_bytes()), "{good}");
+            assert!(is_status_line_prefix(good.as_bytes()), "{good}");
         }
         for bad in ["x", "HTTP/2", "HTTP/1.1  2", "HTTP/1.1 20x", "HTTP/1.1 2000", "SSH-2.0"] {
-            assert!(!is_response_prefix(bad.as_bytes()), "{bad}");
+            assert!(!is_status_line_prefix(bad.as_bytes()), "{bad}");
         }
     }
 }

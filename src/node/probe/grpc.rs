@@ -1,7 +1,7 @@
 //! The gRPC health check: calls `grpc.health.v1.Health/Check` on a new connection.
 
 use super::limits::{GRPC_MS, GRPC_RESPONSE_BYTES_MAX};
-use super::peer::{Peer, classify_error, close};
+use super::peer::{ProbeSocket, classify_error, close_gracefully};
 use bytes::Bytes;
 use nacre_proto::standard::Message;
 use nacre_proto::standard::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
@@ -19,12 +19,12 @@ use std::time::Duration;
 const HEALTH_CHECK_PATH: &str = "/grpc.health.v1.Health/Check";
 
 /// Checks one address. A panic fails only this check.
-pub(super) async fn check(to: SocketAddr, service: &str) -> ProbeOutcome {
+pub(super) async fn check_health(to: SocketAddr, service: &str) -> ProbeOutcome {
     // The timeout is inside the panic isolation, because dropping `h2`'s state could panic.
-    let call = with_timeout(Duration::from_millis(GRPC_MS), call(to, service));
-    match isolate_future("probe", call).await {
+    let timed_call = with_timeout(Duration::from_millis(GRPC_MS), connect_and_call(to, service));
+    match isolate_future("probe", timed_call).await {
         Ok(Some(Ok((outcome, peer)))) => {
-            close(&peer).await;
+            close_gracefully(&peer).await;
             outcome
         }
         Ok(Some(Err(error))) => classify_error(error),
@@ -33,7 +33,10 @@ pub(super) async fn check(to: SocketAddr, service: &str) -> ProbeOutcome {
     }
 }
 
-async fn call(to: SocketAddr, service: &str) -> io::Result<(ProbeOutcome, Rc<Peer>)> {
+async fn connect_and_call(
+    to: SocketAddr,
+    service: &str,
+) -> io::Result<(ProbeOutcome, Rc<ProbeSocket>)> {
     let peer = Rc::new(connect(to).await?);
     // Disable Nagle's algorithm, because `h2` writes the preface and the request separately.
     peer.get_ref().set_nodelay(true)?;

@@ -11,22 +11,22 @@ use std::io;
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
-pub(super) type Peer = Pollable<TcpStream>;
+pub(super) type ProbeSocket = Pollable<TcpStream>;
 
 /// The client side of a protocol, without I/O.
-pub(super) trait Protocol {
+pub(super) trait ClientProtocol {
     /// Processes received bytes and appends any reply to `out`. `None`: more input is needed.
     fn receive(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<ProbeOutcome>;
 }
 
 /// Runs a check. Takes at most [`CONNECT_MS`] plus [`RESPONSE_MS`] or [`QUERY_MS`], or `GRPC_MS`.
-pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
+pub(super) async fn run_probe(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
     if !open_files::admit_outbound() {
         return ProbeOutcome::NotSent;
     }
     if let Probe::Grpc(service) = probe {
         // Boxed, so that this large future does not enlarge the futures of other checks.
-        return Box::pin(grpc::check(to, service)).await;
+        return Box::pin(grpc::check_health(to, service)).await;
     }
     let peer = match with_timeout(Duration::from_millis(CONNECT_MS), connect(to)).await {
         Some(Ok(peer)) => peer,
@@ -35,7 +35,7 @@ pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
     };
     if let Probe::Query(command) = probe {
         let mut session = query::MySqlSession::new(to.ip(), command);
-        let exchange = drive(peer, &mut session);
+        let exchange = drive_protocol(peer, &mut session);
         return close_and_classify(with_timeout(Duration::from_millis(QUERY_MS), exchange).await)
             .await;
     }
@@ -44,7 +44,7 @@ pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
     match with_timeout(timeout, get::fetch_status(&peer, to, get)).await {
         Some(Ok((status, read))) => {
             // The status decides the outcome even if the rest of the response times out.
-            let _ = with_timeout(timeout, get::drain(&peer, read)).await;
+            let _ = with_timeout(timeout, get::drain_response(&peer, read)).await;
             classify_status(status, get)
         }
         Some(Err(outcome)) => outcome,
@@ -53,10 +53,13 @@ pub(super) async fn check(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
 }
 
 /// Passes bytes between the socket and `protocol` until the protocol returns an outcome.
-async fn drive(peer: Peer, protocol: &mut impl Protocol) -> io::Result<(ProbeOutcome, Peer)> {
+async fn drive_protocol(
+    peer: ProbeSocket,
+    protocol: &mut impl ClientProtocol,
+) -> io::Result<(ProbeOutcome, ProbeSocket)> {
     let (mut chunk, mut out) = ([0; READ_CHUNK_BYTES], Vec::new());
     loop {
-        get::send(&peer, &out).await?;
+        get::write_all(&peer, &out).await?;
         out.clear();
         let outcome = match get::read(&peer, &mut chunk).await? {
             0 => Some(ProbeOutcome::Failed),
@@ -64,17 +67,19 @@ async fn drive(peer: Peer, protocol: &mut impl Protocol) -> io::Result<(ProbeOut
         };
         if let Some(outcome) = outcome {
             // Best effort: the peer may already have closed the connection.
-            let _ = get::send(&peer, &out).await;
+            let _ = get::write_all(&peer, &out).await;
             return Ok((outcome, peer));
         }
     }
 }
 
 /// Closes the connection and maps errors and timeouts to an outcome.
-async fn close_and_classify(result: Option<io::Result<(ProbeOutcome, Peer)>>) -> ProbeOutcome {
+async fn close_and_classify(
+    result: Option<io::Result<(ProbeOutcome, ProbeSocket)>>,
+) -> ProbeOutcome {
     match result {
         Some(Ok((outcome, peer))) => {
-            close(&peer).await;
+            close_gracefully(&peer).await;
             outcome
         }
         Some(Err(error)) => classify_error(error),
@@ -83,10 +88,10 @@ async fn close_and_classify(result: Option<io::Result<(ProbeOutcome, Peer)>>) ->
 }
 
 /// Shuts down the write side and drains the input, so that the connection is not reset.
-pub(super) async fn close(peer: &Peer) {
+pub(super) async fn close_gracefully(peer: &ProbeSocket) {
     let timeout = Duration::from_millis(RESPONSE_MS);
     if peer.get_ref().shutdown(Shutdown::Write).is_ok() {
-        let _ = with_timeout(timeout, get::drain(peer, 0)).await;
+        let _ = with_timeout(timeout, get::drain_response(peer, 0)).await;
     }
 }
 

@@ -5,7 +5,7 @@
 //! challenge response is sent.
 
 use super::limits::QUERY_RESPONSE_BYTES_MAX;
-use super::peer::Protocol;
+use super::peer::ClientProtocol;
 use nacre_shards::health::check::ProbeOutcome;
 use nacre_shards::health::probe::MysqlProbe;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
@@ -48,7 +48,7 @@ const ERROR: u8 = 0xFF;
 const END_BYTES_MAX: usize = 9;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum SessionStage {
     Greeting,
     Login,
     Response,
@@ -60,7 +60,7 @@ enum Stage {
 pub(super) struct MySqlSession<'a> {
     query: &'a MysqlProbe,
     to: IpAddr,
-    stage: Stage,
+    stage: SessionStage,
     /// The server's authentication challenge.
     nonce: Vec<u8>,
     /// Decrypted input that is not parsed yet.
@@ -72,11 +72,11 @@ pub(super) struct MySqlSession<'a> {
 impl<'a> MySqlSession<'a> {
     pub fn new(to: IpAddr, query: &'a MysqlProbe) -> Self {
         let (nonce, input) = (Vec::new(), Vec::new());
-        Self { query, to, stage: Stage::Greeting, nonce, input, bytes_read: 0, tls: None }
+        Self { query, to, stage: SessionStage::Greeting, nonce, input, bytes_read: 0, tls: None }
     }
 
     /// Handles all complete packets. Replies are appended to `output`.
-    fn handle_packets(&mut self, output: &mut Output) -> Option<ProbeOutcome> {
+    fn handle_packets(&mut self, output: &mut Encoder) -> Option<ProbeOutcome> {
         let input = std::mem::take(&mut self.input);
         let mut rest = &input[..];
         while let Some([a, b, c, number]) = rest.first_chunk::<HEADER_BYTES>() {
@@ -97,21 +97,23 @@ impl<'a> MySqlSession<'a> {
     }
 
     /// Handles one packet. Returns the outcome as `Err` when the check is over.
-    fn handle_packet(&mut self, packet: &[u8], output: &mut Output) -> Result<(), ProbeOutcome> {
+    fn handle_packet(&mut self, packet: &[u8], output: &mut Encoder) -> Result<(), ProbeOutcome> {
         let first = *packet.first().ok_or(ProbeOutcome::Failed)?;
         if first == ERROR {
             return Err(ProbeOutcome::DatabaseError);
         }
         match self.stage {
-            Stage::Greeting => self.handle_greeting(packet, output).ok_or(ProbeOutcome::Failed)?,
-            Stage::Login => self.log_in(first, packet, output)?,
-            Stage::Response if first == OK => return Err(ProbeOutcome::Passed),
+            SessionStage::Greeting => {
+                self.handle_greeting(packet, output).ok_or(ProbeOutcome::Failed)?
+            }
+            SessionStage::Login => self.handle_auth_packet(first, packet, output)?,
+            SessionStage::Response if first == OK => return Err(ProbeOutcome::Passed),
             // Never send a local file to the server.
-            Stage::Response if first == LOCAL_INFILE => return Err(ProbeOutcome::Failed),
-            Stage::Response => self.stage = Stage::Columns,
-            Stage::Columns if is_end_packet(packet) => self.stage = Stage::Rows(0),
-            Stage::Columns => {}
-            Stage::Rows(count) => {
+            SessionStage::Response if first == LOCAL_INFILE => return Err(ProbeOutcome::Failed),
+            SessionStage::Response => self.stage = SessionStage::Columns,
+            SessionStage::Columns if is_end_packet(packet) => self.stage = SessionStage::Rows(0),
+            SessionStage::Columns => {}
+            SessionStage::Rows(count) => {
                 let checks_read_only = *self.query.command == *MysqlProbe::IS_READ_ONLY;
                 if is_end_packet(packet) {
                     return Err(match checks_read_only && count == 0 {
@@ -122,14 +124,14 @@ impl<'a> MySqlSession<'a> {
                 if checks_read_only && column_text(packet, 1) == Some(b"ON") {
                     return Err(ProbeOutcome::ReadOnly);
                 }
-                self.stage = Stage::Rows(count + 1);
+                self.stage = SessionStage::Rows(count + 1);
             }
         }
         Ok(())
     }
 
     /// Parses the server's greeting and starts the login. `None` if it is invalid.
-    fn handle_greeting(&mut self, packet: &[u8], output: &mut Output) -> Option<()> {
+    fn handle_greeting(&mut self, packet: &[u8], output: &mut Encoder) -> Option<()> {
         let (version, rest) = packet.split_first()?;
         let end = rest.iter().position(|byte| *byte == 0)?;
         let rest = rest.get(end + 1..)?;
@@ -165,7 +167,7 @@ impl<'a> MySqlSession<'a> {
         login.extend_from_slice(plugin);
         login.push(0);
         output.write_packet(&login);
-        self.stage = Stage::Login;
+        self.stage = SessionStage::Login;
         Some(())
     }
 
@@ -190,17 +192,17 @@ impl<'a> MySqlSession<'a> {
         Some(hash.as_ref().iter().zip(mask.as_ref()).map(|(one, other)| one ^ other).collect())
     }
 
-    fn log_in(
+    fn handle_auth_packet(
         &mut self,
         first: u8,
         packet: &[u8],
-        output: &mut Output,
+        output: &mut Encoder,
     ) -> Result<(), ProbeOutcome> {
         match first {
             OK => {
                 output.sequence = 0;
                 output.write_packet(&[&[QUERY], self.query.command.as_bytes()].concat());
-                self.stage = Stage::Response;
+                self.stage = SessionStage::Response;
             }
             // Auth switch request: authenticate again with a new plugin and nonce.
             END => {
@@ -225,7 +227,7 @@ impl<'a> MySqlSession<'a> {
     }
 
     /// Appends received bytes to the input, decrypting them if TLS is active.
-    fn decrypt(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+    fn append_input(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         let Some(tls) = &mut self.tls else {
             self.input.extend_from_slice(bytes);
             return Ok(());
@@ -242,17 +244,17 @@ impl<'a> MySqlSession<'a> {
     }
 }
 
-impl Protocol for MySqlSession<'_> {
+impl ClientProtocol for MySqlSession<'_> {
     fn receive(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<ProbeOutcome> {
         self.bytes_read += bytes.len();
-        if self.decrypt(bytes).is_err() {
+        if self.append_input(bytes).is_err() {
             return Some(ProbeOutcome::Failed);
         }
-        let mut output = Output::default();
+        let mut output = Encoder::default();
         let mut outcome = self.handle_packets(&mut output);
         if outcome.is_none() && self.bytes_read > QUERY_RESPONSE_BYTES_MAX {
             outcome = Some(match self.stage {
-                Stage::Rows(_) => ProbeOutcome::Passed,
+                SessionStage::Rows(_) => ProbeOutcome::Passed,
                 _ => ProbeOutcome::Failed,
             });
         }
@@ -277,14 +279,14 @@ impl Protocol for MySqlSession<'_> {
 }
 
 #[derive(Debug, Default)]
-struct Output {
+struct Encoder {
     bytes: Vec<u8>,
     /// Length of the prefix that is sent in plaintext, before TLS starts.
     plaintext_len: usize,
     sequence: u8,
 }
 
-impl Output {
+impl Encoder {
     fn write_packet(&mut self, payload: &[u8]) {
         let [a, b, c, ..] = (payload.len() as u32).to_le_bytes();
         self.bytes.extend_from_slice(&[a, b, c, self.sequence]);

@@ -17,7 +17,7 @@ fn run_on_executor<F: std::future::Future<Output = T> + 'static, T: Send + 'stat
 }
 
 fn run_probe(to: SocketAddr, probe: Probe) -> ProbeOutcome {
-    run_on_executor(move || async move { peer::check(to, &probe).await })
+    run_on_executor(move || async move { peer::run_probe(to, &probe).await })
 }
 
 fn http_probe() -> Probe {
@@ -26,7 +26,7 @@ fn http_probe() -> Probe {
 
 /// Starts a server that accepts one connection, reads the request and then runs `script`.
 #[allow(clippy::disallowed_methods)]
-fn scripted_peer(script: impl FnOnce(TcpStream) + Send + 'static) -> SocketAddr {
+fn spawn_scripted_server(script: impl FnOnce(TcpStream) + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
@@ -44,8 +44,8 @@ fn scripted_peer(script: impl FnOnce(TcpStream) + Send + 'static) -> SocketAddr 
     address
 }
 
-fn peer_with_response(response: &'static [u8]) -> SocketAddr {
-    scripted_peer(move |mut stream| {
+fn spawn_server_responding(response: &'static [u8]) -> SocketAddr {
+    spawn_scripted_server(move |mut stream| {
         let _ = stream.write_all(response);
     })
 }
@@ -59,10 +59,10 @@ fn stream_socket() -> rustix::fd::OwnedFd {
 /// Returns an address where nothing listens, and the socket that keeps its port reserved.
 fn bind_closed_port() -> (SocketAddr, rustix::fd::OwnedFd) {
     use rustix::net::{bind, getsockname};
-    let held = stream_socket();
-    bind(&held, &SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
-    let address = SocketAddr::try_from(getsockname(&held).unwrap()).unwrap();
-    (address, held)
+    let socket = stream_socket();
+    bind(&socket, &SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+    let address = SocketAddr::try_from(getsockname(&socket).unwrap()).unwrap();
+    (address, socket)
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn tcp_check_passes_on_open_port_and_fails_on_closed_port() {
     assert_eq!(run_probe(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
     let listener = TcpListener::bind("[::1]:0").unwrap();
     assert_eq!(run_probe(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
-    let (address, _held) = bind_closed_port();
+    let (address, _socket) = bind_closed_port();
     assert_eq!(run_probe(address, Probe::Connect), ProbeOutcome::Refused);
     assert_eq!(run_probe(address, http_probe()), ProbeOutcome::Refused);
 }
@@ -95,7 +95,7 @@ fn status_codes_map_to_outcomes_as_in_nacos() {
     ];
     for (response, outcome) in table {
         let text = String::from_utf8_lossy(response);
-        assert_eq!(run_probe(peer_with_response(response), http_probe()), *outcome, "{text}");
+        assert_eq!(run_probe(spawn_server_responding(response), http_probe()), *outcome, "{text}");
     }
 }
 
@@ -103,11 +103,11 @@ fn status_codes_map_to_outcomes_as_in_nacos() {
 fn status_204_passes_with_the_prefer_minimal_header() {
     let minimal = || Probe::http("/", &format!("A:1|{}", super::PREFER_MINIMAL)).unwrap();
     assert_eq!(
-        run_probe(peer_with_response(b"HTTP/1.1 204 Empty\r\n\r\n"), minimal()),
+        run_probe(spawn_server_responding(b"HTTP/1.1 204 Empty\r\n\r\n"), minimal()),
         ProbeOutcome::Passed
     );
     assert_eq!(
-        run_probe(peer_with_response(b"HTTP/1.1 500 Oops\r\n\r\n"), minimal()),
+        run_probe(spawn_server_responding(b"HTTP/1.1 500 Oops\r\n\r\n"), minimal()),
         ProbeOutcome::BadStatus
     );
 }
@@ -116,7 +116,7 @@ fn status_204_passes_with_the_prefer_minimal_header() {
 fn a_redirect_is_not_followed() {
     let target = TcpListener::bind("127.0.0.1:0").unwrap();
     let to = target.local_addr().unwrap();
-    let moved = scripted_peer(move |mut stream| {
+    let moved = spawn_scripted_server(move |mut stream| {
         let text = format!("HTTP/1.1 302 Found\r\nLocation: http://{to}/\r\n\r\n");
         let _ = stream.write_all(text.as_bytes());
     });
@@ -127,12 +127,12 @@ fn a_redirect_is_not_followed() {
 
 #[test]
 fn hanging_or_slow_peer_times_out() {
-    let hangs = scripted_peer(|mut stream| {
+    let hangs = spawn_scripted_server(|mut stream| {
         let _ = stream.read(&mut [0]);
     });
     assert_eq!(run_probe(hangs, http_probe()), ProbeOutcome::TimedOut);
     // Sends one byte every 60 ms, so the status line is incomplete at the timeout.
-    let drips = scripted_peer(|mut stream| {
+    let drips = spawn_scripted_server(|mut stream| {
         let (sender, receiver) = sync_channel::<()>(1);
         let step = std::time::Duration::from_millis(60);
         for byte in b"HTTP/1.1 200 OK" {
@@ -148,7 +148,7 @@ fn hanging_or_slow_peer_times_out() {
 
 #[test]
 fn endless_response_is_truncated() {
-    let endless = scripted_peer(|mut stream| {
+    let endless = spawn_scripted_server(|mut stream| {
         let mut written = 0;
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n");
         while stream.write_all(&[b'x'; 4_096]).is_ok() {
@@ -194,7 +194,7 @@ fn each_concurrent_probe_yields_exactly_one_outcome() {
     const PROBES: usize = 200;
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let open = listener.local_addr().unwrap();
-    let (closed_port, _held) = bind_closed_port();
+    let (closed_port, _socket) = bind_closed_port();
     let outcomes = run_on_executor(move || async move {
         let prober = Prober::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
         for slot in 0..PROBES as u32 {
@@ -210,7 +210,7 @@ fn each_concurrent_probe_yields_exactly_one_outcome() {
             }
         }
         future::yield_now().await;
-        assert!(prober.is_idle());
+        assert!(prober.has_no_results());
         outcomes
     });
     let passed = outcomes.iter().filter(|(_, outcome)| *outcome == ProbeOutcome::Passed).count();

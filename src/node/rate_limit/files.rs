@@ -1,7 +1,7 @@
 //! The rule files (`wire/plugins.md` 7.2): `tps/<point>` and `connection/limitRule`. They are
 //! reloaded at run time, and written when a rule is changed through the HTTP API.
 
-use super::{Point, RateLimits, Rule};
+use super::{Point, RateLimitRule, RateLimits};
 use nacre_runtime::executor::now;
 use nacre_runtime::file::write_atomic;
 use serde::de::{DeserializeOwned, Error as _};
@@ -76,8 +76,8 @@ struct ConnectionRule {
 
 impl ConnectionRule {
     fn apply(self, limits: &RateLimits) {
-        limits.set_connections(self.max);
-        limits.monitored.set(self.monitored);
+        limits.set_connection_limit(self.max);
+        limits.monitored.set_addresses(self.monitored);
     }
 }
 
@@ -121,7 +121,7 @@ pub fn apply_rule(
         RuleTarget::Point(point) => {
             let rule = parse_point_rule(text)?;
             save()?;
-            limits.set(point, rule);
+            limits.set_rule(point, rule);
         }
         RuleTarget::Connections => {
             let rule = parse_connection_rule(text)?;
@@ -171,7 +171,7 @@ impl RuleFiles {
         for point in Point::ALL {
             let path = RuleTarget::Point(*point).path(&self.directory);
             let limits = Arc::clone(&self.limits);
-            self.reload_file(path, parse_point_rule, |rule| limits.set(*point, rule));
+            self.reload_file(path, parse_point_rule, |rule| limits.set_rule(*point, rule));
         }
         let limits = Arc::clone(&self.limits);
         let path = RuleTarget::Connections.path(&self.directory);
@@ -236,7 +236,7 @@ fn read_rule_file(path: &Path) -> io::Result<String> {
     Ok(text.trim().to_owned())
 }
 
-fn parse_point_rule(text: &str) -> Result<Option<Rule>, RuleError> {
+fn parse_point_rule(text: &str) -> Result<Option<RateLimitRule>, RuleError> {
     if text.is_empty() {
         return Ok(None);
     }
@@ -260,7 +260,7 @@ fn parse_point_rule(text: &str) -> Result<Option<Rule>, RuleError> {
         word => return Err(RuleError::MonitorType(word.to_owned())),
     };
     let max = u32::try_from(rule.max_count.min(i64::from(u32::MAX)));
-    Ok(max.ok().map(|max| Rule { max, period_ms, intercepts }))
+    Ok(max.ok().map(|max| RateLimitRule { max, period_ms, intercepts }))
 }
 
 fn parse_connection_rule(text: &str) -> Result<ConnectionRule, RuleError> {
@@ -268,14 +268,14 @@ fn parse_connection_rule(text: &str) -> Result<ConnectionRule, RuleError> {
         return Ok(ConnectionRule { max: no_limit(), monitored: Vec::new(), invalid: Vec::new() });
     }
     let file: ConnectionFile = parse_rule_json(text)?;
-    let (mut watched, mut unknown) = (Vec::new(), Vec::new());
+    let (mut watched, mut invalid_entries) = (Vec::new(), Vec::new());
     for text in file.monitor_ip_list.unwrap_or_default() {
         match text.trim().parse::<IpAddr>() {
             Ok(address) => watched.push(address.to_canonical()),
-            Err(_) => unknown.push(text),
+            Err(_) => invalid_entries.push(text),
         }
     }
-    Ok(ConnectionRule { max: file.count_limit, monitored: watched, invalid: unknown })
+    Ok(ConnectionRule { max: file.count_limit, monitored: watched, invalid: invalid_entries })
 }
 
 #[cfg(test)]
@@ -286,10 +286,10 @@ mod tests {
     fn parses_nacos_rule_files() {
         let text = r#"{"pointName":"ConfigPublish","pointRule":{"ruleName":"x","maxCount":100,
             "period":"SECONDS","monitorType":"intercept","model":"FUZZY"},"monitorKeyRule":{}}"#;
-        let rule = Rule { max: 100, period_ms: 1_000, intercepts: true };
+        let rule = RateLimitRule { max: 100, period_ms: 1_000, intercepts: true };
         assert_eq!(parse_point_rule(text).unwrap(), Some(rule));
         let text = r#"{"pointRule":{"maxCount":5,"period":"minutes"}}"#;
-        let rule = Rule { max: 5, period_ms: 60_000, intercepts: false };
+        let rule = RateLimitRule { max: 5, period_ms: 60_000, intercepts: false };
         assert_eq!(parse_point_rule(text).unwrap(), Some(rule));
         for none in ["", "{}", r#"{"pointRule":{"maxCount":-1,"monitorType":"intercept"}}"#] {
             assert_eq!(parse_point_rule(none).unwrap(), None, "{none}");
@@ -323,7 +323,7 @@ mod tests {
             parse_point_rule(&format!(r#"{{"pointRule":{{"maxCount":{max},"period":4}}}}"#))
         };
         for max in ["20", "20.0", "20.9", "2e1", r#""20""#, r#"" +20 ""#, r#"1,"maxCount":20"#] {
-            let expected = Rule { max: 20, period_ms: 60_000, intercepts: false };
+            let expected = RateLimitRule { max: 20, period_ms: 60_000, intercepts: false };
             assert_eq!(rule(max).unwrap(), Some(expected), "{max}");
             let connections = format!("\u{FEFF}{{\"countLimit\":{max}}}");
             let connections = connections.replace("maxCount", "countLimit");
@@ -341,8 +341,8 @@ mod tests {
         let publish = RuleTarget::Point(Point::ConfigPublish);
         let text = r#"{"pointRule":{"maxCount":5,"monitorType":"intercept"}}"#;
         apply_rule(&dir, &limits, publish, text).unwrap();
-        let rule = Rule { max: 5, period_ms: 1_000, intercepts: true };
-        assert_eq!(limits.statuses()[0].rule, rule);
+        let rule = RateLimitRule { max: 5, period_ms: 1_000, intercepts: true };
+        assert_eq!(limits.rule_statuses()[0].rule, rule);
         // A rejected rule changes nothing.
         apply_rule(&dir, &limits, publish, "{").unwrap_err();
         let result =
@@ -351,11 +351,14 @@ mod tests {
         apply_rule(&dir, &limits, RuleTarget::Connections, r#"{"countLimit":9}"#).unwrap();
         let next = Arc::new(RateLimits::default());
         RuleFiles::new(&dir, Arc::clone(&next)).reload();
-        assert_eq!((next.statuses()[0].rule, next.connections()), (rule, (9, 0)));
+        assert_eq!((next.rule_statuses()[0].rule, next.connection_limit_status()), (rule, (9, 0)));
         for target in [publish, RuleTarget::Connections, publish] {
             apply_rule(&dir, &limits, target, "").unwrap();
         }
-        assert_eq!((limits.statuses(), limits.connections()), (Vec::new(), (-1, 0)));
+        assert_eq!(
+            (limits.rule_statuses(), limits.connection_limit_status()),
+            (Vec::new(), (-1, 0))
+        );
         fs::remove_dir_all(dir).unwrap();
     }
 }

@@ -53,7 +53,7 @@ points! {
 }
 
 impl Point {
-    pub fn from_kind(kind: Kind) -> Option<Self> {
+    pub fn for_request_kind(kind: Kind) -> Option<Self> {
         POINT_BY_KIND[kind.index()]
     }
 }

@@ -46,7 +46,7 @@ pub enum MessageDirection {
 }
 
 impl MonitoredClients {
-    pub fn set(&self, mut addresses: Vec<IpAddr>) {
+    pub fn set_addresses(&self, mut addresses: Vec<IpAddr>) {
         addresses.sort_unstable();
         addresses.dedup();
         self.is_enabled.store(!addresses.is_empty(), Ordering::Relaxed);
@@ -71,7 +71,7 @@ impl MonitoredClients {
         json: &[u8],
         now_ms: u64,
     ) {
-        if self.try_acquire(now_ms) {
+        if self.try_acquire_log_line(now_ms) {
             let direction =
                 if matches!(direction, MessageDirection::Received) { "received" } else { "sent" };
             let named = LoggedFields::from_json(json).format();
@@ -87,13 +87,13 @@ impl MonitoredClients {
         status: u16,
         now_ms: u64,
     ) {
-        if self.try_acquire(now_ms) {
+        if self.try_acquire_log_line(now_ms) {
             let named = audit::format_params(named);
             tracing::info!(target: "nacre::watched", %client, %named, status, "{route}");
         }
     }
 
-    fn try_acquire(&self, now_ms: u64) -> bool {
+    fn try_acquire_log_line(&self, now_ms: u64) -> bool {
         let second = (now_ms / 1_000) as u32;
         let next = |lines: u64| {
             let (window, count) = ((lines >> 32) as u32, lines as u32);
@@ -173,21 +173,21 @@ mod tests {
         let watched = MonitoredClients::default();
         assert!(!watched.contains(|| unreachable!("an empty list needs no address lookup")));
         let [one, other] = ["10.0.0.2", "::1"].map(|text| text.parse::<IpAddr>().unwrap());
-        watched.set(vec![other, one, one]);
+        watched.set_addresses(vec![other, one, one]);
         assert!(
             watched.contains(|| Some(one))
                 && watched.contains(|| Some(other))
                 && !watched.contains(|| None)
         );
         assert!(!watched.contains(|| "10.0.0.3".parse().ok()));
-        watched.set(Vec::new());
+        watched.set_addresses(Vec::new());
         assert!(!watched.contains(|| Some(one)));
     }
 
     #[test]
     fn log_lines_are_rate_limited() {
         let watched = MonitoredClients::default();
-        let lines = |now_ms| (0..600).filter(|_| watched.try_acquire(now_ms)).count();
+        let lines = |now_ms| (0..600).filter(|_| watched.try_acquire_log_line(now_ms)).count();
         assert_eq!((lines(1_999), watched.suppressed.count()), (500, 100));
         assert_eq!(lines(2_000), 500);
     }

@@ -55,12 +55,12 @@ impl AuditTrail {
     pub fn on_effect(&self, core: Core, effect: &Effect) {
         match effect {
             Effect::Propose { from, waiter, purpose, command } if *from == core => {
-                self.submit(*waiter, *purpose, command);
+                self.record_submission(*waiter, *purpose, command);
             }
             Effect::CoreRequest {
                 core_request: CoreRequest::Propose { waiter, purpose, command },
                 ..
-            } => self.submit(*waiter, *purpose, command),
+            } => self.record_submission(*waiter, *purpose, command),
             Effect::ApiReply { ticket, .. } => self.end_task_call(*ticket),
             Effect::Reply { conn, stream, body, .. } if !self.sdk_calls.borrow().is_empty() => {
                 let waiter = Waiter { conn: *conn, stream: *stream };
@@ -86,7 +86,7 @@ impl AuditTrail {
         }
     }
 
-    fn submit(&self, waiter: Waiter, purpose: Purpose, command: &[u8]) {
+    fn record_submission(&self, waiter: Waiter, purpose: Purpose, command: &[u8]) {
         // Maintenance commands share one `Waiter` key, so the Raft core audits them instead.
         if purpose == Purpose::Maintenance {
             return;

@@ -1,13 +1,13 @@
 //! One core's state: converts received bytes to shard messages, and shard effects to bytes.
 
 use super::datagram::DatagramSocket;
-use super::deferred::{CallDecision, DeferredCall, DeferredCalls, read_rejection};
+use super::deferred::{DeferredCall, DeferredCalls, DeferredOutcome, read_rejection};
 use super::delayed::DelayedReplies;
 use super::incoming::{IncomingHandler, PendingUnaryCall, PostponedActions, UNKNOWN_PEER};
 use super::link::{GrpcConnection, GrpcConnections, conn_key};
-use super::node::Node;
+use super::node::NodeState;
 use super::protocol_deadlines::DeadlineQueue;
-use super::replica::{Proposal, ReadState};
+use super::replica::{Proposal, StateReadRequest};
 use super::secured::{self, HandshakeQueues};
 use super::shard_client::ShardClient;
 use super::task_calls::TaskCalls;
@@ -42,7 +42,7 @@ pub struct OutgoingMessages {
     /// Commands for the Raft group; only on its core.
     pub proposals: Vec<Proposal>,
     /// Queries of the replicated state; only on the Raft core.
-    pub state_reads: Vec<ReadState>,
+    pub state_reads: Vec<StateReadRequest>,
     /// Calls of the lock service; only on the Raft core.
     pub lock_calls: Vec<(Waiter, LockCall)>,
 }
@@ -72,7 +72,7 @@ pub struct CoreHandles {
 /// One core's connections and its shard. Implements the engine's [`Handler`].
 pub struct CoreState {
     pub home: Home,
-    pub links: GrpcConnections,
+    pub conns: GrpcConnections,
     pub shard: Shard,
     pub codec: grpc::Codec,
     pub outgoing: OutgoingMessages,
@@ -89,13 +89,13 @@ pub struct CoreState {
     /// chunk, so that a call's latency includes only the work on its own chunk.
     pub read_ns: u64,
     pub metrics: metrics::CoreMetricsHandle,
-    pub node: Arc<Node>,
-    checks: DeadlineQueue,
+    pub node: Arc<NodeState>,
+    deadlines: DeadlineQueue,
     pub(super) delayed: DelayedReplies,
     pub(super) effects: Effects,
-    pub(super) arrivals: Vec<PendingUnaryCall>,
+    pub(super) new_calls: Vec<PendingUnaryCall>,
     pub(super) postponed: PostponedActions,
-    pub(super) head: Vec<u8>,
+    pub(super) head_buffer: Vec<u8>,
     pub(super) handshakes: HandshakeQueues,
     last_id_ms: u64,
 }
@@ -108,12 +108,12 @@ impl CoreState {
         CoreHandles { shard_client, authenticator, deferred, prober, task_calls }: CoreHandles,
         mut clock: Clock,
         metrics: metrics::CoreMetricsHandle,
-        node: Arc<Node>,
+        node: Arc<NodeState>,
     ) -> Self {
         let now = clock.tick().now;
         Self {
             home,
-            links: GrpcConnections::default(),
+            conns: GrpcConnections::default(),
             shard,
             codec,
             outgoing: OutgoingMessages::default(),
@@ -128,12 +128,12 @@ impl CoreState {
             read_ns: 0,
             metrics,
             node,
-            checks: DeadlineQueue::default(),
+            deadlines: DeadlineQueue::default(),
             delayed: DelayedReplies::default(),
             effects: Effects::default(),
-            arrivals: Vec::new(),
+            new_calls: Vec::new(),
             postponed: PostponedActions::default(),
-            head: Vec::with_capacity(256),
+            head_buffer: Vec::with_capacity(256),
             handshakes: HandshakeQueues::default(),
             last_id_ms: 0,
         }
@@ -149,32 +149,32 @@ impl CoreState {
     /// Resumes deferred calls that have a decision. Returns their number.
     pub fn resume_deferred(&mut self, sends: &mut Sends) -> usize {
         let mut resumed = self.authenticator.wake_tasks();
-        while let Some((call, decision)) = self.deferred.take() {
+        while let Some((call, decision)) = self.deferred.pop_ready() {
             resumed += 1;
             let gate = match &decision {
-                CallDecision::ReadFailed(error) => {
+                DeferredOutcome::ReadFailed(error) => {
                     self.effects.push(read_rejection(call.conn, call.stream, *error));
                     self.run_effects(sends);
                     continue;
                 }
-                CallDecision::Authenticated | CallDecision::Linearized(None) => {
+                DeferredOutcome::Authenticated | DeferredOutcome::Linearized(None) => {
                     AuthGate::Authenticator(&self.authenticator, self.now)
                 }
-                CallDecision::PolicyChecked(decisions)
-                | CallDecision::Linearized(Some(decisions)) => {
+                DeferredOutcome::PolicyChecked(decisions)
+                | DeferredOutcome::Linearized(Some(decisions)) => {
                     AuthGate::PolicyChecked(&self.authenticator, self.now, decisions)
                 }
-                CallDecision::Denied(denial) => AuthGate::Denied(*denial),
+                DeferredOutcome::Denied(denial) => AuthGate::Denied(*denial),
             };
             let (conn, stream, started) = (call.conn, call.stream, self.shard.is_started());
             let mode = self.shard.function_mode();
             let message = match unary::translate(conn, stream, started, mode, gate, &call.bytes) {
                 (kind, UnaryOutcome::Message(message)) => {
                     match self.deferred.barrier_for(kind, &message) {
-                        Some(barrier) if !matches!(decision, CallDecision::Linearized(_)) => {
+                        Some(barrier) if !matches!(decision, DeferredOutcome::Linearized(_)) => {
                             let call = DeferredCall { conn, stream, bytes: call.bytes.clone() };
                             let policy_decisions = match decision {
-                                CallDecision::PolicyChecked(decisions) => Some(decisions),
+                                DeferredOutcome::PolicyChecked(decisions) => Some(decisions),
                                 _ => None,
                             };
                             self.effects.list.extend(self.deferred.defer_linearizable_read(
@@ -217,7 +217,7 @@ impl CoreState {
         resumed
     }
 
-    pub fn tick(&mut self, sends: &mut Sends) {
+    pub fn run_shard_timers(&mut self, sends: &mut Sends) {
         self.shard.tick(self.now, &mut self.effects);
         self.run_effects(sends);
     }
@@ -228,11 +228,11 @@ impl CoreState {
     }
 
     /// Sends delayed responses that are due and checks the protocol deadlines.
-    pub fn run_timers(&mut self, sends: &mut Sends) {
+    pub fn run_protocol_timers(&mut self, sends: &mut Sends) {
         for delayed in self.delayed.take_due(self.now.tick_ms) {
             self.reply(sends, delayed.conn, delayed.stream, &delayed.body);
         }
-        while let Some(socket) = self.checks.take_due(&mut self.links, self.now.tick_ms) {
+        while let Some(socket) = self.deadlines.take_due(&mut self.conns, self.now.tick_ms) {
             self.check_deadlines(sends, socket);
         }
         self.run_effects(sends);
@@ -244,17 +244,21 @@ impl CoreState {
         self.run_effects(sends);
     }
 
-    pub fn next_due(&self) -> Option<u64> {
-        [self.shard.next_wake_ms(), self.delayed.next_due(), self.checks.next_due()]
-            .into_iter()
-            .flatten()
-            .min()
+    pub fn next_deadline_ms(&self) -> Option<u64> {
+        [
+            self.shard.next_wake_ms(),
+            self.delayed.next_deadline_ms(),
+            self.deadlines.next_deadline_ms(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Closes all remaining connections when the node stops.
-    pub fn close_all(&mut self, sends: &mut Sends) {
+    pub fn close_all_connections(&mut self, sends: &mut Sends) {
         let conns: Vec<ConnKey> =
-            self.links.iter_mut().map(|link| conn_key(self.home, link.socket)).collect();
+            self.conns.iter_mut().map(|link| conn_key(self.home, link.socket)).collect();
         for conn in conns {
             self.close(sends, conn, CloseReason::Stopping);
         }
@@ -274,7 +278,7 @@ impl CoreState {
         ) -> Result<T, grpc::Closed>,
     ) -> Option<T> {
         let conn = conn_key(self.home, socket);
-        let link = self.links.get(socket.slot, socket.generation).filter(|link| !link.closing)?;
+        let link = self.conns.get(socket.slot, socket.generation).filter(|link| !link.closing)?;
         let mut incoming = IncomingHandler {
             conn,
             now: self.now,
@@ -282,8 +286,8 @@ impl CoreState {
             metrics: &self.metrics,
             shard: &mut self.shard,
             effects: &mut self.effects,
-            arrivals: &mut self.arrivals,
-            calls: &mut link.calls,
+            new_calls: &mut self.new_calls,
+            pending_calls: &mut link.calls,
             push_stream: &mut link.push_stream,
             authenticator: &self.authenticator,
             deferred: &self.deferred,
@@ -302,9 +306,9 @@ impl CoreState {
         self.run_effects(sends);
         self.track_pending_calls(socket);
         let result = result?;
-        self.schedule_check(socket);
+        self.schedule_deadline(socket);
         if std::mem::take(&mut self.postponed.stream_ended) {
-            self.end_stream(sends, socket);
+            self.on_push_stream_ended(sends, socket);
         }
         match result {
             Ok(progress) => Some(progress),
@@ -317,9 +321,9 @@ impl CoreState {
 
     /// Moves calls that await another core to the connection's record, with their arrival times.
     fn track_pending_calls(&mut self, socket: Socket) {
-        match self.links.get(socket.slot, socket.generation) {
-            Some(link) => link.calls.append(&mut self.arrivals),
-            None => self.arrivals.clear(),
+        match self.conns.get(socket.slot, socket.generation) {
+            Some(link) => link.calls.append(&mut self.new_calls),
+            None => self.new_calls.clear(),
         }
     }
 
@@ -331,15 +335,15 @@ impl CoreState {
         if progress.is_some_and(|progress| progress.incomplete) {
             sends.quick_ack(socket);
         }
-        if self.links.get(socket.slot, socket.generation).is_some_and(|link| link.congested) {
+        if self.conns.get(socket.slot, socket.generation).is_some_and(|link| link.congested) {
             let backlog = Some(sends.backlog(socket));
             self.update_congestion(conn_key(self.home, socket), backlog);
         }
     }
 
     /// Disconnects a client that ended its bidirectional stream. Like Nacos, ends our side first.
-    fn end_stream(&mut self, sends: &mut Sends, socket: Socket) {
-        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+    fn on_push_stream_ended(&mut self, sends: &mut Sends, socket: Socket) {
+        let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         link.closed_by_client |= !link.closing;
         link.closing = true;
         let (grpc, codec, stream) = (&mut link.grpc, &mut self.codec, link.push_stream);
@@ -348,7 +352,7 @@ impl CoreState {
                 grpc.finish(stream.get(), codec, out);
             }
         });
-        secured::close(sends, socket, &mut link.tls, Closing::AfterQueued);
+        secured::close_socket(sends, socket, &mut link.tls, Closing::AfterQueued);
     }
 
     fn check_deadlines(&mut self, sends: &mut Sends, socket: Socket) {
@@ -358,10 +362,10 @@ impl CoreState {
         });
     }
 
-    pub(super) fn schedule_check(&mut self, socket: Socket) {
-        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+    pub(super) fn schedule_deadline(&mut self, socket: Socket) {
+        let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         let Some(due_ms) = link.grpc.next_check(&self.codec) else { return };
-        self.checks.schedule(&mut self.links, socket, due_ms);
+        self.deadlines.schedule(&mut self.conns, socket, due_ms);
     }
 
     /// Closes a connection after a protocol error, once the queued error frames are sent.
@@ -371,18 +375,18 @@ impl CoreState {
         socket: Socket,
         reason: grpc::Reason,
     ) {
-        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+        let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         link.closing = true;
         self.metrics.inc(match reason {
             grpc::Reason::TooSlow => Counter::ClosedTooSlow,
             _ => Counter::ClosedProtocol,
         });
-        secured::close(sends, socket, &mut link.tls, Closing::AfterQueued);
+        secured::close_socket(sends, socket, &mut link.tls, Closing::AfterQueued);
     }
 
     /// Returns a timestamp-based ID that is unique in the process. Each core uses only numbers
     /// congruent to its index modulo the core count, and never repeats one.
-    fn next_id_ms(&mut self) -> u64 {
+    fn next_connection_id_ms(&mut self) -> u64 {
         let cores = u64::from(self.node.cores);
         let core = u64::from(self.home.0.0);
         let least = self.now.unix_ms.max(self.last_id_ms + 1);
@@ -395,11 +399,11 @@ impl CoreState {
 impl Handler for CoreState {
     fn accepted(&mut self, sends: &mut Sends, socket: Socket, peer: SocketAddr) {
         let open = || self.node.connections() + self.metrics.node_gauge(Gauge::LongPolls);
-        if !self.node.limits.admits(open) || !heap::admit(0) {
+        if !self.node.limits.admit_connection(open) || !heap::admit(0) {
             sends.close(socket, Closing::Immediately);
             return;
         }
-        if !self.node.admit() {
+        if !self.node.try_add_connection() {
             self.metrics.inc(Counter::LimitConnections);
             self.metrics.inc(Counter::RefusedLimit);
             sends.close(socket, Closing::Immediately);
@@ -407,14 +411,14 @@ impl Handler for CoreState {
         }
         let mut link = GrpcConnection::new(socket, self.now.tick_ms);
         // A TLS client receives the HTTP/2 settings after the handshake.
-        link.is_detecting = self.node.tls.is_some();
-        if !link.is_detecting {
+        link.is_detecting_tls = self.node.tls.is_some();
+        if !link.is_detecting_tls {
             let codec = &mut self.codec;
             sends.send_with(socket, |out| link.grpc.send_preface(codec, out));
         }
-        self.links.insert(link);
-        self.schedule_check(socket);
-        let id_ms = self.next_id_ms();
+        self.conns.insert(link);
+        self.schedule_deadline(socket);
+        let id_ms = self.next_connection_id_ms();
         let conn = conn_key(self.home, socket);
         self.dispatch(sends, Message::Connected { conn, peer, id_ms });
     }
@@ -422,12 +426,12 @@ impl Handler for CoreState {
     fn received(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
         match self.node.tls {
             None => self.receive(sends, socket, bytes),
-            Some(_) => self.receive_secured(sends, socket, bytes),
+            Some(_) => self.receive_on_tls_port(sends, socket, bytes),
         }
     }
 
     fn sent(&mut self, sends: &mut Sends, socket: Socket, _: usize) {
-        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+        let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
         if grpc.pending_bytes() > 0 || link.has_backlog {
             // Query the backlog again: more may have been queued since this send.
@@ -446,12 +450,12 @@ impl Handler for CoreState {
     }
 
     fn closed(&mut self, sends: &mut Sends, socket: Socket, reason: CloseCause) {
-        let Some(mut link) = self.links.remove(socket) else { return };
+        let Some(mut link) = self.conns.remove(socket) else { return };
         link.grpc.release(&mut self.codec);
         self.task_calls.drop_connection(conn_key(self.home, socket));
-        self.node.release();
-        if link.check_due.is_some() {
-            self.checks.mark_stale(&mut self.links);
+        self.node.remove_connection();
+        if link.deadline_ms.is_some() {
+            self.deadlines.mark_stale(&mut self.conns);
         }
         match reason {
             CloseCause::PeerClosed => self.metrics.inc(Counter::ClosedPeer),

@@ -19,7 +19,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::rc::Rc;
 
 /// Datagrams of at least this size are compressed, as in Nacos.
-const PLAIN_BYTES_MAX: usize = 1_024;
+const COMPRESS_BYTES_MIN: usize = 1_024;
 
 /// Maximum size of an acknowledgement (typically 70 bytes). Longer ones are dropped.
 const ACK_BYTES_MAX: usize = 512;
@@ -38,7 +38,7 @@ pub struct DatagramSocket {
 }
 
 impl DatagramSocket {
-    pub fn open(ip: IpAddr) -> io::Result<Self> {
+    pub fn bind(ip: IpAddr) -> io::Result<Self> {
         let socket = UdpSocket::bind(SocketAddr::new(ip, 0))?;
         socket.set_nonblocking(true)?;
         let dropped = Rc::default();
@@ -63,15 +63,15 @@ impl DatagramSocket {
     }
 
     /// Returns an endless task that receives acknowledgements. Call it on the core's executor.
-    pub fn receive(
+    pub fn ack_receiver_task(
         &self,
         shard_client: ShardClient,
     ) -> io::Result<impl Future<Output = ()> + use<>> {
         let socket = self.socket.try_clone()?;
-        let woken: OwnedFd = self.socket.as_fd().try_clone_to_owned()?;
-        let woken = Pollable::new(woken)?;
+        let readiness: OwnedFd = self.socket.as_fd().try_clone_to_owned()?;
+        let readiness = Pollable::new(readiness)?;
         Ok(async move {
-            while woken.readable().await.is_ok() {
+            while readiness.readable().await.is_ok() {
                 receive_acks(&socket, &shard_client);
             }
         })
@@ -97,7 +97,7 @@ fn encode_datagram(number: u64, list: &Bytes) -> Bytes {
     out.extend_from_slice(b",\"lastRefTime\":");
     json::write_u64(&mut out, number);
     out.push(b'}');
-    if out.len() < PLAIN_BYTES_MAX {
+    if out.len() < COMPRESS_BYTES_MIN {
         return Bytes::from(out);
     }
     let mut gzip = GzEncoder::new(Vec::with_capacity(out.len() / 4), Compression::fast());
@@ -140,7 +140,7 @@ mod tests {
     fn sends_lists_and_counts_failures() {
         let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
         let to = peer.local_addr().unwrap();
-        let mut datagrams = DatagramSocket::open("127.0.0.1".parse().unwrap()).unwrap();
+        let mut datagrams = DatagramSocket::bind("127.0.0.1".parse().unwrap()).unwrap();
         datagrams.send(to, 7, &Bytes::from_static(b"{}"));
         let mut bytes = [0; 100];
         let length = peer.recv(&mut bytes).unwrap();

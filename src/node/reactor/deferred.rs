@@ -32,7 +32,7 @@ pub struct DeferredCall {
 }
 
 #[derive(Debug)]
-pub enum CallDecision {
+pub enum DeferredOutcome {
     Authenticated,
     /// The policy service's decisions, in request order.
     PolicyChecked(Box<[bool]>),
@@ -78,7 +78,7 @@ struct DeferredState {
 
 #[derive(Debug, Default)]
 struct DeferredQueue {
-    ready: VecDeque<(WaitKind, DeferredCall, CallDecision)>,
+    ready: VecDeque<(WaitKind, DeferredCall, DeferredOutcome)>,
     /// Number of calls and bytes, by [`WaitKind`].
     waiting: [(usize, usize); 3],
 }
@@ -117,8 +117,8 @@ impl DeferredCalls {
     ) -> Option<Effect> {
         let (conn, stream, read_barrier) = (call.conn, call.stream, barrier.clone());
         let is_deferred = self.defer(WaitKind::ReadIndex, call, async move {
-            read_barrier.wait().await.map_or_else(CallDecision::ReadFailed, |()| {
-                CallDecision::Linearized(policy_decisions)
+            read_barrier.wait().await.map_or_else(DeferredOutcome::ReadFailed, |()| {
+                DeferredOutcome::Linearized(policy_decisions)
             })
         });
         (!is_deferred)
@@ -136,8 +136,8 @@ impl DeferredCalls {
         let authenticator = authenticator.clone();
         self.defer(WaitKind::Passwords, call, async move {
             match authenticator.verify_credentials(&credentials.as_credentials(), from).await {
-                Ok(_) => CallDecision::Authenticated,
-                Err(denial) => CallDecision::Denied(denial),
+                Ok(_) => DeferredOutcome::Authenticated,
+                Err(denial) => DeferredOutcome::Denied(denial),
             }
         })
     }
@@ -153,8 +153,8 @@ impl DeferredCalls {
         let authenticator = authenticator.clone();
         self.defer(WaitKind::Policy, call, async move {
             match authenticator.run_policy_checks(&checks, from).await {
-                Ok(decisions) => CallDecision::PolicyChecked(decisions),
-                Err(denial) => CallDecision::Denied(denial),
+                Ok(decisions) => DeferredOutcome::PolicyChecked(decisions),
+                Err(denial) => DeferredOutcome::Denied(denial),
             }
         })
     }
@@ -163,7 +163,7 @@ impl DeferredCalls {
         &self,
         kind: WaitKind,
         call: DeferredCall,
-        decision: impl Future<Output = CallDecision> + 'static,
+        decision: impl Future<Output = DeferredOutcome> + 'static,
     ) -> bool {
         {
             let mut inner = self.0.inner.borrow_mut();
@@ -185,7 +185,7 @@ impl DeferredCalls {
         true
     }
 
-    pub fn take(&self) -> Option<(DeferredCall, CallDecision)> {
+    pub fn pop_ready(&self) -> Option<(DeferredCall, DeferredOutcome)> {
         let mut inner = self.0.inner.borrow_mut();
         let (kind, call, decision) = inner.ready.pop_front()?;
         let (calls, bytes) = &mut inner.waiting[kind as usize];
@@ -194,7 +194,7 @@ impl DeferredCalls {
         Some((call, decision))
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub fn has_no_ready_calls(&self) -> bool {
         self.0.inner.borrow().ready.is_empty()
     }
 }

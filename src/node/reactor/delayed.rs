@@ -42,7 +42,7 @@ impl DelayedReplies {
         due
     }
 
-    pub fn next_due(&self) -> Option<u64> {
+    pub fn next_deadline_ms(&self) -> Option<u64> {
         self.by_due.first_key_value().map(|(due, _)| *due)
     }
 }
@@ -67,11 +67,11 @@ mod tests {
                 "the queue has capacity"
             );
         }
-        assert_eq!(replies.next_due(), Some(10));
+        assert_eq!(replies.next_deadline_ms(), Some(10));
         assert!(replies.take_due(9).is_empty());
         let streams: Vec<u32> = replies.take_due(20).iter().map(|delayed| delayed.stream).collect();
         assert_eq!(streams, [1, 2, 3]);
-        assert_eq!(replies.next_due(), Some(30));
+        assert_eq!(replies.next_deadline_ms(), Some(30));
         assert_eq!(replies.len, 1);
     }
 

@@ -4,8 +4,8 @@ use super::core_state::CoreState;
 use super::delayed::DelayedReply;
 use super::incoming::PendingUnaryCall;
 use super::limits::{CONGESTED_BYTES, PUSH_RESUME_BYTES, RESPONSE_BYTES_MAX};
-use super::payload_calls::is_internal;
-use super::replica::{Proposal, ReadState};
+use super::payload_calls::is_internal_stream;
+use super::replica::{Proposal, StateReadRequest};
 use super::responses::push_not_serving;
 use super::secured;
 use crate::rate_limit::watched::MessageDirection;
@@ -40,11 +40,11 @@ impl CoreState {
     fn run_effect(&mut self, sends: &mut Sends, effect: Effect) {
         self.shard_client.audit().on_effect(self.home.0, &effect);
         match effect {
-            Effect::Reply { stream, body, .. } if is_internal(stream) => {
-                self.task_calls.payloads().deliver(stream, body);
+            Effect::Reply { stream, body, .. } if is_internal_stream(stream) => {
+                self.task_calls.payloads().complete_internal_call(stream, body);
             }
             Effect::Reply { conn, stream, body, .. } if body.json.len() > RESPONSE_BYTES_MAX => {
-                let text = self.reject_response(body.json.len());
+                let text = self.reject_oversized(body.json.len());
                 let code = Code::ServerError.number();
                 let body = match Kind::ALL.iter().find(|kind| kind.response_kind() == body.kind) {
                     Some(kind) => typed_error(*kind, code, &text),
@@ -65,9 +65,9 @@ impl CoreState {
                     self.reply(sends, overflow.conn, overflow.stream, &overflow.body);
                 }
             }
-            Effect::Push { conn, body } => self.push(sends, conn, &body),
-            Effect::ApiReply { ticket, result: answer } => {
-                self.shard_client.complete(ticket, answer)
+            Effect::Push { conn, body } => self.send_push(sends, conn, &body),
+            Effect::ApiReply { ticket, result: call_result } => {
+                self.shard_client.complete(ticket, call_result)
             }
             Effect::Datagram { to, number, list } => {
                 if let Some(datagrams) = &mut self.datagrams {
@@ -80,7 +80,7 @@ impl CoreState {
                 self.outgoing.proposals.push(Proposal { from, waiter, purpose, command });
             }
             Effect::ReadState { from, waiter, query } => {
-                self.outgoing.state_reads.push(ReadState { from, waiter, query: *query });
+                self.outgoing.state_reads.push(StateReadRequest { from, waiter, query: *query });
             }
             Effect::Lock { waiter, call } => self.outgoing.lock_calls.push((waiter, *call)),
             Effect::CoreRequest { to, core_request } => {
@@ -92,7 +92,7 @@ impl CoreState {
 
     /// Counts a response that exceeds [`RESPONSE_BYTES_MAX`], and returns the error message.
     #[cold]
-    pub(super) fn reject_response(&self, bytes: usize) -> String {
+    pub(super) fn reject_oversized(&self, bytes: usize) -> String {
         self.metrics.inc(Counter::LimitResponseBytes);
         format!(
             "the response has {bytes} bytes, and gRPC responses are limited to \
@@ -104,19 +104,19 @@ impl CoreState {
         if self.node.limits.monitored.contains(|| self.shard.peer_ip(conn)) {
             self.log_sent(conn, body);
         }
-        let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
+        let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         if link.closing {
             return;
         }
-        self.head.clear();
-        encode_head(body.kind, "", body.json.len(), &mut self.head);
-        let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head);
+        self.head_buffer.clear();
+        encode_head(body.kind, "", body.json.len(), &mut self.head_buffer);
+        let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head_buffer);
         let mut outcome = Outcome::Gone;
         let backlog = secured::send_encrypted_with(sends, link.socket, &mut link.tls, |out| {
             outcome =
                 with_message(head, &body.json, |message| grpc.reply(stream, message, codec, out));
         });
-        if let Some(arrival) = take_arrival(&mut self.arrivals, &mut link.calls, stream) {
+        if let Some(arrival) = take_pending_call(&mut self.new_calls, &mut link.calls, stream) {
             let waited_ns = self.read_ns.saturating_sub(arrival.at_ns);
             self.metrics.record_request(arrival.kind, body.error_code, (waited_ns + 500) / 1_000);
             self.metrics.record_latency(Series::Grpc(arrival.kind), waited_ns);
@@ -141,7 +141,7 @@ impl CoreState {
         }
         if outcome == Outcome::Queued {
             let socket = Socket { slot: conn.slot, generation: conn.generation };
-            self.schedule_check(socket);
+            self.schedule_deadline(socket);
         }
         self.update_congestion(conn, backlog);
     }
@@ -159,15 +159,15 @@ impl CoreState {
         );
     }
 
-    fn push(&mut self, sends: &mut Sends, conn: ConnKey, body: &Body) {
+    fn send_push(&mut self, sends: &mut Sends, conn: ConnKey, body: &Body) {
         if self.node.limits.monitored.contains(|| self.shard.peer_ip(conn)) {
             self.log_sent(conn, body);
         }
-        let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
+        let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         let Some(stream) = link.push_stream.filter(|_| !link.closing) else { return };
-        self.head.clear();
-        encode_head(body.kind, &self.node.own_ip, body.json.len(), &mut self.head);
-        let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head);
+        self.head_buffer.clear();
+        encode_head(body.kind, &self.node.local_ip, body.json.len(), &mut self.head_buffer);
+        let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head_buffer);
         let stream = stream.get();
         let mut outcome = Outcome::Gone;
         let backlog = secured::send_encrypted_with(sends, link.socket, &mut link.tls, |out| {
@@ -179,14 +179,14 @@ impl CoreState {
 
     /// Notifies the shard when a client's congestion, which pauses its pushes, starts or ends.
     pub(super) fn update_congestion(&mut self, conn: ConnKey, backlog: Option<usize>) {
-        let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
+        let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         let pending = backlog.unwrap_or(0) + link.grpc.pending_bytes();
         let bound = if link.congested { PUSH_RESUME_BYTES } else { CONGESTED_BYTES };
         let congested = pending > bound;
         if congested != link.congested {
             link.congested = congested;
             if !congested {
-                self.task_calls.resume(conn, None);
+                self.task_calls.resume_streams(conn, None);
             }
             let message = Message::Congested { conn, congested };
             self.shard.handle(self.now, message, &mut self.effects);
@@ -194,7 +194,7 @@ impl CoreState {
     }
 
     pub(super) fn close(&mut self, sends: &mut Sends, conn: ConnKey, reason: CloseReason) {
-        let Some(link) = self.links.get(conn.slot, conn.generation) else { return };
+        let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         if std::mem::replace(&mut link.closing, true) {
             return;
         }
@@ -227,7 +227,7 @@ impl CoreState {
             link.grpc.go_away(text, out);
             link.grpc.reset_bidi(codec, out);
         });
-        secured::close(sends, link.socket, &mut tls, closing);
+        secured::close_socket(sends, link.socket, &mut tls, closing);
     }
 }
 
@@ -261,7 +261,7 @@ fn rejection_counter(kind: Kind, error_code: i32) -> Option<Counter> {
 
 /// Removes a pending call from those of the current read (`fresh`), or from those that waited for
 /// another core (`waiting`).
-fn take_arrival(
+fn take_pending_call(
     fresh: &mut Vec<PendingUnaryCall>,
     waiting: &mut Vec<PendingUnaryCall>,
     stream: u32,

@@ -91,13 +91,13 @@ impl EventReader {
         if std::mem::take(&mut self.is_lost) {
             return Ok(EventBatch { events: Vec::new(), is_lost: true });
         }
-        let (core, reply) = poll_fn(|cx| self.poll(cx)).await;
+        let (core, reply) = poll_fn(|cx| self.poll_cursors(cx)).await;
         let EventPage { events, next, is_lost } = into_event_page(reply)?;
         self.cursors[core].position = next;
         Ok(EventBatch { events, is_lost })
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<(usize, CallResult)> {
+    fn poll_cursors(&mut self, cx: &mut Context<'_>) -> Poll<(usize, CallResult)> {
         let cores = self.cursors.len();
         for core in (self.first..cores).chain(0..self.first) {
             let Cursor { position, pending: in_flight } = &mut self.cursors[core];

@@ -16,10 +16,14 @@ enum ReadError {
     NoMemory,
 }
 
-pub async fn read(group: &Group<Replica>, query: &StateQuery, selection: RowsToRead) -> StateReply {
+pub async fn execute(
+    group: &Group<Replica>,
+    query: &StateQuery,
+    selection: RowsToRead,
+) -> StateReply {
     let reply = match query {
         StateQuery::Row { .. } => match selection.numbers.last() {
-            Some(number) => row_with_content(group, *number, &selection).await,
+            Some(number) => read_full_row(group, *number, &selection).await,
             None => Ok(None),
         }
         .map(StateReply::Row),
@@ -45,17 +49,17 @@ async fn read_rows(group: &Group<Replica>, numbers: &[u64]) -> Result<Vec<Histor
     for numbers in numbers.chunks(HISTORY_ROWS_PER_JOB) {
         let keys = numbers.iter().map(|number| HistoryRow::key(*number)).collect();
         let numbers = numbers.to_vec();
-        let read = move |at: usize, value: Option<&[u8]>| {
-            let read = value.map(|value| HistoryRow::read(numbers[at], value, false));
-            read.transpose().map_err(|error| format!("history row {}: {error}", numbers[at]))
+        let decode_row = move |at: usize, value: Option<&[u8]>| {
+            let decode_row = value.map(|value| HistoryRow::read(numbers[at], value, false));
+            decode_row.transpose().map_err(|error| format!("history row {}: {error}", numbers[at]))
         };
-        all.extend(group.records(Table::History, keys, read).await?.into_iter().flatten());
+        all.extend(group.records(Table::History, keys, decode_row).await?.into_iter().flatten());
     }
     Ok(all)
 }
 
 /// Reads a history row with its content; `None` if it was deleted in the meantime.
-async fn row_with_content(
+async fn read_full_row(
     group: &Group<Replica>,
     number: u64,
     selection: &RowsToRead,
@@ -123,7 +127,7 @@ async fn read_content(
         true => HistoryRow::read(number, value, true).map(|row| row.content),
         false => HistoryRow::read_content(value).map(Some),
     };
-    let read = move |_, value: Option<&[u8]>| match value
+    let decode_record = move |_, value: Option<&[u8]>| match value
         .map(|value| copy_within_budget(value.len(), || decode(value)))
         .transpose()
     {
@@ -131,7 +135,11 @@ async fn read_content(
         loaded => Ok(loaded.map(|content| content.and_then(Result::ok).flatten())),
     };
     let table = if is_inline { Table::History } else { Table::HistoryRow };
-    group.records(table, vec![HistoryRow::key(number)], read).await?.pop().unwrap_or(Ok(None))
+    group
+        .records(table, vec![HistoryRow::key(number)], decode_record)
+        .await?
+        .pop()
+        .unwrap_or(Ok(None))
 }
 
 /// Runs `copy` if the memory budget has capacity for a content of `bytes` bytes.
@@ -168,7 +176,7 @@ async fn read_previous(
         }
     }
     match found.or(before) {
-        Some(number) => row_with_content(group, number, &selection).await,
+        Some(number) => read_full_row(group, number, &selection).await,
         None => Ok(None),
     }
 }

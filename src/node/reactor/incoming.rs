@@ -57,9 +57,9 @@ pub struct IncomingHandler<'a> {
     pub metrics: &'a metrics::CoreMetricsHandle,
     pub shard: &'a mut Shard,
     pub effects: &'a mut Effects,
-    pub arrivals: &'a mut Vec<PendingUnaryCall>,
+    pub new_calls: &'a mut Vec<PendingUnaryCall>,
     /// Calls from earlier reads that await another core.
-    pub calls: &'a mut Vec<PendingUnaryCall>,
+    pub pending_calls: &'a mut Vec<PendingUnaryCall>,
     pub push_stream: &'a mut Option<NonZeroU32>,
     pub authenticator: &'a Authenticator,
     pub deferred: &'a DeferredCalls,
@@ -79,7 +79,7 @@ impl Service for IncomingHandler<'_> {
     fn route(&mut self, path: &[u8]) -> Option<Method> {
         route::method_for_path(path)
             .or_else(|| standard::method_for_path(path, self.reflection))
-            .or_else(|| self.task_calls.method(path))
+            .or_else(|| self.task_calls.method_for_path(path))
     }
 
     fn on_start<'h>(
@@ -140,8 +140,8 @@ impl Service for IncomingHandler<'_> {
         } else if method.id >= FIRST_TASK_METHOD {
             self.task_calls.drop_call(self.conn, stream);
         } else {
-            self.arrivals.retain(|arrival| arrival.stream != stream);
-            self.calls.retain(|arrival| arrival.stream != stream);
+            self.new_calls.retain(|arrival| arrival.stream != stream);
+            self.pending_calls.retain(|arrival| arrival.stream != stream);
         }
     }
 }
@@ -151,15 +151,15 @@ impl IncomingHandler<'_> {
         let (started, mode) = (self.shard.is_started(), self.shard.function_mode());
         let gate = AuthGate::Authenticator(self.authenticator, self.now);
         let (kind, unary) = unary::translate(self.conn, stream, started, mode, gate, bytes);
-        self.arrivals.push(PendingUnaryCall { stream, kind, at_ns: self.now_ns });
+        self.new_calls.push(PendingUnaryCall { stream, kind, at_ns: self.now_ns });
         if let unary::UnaryOutcome::Message(message) = &unary {
             let peer = || self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
             if let Some(request) = audit::request(self.authenticator, bytes, message, peer) {
                 self.audit.begin_sdk_call(self.conn, stream, request, self.now.tick_ms);
             }
         }
-        let limited =
-            Point::from_kind(kind).map(|point| self.limits.check(point, || self.now.unix_ms));
+        let limited = Point::for_request_kind(kind)
+            .map(|point| self.limits.check(point, || self.now.unix_ms));
         if let Some(Err(error)) = limited {
             let text = format!("Tps Flow restricted:{error}");
             let body = response::naming::typed_error(kind, Code::OverThreshold.number(), &text);
@@ -263,13 +263,13 @@ impl IncomingHandler<'_> {
                     *self.push_stream = NonZeroU32::new(stream);
                 }
                 self.dispatch(message);
-                self.record_delivery();
+                self.record_push_latency();
             }
             Err(_) => self.postponed.dropped += 1,
         }
     }
 
-    fn record_delivery(&mut self) {
+    fn record_push_latency(&mut self) {
         let Some(delivery) = self.shard.take_delivery() else { return };
         match delivery.latency_us(self.now_ns / 1_000) {
             Some(us) => self.metrics.record_latency(Series::Push(delivery.module), us * 1_000),

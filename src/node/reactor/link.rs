@@ -22,10 +22,10 @@ pub struct GrpcConnection {
     /// The client has ended its stream or its TLS session, so it initiated the close.
     pub closed_by_client: bool,
     /// The port accepts TLS, and no byte has arrived yet to detect the protocol.
-    pub is_detecting: bool,
-    pub is_queued: bool,
+    pub is_detecting_tls: bool,
+    pub is_handshake_queued: bool,
     /// The due time of the connection's current entry in the `DeadlineQueue`.
-    pub check_due: Option<u64>,
+    pub deadline_ms: Option<u64>,
     /// Calls that await another core. Unallocated when idle.
     pub calls: Vec<PendingUnaryCall>,
     /// The TLS session; `None` for plaintext.
@@ -42,9 +42,9 @@ impl GrpcConnection {
             has_backlog: false,
             closing: false,
             closed_by_client: false,
-            is_detecting: false,
-            is_queued: false,
-            check_due: None,
+            is_detecting_tls: false,
+            is_handshake_queued: false,
+            deadline_ms: None,
             calls: Vec::new(),
             tls: None,
         }

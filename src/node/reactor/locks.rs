@@ -10,7 +10,7 @@ mod timers;
 use super::replica::ReplicaHandle;
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::metrics;
-use maintenance::Offer;
+use maintenance::LockOffer;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor::{self, with_timeout};
 use nacre_shards::budget::BudgetRejection;
@@ -51,8 +51,8 @@ pub struct LockService {
     metrics: metrics::CoreMetricsHandle,
     sessions: RefCell<LockSessions>,
     /// Pending notifications to this node's clients that a lock is reserved for them.
-    offers: RefCell<Vec<Offer>>,
-    is_maintained: Cell<bool>,
+    offers: RefCell<Vec<LockOffer>>,
+    has_maintenance_task: Cell<bool>,
 }
 
 impl LockService {
@@ -63,7 +63,14 @@ impl LockService {
         metrics: metrics::CoreMetricsHandle,
     ) -> Rc<Self> {
         let (sessions, offers, is_maintained) = Default::default();
-        let service = Rc::new(Self { replica, epoch, metrics, sessions, offers, is_maintained });
+        let service = Rc::new(Self {
+            replica,
+            epoch,
+            metrics,
+            sessions,
+            offers,
+            has_maintenance_task: is_maintained,
+        });
         let weak = Rc::downgrade(&service);
         service.replica.on_locks(move |locks, events| {
             if let Some(service) = weak.upgrade() {
@@ -78,14 +85,14 @@ impl LockService {
         let (ended, release) = match call {
             LockCall::Request(request) => return self.handle_request(waiter, request),
             LockCall::Search(text) => {
-                let reply = self.read(|locks| {
+                let reply = self.with_locks(|locks| {
                     let keys = locks.table().iter().map(|(key, _)| key);
                     LockReply::Keys(keys.filter(|key| key.name.contains(&*text)).cloned().collect())
                 });
                 return self.reply(waiter, reply.unwrap_or_else(LockReply::Failed));
             }
             LockCall::Describe { keys, waiters_max } => {
-                let reply = self.read(|locks| {
+                let reply = self.with_locks(|locks| {
                     LockReply::Locks(
                         keys.iter().map(|it| describe_lock(locks, it, waiters_max)).collect(),
                     )
@@ -101,14 +108,14 @@ impl LockService {
         };
         if let Some(session) = ended.filter(|_| release) {
             // If this command is not committed, the session's claims expire anyway.
-            self.submit(LockOperation::EndSession { session }, |_| {});
+            self.propose_then(LockOperation::EndSession { session }, |_| {});
         }
         self.reply(waiter, LockReply::Pending);
     }
 
     fn handle_request(self: &Rc<Self>, waiter: Waiter, request: LockRequest) {
         let action = request.action;
-        let cluster = match self.admit(&request) {
+        let cluster = match self.validate_request(&request) {
             Ok(cluster) => cluster,
             Err(error) => return self.reply(waiter, self.record_result(action, Err(error))),
         };
@@ -117,15 +124,15 @@ impl LockService {
                 self.sessions.borrow_mut().add_connection(connection.id, waiter)
             }
             (None, LockAction::Acquire { wait_ms: wait_ms @ 1.., .. }) => {
-                return self.start_waiting(waiter, request, cluster, wait_ms);
+                return self.start_blocking_acquire(waiter, request, cluster, wait_ms);
             }
             (None, _) => Session::NONE,
         };
-        let predecessor = self.previous_claim(&request, session);
+        let predecessor = self.find_previous_claim(&request, session);
         let service = self.clone();
         let command = to_lock_operation(&request, predecessor.as_ref(), session, cluster);
         if !matches!(action, LockAction::Renew { .. }) {
-            return self.submit(command, move |result| {
+            return self.propose_then(command, move |result| {
                 service.reply(waiter, service.record_result(action, result));
             });
         }
@@ -133,14 +140,14 @@ impl LockService {
         let first = self.propose(command);
         let task = async move {
             let renewal = to_lock_operation(&request, predecessor.as_ref(), session, cluster);
-            let result = service.renew(renewal, first).await;
+            let result = service.renew_with_retries(renewal, first).await;
             service.reply(waiter, service.record_result(action, result));
         };
         executor::spawn(task).detach();
     }
 
     /// Validates a request before it is proposed. Returns the id for [`Acquire::cluster`].
-    fn admit(&self, request: &LockRequest) -> Result<u64, LockError> {
+    fn validate_request(&self, request: &LockRequest) -> Result<u64, LockError> {
         if request.key.name.trim().is_empty() || request.key.name.len() > LOCK_NAME_BYTES_MAX {
             return Err(LockError::Name);
         }
@@ -154,7 +161,7 @@ impl LockService {
         if let Some(seconds @ 1..) = self.blocked_seconds()? {
             return Err(LockError::Restored { seconds });
         }
-        let claims = self.read(|locks| locks.table().claim_count())?;
+        let claims = self.with_locks(|locks| locks.table().claim_count())?;
         let budget = self.replica.tables.budget();
         let is_acquire = matches!(request.action, LockAction::Acquire { .. });
         if is_acquire && claims >= RESERVED_CLAIMS && budget.used() > budget.state_limit() {
@@ -166,21 +173,22 @@ impl LockService {
 
     /// The lock's holder, if it appears to be an earlier connection of the same client. Clients
     /// before Nacos 3.3 send no owner, so only their address identifies them after a reconnect.
-    fn previous_claim(&self, request: &LockRequest, session: Session) -> Option<Claim> {
+    fn find_previous_claim(&self, request: &LockRequest, session: Session) -> Option<Claim> {
         let connection = request.connection.as_ref().filter(|it| !it.address.is_empty())?;
         if !matches!(request.action, LockAction::Renew { .. } | LockAction::Release { .. }) {
             return None;
         }
-        let holder = self.read(|locks| locks.table().holder(&request.key).cloned()).ok()??;
+        let holder =
+            self.with_locks(|locks| locks.table().holder(&request.key).cloned()).ok()??;
         let is_earlier = holder.number < connection.first_token
-            && self.sessions.borrow().connection(holder.session).is_none();
+            && self.sessions.borrow().connection_waiter(holder.session).is_none();
         (holder.address == connection.address && (is_earlier || holder.session == session))
             .then_some(holder)
     }
 
     /// Starts a blocking acquisition. If it has to wait, the result is sent as a notification,
     /// because a pending reply would occupy a slot in the inter-core queue.
-    fn start_waiting(
+    fn start_blocking_acquire(
         self: &Rc<Self>,
         waiter: Waiter,
         request: LockRequest,
@@ -208,7 +216,7 @@ impl LockService {
                         .propose(LockOperation::EndSession { session })
                         .await
                         .and(Ok(LockOutcome::Busy)),
-                    None => service.refresh(&request, session, cluster).await,
+                    None => service.refresh_waiter(&request, session, cluster).await,
                 };
             }
             let reply = match service.sessions.borrow_mut().finish_call(waiter, session) {
@@ -221,7 +229,7 @@ impl LockService {
     }
 
     /// Extends a waiter's time in the queue. Also detects a grant that arrived in a snapshot.
-    async fn refresh(
+    async fn refresh_waiter(
         &self,
         request: &LockRequest,
         session: Session,
@@ -263,10 +271,10 @@ impl LockService {
         for event in events {
             match event {
                 LockEvent::Granted { session, outcome } => {
-                    self.sessions.borrow_mut().grant(session, outcome);
+                    self.sessions.borrow_mut().deliver_grant(session, outcome);
                 }
                 LockEvent::Offered { session, key, owner, version } => {
-                    let offer = Offer { session, key, owner, version, age: 0 };
+                    let offer = LockOffer { session, key, owner, version, age: 0 };
                     if self.push_offer(&offer, locks) {
                         self.offers.borrow_mut().push(offer);
                     }
@@ -274,25 +282,25 @@ impl LockService {
             }
         }
         let (claims, holders) = (locks.table().claim_count(), locks.table().holder_count());
-        self.metrics.gauge(Gauge::LocksHeld, holders as u64);
-        self.metrics.gauge(Gauge::LockWaiters, (claims - holders) as u64);
-        if claims > 0 && !self.is_maintained.replace(true) {
-            executor::spawn(self.clone().maintain()).detach();
+        self.metrics.set_gauge(Gauge::LocksHeld, holders as u64);
+        self.metrics.set_gauge(Gauge::LockWaiters, (claims - holders) as u64);
+        if claims > 0 && !self.has_maintenance_task.replace(true) {
+            executor::spawn(self.clone().run_maintenance()).detach();
         }
     }
 
-    fn read<T>(&self, read: impl FnOnce(&Locks) -> T) -> Result<T, LockError> {
+    fn with_locks<T>(&self, read: impl FnOnce(&Locks) -> T) -> Result<T, LockError> {
         let group = self.replica.group().ok_or(STARTING)?;
         group.try_with_machine(|replica| read(replica.state().locks())).ok_or(STARTING)
     }
 
-    fn submit(
+    fn propose_then(
         &self,
         operation: LockOperation<'_>,
         then: impl FnOnce(Result<LockOutcome, LockError>) + 'static,
     ) {
         let command = Command::Lock(LockChange { at_ms: self.epoch.unix_ms(), operation }).encode();
-        self.replica.submit(command, move |result| {
+        self.replica.admit_and_propose(command, move |result| {
             then(match result {
                 Ok(Decision::Lock(outcome)) => Ok(outcome),
                 Ok(_) => Err(LockError::Uncommitted(CommitError::Unknown)),
@@ -307,7 +315,7 @@ impl LockService {
         operation: LockOperation<'_>,
     ) -> impl Future<Output = Result<LockOutcome, LockError>> + use<> {
         let (sender, receiver) = oneshot_channel();
-        self.submit(operation, move |result| {
+        self.propose_then(operation, move |result| {
             // Ignore the error: the waiting task may have ended.
             let _ = sender.put(result);
         });
@@ -316,11 +324,11 @@ impl LockService {
 
     fn reply(&self, waiter: Waiter, reply: LockReply) {
         let result = CallResult::Lock(Box::new(reply));
-        self.replica.send(Message::StateRead { to: waiter.conn.home.0, waiter, result });
+        self.replica.send_to_shard(Message::StateRead { to: waiter.conn.home.0, waiter, result });
     }
 
     fn notify(&self, waiter: Waiter, reply: LockReply) {
-        self.replica.send(Message::LockNotice { waiter, reply: Box::new(reply) });
+        self.replica.send_to_shard(Message::LockNotice { waiter, reply: Box::new(reply) });
     }
 }
 

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Node-wide state shared by all cores. The connection count uses relaxed ordering, because no
 /// other data depends on it.
 #[derive(Debug)]
-pub struct Node {
+pub struct NodeState {
     pub cores: u16,
     /// This node's address, sent in pushes (`Metadata.clientIp`).
-    pub own_ip: Box<str>,
+    pub local_ip: Box<str>,
     /// Maximum client connections over all cores. Further ones are closed.
     pub connections_max: u64,
     pub reflection: bool,
@@ -20,12 +20,12 @@ pub struct Node {
     connections: AtomicU64,
 }
 
-impl Node {
+impl NodeState {
     pub fn new(cores: u16, own_ip: &str, connections_max: u64, reflection: bool) -> Self {
         let connections = AtomicU64::new(0);
         Self {
             cores,
-            own_ip: own_ip.into(),
+            local_ip: own_ip.into(),
             connections_max,
             reflection,
             tls: None,
@@ -43,7 +43,7 @@ impl Node {
     }
 
     /// Counts a new connection. Returns false if the connection limit is reached.
-    pub fn admit(&self) -> bool {
+    pub fn try_add_connection(&self) -> bool {
         if self.connections.fetch_add(1, Ordering::Relaxed) < self.connections_max {
             return true;
         }
@@ -51,7 +51,7 @@ impl Node {
         false
     }
 
-    pub fn release(&self) {
+    pub fn remove_connection(&self) {
         self.connections.fetch_sub(1, Ordering::Relaxed);
     }
 
@@ -66,11 +66,11 @@ mod tests {
 
     #[test]
     fn connection_limit_is_node_wide_and_exact() {
-        let node = Node::new(2, "127.0.0.1", 2, true);
-        assert!(node.admit() && node.admit());
-        assert!(!node.admit());
-        node.release();
-        assert!(node.admit());
+        let node = NodeState::new(2, "127.0.0.1", 2, true);
+        assert!(node.try_add_connection() && node.try_add_connection());
+        assert!(!node.try_add_connection());
+        node.remove_connection();
+        assert!(node.try_add_connection());
         assert_eq!(node.connections(), 2);
     }
 }

@@ -30,20 +30,20 @@ impl Parker {
     pub async fn park(
         &self,
         engine: &mut Engine,
-        turn: Progress,
+        progress: Progress,
         now_ms: u64,
         wake_at_ms: Option<u64>,
         is_idle: impl FnOnce() -> bool,
     ) -> bool {
         executor::fire_timers();
-        if turn.has_task_events {
+        if progress.has_task_events {
             executor::poll_events();
         }
         if executor::has_ready() {
             executor::yield_now().await;
             return false;
         }
-        if turn.has_more {
+        if progress.has_more {
             return false;
         }
         self.core_waker.announce_sleep();

@@ -29,14 +29,14 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const INLINE_HASH_BYTES_MAX: usize = 256 << 10;
 
 /// Spawns a task for a request. Must limit its tasks, because nothing else bounds the queues here.
-pub type Handler = Box<dyn Fn(PayloadCall<'_>)>;
+pub type PayloadHandler = Box<dyn Fn(PayloadCall<'_>)>;
 
 /// An unauthenticated request from a connection that has completed its setup.
 pub struct PayloadCall<'a> {
     pub payload: &'a PayloadView<'a>,
     pub response_kind: &'static str,
     pub peer: IpAddr,
-    pub connection: Connection,
+    pub connection: ConnectionHandle,
     pub stream: u32,
 }
 
@@ -51,7 +51,7 @@ pub struct PayloadCalls(Rc<PayloadCallsInner>);
 
 struct PayloadCallsInner {
     core_waker: Arc<CoreWaker>,
-    handler: OnceCell<Handler>,
+    handler: OnceCell<PayloadHandler>,
     output: RefCell<VecDeque<(ConnKey, u32, PayloadOutput)>>,
     pending: RefCell<HashMap<u32, LocalOneshotSender<Body>>>,
     last_stream: Cell<u32>,
@@ -59,7 +59,7 @@ struct PayloadCallsInner {
 
 /// Whether a stream ID belongs to an internal call. HTTP/2 clients use only odd IDs.
 #[inline]
-pub(super) fn is_internal(stream: u32) -> bool {
+pub(super) fn is_internal_stream(stream: u32) -> bool {
     stream.is_multiple_of(2)
 }
 
@@ -70,16 +70,16 @@ impl PayloadCalls {
     }
 
     /// Sets the handler, unless one is already set.
-    pub fn set_handler(&self, handler: Handler) {
+    pub fn set_handler(&self, handler: PayloadHandler) {
         self.0.handler.get_or_init(|| handler);
     }
 
-    pub(super) fn handler(&self) -> Option<&Handler> {
+    pub(super) fn handler(&self) -> Option<&PayloadHandler> {
         self.0.handler.get()
     }
 
-    pub(super) fn connection(&self, conn: ConnKey) -> Connection {
-        Connection { calls: self.clone(), conn }
+    pub(super) fn connection(&self, conn: ConnKey) -> ConnectionHandle {
+        ConnectionHandle { calls: self.clone(), conn }
     }
 
     /// Defers a large config publish until a task has hashed its content, and returns any other
@@ -108,7 +108,7 @@ impl PayloadCalls {
         }
     }
 
-    pub(super) fn take(&self) -> Option<(ConnKey, u32, PayloadOutput)> {
+    pub(super) fn pop_output(&self) -> Option<(ConnKey, u32, PayloadOutput)> {
         self.0.output.borrow_mut().pop_front()
     }
 
@@ -117,7 +117,7 @@ impl PayloadCalls {
     }
 
     #[cold]
-    pub(super) fn deliver(&self, stream: u32, body: Body) {
+    pub(super) fn complete_internal_call(&self, stream: u32, body: Body) {
         let sender = self.0.pending.borrow_mut().remove(&stream);
         if let Some(sender) = sender {
             // Ignore the error: the waiting task may have timed out.
@@ -128,18 +128,18 @@ impl PayloadCalls {
 
 /// A handle through which a handler task accesses a client's connection.
 #[derive(Clone)]
-pub struct Connection {
+pub struct ConnectionHandle {
     calls: PayloadCalls,
     conn: ConnKey,
 }
 
-impl fmt::Debug for Connection {
+impl fmt::Debug for ConnectionHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.conn.fmt(f)
     }
 }
 
-impl Connection {
+impl ConnectionHandle {
     fn send(&self, stream: u32, output: PayloadOutput) {
         self.calls.0.output.borrow_mut().push_back((self.conn, stream, output));
         self.calls.0.core_waker.wake_if_asleep();

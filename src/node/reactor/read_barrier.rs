@@ -118,7 +118,7 @@ impl ReadBarrier {
         let (sender, confirmed) = oneshot_channel();
         self.0.queue.borrow_mut().push(sender);
         if !self.0.is_running.replace(true) {
-            executor::spawn(self.0.clone().run_rounds()).detach();
+            executor::spawn(self.0.clone().run_read_index_rounds()).detach();
         }
         if !confirmed.await.unwrap_or(false) {
             return Err(self.count_rejection(ReadError::Unconfirmed));
@@ -137,7 +137,7 @@ impl ReadBarrier {
 }
 
 impl BarrierInner {
-    async fn run_rounds(self: Rc<Self>) {
+    async fn run_read_index_rounds(self: Rc<Self>) {
         while !self.queue.borrow().is_empty() {
             let mut reads = self.queue.take();
             self.metrics.inc(Counter::ReadIndexRounds);

@@ -54,7 +54,7 @@ pub struct Proposal {
 }
 
 #[derive(Debug)]
-pub struct ReadState {
+pub struct StateReadRequest {
     /// The requesting core; returned with the reply.
     pub from: Core,
     pub waiter: Waiter,
@@ -69,14 +69,19 @@ struct Outbox {
 }
 
 impl Outbox {
-    fn put(&self, message: Message<'static>) {
+    fn push(&self, message: Message<'static>) {
         self.messages.borrow_mut().push_back(message);
         self.core_waker.wake_if_asleep();
     }
 
     /// Queues the applied changes. `slots` lists the slots whose services changed.
-    fn put_changes(&self, changes: Arc<[ConfigChange]>, removals: Vec<Removal>, slots: Arc<[u32]>) {
-        self.put(Message::Applied { changes, removals, slots });
+    fn push_changes(
+        &self,
+        changes: Arc<[ConfigChange]>,
+        removals: Vec<Removal>,
+        slots: Arc<[u32]>,
+    ) {
+        self.push(Message::Applied { changes, removals, slots });
     }
 }
 
@@ -133,8 +138,8 @@ impl Machine for Replica {
         let removals = self.state.take_removals();
         let lock_events = self.state.take_lock_events();
         let changes = self.state.publish_tables();
-        self.publish_locks(lock_events);
-        self.outbox.put_changes(changes, removals, self.state.take_changed_slots());
+        self.notify_lock_listener(lock_events);
+        self.outbox.push_changes(changes, removals, self.state.take_changed_slots());
         self.version.set(self.state.cluster_version());
         self.share_signing_key();
     }
@@ -157,15 +162,15 @@ impl Machine for Replica {
 
     fn finish_load(&mut self) {
         let changes = self.state.finish_loading();
-        self.publish_locks(Vec::new());
-        self.outbox.put_changes(changes, Vec::new(), self.state.take_changed_slots());
+        self.notify_lock_listener(Vec::new());
+        self.outbox.push_changes(changes, Vec::new(), self.state.take_changed_slots());
         self.version.set(self.state.cluster_version());
         self.share_signing_key();
     }
 }
 
 impl Replica {
-    fn publish_locks(&self, events: Vec<locks::LockEvent>) {
+    fn notify_lock_listener(&self, events: Vec<locks::LockEvent>) {
         if let Some(listener) = self.lock_listener.get() {
             listener(self.state.locks(), events);
         }
@@ -237,7 +242,7 @@ impl ReplicaHandle {
     }
 
     /// Calls `listener` on each cluster version change. Call it once, before opening the group.
-    pub fn on_cluster_version(&self, listener: impl Fn(u16) + 'static) {
+    pub fn set_version_listener(&self, listener: impl Fn(u16) + 'static) {
         let _ = self.version.listener.set(Box::new(listener));
     }
 
@@ -255,10 +260,10 @@ impl ReplicaHandle {
         disk: StorageThreads,
         settings: raft::Settings,
     ) -> BoxedLocal<Result<Group<Replica>, StoreError>> {
-        Box::pin(Group::open(disk, settings, self.state_machine()))
+        Box::pin(Group::open(disk, settings, self.new_state_machine()))
     }
 
-    pub fn state_machine(&self) -> Replica {
+    pub fn new_state_machine(&self) -> Replica {
         let database = self.database();
         let scope = if database.is_some() { StateScope::Log } else { StateScope::All };
         let state = ReplicatedState::with_scope(self.tables.clone(), scope);
@@ -269,7 +274,7 @@ impl ReplicaHandle {
     /// Stores configs, namespaces and users in a database. Call it before opening the group.
     pub fn use_database(&self, channels: DatabaseChannels) -> io::Result<Rc<Database>> {
         let outbox = self.outbox.clone();
-        let on_changes = move |changes| outbox.put_changes(changes, Vec::new(), Arc::new([]));
+        let on_changes = move |changes| outbox.push_changes(changes, Vec::new(), Arc::new([]));
         let database = Database::new(channels, self.tables.clone(), on_changes)?;
         *self.database.borrow_mut() = Some(database.clone());
         Ok(database)
@@ -289,9 +294,9 @@ impl ReplicaHandle {
     ///
     /// # Errors
     /// The command was not committed, or its outcome is unknown.
-    pub async fn put(&self, command: Bytes) -> Result<Decision, SubmitError> {
+    pub async fn execute(&self, command: Bytes) -> Result<Decision, SubmitError> {
         let submission = CommandSubmission::new(audit::current(), &command);
-        let outcome = self.execute(command).await;
+        let outcome = self.execute_unaudited(command).await;
         match (submission, &outcome) {
             (Some(submission), Ok(decision)) => submission.finish(Ok(decision)),
             (Some(submission), Err(error)) => submission.finish_unknown(&error.to_string()),
@@ -300,7 +305,7 @@ impl ReplicaHandle {
         outcome
     }
 
-    async fn execute(&self, command: Bytes) -> Result<Decision, SubmitError> {
+    async fn execute_unaudited(&self, command: Bytes) -> Result<Decision, SubmitError> {
         let Some(database) = self.database_for(&command) else {
             let (done, outcome) = raft::runtime::oneshot_channel();
             self.propose_to_group(command, move |result| {
@@ -332,7 +337,8 @@ impl ReplicaHandle {
         let Proposal { from, waiter, purpose, command } = proposal;
         let (outbox, proposals) = (self.outbox.clone(), self.proposals.clone());
         proposals.set(proposals.get() + 1);
-        let webhook = self.webhook.get().filter(|_| !event::is_concealed(&command, &self.tables));
+        let webhook =
+            self.webhook.get().filter(|_| !event::is_internal_or_private(&command, &self.tables));
         let (webhook, tables, proposed) = (webhook.cloned(), self.tables.clone(), command.clone());
         // Audit only maintenance commands here; the home core audits the others with their request.
         let submission =
@@ -348,13 +354,13 @@ impl ReplicaHandle {
             if let Ok(Decision::Done { revision }) = outcome {
                 transitions::report(&tables, webhook.as_deref(), &proposed, revision);
             }
-            outbox.put(Message::Proposed { to: from, waiter, purpose, outcome });
+            outbox.push(Message::Proposed { to: from, waiter, purpose, outcome });
         };
-        self.submit(command, respond);
+        self.admit_and_propose(command, respond);
     }
 
     /// Checks a command against the memory budget and proposes it. `respond` is called once.
-    pub(super) fn submit(
+    pub(super) fn admit_and_propose(
         &self,
         command: Bytes,
         respond: impl FnOnce(Result<Decision, CommitError>) + 'static,
@@ -431,11 +437,11 @@ impl ReplicaHandle {
     }
 
     /// Queries the replicated state. The reply arrives through [`ReplicaHandle::pop_message`].
-    pub fn query(&self, read: ReadState) {
-        let ReadState { from, waiter, query } = read;
+    pub fn run_query(&self, read: StateReadRequest) {
+        let StateReadRequest { from, waiter, query } = read;
         let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
         let respond =
-            move |respond| outbox.put(Message::StateRead { to: from, waiter, result: respond });
+            move |respond| outbox.push(Message::StateRead { to: from, waiter, result: respond });
         if let Some(reply) = query.reply_without_history() {
             return respond(CallResult::StateReply(Box::new(reply)));
         }
@@ -453,7 +459,8 @@ impl ReplicaHandle {
             })
             .detach();
         }
-        if let (StateQuery::Baselines { .. }, Some(reason)) = (&query, self.lacks_baselines()) {
+        if let (StateQuery::Baselines { .. }, Some(reason)) = (&query, self.baselines_unsupported())
+        {
             return respond(CallResult::StateReply(Box::new(StateReply::Baselines(Err(reason)))));
         }
         if let Some(database) = self.database() {
@@ -477,14 +484,14 @@ impl ReplicaHandle {
         }
         state_reads.set(state_reads.get() + 1);
         executor::spawn(async move {
-            let result = history::read(&group, &query, rows).await;
+            let result = history::execute(&group, &query, rows).await;
             state_reads.set(state_reads.get() - 1);
             respond(CallResult::StateReply(Box::new(result)));
         })
         .detach();
     }
 
-    fn lacks_baselines(&self) -> Option<BaselinesUnsupported> {
+    fn baselines_unsupported(&self) -> Option<BaselinesUnsupported> {
         if self.database().is_some() {
             return Some(BaselinesUnsupported::Database);
         }
@@ -494,11 +501,11 @@ impl ReplicaHandle {
             .then_some(BaselinesUnsupported::ClusterVersion)
     }
 
-    pub(super) fn send(&self, message: Message<'static>) {
-        self.outbox.put(message);
+    pub(super) fn send_to_shard(&self, message: Message<'static>) {
+        self.outbox.push(message);
     }
 
-    pub fn take(&self) -> Option<Message<'static>> {
+    pub fn pop_message(&self) -> Option<Message<'static>> {
         self.outbox.messages.borrow_mut().pop_front()
     }
 
@@ -529,7 +536,7 @@ fn notify_webhook(
         Err(unknown @ CommitError::Unknown) => Err(unknown.message()),
         Err(_) => return,
     };
-    webhook.record(&WriteResult { command, purpose, outcome });
+    webhook.record_write(&WriteResult { command, purpose, outcome });
 }
 
 fn to_commit_error(error: ProposeError) -> CommitError {

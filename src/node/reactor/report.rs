@@ -34,7 +34,7 @@ impl MetricsReporter {
         if is_stale { self.next_ms } else { self.next_ms + IDLE_METRICS_DELAY_MS }
     }
 
-    pub fn write(
+    pub fn update_metrics(
         &mut self,
         now_ms: u64,
         core_state: &CoreState,
@@ -61,29 +61,32 @@ impl MetricsReporter {
             database: database.as_deref(),
         };
         copy_component_counters(metrics, sources);
-        metrics.gauge(Gauge::SendBacklogBytes, sends.outstanding_bytes() as u64);
-        metrics.gauge(Gauge::HttpCalls, core_state.shard_client.in_flight() as u64);
+        metrics.set_gauge(Gauge::SendBacklogBytes, sends.outstanding_bytes() as u64);
+        metrics.set_gauge(Gauge::HttpCalls, core_state.shard_client.in_flight() as u64);
         let dropped = core_state.datagrams.as_ref().map_or(0, |datagrams| datagrams.dropped());
-        metrics.set(Counter::DatagramsRefused, dropped);
+        metrics.set_counter(Counter::DatagramsRefused, dropped);
         core_state.clock.epoch().record_revision(core_state.shard.highest_revision());
         // Only core 0 sets node-wide gauges, because gauges are summed over all cores.
         if core_state.home.0.0 == 0 {
-            metrics.gauge(
+            metrics.set_gauge(
                 Gauge::ClientAuthDisabled,
                 u64::from(!core_state.authenticator.policy().clients),
             );
             let all = core_state.authenticator.identities().load();
             let users = core_state.authenticator.policy().known_passwords.users(&all);
-            metrics.gauge(Gauge::KnownPasswords, users.len() as u64);
-            metrics.gauge(Gauge::ClockBehind, core_state.clock.epoch().behind_ms().div_ceil(1_000));
+            metrics.set_gauge(Gauge::KnownPasswords, users.len() as u64);
+            metrics.set_gauge(
+                Gauge::ClockBehind,
+                core_state.clock.epoch().behind_ms().div_ceil(1_000),
+            );
             let (loaded, rejected) = core_state.authenticator.policy().keys.change_counts();
-            metrics.set(Counter::TokenKeysTaken, loaded);
-            metrics.set(Counter::TokenKeysRefused, rejected);
+            metrics.set_counter(Counter::TokenKeysTaken, loaded);
+            metrics.set_counter(Counter::TokenKeysRefused, rejected);
         }
         if let Some(replica) = replica {
-            metrics.gauge(Gauge::Configs, replica.tables.config_count() as u64);
-            metrics.gauge(Gauge::ClusterVersion, replica.cluster_version().into());
-            metrics.gauge(Gauge::ClusterVersionSupported, version::SUPPORTED.into());
+            metrics.set_gauge(Gauge::Configs, replica.tables.config_count() as u64);
+            metrics.set_gauge(Gauge::ClusterVersion, replica.cluster_version().into());
+            metrics.set_gauge(Gauge::ClusterVersionSupported, version::SUPPORTED.into());
         }
         if let Some(status) = &status {
             update_raft_gauges(metrics, status);
@@ -127,12 +130,12 @@ fn socket_activity(sends: &Sends) -> u64 {
 fn copy_component_counters(metrics: &metrics::CoreMetricsHandle, sources: Sources<'_>) {
     for &counter in Counter::ALL {
         if let Some(total) = counter.read(sources) {
-            metrics.set(counter, total);
+            metrics.set_counter(counter, total);
         }
     }
     for &gauge in Gauge::ALL {
         if let Some(value) = gauge.read(sources) {
-            metrics.gauge(gauge, value);
+            metrics.set_gauge(gauge, value);
         }
     }
     for (at, (_, closed)) in sources.http2.closed_by_reason().enumerate() {
@@ -142,17 +145,19 @@ fn copy_component_counters(metrics: &metrics::CoreMetricsHandle, sources: Source
     let (sum_us, max_us) = (home.push_ack_ms_sum * 1_000, home.push_ack_ms_max * 1_000);
     metrics.set_push_cost(sum_us, home.pushes.acknowledged, max_us);
     let set_up: u64 = home.modules.iter().sum();
-    metrics
-        .gauge(Gauge::ConnectionsUnset, (sources.shard.connections as u64).saturating_sub(set_up));
+    metrics.set_gauge(
+        Gauge::ConnectionsUnset,
+        (sources.shard.connections as u64).saturating_sub(set_up),
+    );
 }
 
 fn update_raft_gauges(metrics: &metrics::CoreMetricsHandle, status: &Status) {
     let behind = |ahead: Option<u64>, index: Option<u64>| {
         ahead.map_or(0, |ahead| ahead.saturating_sub(index.unwrap_or(0)))
     };
-    metrics.gauge(Gauge::RaftLeader, u64::from(status.leader == Some(status.node)));
-    metrics.gauge(Gauge::RaftLag, behind(status.last_log, status.applied));
-    metrics.gauge(Gauge::RaftCheckpointLag, behind(status.applied, status.checkpointed));
+    metrics.set_gauge(Gauge::RaftLeader, u64::from(status.leader == Some(status.node)));
+    metrics.set_gauge(Gauge::RaftLag, behind(status.last_log, status.applied));
+    metrics.set_gauge(Gauge::RaftCheckpointLag, behind(status.applied, status.checkpointed));
 }
 
 /// Names of the reasons for closing HTTP/2 connections, in the order of their counters.

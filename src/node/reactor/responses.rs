@@ -20,7 +20,7 @@ impl CoreState {
             return;
         }
         for (stream, response) in std::mem::take(&mut self.postponed.responses) {
-            let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+            let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
             let (grpc, codec) = (&mut link.grpc, &mut self.codec);
             let mut outcome = Outcome::Gone;
             let backlog = secured::send_encrypted_with(sends, socket, &mut link.tls, |out| {
@@ -55,9 +55,9 @@ pub(super) fn push_not_serving(
 
 impl CoreState {
     /// Handles the output of payload handler tasks. Returns the number of items.
-    fn take_payload_output(&mut self, sends: &mut Sends) -> usize {
+    fn handle_payload_output(&mut self, sends: &mut Sends) -> usize {
         let mut count = 0;
-        while let Some((conn, stream, output)) = self.task_calls.payloads().take() {
+        while let Some((conn, stream, output)) = self.task_calls.payloads().pop_output() {
             count += 1;
             match output {
                 PayloadOutput::Response(body) => {
@@ -78,18 +78,18 @@ impl CoreState {
     }
 
     /// Sends the output of handler tasks. Returns the number of messages.
-    pub fn take_task_output(&mut self, sends: &mut Sends) -> usize {
-        let mut count = self.take_payload_output(sends);
-        while let Some((conn, stream, mut output)) = self.task_calls.take() {
+    pub fn send_task_output(&mut self, sends: &mut Sends) -> usize {
+        let mut count = self.handle_payload_output(sends);
+        while let Some((conn, stream, mut output)) = self.task_calls.pop_output() {
             count += 1;
             if let CallOutput::Reply(message) | CallOutput::Push(message) = &output
                 && message.parts().len() > RESPONSE_BYTES_MAX
             {
-                let text = self.reject_response(message.parts().len());
+                let text = self.reject_oversized(message.parts().len());
                 let (status, details) = (grpc::Status::ResourceExhausted, Vec::new());
                 output = CallOutput::Fail { status, text, details };
             }
-            let link = self.links.get(conn.slot, conn.generation).filter(|link| !link.closing);
+            let link = self.conns.get(conn.slot, conn.generation).filter(|link| !link.closing);
             let Some(link) = link else { continue };
             let (grpc, codec) = (&mut link.grpc, &mut self.codec);
             let mut outcome = Outcome::Gone;
@@ -108,14 +108,14 @@ impl CoreState {
                 };
             });
             self.after_send(sends, conn, backlog, outcome);
-            let link = self.links.get(conn.slot, conn.generation);
+            let link = self.conns.get(conn.slot, conn.generation);
             if let Some(link) = link.as_ref().filter(|link| link.congested) {
                 self.task_calls.on_congested(conn, stream, link.grpc.pending_bytes());
             }
             match output {
                 // A congested client's stream resumes when it has caught up.
                 CallOutput::Push(_) if link.is_some_and(|link| !link.congested) => {
-                    self.task_calls.resume(conn, Some(stream));
+                    self.task_calls.resume_streams(conn, Some(stream));
                 }
                 CallOutput::Push(_) => {}
                 _ => self.task_calls.drop_call(conn, stream),

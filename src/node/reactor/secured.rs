@@ -41,7 +41,7 @@ impl HandshakeQueues {
 
     /// Alternates between new and in-progress handshakes. With one queue, no handshake of a
     /// connection storm would finish before all had started, and most would time out.
-    fn next(&mut self) -> Option<Socket> {
+    fn pop_next(&mut self) -> Option<Socket> {
         self.prefers_in_progress = !self.prefers_in_progress;
         let (first, second) = match self.prefers_in_progress {
             true => (&mut self.in_progress, &mut self.new),
@@ -69,7 +69,7 @@ pub(super) fn send_encrypted_with(
 }
 
 /// Closes a connection, with `close_notify` if it uses TLS.
-pub(super) fn close(
+pub(super) fn close_socket(
     sends: &mut Sends,
     socket: Socket,
     tls: &mut Option<Box<Session>>,
@@ -82,15 +82,15 @@ pub(super) fn close(
 }
 
 impl CoreState {
-    pub(super) fn receive_secured(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
-        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
-        if std::mem::take(&mut link.is_detecting) && !self.detect_tls(sends, socket, bytes) {
+    pub(super) fn receive_on_tls_port(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+        let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
+        if std::mem::take(&mut link.is_detecting_tls) && !self.detect_tls(sends, socket, bytes) {
             return;
         }
-        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+        let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         match &mut link.tls {
             None => self.receive(sends, socket, bytes),
-            Some(session) if session.is_open() => self.decrypt(sends, socket, bytes),
+            Some(session) if session.is_open() => self.process_tls_input(sends, socket, bytes),
             // A handshake costs as much CPU as many calls, so spread them over loop iterations.
             Some(session) => {
                 if !session.buffer(bytes) {
@@ -99,7 +99,7 @@ impl CoreState {
                         socket,
                         "too much data before the TLS handshake completed",
                     );
-                } else if !std::mem::replace(&mut link.is_queued, true) {
+                } else if !std::mem::replace(&mut link.is_handshake_queued, true) {
                     self.handshakes.add(socket, session.has_started());
                 }
             }
@@ -112,7 +112,7 @@ impl CoreState {
         if bytes.first() == Some(&TLS_HANDSHAKE_BYTE) {
             match Session::new(port.config()) {
                 Ok(session) => {
-                    if let Some(link) = self.links.get(socket.slot, socket.generation) {
+                    if let Some(link) = self.conns.get(socket.slot, socket.generation) {
                         link.tls = Some(Box::new(session));
                     }
                 }
@@ -126,7 +126,7 @@ impl CoreState {
         let is_allowed = port.allow_plaintext;
         self.send_preface(sends, socket);
         if !is_allowed {
-            if let Some(link) = self.links.get(socket.slot, socket.generation) {
+            if let Some(link) = self.conns.get(socket.slot, socket.generation) {
                 sends.send_with(socket, |out| link.grpc.go_away("this port requires TLS", out));
             }
             self.reject_tls(sends, socket, "the client does not use TLS");
@@ -135,7 +135,7 @@ impl CoreState {
     }
 
     fn send_preface(&mut self, sends: &mut Sends, socket: Socket) {
-        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+        let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
         send_encrypted_with(sends, socket, &mut link.tls, |out| grpc.send_preface(codec, out));
     }
@@ -143,16 +143,16 @@ impl CoreState {
     /// Continues a bounded number of handshakes per event loop iteration.
     pub fn advance_handshakes(&mut self, sends: &mut Sends) {
         for _ in 0..HANDSHAKES_PER_TURN_MAX {
-            let Some(socket) = self.handshakes.next() else { return };
-            if let Some(link) = self.links.get(socket.slot, socket.generation) {
-                link.is_queued = false;
-                self.decrypt(sends, socket, &[]);
+            let Some(socket) = self.handshakes.pop_next() else { return };
+            if let Some(link) = self.conns.get(socket.slot, socket.generation) {
+                link.is_handshake_queued = false;
+                self.process_tls_input(sends, socket, &[]);
             }
         }
     }
 
-    fn decrypt(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
-        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+    fn process_tls_input(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+        let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         let Some(session) = link.tls.as_mut().filter(|_| !link.closing) else { return };
         let mut plaintext = std::mem::take(&mut self.handshakes.plaintext);
         let (mut received, was_open) = (Ok(ReceiveStatus::default()), session.is_open());
@@ -186,11 +186,11 @@ impl CoreState {
 
     /// Closes the connection after the client's `close_notify`.
     fn on_close_notify(&mut self, sends: &mut Sends, socket: Socket) {
-        let Some(link) = self.links.get(socket.slot, socket.generation) else { return };
+        let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         if !std::mem::replace(&mut link.closing, true) {
             link.closed_by_client = true;
             self.metrics.inc(Counter::ClosedPeer);
-            close(sends, socket, &mut link.tls, Closing::AfterQueued);
+            close_socket(sends, socket, &mut link.tls, Closing::AfterQueued);
         }
     }
 
@@ -213,7 +213,7 @@ mod tests {
         (0..1_000).for_each(|slot| handshakes.add(socket(slot), false));
         let mut started = Vec::new();
         for _ in 0..10 {
-            let next = handshakes.next().expect("handshakes are queued");
+            let next = handshakes.pop_next().expect("handshakes are queued");
             match started.contains(&next) {
                 true => started.retain(|other| *other != next),
                 false => {
@@ -232,9 +232,9 @@ mod tests {
         (0..1_000).for_each(|slot| handshakes.add(socket(slot), true));
         handshakes.add(socket(1_000), false);
         assert!(handshakes.is_backlogged());
-        let first = [handshakes.next(), handshakes.next()];
+        let first = [handshakes.pop_next(), handshakes.pop_next()];
         assert!(first.contains(&Some(socket(1_000))), "{first:?}");
-        assert_eq!(std::iter::from_fn(|| handshakes.next()).count(), 999);
+        assert_eq!(std::iter::from_fn(|| handshakes.pop_next()).count(), 999);
         assert!(!handshakes.has_pending() && !handshakes.is_backlogged());
     }
 }

@@ -87,9 +87,9 @@ impl ShardClient {
     }
 
     /// Like [`ShardClient::call`], but passes the reply to `then`, which is cheaper than a task.
-    pub fn call_then(&self, call: Call, then: impl FnOnce(CallResult) + 'static) {
+    pub fn call_with_callback(&self, call: Call, then: impl FnOnce(CallResult) + 'static) {
         let Some(ticket) = self.allocate_ticket() else { return then(busy_result()) };
-        self.0.inner.borrow_mut().pending[index_of(ticket)].then = Some(Box::new(then));
+        self.0.inner.borrow_mut().pending[ticket_index(ticket)].then = Some(Box::new(then));
         self.submit(ticket, call);
     }
 
@@ -156,10 +156,10 @@ impl ShardClient {
 
     pub fn complete(&self, ticket: u32, reply: CallResult) {
         let mut inner = self.0.inner.borrow_mut();
-        let call = inner.pending.get_mut(index_of(ticket)).filter(|call| call.ticket == ticket);
+        let call = inner.pending.get_mut(ticket_index(ticket)).filter(|call| call.ticket == ticket);
         let Some(call) = call else { return };
         if let Some(then) = call.then.take() {
-            inner.pending.remove(index_of(ticket));
+            inner.pending.remove(ticket_index(ticket));
             drop(inner);
             return then(reply);
         }
@@ -184,7 +184,7 @@ fn busy_result() -> CallResult {
     CallResult::Rejected(CallError::busy("Server is busy, please try again later."))
 }
 
-fn index_of(ticket: u32) -> u32 {
+fn ticket_index(ticket: u32) -> u32 {
     ticket & ((1 << INDEX_BITS) - 1)
 }
 
@@ -197,7 +197,7 @@ impl Future for ReplyFuture<'_> {
             return Poll::Ready(busy_result());
         };
         let mut inner = shard_client.0.inner.borrow_mut();
-        let call = &mut inner.pending[index_of(ticket)];
+        let call = &mut inner.pending[ticket_index(ticket)];
         if let Some(reply) = call.reply.take() {
             self.cancel = None;
             return Poll::Ready(reply);
@@ -211,7 +211,7 @@ impl Drop for ReplyFuture<'_> {
     fn drop(&mut self) {
         let Some(ticket) = self.ticket else { return };
         let mut inner = self.shard_client.0.inner.borrow_mut();
-        let unread = inner.pending.remove(index_of(ticket)).and_then(|removed| removed.reply);
+        let unread = inner.pending.remove(ticket_index(ticket)).and_then(|removed| removed.reply);
         drop(inner);
         if let Some(cancel) = self.cancel.take().filter(|_| unread.is_none()) {
             self.shard_client.audit().end_task_call(ticket);
@@ -260,7 +260,7 @@ mod tests {
         let shard_client = shard_client();
         let seen = Rc::<RefCell<Vec<CallResult>>>::default();
         let then = Rc::clone(&seen);
-        shard_client.call_then(call(), move |reply| then.borrow_mut().push(reply));
+        shard_client.call_with_callback(call(), move |reply| then.borrow_mut().push(reply));
         let (ticket, _) = shard_client.take_call().expect("handed in");
         assert!(seen.borrow().is_empty());
         shard_client.complete(ticket, CallResult::Done);

@@ -30,7 +30,7 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 /// Handles the calls of a set of gRPC methods.
-pub trait Handler {
+pub trait TaskCallHandler {
     fn method(&self, path: &[u8]) -> Option<Method>;
 
     /// Handles a unary call inline, because spawning a task costs as much as a shard call. Returns
@@ -45,19 +45,19 @@ pub trait Handler {
     }
 
     /// Handles one call. The future is dropped when the client cancels.
-    fn handle(self: Rc<Self>, call: Call) -> Pin<Box<dyn Future<Output = ()>>>;
+    fn handle(self: Rc<Self>, call: TaskCall) -> Pin<Box<dyn Future<Output = ()>>>;
 }
 
-pub type Metadata = Vec<(String, String)>;
+pub type CallMetadata = Vec<(String, String)>;
 
 /// A call whose first message has arrived.
-pub struct Call {
+pub struct TaskCall {
     pub method: Method,
     pub message: Vec<u8>,
     /// The client's later messages. A task that needs none drops the inbox.
     pub inbox: Inbox,
     /// The request's header fields that may carry credentials.
-    pub metadata: Metadata,
+    pub metadata: CallMetadata,
     pub peer: IpAddr,
     pub client: ClientHandle,
 }
@@ -130,7 +130,7 @@ type ConnectionMap<T> = HashMap<ConnKey, T, ahash::RandomState>;
 struct TaskCallsInner {
     core_waker: Arc<CoreWaker>,
     /// The handlers, each with its first method ID, in ascending order.
-    handlers: RefCell<Vec<(u8, Rc<dyn Handler>)>>,
+    handlers: RefCell<Vec<(u8, Rc<dyn TaskCallHandler>)>>,
     inbox_bytes: InboxBytes,
     output: RefCell<VecDeque<(ConnKey, u32, CallOutput)>>,
     /// Limits the bytes of small messages that tasks may build per event-loop iteration.
@@ -140,7 +140,7 @@ struct TaskCallsInner {
     blocked: RefCell<HashSet<ConnKey, ahash::RandomState>>,
     /// Per connection, the metadata of calls whose first message has not arrived. Separate from
     /// `running`, because it is almost always empty.
-    metadata: RefCell<ConnectionMap<VecDeque<(u32, Metadata)>>>,
+    metadata: RefCell<ConnectionMap<VecDeque<(u32, CallMetadata)>>>,
     running: RefCell<ConnectionMap<Vec<RunningCall>>>,
     payloads: PayloadCalls,
 }
@@ -210,14 +210,14 @@ impl ClientHandle {
 
     /// Waits until the core and the connection can take a message of any size. Call it directly
     /// before building a message that may be large.
-    pub async fn ready(&self) {
-        self.ready_with(|| (), |()| Some(usize::MAX)).await;
+    pub async fn wait_for_capacity(&self) {
+        self.when_ready(|| (), |()| Some(usize::MAX)).await;
     }
 
     /// Waits until the core and the connection can accept a message, then returns the result of
     /// `read`. `bytes` estimates the message size from that result, or returns `None` if no message
     /// will be sent. `read` runs again after each wait, so its result is current.
-    pub fn ready_with<T>(
+    pub fn when_ready<T>(
         &self,
         mut read: impl FnMut() -> T,
         bytes: impl Fn(&T) -> Option<usize>,
@@ -281,22 +281,22 @@ impl TaskCalls {
     }
 
     /// Adds a handler whose method ids start at `first`. Handlers must be added in ascending order.
-    pub fn add_handler(&self, first: u8, handler: Rc<dyn Handler>) {
+    pub fn add_handler(&self, first: u8, handler: Rc<dyn TaskCallHandler>) {
         self.0.handlers.borrow_mut().push((first, handler));
     }
 
-    pub fn method(&self, path: &[u8]) -> Option<Method> {
+    pub fn method_for_path(&self, path: &[u8]) -> Option<Method> {
         self.0.handlers.borrow().iter().find_map(|(_, handler)| handler.method(path))
     }
 
-    fn handler(&self, method: Method) -> Option<Rc<dyn Handler>> {
+    fn handler_for(&self, method: Method) -> Option<Rc<dyn TaskCallHandler>> {
         let handlers = self.0.handlers.borrow();
         let found = handlers.iter().rev().find(|(first, _)| *first <= method.id);
         found.map(|(_, handler)| Rc::clone(handler))
     }
 
     /// Keeps the metadata of a call until its message arrives.
-    pub(super) fn store_metadata(&self, conn: ConnKey, stream: u32, metadata: Metadata) {
+    pub(super) fn store_metadata(&self, conn: ConnKey, stream: u32, metadata: CallMetadata) {
         if metadata.is_empty() {
             return;
         }
@@ -309,7 +309,7 @@ impl TaskCalls {
         calls.push_back((stream, metadata));
     }
 
-    fn take_metadata(&self, conn: ConnKey, stream: u32) -> Option<Metadata> {
+    fn take_metadata(&self, conn: ConnKey, stream: u32) -> Option<CallMetadata> {
         let mut all = self.0.metadata.borrow_mut();
         let calls = all.get_mut(&conn)?;
         let position = calls.iter().position(|(calls, _)| *calls == stream);
@@ -328,7 +328,7 @@ impl TaskCalls {
         message: &[u8],
         peer: IpAddr,
     ) {
-        let Some(handler) = self.handler(method) else { return };
+        let Some(handler) = self.handler_for(method) else { return };
         let mut reply = ReplyHandle { calls: self.clone(), conn, stream };
         if method.kind == CallKind::Unary {
             match Rc::clone(&handler).handle_inline(method, message, reply) {
@@ -344,7 +344,7 @@ impl TaskCalls {
             drop(all);
             if let Err(InboxFullError(text)) = result {
                 let status = Status::ResourceExhausted;
-                self.fail(conn, stream, status, text);
+                self.fail_call(conn, stream, status, text);
             }
             return;
         }
@@ -353,7 +353,7 @@ impl TaskCalls {
         let metadata = self.take_metadata(conn, stream).unwrap_or_default();
         let queue = Rc::<InboxQueue>::default();
         let inbox = Inbox::new(&queue, &self.0.inbox_bytes);
-        let call = Call { method, message, inbox, metadata, peer, client };
+        let call = TaskCall { method, message, inbox, metadata, peer, client };
         let _task = executor::spawn(handler.handle(call));
         if calls.capacity() == 0 {
             // Save memory: most connections have only one stream, and many are idle.
@@ -370,11 +370,11 @@ impl TaskCalls {
         }
         drop(all);
         let text = "the client closed the stream without sending a message".to_owned();
-        self.fail(conn, stream, Status::InvalidArgument, text);
+        self.fail_call(conn, stream, Status::InvalidArgument, text);
     }
 
     /// Fails a call on behalf of its task, which is dropped once the error is sent.
-    fn fail(&self, conn: ConnKey, stream: u32, status: Status, text: String) {
+    fn fail_call(&self, conn: ConnKey, stream: u32, status: Status, text: String) {
         let output = CallOutput::Fail { status, text, details: Vec::new() };
         self.0.output.borrow_mut().push_back((conn, stream, output));
     }
@@ -405,11 +405,11 @@ impl TaskCalls {
         }
     }
 
-    pub(super) fn take(&self) -> Option<(ConnKey, u32, CallOutput)> {
+    pub(super) fn pop_output(&self) -> Option<(ConnKey, u32, CallOutput)> {
         let next = self.0.output.borrow_mut().pop_front();
         if next.is_none() {
-            self.0.small_gate.end_turn();
-            self.0.large_gate.end_turn();
+            self.0.small_gate.end_iteration();
+            self.0.large_gate.end_iteration();
         }
         next
     }
@@ -443,7 +443,7 @@ impl TaskCalls {
     }
 
     /// Resumes one stream after its message was written, or all once congestion has ended.
-    pub(super) fn resume(&self, conn: ConnKey, stream: Option<u32>) {
+    pub(super) fn resume_streams(&self, conn: ConnKey, stream: Option<u32>) {
         self.unblock(conn);
         let all = self.0.running.borrow();
         let Some(calls) = all.get(&conn) else { return };

@@ -31,7 +31,7 @@ pub(super) fn report(tables: &Tables, webhook: Option<&Queue>, command: &[u8], r
                 submission.finish(Ok(&reply));
             }
             let write = WriteResult { command, purpose: Purpose::Http, outcome: Ok(&reply) };
-            webhook.inspect(|webhook| webhook.record(&write));
+            webhook.inspect(|webhook| webhook.record_write(&write));
         }
         webhook.inspect(|it| it.record_transition(&changes.review(&stored.change), event));
     }

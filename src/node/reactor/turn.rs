@@ -34,7 +34,7 @@ pub struct Reactor {
     pub stop: Stop,
     /// How long a stopping node waits for clients to disconnect.
     pub drain_ms: u64,
-    pub report: MetricsReporter,
+    pub reporter: MetricsReporter,
     /// Free capacity for changes in the channel to each core; updated before each drain.
     pub capacity: Vec<usize>,
     /// How many more pushes may be sent before input is read again; starts at [`PUSH_BURST_MAX`].
@@ -65,21 +65,21 @@ impl Reactor {
 
     async fn run(mut self) {
         let mut timer = TurnTimer::new(self.core_state.clock.precise_ns());
-        while !self.has_stopped() {
+        while !self.advance_shutdown() {
             let started_ns = self.core_state.clock.precise_ns();
             // Ignore iterations during startup: loading the state is slow, but delays no client.
             if let Some(cpu_us) =
-                timer.begin(started_ns).filter(|_| self.core_state.shard.is_started())
+                timer.begin_turn(started_ns).filter(|_| self.core_state.shard.is_started())
             {
                 self.core_state.metrics.record_turn(cpu_us);
             }
             self.core_state.read_ns = started_ns;
             self.core_state.shard.set_loop_start_us(started_ns / 1_000);
-            let progress = self.turn();
-            self.report.busy_ns += self.core_state.clock.precise_ns() - started_ns;
+            let progress = self.run_iteration();
+            self.reporter.busy_ns += self.core_state.clock.precise_ns() - started_ns;
             let now_ms = self.core_state.now.tick_ms;
-            let wake_at_ms = self.core_state.next_due().unwrap_or(u64::MAX);
-            let wake_at_ms = wake_at_ms.min(self.report.wake_at_ms(self.engine.sends()));
+            let wake_at_ms = self.core_state.next_deadline_ms().unwrap_or(u64::MAX);
+            let wake_at_ms = wake_at_ms.min(self.reporter.wake_at_ms(self.engine.sends()));
             let stopping = self.stopping_since_ms.is_some();
             // Poll during shutdown: the core is not woken when a task stops delaying the shutdown.
             let wake_at_ms =
@@ -92,7 +92,9 @@ impl Reactor {
             let replica = &self.replica;
             let is_idle = || {
                 let keeps_running = stopping || stop.phase() == Phase::Running;
-                let calls_idle = authenticator.is_idle() && deferred.is_idle() && prober.is_idle();
+                let calls_idle = authenticator.is_idle()
+                    && deferred.has_no_ready_calls()
+                    && prober.has_no_results();
                 let calls_idle = calls_idle && tasks.is_idle();
                 let raft_idle = replica.as_ref().is_none_or(|replica| replica.is_idle());
                 port.is_idle() && raft_idle && shard_client.is_idle() && calls_idle && keeps_running
@@ -106,16 +108,16 @@ impl Reactor {
     }
 
     /// Runs one event-loop iteration. The result says whether work remains.
-    fn turn(&mut self) -> Progress {
+    fn run_iteration(&mut self) -> Progress {
         self.read_clock();
-        self.check_start();
+        self.start_if_ready();
         self.core_state.metrics.inc(Counter::Turns);
         let now_ms = self.core_state.now.tick_ms;
         self.core_state.codec.http2.set_total_backlog(self.engine.sends().outstanding_bytes());
         let mut progress = self.engine.turn(now_ms, &mut self.core_state);
-        let messages = self.take_messages() + self.handle_raft_messages();
+        let messages = self.handle_core_messages() + self.handle_raft_messages();
         self.core_state.advance_handshakes(self.engine.sends());
-        let calls = self.take_calls();
+        let calls = self.handle_task_calls();
         let all_input_seen = !progress.has_more
             && messages < CORE_MESSAGES_PER_TURN_MAX
             && calls < CALLS_PER_TURN_MAX;
@@ -128,17 +130,17 @@ impl Reactor {
         let sends = self.engine.sends();
         if all_input_seen {
             // Idle clients are detected only after all their input was handled.
-            self.core_state.tick(sends);
+            self.core_state.run_shard_timers(sends);
         }
-        self.core_state.run_timers(sends);
-        self.send_outgoing(all_input_seen);
-        self.check_stop();
-        self.send_messages();
-        if self.report.is_due(now_ms) {
+        self.core_state.run_protocol_timers(sends);
+        self.send_pending_pushes(all_input_seen);
+        self.stop_if_requested();
+        self.flush_outgoing();
+        if self.reporter.is_due(now_ms) {
             let replica = self.replica.as_deref();
-            self.report.write(now_ms, &self.core_state, replica, self.engine.sends());
+            self.reporter.update_metrics(now_ms, &self.core_state, replica, self.engine.sends());
         }
-        self.report.is_stale |= messages + calls > 0;
+        self.reporter.is_stale |= messages + calls > 0;
         progress.has_more |=
             self.core_state.shard.has_work() || self.core_state.has_overdue_timers();
         progress.has_more |= self.core_state.handshakes.has_pending();
@@ -156,7 +158,7 @@ impl Reactor {
     }
 
     /// Handles a bounded number of messages from other cores.
-    fn take_messages(&mut self) -> usize {
+    fn handle_core_messages(&mut self) -> usize {
         let (core_state, sends) = (&mut self.core_state, self.engine.sends());
         self.port.drain(CORE_MESSAGES_PER_TURN_MAX, |from, message| {
             let message = match message {
@@ -170,7 +172,7 @@ impl Reactor {
     }
 
     /// Handles a bounded number of calls and results from this core's HTTP tasks and health checks.
-    fn take_calls(&mut self) -> usize {
+    fn handle_task_calls(&mut self) -> usize {
         let (core_state, sends) = (&mut self.core_state, self.engine.sends());
         let mut count = core_state.resume_deferred(sends);
         while let Some((from, number)) = core_state.shard_client.take_ack() {
@@ -187,12 +189,12 @@ impl Reactor {
             count += 1;
         }
         // Send task output last, because some task calls complete as soon as the shard replies.
-        count + core_state.take_task_output(sends)
+        count + core_state.send_task_output(sends)
     }
 
     /// Opens the gRPC port once the log is replayed. Opening it earlier would delay SDKs: they
     /// retry a server that rejected them later than one that was unreachable.
-    fn check_start(&mut self) {
+    fn start_if_ready(&mut self) {
         if self.core_state.shard.is_started() || !self.tables.is_ready() {
             return;
         }
@@ -210,7 +212,7 @@ impl Reactor {
         let Some(replica) = &self.replica else { return 0 };
         let mut count = 0;
         while count < CORE_MESSAGES_PER_TURN_MAX
-            && let Some(message) = replica.take()
+            && let Some(message) = replica.pop_message()
         {
             count += 1;
             self.core_state.dispatch(self.engine.sends(), message);
@@ -226,7 +228,7 @@ impl Reactor {
     ///   which other requests would queue behind.
     ///
     /// Pushes are submitted in batches, so the first is in flight while the last is written.
-    fn send_outgoing(&mut self, all_input_seen: bool) {
+    fn send_pending_pushes(&mut self, all_input_seen: bool) {
         let is_backlogged = self.engine.sends().outstanding_bytes() > OUTSTANDING_BYTES_MAX;
         let mut pushes = match all_input_seen {
             _ if is_backlogged => BACKLOGGED_PUSHES_PER_TURN,
@@ -234,10 +236,10 @@ impl Reactor {
             true => self.push_budget.max(PUSHES_IN_LARGE_FAN_OUT),
         };
         loop {
-            let step = pushes.min(PUSHES_PER_SUBMIT);
-            self.drain_shard(step);
-            pushes -= step;
-            self.push_budget = self.push_budget.saturating_sub(step);
+            let batch = pushes.min(PUSHES_PER_SUBMIT);
+            self.drain_shard(batch);
+            pushes -= batch;
+            self.push_budget = self.push_budget.saturating_sub(batch);
             if !self.core_state.shard.has_work() {
                 self.push_budget = PUSH_BURST_MAX;
                 return;
@@ -249,7 +251,7 @@ impl Reactor {
             if pushes == 0 || self.push_budget == 0 {
                 return;
             }
-            self.send_messages();
+            self.flush_outgoing();
             self.engine.send_now();
         }
     }
@@ -262,7 +264,7 @@ impl Reactor {
         self.core_state.drain(self.engine.sends(), DrainLimits { changes: &self.capacity, pushes });
     }
 
-    fn send_messages(&mut self) {
+    fn flush_outgoing(&mut self) {
         let outgoing = &mut self.core_state.outgoing;
         for (to, core_reply) in outgoing.replies.drain(..) {
             let sent = self.port.send_reply(to, core_reply);
@@ -281,7 +283,7 @@ impl Reactor {
         }
         for read in outgoing.state_reads.drain(..) {
             let replica = self.replica.as_ref();
-            replica.expect("only the Raft core receives queries").query(read);
+            replica.expect("only the Raft core receives queries").run_query(read);
         }
         for (waiter, call) in outgoing.lock_calls.drain(..) {
             self.locks
@@ -293,7 +295,7 @@ impl Reactor {
     }
 
     /// Starts the shutdown once requested: stops accepting connections and notifies the shard.
-    fn check_stop(&mut self) {
+    fn stop_if_requested(&mut self) {
         if self.stop.phase() == Phase::Running || self.stopping_since_ms.is_some() {
             return;
         }
@@ -303,17 +305,17 @@ impl Reactor {
     }
 
     /// Closes the remaining connections after the drain period. Returns true when the loop may end.
-    fn has_stopped(&mut self) -> bool {
+    fn advance_shutdown(&mut self) -> bool {
         let Some(since_ms) = self.stopping_since_ms else { return false };
         let waited_ms = self.core_state.now.tick_ms - since_ms;
         let over = waited_ms >= self.drain_ms || self.stop.phase() == Phase::Now;
         if over {
-            self.core_state.close_all(self.engine.sends());
+            self.core_state.close_all_connections(self.engine.sends());
         }
         if !over && waited_ms < STOP_HOLD_MS_MAX && self.stop.is_held() {
             return false;
         }
         // Further iterations flush the last bytes to the closed connections.
-        self.core_state.links.len() == 0 || waited_ms >= self.drain_ms + 1_000
+        self.core_state.conns.len() == 0 || waited_ms >= self.drain_ms + 1_000
     }
 }

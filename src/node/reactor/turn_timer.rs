@@ -21,7 +21,7 @@ impl TurnTimer {
 
     /// Starts a turn. Returns the previous turn's CPU time in µs, or `None` if no sample is due.
     #[inline]
-    pub fn begin(&mut self, now_ns: u64) -> Option<u64> {
+    pub fn begin_turn(&mut self, now_ns: u64) -> Option<u64> {
         let wall_ns = now_ns - std::mem::replace(&mut self.started_ns, now_ns);
         if now_ns - self.sampled_ns < SAMPLE_INTERVAL_NS {
             return None;
@@ -45,10 +45,10 @@ mod tests {
         };
         let mut timer = TurnTimer::new(0);
         work();
-        assert_eq!(timer.begin(900_000), None);
-        assert_eq!(timer.begin(1_100_000), Some(200));
+        assert_eq!(timer.begin_turn(900_000), None);
+        assert_eq!(timer.begin_turn(1_100_000), Some(200));
         work();
-        let after_a_sleep = timer.begin(100 * SECOND_NS).unwrap();
+        let after_a_sleep = timer.begin_turn(100 * SECOND_NS).unwrap();
         assert!((3_000..10_000_000).contains(&after_a_sleep), "{after_a_sleep}");
     }
 }

@@ -533,7 +533,7 @@ entries! {
 }
 
 /// The gauges whose sum is the number of gRPC connections, by the client's module.
-pub const CONNECTIONS: [Gauge; 6] = [
+pub const CONNECTION_GAUGES: [Gauge; 6] = [
     Gauge::ConnectionsNaming,
     Gauge::ConnectionsConfig,
     Gauge::ConnectionsAi,

@@ -3,7 +3,7 @@
 mod cluster;
 mod reference;
 
-use crate::telemetry::counter::{CONNECTIONS, Counter, Gauge, MetricDescriptor};
+use crate::telemetry::counter::{CONNECTION_GAUGES, Counter, Gauge, MetricDescriptor};
 use crate::telemetry::members::{Member, MemberStatus};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::process::ProcessStats;
@@ -59,7 +59,7 @@ pub enum Page {
 
 /// Renders a metrics page. The base page has 16 KiB and takes 0.5 ms on the serving core; each
 /// request type and path in use adds to that.
-pub fn write(metrics: &Arc<Metrics>, format: Format, page: Page) -> String {
+pub fn render_metrics(metrics: &Arc<Metrics>, format: Format, page: Page) -> String {
     let mut registry = Registry::default();
     let scrape = Scrape { metrics: Arc::clone(metrics), process: ProcessStats::read(), page };
     registry.register_collector(Box::new(scrape));
@@ -73,9 +73,9 @@ pub fn write(metrics: &Arc<Metrics>, format: Format, page: Page) -> String {
 
 /// Converts OpenMetrics to the classic text format, which has no `# UNIT` or `# EOF` lines, and
 /// includes the `_total` suffix in a counter's `# HELP` and `# TYPE` lines.
-fn to_classic_format(open: &str) -> String {
-    let mut out = String::with_capacity(open.len());
-    let mut lines = open.lines().peekable();
+fn to_classic_format(open_metrics: &str) -> String {
+    let mut out = String::with_capacity(open_metrics.len());
+    let mut lines = open_metrics.lines().peekable();
     while let Some(line) = lines.next() {
         if line == "# EOF" || line.starts_with("# UNIT ") {
             continue;
@@ -112,15 +112,15 @@ impl Collector for Scrape {
         self.write_counters(out)?;
         self.write_gauges(out)?;
         self.write_http2(out)?;
-        self.write_cores(out)?;
-        self.write_requests(out)?;
-        self.write_paths(out)?;
+        self.write_core_load(out)?;
+        self.write_request_latency(out)?;
+        self.write_http_requests(out)?;
         self.write_limits(out)?;
         self.write_members(out)?;
         self.write_handshakes(out)?;
-        self.write_sources(out)?;
-        reference::write(self, out)?;
-        self.write_host(out)
+        self.write_component_metrics(out)?;
+        reference::write_nacos_metrics(self, out)?;
+        self.write_process_metrics(out)
     }
 }
 
@@ -131,7 +131,7 @@ impl Scrape {
             for counter in family {
                 let (entry, total) = (counter.entry(), self.metrics.counter(*counter));
                 match entry.family.ends_with("_seconds") {
-                    true => write_counter(&mut metric, entry.labels, seconds(total))?,
+                    true => write_counter(&mut metric, entry.labels, to_seconds(total))?,
                     false => write_counter(&mut metric, entry.labels, total)?,
                 }
             }
@@ -159,25 +159,25 @@ impl Scrape {
         Ok(())
     }
 
-    fn write_cores(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_core_load(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Time a core was busy";
         let mut metric =
             out.encode_descriptor("nacre_core_busy_seconds", help, None, MetricType::Counter)?;
         for (core, busy_us) in self.metrics.busy_us_by_core().enumerate() {
             let core = core.to_string();
-            write_counter(&mut metric, &[("core", core.as_str())], seconds(busy_us))?;
+            write_counter(&mut metric, &[("core", core.as_str())], to_seconds(busy_us))?;
         }
         let name = "nacre_core_longest_turn_seconds";
         let help = "CPU time of the longest event loop iteration in the last one to two minutes";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for (core, cpu_us) in self.metrics.longest_turn_us_by_core().enumerate() {
-            write_gauge(&mut metric, &[("core", core.to_string().as_str())], seconds(cpu_us))?;
+            write_gauge(&mut metric, &[("core", core.to_string().as_str())], to_seconds(cpu_us))?;
         }
         Ok(())
     }
 
     /// Writes the request latency histograms. Omitting unused types saves about a hundred series.
-    fn write_requests(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_request_latency(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "nacre_request_duration_seconds";
         let help = "Latency from a request's last byte to its response, by type";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
@@ -188,22 +188,22 @@ impl Scrape {
                 continue;
             }
             let sum_us: u64 = (0..OUTCOMES).map(|at| self.metrics.outcome_totals(kind, at).1).sum();
-            let bounds = BUCKET_BOUNDS_US.iter().map(|us| seconds(*us)).chain([f64::INFINITY]);
+            let bounds = BUCKET_BOUNDS_US.iter().map(|us| to_seconds(*us)).chain([f64::INFINITY]);
             let buckets: Vec<_> = bounds.zip(counts).collect();
             let labels: Labels = &[("type", request::kind_labels(kind).class)];
-            write_histogram(&mut metric, labels, seconds(sum_us), count, &buckets)?;
+            write_histogram(&mut metric, labels, to_seconds(sum_us), count, &buckets)?;
         }
         Ok(())
     }
 
     /// Writes the HTTP request timer under Nacos' metric name, omitting unused paths.
-    fn write_paths(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_http_requests(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "http_server_requests_seconds";
         let help = "HTTP requests, by path, method and status";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
         let mut written = Ok(());
         self.metrics.for_each_path(|path, method, status, count, sum_us| {
-            let (status, outcome) = request::status_tag(status);
+            let (status, outcome) = request::status_labels(status);
             let labels: Labels = &[
                 ("exception", "None"),
                 ("method", request::METHOD_TAGS[method]),
@@ -238,7 +238,7 @@ impl Scrape {
         // the limit.
         let free = all(Gauge::StoreFreeBytes);
         [
-            ("connections", CONNECTIONS.map(all).iter().sum(), bounds.connections),
+            ("connections", CONNECTION_GAUGES.map(all).iter().sum(), bounds.connections),
             ("http_connections", fullest(Gauge::HttpConnections), bounds.http_connections),
             ("subscriptions", fullest(Gauge::Subscribers), SUBSCRIPTIONS_PER_CORE_MAX as u64),
             ("listeners", fullest(Gauge::Listeners), LISTENERS_PER_CORE_MAX as u64),
@@ -257,7 +257,7 @@ impl Scrape {
         ]
     }
 
-    fn write_host(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_process_metrics(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let process = &self.process;
         let help = "CPU time of this process";
         let mut metric =
@@ -323,7 +323,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn write_sources(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_component_metrics(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         for source in &self.metrics.config().sources {
             for family in source.counters().chunk_by(|one, next| one.family == next.family) {
                 let SharedCounter { family: name, help, .. } = family[0];
@@ -349,7 +349,7 @@ impl Scrape {
     }
 
     fn write_members(&self, out: &mut DescriptorEncoder) -> fmt::Result {
-        cluster::write(self, out)?;
+        cluster::write_cluster_health(self, out)?;
         let members = self.metrics.config().members.snapshot();
         if members.is_empty() {
             return Ok(());
@@ -376,7 +376,7 @@ impl Scrape {
             (
                 "nacre_member_connections_refused",
                 "Connections rejected on the peer port",
-                cluster_members.rejected(),
+                cluster_members.rejected_connections(),
             ),
             (
                 "nacre_member_services_halved",
@@ -398,7 +398,7 @@ impl Scrape {
     }
 }
 
-fn seconds(us: u64) -> f64 {
+fn to_seconds(us: u64) -> f64 {
     us as f64 / 1e6
 }
 
@@ -444,7 +444,7 @@ fn write_histogram(
 
 /// Writes a Nacos timer (count and sum) as a one-bucket histogram: the library has no summaries.
 fn write_timer(metric: &mut MetricEncoder, labels: Labels, sum_us: u64, count: u64) -> fmt::Result {
-    write_histogram(metric, labels, seconds(sum_us), count, &[(f64::INFINITY, count)])
+    write_histogram(metric, labels, to_seconds(sum_us), count, &[(f64::INFINITY, count)])
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ struct ReadinessFlags {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub enum State {
+pub enum ReadinessState {
     Starting = 0,
     Up = 1,
     Stopping = 2,
@@ -58,7 +58,7 @@ impl Readiness {
         Readiness::default()
     }
 
-    pub fn set(&self, state: State) {
+    pub fn set_state(&self, state: ReadinessState) {
         self.0.state.store(state as u8, Ordering::Release);
     }
 
@@ -129,18 +129,18 @@ impl Readiness {
         }
     }
 
-    pub fn get(&self) -> State {
+    pub fn state(&self) -> ReadinessState {
         match self.0.state.load(Ordering::Acquire) {
-            0 => State::Starting,
-            2 => State::Stopping,
-            _ if self.0.impairments.load(Ordering::Acquire) != 0 => State::Impaired,
-            _ => State::Up,
+            0 => ReadinessState::Starting,
+            2 => ReadinessState::Stopping,
+            _ if self.0.impairments.load(Ordering::Acquire) != 0 => ReadinessState::Impaired,
+            _ => ReadinessState::Up,
         }
     }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Probe {
+pub enum HealthProbe {
     /// Succeeds whenever the process responds.
     Liveness,
     Readiness,
@@ -162,8 +162,8 @@ pub enum ResponseFormat {
 /// The message that Nacos returns when it is not ready.
 const NOT_READY: &str = "naming not in readiness";
 
-pub fn respond(probe: Probe, shape: ResponseFormat, state: State) -> Reply {
-    let is_healthy = probe == Probe::Liveness || state == State::Up;
+pub fn respond(probe: HealthProbe, shape: ResponseFormat, state: ReadinessState) -> Reply {
+    let is_healthy = probe == HealthProbe::Liveness || state == ReadinessState::Up;
     match (shape, is_healthy) {
         (ResponseFormat::Text, true) => reply::text(StatusCode::OK, "OK"),
         (ResponseFormat::Text, false) => reply::text(StatusCode::INTERNAL_SERVER_ERROR, NOT_READY),
@@ -192,18 +192,18 @@ mod tests {
         let ok = r#"{"code":0,"message":"success","data":"ok"}"#;
         let no = r#"{"code":30000,"message":"naming not in readiness","data":null}"#;
         for (format, state, status, body) in [
-            (ResponseFormat::Text, State::Up, 200, "OK"),
-            (ResponseFormat::Text, State::Starting, 500, NOT_READY),
-            (ResponseFormat::Text, State::Stopping, 500, NOT_READY),
-            (ResponseFormat::Envelope, State::Up, 200, ok),
-            (ResponseFormat::Envelope, State::Starting, 200, no),
-            (ResponseFormat::StrictEnvelope, State::Up, 200, ok),
-            (ResponseFormat::StrictEnvelope, State::Stopping, 500, no),
+            (ResponseFormat::Text, ReadinessState::Up, 200, "OK"),
+            (ResponseFormat::Text, ReadinessState::Starting, 500, NOT_READY),
+            (ResponseFormat::Text, ReadinessState::Stopping, 500, NOT_READY),
+            (ResponseFormat::Envelope, ReadinessState::Up, 200, ok),
+            (ResponseFormat::Envelope, ReadinessState::Starting, 200, no),
+            (ResponseFormat::StrictEnvelope, ReadinessState::Up, 200, ok),
+            (ResponseFormat::StrictEnvelope, ReadinessState::Stopping, 500, no),
         ] {
-            let reply = respond(Probe::Readiness, format, state);
+            let reply = respond(HealthProbe::Readiness, format, state);
             assert_eq!(reply.status(), status, "{format:?} {state:?}");
             assert_eq!(reply.body().bytes(), body.as_bytes(), "{format:?} {state:?}");
-            let alive = respond(Probe::Liveness, format, state);
+            let alive = respond(HealthProbe::Liveness, format, state);
             assert_eq!(alive.status(), 200, "{format:?} {state:?}");
             assert!(
                 alive.body().bytes().to_ascii_lowercase().ends_with(b"ok\"}")
@@ -214,21 +214,25 @@ mod tests {
 
     #[test]
     fn the_actuator_is_down_unless_the_node_is_ready() {
-        for state in [State::Starting, State::Stopping, State::Impaired] {
-            let reply = respond(Probe::Readiness, ResponseFormat::Actuator, state);
+        for state in [ReadinessState::Starting, ReadinessState::Stopping, ReadinessState::Impaired]
+        {
+            let reply = respond(HealthProbe::Readiness, ResponseFormat::Actuator, state);
             assert_eq!(reply.status(), 503);
             assert_eq!(reply.body().bytes(), br#"{"status":"DOWN"}"#);
-            assert_eq!(respond(Probe::Liveness, ResponseFormat::Actuator, state).status(), 200);
+            assert_eq!(
+                respond(HealthProbe::Liveness, ResponseFormat::Actuator, state).status(),
+                200
+            );
         }
     }
 
     #[test]
     fn clones_share_the_readiness_state() {
         let readiness = Readiness::new();
-        assert_eq!(readiness.get(), State::Starting);
-        for state in [State::Up, State::Stopping] {
-            readiness.clone().set(state);
-            assert_eq!(readiness.get(), state);
+        assert_eq!(readiness.state(), ReadinessState::Starting);
+        for state in [ReadinessState::Up, ReadinessState::Stopping] {
+            readiness.clone().set_state(state);
+            assert_eq!(readiness.state(), state);
         }
     }
 
@@ -250,12 +254,12 @@ mod tests {
     fn a_node_is_ready_only_without_any_impairment() {
         let readiness = Readiness::new();
         readiness.set_impairment(Impairment::Behind, true);
-        assert_eq!(readiness.get(), State::Starting);
-        readiness.set(State::Up);
+        assert_eq!(readiness.state(), ReadinessState::Starting);
+        readiness.set_state(ReadinessState::Up);
         readiness.set_impairment(Impairment::Diverged, true);
         readiness.set_impairment(Impairment::Behind, false);
-        assert_eq!(readiness.get(), State::Impaired);
+        assert_eq!(readiness.state(), ReadinessState::Impaired);
         readiness.set_impairment(Impairment::Diverged, false);
-        assert_eq!(readiness.get(), State::Up);
+        assert_eq!(readiness.state(), ReadinessState::Up);
     }
 }

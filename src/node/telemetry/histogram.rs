@@ -15,9 +15,9 @@ const LATENCY_NS_MAX: u64 = 60_000_000_000;
 const UNIT_BITS: u32 = 5;
 const PRECISION_BITS: u32 = 7;
 
-pub(super) const BUCKETS: usize = bucket(LATENCY_NS_MAX) + 1;
+pub(super) const BUCKETS: usize = bucket_index(LATENCY_NS_MAX) + 1;
 
-pub(super) const fn bucket(latency_ns: u64) -> usize {
+pub(super) const fn bucket_index(latency_ns: u64) -> usize {
     let latency_ns = if latency_ns < LATENCY_NS_MAX { latency_ns } else { LATENCY_NS_MAX };
     let units = latency_ns >> UNIT_BITS;
     let shift = (units | (1 << PRECISION_BITS)).ilog2() - PRECISION_BITS;
@@ -31,7 +31,7 @@ fn bucket_lower_bound_ns(bucket: usize) -> u64 {
 
 /// The kinds of HTTP client requests that have a latency histogram, across all API versions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum HttpRequest {
+pub enum HttpRequestKind {
     Register,
     Deregister,
     Heartbeat,
@@ -40,20 +40,20 @@ pub enum HttpRequest {
     ConfigPublish,
 }
 
-const HTTP_NAMES: [(HttpRequest, &str); 6] = [
-    (HttpRequest::Register, "register"),
-    (HttpRequest::Deregister, "deregister"),
-    (HttpRequest::Heartbeat, "heartbeat"),
-    (HttpRequest::InstanceList, "instance_list"),
-    (HttpRequest::ConfigQuery, "config_query"),
-    (HttpRequest::ConfigPublish, "config_publish"),
+const HTTP_NAMES: [(HttpRequestKind, &str); 6] = [
+    (HttpRequestKind::Register, "register"),
+    (HttpRequestKind::Deregister, "deregister"),
+    (HttpRequestKind::Heartbeat, "heartbeat"),
+    (HttpRequestKind::InstanceList, "instance_list"),
+    (HttpRequestKind::ConfigQuery, "config_query"),
+    (HttpRequestKind::ConfigPublish, "config_publish"),
 ];
 
 /// What a histogram measures. The list is fixed, so clients cannot make it grow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Series {
     Grpc(Kind),
-    Http(HttpRequest),
+    Http(HttpRequestKind),
     /// Push latency: the time from a change to the client's acknowledgement.
     Push(Module),
 }
@@ -111,7 +111,7 @@ mod tests {
     use crate::telemetry::metrics::Metrics;
 
     #[test]
-    fn merged_cores_match_hdr_histogram() {
+    fn merged_per_core_buckets_match_hdr_histogram() {
         let metrics = Metrics::new(2, &[]);
         let series = Series::Grpc(Kind::Instance);
         let mut expected = Histogram::<u64>::new_with_bounds(32, LATENCY_NS_MAX, 2).unwrap();
@@ -121,7 +121,7 @@ mod tests {
             metrics.core(at % 2).record_latency(series, ns);
             expected.record(ns.min(LATENCY_NS_MAX)).unwrap();
         }
-        let counts = metrics.histogram(&[series]);
+        let counts = metrics.merged_histogram(&[series]);
         assert_eq!(counts.since(&BucketCounts::default()), Some(expected));
         assert_eq!(counts.since(&counts), None);
     }

@@ -31,7 +31,7 @@ struct HistogramSnapshot {
 
 pub fn reset(metrics: &Metrics, epoch: Epoch) {
     metrics.reset_longest_turns();
-    let counts = Series::all().map(|(series, _)| metrics.histogram(&[series])).collect();
+    let counts = Series::all().map(|(series, _)| metrics.merged_histogram(&[series])).collect();
     metrics.baseline.0.store(Arc::new(HistogramSnapshot { at_ms: epoch.elapsed_ms(), counts }));
 }
 
@@ -60,7 +60,7 @@ pub fn export(metrics: &Metrics, epoch: Epoch) -> io::Result<Vec<u8>> {
     let empty = BucketCounts::default();
     for (at, (series, tag)) in Series::all().enumerate() {
         let earlier = baseline.counts.get(at).unwrap_or(&empty);
-        if let Some(histogram) = metrics.histogram(&[series]).since(earlier) {
+        if let Some(histogram) = metrics.merged_histogram(&[series]).since(earlier) {
             writer
                 .write_histogram(&histogram, Duration::ZERO, length, Tag::new(&tag))
                 .map_err(|error| io::Error::other(format!("{tag}: {error:?}")))?;

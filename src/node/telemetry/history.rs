@@ -30,9 +30,9 @@ struct Sample {
 
 /// The samples, oldest first. One task writes them, and any core reads them.
 #[derive(Debug, Default)]
-pub struct History(ArcSwap<Vec<Sample>>);
+pub struct MetricsHistory(ArcSwap<Vec<Sample>>);
 
-impl History {
+impl MetricsHistory {
     fn push(&self, sample: Sample) {
         let mut samples = Vec::clone(&self.0.load());
         // Charts require increasing times, also after the clock was set back.
@@ -67,8 +67,8 @@ struct Sampler {
 
 impl Sampler {
     fn sample(&mut self, metrics: &Metrics, at_ms: u64, unix_ms: u64) -> Sample {
-        let requests = metrics.requests() + metrics.counter(Counter::HttpRequests);
-        let pushes = metrics.histogram(&Series::PUSHES);
+        let requests = metrics.request_count() + metrics.counter(Counter::HttpRequests);
+        let pushes = metrics.merged_histogram(&Series::PUSHES);
         let earlier = std::mem::replace(self, Self { at_ms, requests, pushes });
         let seconds = (at_ms - earlier.at_ms).max(1) as f64 / 1e3;
         let rate = requests.saturating_sub(earlier.requests) as f64 / seconds;
@@ -119,8 +119,8 @@ mod tests {
                 if at < 90 { 1_000_000 } else { 50_000_000 },
             );
         }
-        metrics.core(0).set(Counter::HttpRequests, 5);
-        metrics.core(1).gauge(Gauge::ConnectionsNaming, 3);
+        metrics.core(0).set_counter(Counter::HttpRequests, 5);
+        metrics.core(1).set_gauge(Gauge::ConnectionsNaming, 3);
         metrics.history.push(sampler.sample(&metrics, 10_000, 1));
         metrics.config().members.set(vec![Member {
             address: "127.0.0.1:8848".into(),

@@ -4,7 +4,7 @@
 //! is logged per request, except for the audit log (`audit`) and monitored clients
 //! (`rate_limit::watched`).
 
-use crate::telemetry::log_escape::{JsonStderr, TextFields};
+use crate::telemetry::log_escape::{EscapedTextFields, JsonStderr};
 use std::io::{self, IsTerminal};
 use std::sync::OnceLock;
 use tracing_subscriber::filter::{Directive, ParseError};
@@ -40,11 +40,11 @@ pub enum LogError {
 ///
 /// The filter is malformed, or a subscriber is already installed.
 pub fn init(filter: Option<&str>, json: bool) -> Result<(), LogError> {
-    init_with(filter, json, io::stderr)
+    init_with_writer(filter, json, io::stderr)
 }
 
 /// As [`init`], but the text format reaches standard error through `writer`.
-pub fn init_with<W: io::Write + 'static>(
+pub fn init_with_writer<W: io::Write + 'static>(
     filter: Option<&str>,
     json: bool,
     writer: fn() -> W,
@@ -62,7 +62,7 @@ pub fn init_with<W: io::Write + 'static>(
         store_reload_handle(lines.reload_handle());
         lines.try_init()
     } else {
-        let lines = lines.fmt_fields(TextFields).with_filter_reloading();
+        let lines = lines.fmt_fields(EscapedTextFields).with_filter_reloading();
         store_reload_handle(lines.reload_handle());
         lines.try_init()
     };

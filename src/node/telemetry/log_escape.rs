@@ -7,9 +7,9 @@ use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::{DefaultFields, Writer};
 
-pub struct TextFields;
+pub struct EscapedTextFields;
 
-impl<'writer> FormatFields<'writer> for TextFields {
+impl<'writer> FormatFields<'writer> for EscapedTextFields {
     fn format_fields<R: RecordFields>(&self, mut out: Writer<'writer>, fields: R) -> fmt::Result {
         let mut text = String::new();
         DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;

@@ -97,7 +97,7 @@ impl Members {
         true
     }
 
-    pub fn rejected(&self) -> u64 {
+    pub fn rejected_connections(&self) -> u64 {
         self.0.rejected.load(Ordering::Relaxed)
     }
 
@@ -116,7 +116,7 @@ impl Members {
         self.0.deferred_losses.store(deferred, Ordering::Relaxed);
     }
 
-    pub fn set_rejected(&self, rejected: u64) {
+    pub fn set_rejected_connections(&self, rejected: u64) {
         self.0.rejected.store(rejected, Ordering::Relaxed);
     }
 }

@@ -4,11 +4,11 @@
 //! cache line leaves the writer's core only during a scrape. A reader may see two counters from
 //! slightly different moments, but never a torn value.
 
-use crate::telemetry::counter::{CONNECTIONS, Counter, Gauge};
+use crate::telemetry::counter::{CONNECTION_GAUGES, Counter, Gauge};
 use crate::telemetry::health::Readiness;
 use crate::telemetry::histogram::{self, BucketCounts, Series};
 use crate::telemetry::histogram_log::HistogramBaseline;
-use crate::telemetry::history::History;
+use crate::telemetry::history::MetricsHistory;
 use crate::telemetry::members::Members;
 use crate::telemetry::request::{self, BUCKETS, KIND_COUNT, METHODS, OUTCOMES, STATUSES};
 use crate::telemetry::shared_counter::MetricSource;
@@ -113,12 +113,12 @@ impl CoreMetrics {
     }
 
     /// Sets the total of a counter that another component maintains.
-    pub fn set(&self, counter: Counter, total: u64) {
+    pub fn set_counter(&self, counter: Counter, total: u64) {
         self.counters[counter as usize].set(total);
     }
 
     /// Sets this core's share of a gauge.
-    pub fn gauge(&self, gauge: Gauge, value: u64) {
+    pub fn set_gauge(&self, gauge: Gauge, value: u64) {
         self.gauges[gauge as usize].set(value);
     }
 
@@ -128,14 +128,15 @@ impl CoreMetrics {
         let column = request::outcome_index(error_code);
         row.count[column].add(1);
         row.sum_us[column].add(latency_us);
-        row.buckets[request::bucket(latency_us)].add(1);
+        row.buckets[request::bucket_index(latency_us)].add(1);
         row.max_us.raise_to(latency_us);
     }
 
     #[inline]
     pub fn record_latency(&self, series: Series, latency_ns: u64) {
         let allocate = || (0..histogram::BUCKETS).map(|_| CounterCell::default()).collect();
-        self.histograms[series.index()].get_or_init(allocate)[histogram::bucket(latency_ns)].add(1);
+        self.histograms[series.index()].get_or_init(allocate)[histogram::bucket_index(latency_ns)]
+            .add(1);
     }
 
     /// Counts a completed HTTP request. An out-of-range `path` means an unknown path.
@@ -226,7 +227,7 @@ pub struct Metrics {
     cores: Box<[CoreMetrics]>,
     config: MetricsConfig,
     pub(super) baseline: HistogramBaseline,
-    pub history: History,
+    pub history: MetricsHistory,
 }
 
 #[derive(Debug, Clone)]
@@ -261,7 +262,7 @@ impl Metrics {
             cores,
             config,
             baseline: HistogramBaseline::default(),
-            history: History::default(),
+            history: MetricsHistory::default(),
         })
     }
 
@@ -274,7 +275,7 @@ impl Metrics {
         &self.config
     }
 
-    fn sum(&self, value: impl Fn(&CoreMetrics) -> u64) -> u64 {
+    fn sum_over_cores(&self, value: impl Fn(&CoreMetrics) -> u64) -> u64 {
         self.cores.iter().map(value).sum()
     }
 
@@ -283,15 +284,15 @@ impl Metrics {
     }
 
     pub fn counter(&self, counter: Counter) -> u64 {
-        self.sum(|core| core.counters[counter as usize].get())
+        self.sum_over_cores(|core| core.counters[counter as usize].get())
     }
 
     pub fn gauge(&self, gauge: Gauge) -> u64 {
-        self.sum(|core| core.gauges[gauge as usize].get())
+        self.sum_over_cores(|core| core.gauges[gauge as usize].get())
     }
 
     pub fn connections(&self) -> u64 {
-        CONNECTIONS.iter().map(|gauge| self.gauge(*gauge)).sum()
+        CONNECTION_GAUGES.iter().map(|gauge| self.gauge(*gauge)).sum()
     }
 
     /// A gauge's highest value on any core, for comparison with per-core limits.
@@ -320,7 +321,7 @@ impl Metrics {
                 for status in 0..STATUSES {
                     let sum =
                         |cells: fn(&HttpPathMetrics) -> &[[CounterCell; STATUSES]; METHODS]| {
-                            self.sum(|core| {
+                            self.sum_over_cores(|core| {
                                 core.paths[at]
                                     .get()
                                     .map_or(0, |path| cells(path)[method][status].get())
@@ -338,17 +339,17 @@ impl Metrics {
     /// The count and total latency of the requests of `kind` with the error code at index `column`.
     pub fn outcome_totals(&self, kind: Kind, column: usize) -> (u64, u64) {
         let row = request::kind_labels(kind).index;
-        let count = self.sum(|core| core.kinds[row].count[column].get());
-        (count, self.sum(|core| core.kinds[row].sum_us[column].get()))
+        let count = self.sum_over_cores(|core| core.kinds[row].count[column].get());
+        (count, self.sum_over_cores(|core| core.kinds[row].sum_us[column].get()))
     }
 
     pub fn latency_buckets(&self, kind: Kind) -> [u64; BUCKETS] {
         let row = request::kind_labels(kind).index;
-        std::array::from_fn(|at| self.sum(|core| core.kinds[row].buckets[at].get()))
+        std::array::from_fn(|at| self.sum_over_cores(|core| core.kinds[row].buckets[at].get()))
     }
 
     /// Merges the latency histograms of `series` over all cores, since the node started.
-    pub(super) fn histogram(&self, series: &[Series]) -> BucketCounts {
+    pub(super) fn merged_histogram(&self, series: &[Series]) -> BucketCounts {
         let mut sum = BucketCounts::default();
         for series in series {
             for cells in self.cores.iter().filter_map(|core| core.histograms[series.index()].get())
@@ -359,12 +360,14 @@ impl Metrics {
         sum
     }
 
-    pub(super) fn requests(&self) -> u64 {
-        self.sum(|core| core.kinds.iter().flat_map(|kind| &kind.count).map(CounterCell::get).sum())
+    pub(super) fn request_count(&self) -> u64 {
+        self.sum_over_cores(|core| {
+            core.kinds.iter().flat_map(|kind| &kind.count).map(CounterCell::get).sum()
+        })
     }
 
     /// The maximum latency of a request type in the last one to two minutes.
-    pub fn max_us(&self, kind: Kind) -> u64 {
+    pub fn max_latency_us(&self, kind: Kind) -> u64 {
         let row = request::kind_labels(kind).index;
         let core_max = |core: &CoreMetrics| {
             core.kinds[row].max_us.get().max(core.kinds[row].previous_max_us.get())
@@ -374,8 +377,8 @@ impl Metrics {
 
     /// Returns the count, sum and maximum of the push acknowledgement latencies.
     pub fn push_costs(&self) -> (u64, u64, u64) {
-        let count = self.sum(|core| core.push_cost_count.get());
-        let sum = self.sum(|core| core.push_cost_us.get());
+        let count = self.sum_over_cores(|core| core.push_cost_count.get());
+        let sum = self.sum_over_cores(|core| core.push_cost_us.get());
         (count, sum, self.max_over_cores(|core| core.push_cost_max_us.get()))
     }
 
@@ -399,7 +402,7 @@ impl Metrics {
         let reasons = self.config.http2_reasons.iter();
         reasons
             .enumerate()
-            .map(|(at, reason)| (*reason, self.sum(|core| core.http2_closed[at].get())))
+            .map(|(at, reason)| (*reason, self.sum_over_cores(|core| core.http2_closed[at].get())))
     }
 }
 
@@ -408,16 +411,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_summed_over_cores() {
+    fn counters_and_gauges_are_summed_over_cores() {
         let metrics = Metrics::new(2, &["rapid_reset", "ping_flood"]);
         let (first, second) = (metrics.core(0), metrics.core(1));
         first.inc(Counter::Accepted);
         second.add(Counter::Accepted, 2);
-        second.set(Counter::SentBytes, 7);
-        second.set(Counter::SentBytes, 9);
-        first.gauge(Gauge::Services, 3);
-        second.gauge(Gauge::Services, 4);
-        second.gauge(Gauge::Services, 1);
+        second.set_counter(Counter::SentBytes, 7);
+        second.set_counter(Counter::SentBytes, 9);
+        first.set_gauge(Gauge::Services, 3);
+        second.set_gauge(Gauge::Services, 4);
+        second.set_gauge(Gauge::Services, 1);
         first.set_http2_closed(1, 5);
         second.set_http2_closed(9, 5);
         first.add_busy_us(10);
@@ -454,16 +457,16 @@ mod tests {
         let core = metrics.core(0);
         core.record_request(Kind::HealthCheck, 0, 900);
         core.rotate_window(1_000);
-        assert_eq!(metrics.max_us(Kind::HealthCheck), 900);
+        assert_eq!(metrics.max_latency_us(Kind::HealthCheck), 900);
         core.rotate_window(MAX_WINDOW_MS);
         core.record_request(Kind::HealthCheck, 0, 100);
-        assert_eq!(metrics.max_us(Kind::HealthCheck), 900);
+        assert_eq!(metrics.max_latency_us(Kind::HealthCheck), 900);
         core.rotate_window(2 * MAX_WINDOW_MS);
-        assert_eq!(metrics.max_us(Kind::HealthCheck), 100);
+        assert_eq!(metrics.max_latency_us(Kind::HealthCheck), 100);
     }
 
     #[test]
-    fn counts_paths_by_method_and_status() {
+    fn counts_http_requests_by_path_method_and_status() {
         let config = MetricsConfig { paths: vec!["/a", "/b"], ..MetricsConfig::default() };
         let metrics = Metrics::with_config(2, config);
         metrics.core(0).record_http(1, "GET", 200, 7);
@@ -472,7 +475,7 @@ mod tests {
         metrics.core(0).record_http(99, "BREW", 404, 1);
         let mut rows = Vec::new();
         metrics.for_each_path(|path, method, status, count, sum_us| {
-            let status = request::status_tag(status);
+            let status = request::status_labels(status);
             rows.push((path, request::METHOD_TAGS[method], status, count, sum_us));
         });
         let other = ("UNKNOWN", "CLIENT_ERROR");

@@ -43,7 +43,7 @@ const PAGE_BYTES: u64 = 4_096;
 impl ProcessStats {
     pub fn read() -> ProcessStats {
         let file = |path| fs::read_to_string(path).unwrap_or_default();
-        let mut process = parse(
+        let mut process = parse_proc_files(
             &file("/proc/self/stat"),
             &file("/proc/self/limits"),
             &file("/proc/stat"),
@@ -71,7 +71,7 @@ fn used_memory_ratio(meminfo: &str) -> f64 {
     }
 }
 
-fn parse(
+fn parse_proc_files(
     stat: &str,
     limits: &str,
     system: &str,
@@ -130,10 +130,10 @@ mod tests {
 
     #[test]
     fn parses_proc_files() {
-        let own = "7 (a) b) S 1 7 7 0 -1 0 0 0 0 0 250 150 0 0 20 0 5 0 1000 8192000 300 0";
+        let stat = "7 (a) b) S 1 7 7 0 -1 0 0 0 0 0 250 150 0 0 20 0 5 0 1000 8192000 300 0";
         let limits = "Limit  Soft\nMax open files            20000                1048576  files\n";
         let system = "cpu  100 0 100 700 100 0 0 0 0 0\ncpu0 1\ncpu1 1\nbtime 1700000000\n";
-        let process = parse(own, limits, system, "110.00 5\n", "0.50 0.1 0.1\n", 0.0);
+        let process = parse_proc_files(stat, limits, system, "110.00 5\n", "0.50 0.1 0.1\n", 0.0);
         let expected = ProcessStats {
             cpu_seconds: 4.0,
             resident_bytes: 300 * 4_096,
@@ -149,8 +149,9 @@ mod tests {
             cpu_usage: 0.04,
         };
         assert_eq!(process, expected);
-        let became = parse(own, limits, system, "110.00 5\n", "0.50 0.1 0.1\n", 90.0);
-        assert_eq!((became.uptime_seconds, became.start_seconds), (20.0, 1_700_000_090.0));
+        let after_exec =
+            parse_proc_files(stat, limits, system, "110.00 5\n", "0.50 0.1 0.1\n", 90.0);
+        assert_eq!((after_exec.uptime_seconds, after_exec.start_seconds), (20.0, 1_700_000_090.0));
     }
 
     #[test]
@@ -162,11 +163,11 @@ mod tests {
 
     #[test]
     fn unreadable_proc_files_yield_zeros() {
-        assert_eq!(parse("", "", "", "", "", 0.0), ProcessStats::default());
+        assert_eq!(parse_proc_files("", "", "", "", "", 0.0), ProcessStats::default());
         assert_eq!(
             (used_memory_ratio(""), used_memory_ratio("MemTotal: 8 kB\nMemAvailable: 6 kB\n")),
             (0.0, 0.25)
         );
-        parse("1 (x", "Max open files", "cpu x\nbtime", "x", "", 0.0);
+        parse_proc_files("1 (x", "Max open files", "cpu x\nbtime", "x", "", 0.0);
     }
 }

@@ -53,7 +53,7 @@ pub fn outcome_index(error_code: i32) -> usize {
     CODES.iter().position(|(code, _)| *code == error_code).unwrap_or(CODES.len())
 }
 
-pub fn outcome_tag(column: usize) -> &'static str {
+pub fn error_code_label(column: usize) -> &'static str {
     CODES.get(column).map_or("other", |(_, text)| text)
 }
 
@@ -81,7 +81,7 @@ pub fn status_index(status: u16) -> usize {
     STATUS_TAGS.iter().position(|(known, ..)| *known == status).unwrap_or(STATUS_TAGS.len())
 }
 
-pub fn status_tag(column: usize) -> (&'static str, &'static str) {
+pub fn status_labels(column: usize) -> (&'static str, &'static str) {
     STATUS_TAGS.get(column).map_or(("other", "UNKNOWN"), |(_, text, outcome)| (text, outcome))
 }
 
@@ -104,7 +104,7 @@ pub const BUCKET_BOUNDS_US: [u64; 22] = [
 pub const BUCKETS: usize = BUCKET_BOUNDS_US.len() + 1;
 
 /// The index of the first bucket whose upper bound is at least `latency_us`.
-pub fn bucket(latency_us: u64) -> usize {
+pub fn bucket_index(latency_us: u64) -> usize {
     BUCKET_BOUNDS_US.partition_point(|bound| *bound < latency_us)
 }
 
@@ -130,19 +130,19 @@ mod tests {
 
     #[test]
     fn unlisted_error_codes_are_labelled_other() {
-        assert_eq!(outcome_tag(outcome_index(0)), "0");
-        assert_eq!(outcome_tag(outcome_index(503)), "503");
-        assert_eq!(outcome_tag(outcome_index(-401)), "other");
+        assert_eq!(error_code_label(outcome_index(0)), "0");
+        assert_eq!(error_code_label(outcome_index(503)), "503");
+        assert_eq!(error_code_label(outcome_index(-401)), "other");
         assert_eq!(outcome_index(12345), OUTCOMES - 1);
     }
 
     #[test]
     fn bucket_bounds_are_inclusive() {
         for (at, bound) in BUCKET_BOUNDS_US.iter().enumerate() {
-            assert_eq!(bucket(*bound), at);
-            assert_eq!(bucket(*bound + 1), at + 1);
+            assert_eq!(bucket_index(*bound), at);
+            assert_eq!(bucket_index(*bound + 1), at + 1);
         }
-        assert_eq!(bucket(0), 0);
-        assert_eq!(bucket(u64::MAX), BUCKETS - 1);
+        assert_eq!(bucket_index(0), 0);
+        assert_eq!(bucket_index(u64::MAX), BUCKETS - 1);
     }
 }

@@ -49,7 +49,7 @@ impl SharedGauge {
         self.value.load(Ordering::Relaxed)
     }
 
-    pub fn family(&self) -> GaugeFamily {
+    pub fn to_family(&self) -> GaugeFamily {
         GaugeFamily { name: self.name, help: self.help, series: vec![(Vec::new(), self.get())] }
     }
 }

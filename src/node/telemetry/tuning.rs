@@ -48,13 +48,13 @@ pub struct SettingRow {
     pub command: String,
 }
 
-pub fn evaluate(host: &HostInfo, load: &TargetLoad) -> Vec<SettingRow> {
+pub fn evaluate_settings(host: &HostInfo, load: &TargetLoad) -> Vec<SettingRow> {
     rows::all_rows(host, load.clients, load.cores.unwrap_or(host.cores).max(1))
 }
 
 /// Renders the report. The flag is true if the host needs no changes.
 pub fn render_report(host: &HostInfo, load: &TargetLoad) -> (String, bool) {
-    let rows = evaluate(host, load);
+    let rows = evaluate_settings(host, load);
     let cores = load.cores.unwrap_or(host.cores).max(1);
     let mut text = format!("Host settings (clients: {}, cores: {cores})\n", load.clients);
     let width = rows.iter().map(|row| row.current.len()).fold("CURRENT".len(), usize::max);
@@ -93,16 +93,17 @@ fn append_memory_budget(host: &HostInfo, clients: u64, text: &mut String) -> boo
     let sum: u64 = parts.iter().map(|(_, bytes)| bytes).sum();
     let _ = writeln!(text, "Memory for {clients} clients, one instance and one subscription each:");
     for (what, bytes) in parts {
-        let _ = writeln!(text, "  {what:34} {}", mebibytes(bytes));
+        let _ = writeln!(text, "  {what:34} {}", format_mib(bytes));
     }
     let enough = host.memory_available >= sum;
     let verdict = if enough { "enough" } else { "TOO LITTLE" };
-    let available = mebibytes(host.memory_available);
-    let _ = writeln!(text, "  {:34} {} of {available} available: {verdict}", "sum", mebibytes(sum));
+    let available = format_mib(host.memory_available);
+    let _ =
+        writeln!(text, "  {:34} {} of {available} available: {verdict}", "sum", format_mib(sum));
     enough
 }
 
-fn mebibytes(bytes: u64) -> String {
+fn format_mib(bytes: u64) -> String {
     format!("{} MiB", bytes.div_ceil(1 << 20))
 }
 
@@ -117,13 +118,13 @@ mod tests {
     #[test]
     fn report_lists_every_setting_and_remedy() {
         let mut host = HostInfo::default();
-        host.set("net.core.somaxconn", "128");
+        host.set_sysctl("net.core.somaxconn", "128");
         host.memory_available = 1 << 40;
         let (text, is_tuned) = render_report(&host, &target_load(1_000_000));
         assert!(!is_tuned);
         assert!(text.contains("sysctl -w net.core.somaxconn=4096"), "{text}");
         assert!(text.contains("9015 MiB") || text.contains("sum"), "{text}");
-        for row in evaluate(&host, &target_load(1_000_000)) {
+        for row in evaluate_settings(&host, &target_load(1_000_000)) {
             assert!(text.contains(row.setting), "{}", row.setting);
         }
     }

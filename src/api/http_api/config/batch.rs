@@ -146,7 +146,11 @@ async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
         authorize(api, input, [&item.group_name, &item.data_id]).await?;
     }
     let operation = if dry_run { "config.batch.check" } else { "config.batch" };
-    audit::describe(operation, format!("namespace/{namespace}"), format!("items={}", items.len()));
+    audit::describe_change(
+        operation,
+        format!("namespace/{namespace}"),
+        format!("items={}", items.len()),
+    );
     let mut batch = BatchRequest {
         namespace: namespace.to_owned(),
         source: input.string("source"),

@@ -15,7 +15,7 @@ use futures_lite::future;
 use futures_util::FutureExt;
 use nacre_node::hooks::encryption;
 use nacre_node::telemetry::counter::Gauge;
-use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::health::ReadinessState;
 use nacre_proto::long_poll;
 use nacre_shards::auth::resource::for_config;
 use nacre_shards::auth::{Action, Denial, Subject};
@@ -63,7 +63,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     }
     let open_connections =
         || api.info.metrics.connections() + api.info.metrics.gauge(Gauge::LongPolls);
-    if hold_ms.is_some() && !api.info.limits.admits(open_connections) {
+    if hold_ms.is_some() && !api.info.limits.admit_connection(open_connections) {
         return Err(CallError::busy("too many connections and long polls").into());
     }
     let poll = Box::new(Poll {
@@ -127,8 +127,8 @@ async fn wait_for_changes(
 
 /// Makes the client of a stopping node send its next poll to another server.
 fn close_if_stopping(api: &Api, reply: Reply) -> Reply {
-    match api.info.readiness.get() {
-        State::Stopping => reply::with_header(reply, header::CONNECTION, "close"),
+    match api.info.readiness.state() {
+        ReadinessState::Stopping => reply::with_header(reply, header::CONNECTION, "close"),
         _ => reply,
     }
 }

@@ -293,8 +293,8 @@ fn new_config_state(
 ) -> Result<ConfigState, CallError> {
     let key = details.encrypted_data_key;
     let has_key = !key.trim().is_empty();
-    let _reservation = encryption::reserve_decoding(if has_key { stored.len() } else { 0 })?;
-    let (content, is_ciphertext) = match encryption::decrypted(data_id, key, Cow::from(&*stored)) {
+    let _reservation = encryption::reserve_decoding_memory(if has_key { stored.len() } else { 0 })?;
+    let (content, is_ciphertext) = match encryption::decrypt(data_id, key, Cow::from(&*stored)) {
         Cow::Owned(plain) => (plain, false),
         Cow::Borrowed(_) => (stored, has_key),
     };

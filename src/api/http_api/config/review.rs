@@ -93,7 +93,7 @@ pub async fn review_publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     };
     let _searching = api.searches.acquire()?;
     let mut result =
-        jobs::run_until("review", move |deadline| run_review(&sources, deadline)).await?;
+        jobs::run_with_deadline("review", move |deadline| run_review(&sources, deadline)).await?;
     result["now"] = entry.as_deref().map_or(Value::Null, current_version_json);
     result["deleted"] = deleted;
     Ok(response::ok_envelope(result.to_string().as_bytes()))

@@ -29,7 +29,7 @@ pub static OPERATIONS: &[Operation] = &[
         .config()
         .exceeds_target_if(is_bulk_operation)
         .point(Point::ConfigQuery)
-        .histogram(HttpRequest::ConfigQuery)
+        .histogram(HttpRequestKind::ConfigQuery)
         .v1_format(Format::Text)
         .takes(&[CONFIG, "tag show search beta export exportV2 @Vipserver-Tag"])
         .legacy_route(Get, "/v1/cs/configs", Open, READ),
@@ -38,7 +38,7 @@ pub static OPERATIONS: &[Operation] = &[
         .content()
         .exceeds_target_if(is_bulk_operation)
         .point(Point::ConfigPublish)
-        .histogram(HttpRequest::ConfigPublish)
+        .histogram(HttpRequestKind::ConfigPublish)
         .v1_format(Format::Text)
         .takes(&[
             CONFIG,
@@ -55,13 +55,13 @@ pub static OPERATIONS: &[Operation] = &[
     Operation::inline(Inline::Config(ConfigRead::Content))
         .config()
         .point(Point::ConfigQuery)
-        .histogram(HttpRequest::ConfigQuery)
+        .histogram(HttpRequestKind::ConfigQuery)
         .takes(&[CONFIG, "tag @Vipserver-Tag"])
         .legacy_route(Get, "/v2/cs/config", Admin, READ),
     Operation::inline(Inline::Config(ConfigRead::Query))
         .config()
         .point(Point::ConfigQuery)
-        .histogram(HttpRequest::ConfigQuery)
+        .histogram(HttpRequestKind::ConfigQuery)
         .takes(&[CONFIG, "tag @Vipserver-Tag"])
         .route(Get, "/v3/client/cs/config", READ),
     Operation::inline(Inline::Config(ConfigRead::Poll))
@@ -85,7 +85,7 @@ pub static OPERATIONS: &[Operation] = &[
     config!(write::publish)
         .content()
         .point(Point::ConfigPublish)
-        .histogram(HttpRequest::ConfigPublish)
+        .histogram(HttpRequestKind::ConfigPublish)
         .takes(&[
             CONFIG,
             "&content! srcUser configTags @betaIps @casMd5",

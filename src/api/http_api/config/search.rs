@@ -79,7 +79,7 @@ async fn scan_lowest_ids(
         });
         (!is_late.get()).then(|| (scan.total(), scan.into_matches()))
     };
-    Ok(jobs::run_until("search", scan).await?)
+    Ok(jobs::run_with_deadline("search", scan).await?)
 }
 
 /// The number of matching configs, and one page of them.

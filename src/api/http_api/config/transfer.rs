@@ -491,7 +491,7 @@ async fn publish_all(
 
 /// Returns the data key if only clients can decrypt the content.
 fn data_key(name: ConfigName<'_>, formal: &Variant) -> Option<String> {
-    encryption::is_opaque_variant(name.data_id, formal)
+    encryption::is_client_encrypted_variant(name.data_id, formal)
         .then(|| formal.details().encrypted_data_key.to_owned())
 }
 
@@ -501,7 +501,8 @@ fn retained_key(api: &Api, name: ConfigName<'_>, content: &str) -> Result<String
     let entry = name.is_valid().then(|| api.tables.get(name)).flatten();
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let formal = formal.filter(|formal| !formal.details().encrypted_data_key.is_empty());
-    let _reservation = encryption::reserve_decoding(formal.map_or(0, |it| it.escaped.len()))?;
+    let _reservation =
+        encryption::reserve_decoding_memory(formal.map_or(0, |it| it.escaped.len()))?;
     match formal.and_then(|formal| Some((formal, data_key(name, formal)?))) {
         None => Ok(String::new()),
         Some((formal, key)) if formal.content() == content => Ok(key),

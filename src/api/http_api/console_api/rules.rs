@@ -4,7 +4,7 @@
 use super::nodes::{NodeQuery, local_address, query_all};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError};
-use nacre_node::rate_limit::{Point, Rule, RuleStatus, RuleTarget, apply_rule};
+use nacre_node::rate_limit::{Point, RateLimitRule, RuleStatus, RuleTarget, apply_rule};
 use nacre_node::telemetry::counter::Gauge;
 use nacre_proto::list;
 use nacre_runtime::executor::run_blocking;
@@ -28,10 +28,10 @@ pub async fn list_rules(api: &Api) -> Result<Value, CallError> {
 
 pub fn local_rules(api: &Api) -> Value {
     let (limits, metrics) = (&api.info.limits, &api.info.metrics);
-    let (max, rejected) = limits.connections();
+    let (max, rejected) = limits.connection_limit_status();
     json!({
         "on": api.info.plugins.rules.is_some(),
-        "rules": limits.statuses().iter().map(rule_json).collect::<Vec<_>>(),
+        "rules": limits.rule_statuses().iter().map(rule_json).collect::<Vec<_>>(),
         "connections": {
             "countLimit": max,
             "open": metrics.connections() + metrics.gauge(Gauge::LongPolls),
@@ -42,7 +42,7 @@ pub fn local_rules(api: &Api) -> Value {
 }
 
 fn rule_json(status: &RuleStatus) -> Value {
-    let Rule { max, period_ms, intercepts } = status.rule;
+    let RateLimitRule { max, period_ms, intercepts } = status.rule;
     json!({
         "pointName": status.point.name(),
         "maxCount": max,

@@ -10,7 +10,7 @@ use super::request::Request;
 use crate::http_api::identity::denial_to_error;
 use bytes::Bytes;
 use futures_lite::stream;
-use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::health::ReadinessState;
 use nacre_runtime::heap;
 use nacre_shards::auth::Action;
 use nacre_shards::key::ServiceKey;
@@ -133,7 +133,7 @@ impl BlockingQuery<'_> {
             let may_read = |key| request.check_permission(Action::Read, key);
             self.services.iter().try_for_each(may_read).map_err(denial_to_error)?;
         }
-        Ok(api.info.readiness.get() == State::Stopping || self.remaining_ms() == 0)
+        Ok(api.info.readiness.state() == ReadinessState::Stopping || self.remaining_ms() == 0)
     }
 }
 
@@ -181,8 +181,8 @@ pub async fn respond(
     let has_leader = if has_leader { "true" } else { "false" };
     let reply =
         reply::with_header(reply, HeaderName::from_static("x-consul-knownleader"), has_leader);
-    Ok(match request.api.info.readiness.get() {
-        State::Stopping => reply::with_header(reply, header::CONNECTION, "close"),
+    Ok(match request.api.info.readiness.state() {
+        ReadinessState::Stopping => reply::with_header(reply, header::CONNECTION, "close"),
         _ => reply,
     })
 }

@@ -9,7 +9,7 @@ use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
 use nacre_auth::{Credentials, Scope};
 use nacre_node::audit::{self, RequestSource};
-use nacre_node::telemetry::health::State;
+use nacre_node::telemetry::health::ReadinessState;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
@@ -121,7 +121,7 @@ impl<'a> Request<'a> {
     /// Waits before another attempt. Returns false if the retry window has ended.
     pub async fn backoff(&self) -> bool {
         let is_open = self.api.metrics.1.elapsed_ms() < self.received_ms + RETRY_WINDOW_MS
-            && self.api.info.readiness.get() != State::Stopping;
+            && self.api.info.readiness.state() != ReadinessState::Stopping;
         if is_open {
             pause(RETRY_INTERVAL).await;
         }
@@ -130,7 +130,7 @@ impl<'a> Request<'a> {
 
     /// Authenticates the user. While the node is starting, waits if `waits` is true, or else fails.
     pub async fn authenticate(&mut self, waits: bool) -> Result<(), CallError> {
-        while self.api.info.readiness.get() == State::Starting {
+        while self.api.info.readiness.state() == ReadinessState::Starting {
             if !waits || !self.backoff().await {
                 return Err(denial_to_error(Denial::Starting));
             }

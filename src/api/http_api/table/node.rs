@@ -3,7 +3,7 @@
 use crate::http_api::operation::prelude::*;
 use crate::http_api::route::PRODUCT_LIST;
 use crate::http_api::{address, describe, node, response};
-use nacre_node::telemetry::health::Probe::{Liveness, Readiness};
+use nacre_node::telemetry::health::HealthProbe::{Liveness, Readiness};
 use nacre_node::telemetry::health::ResponseFormat;
 use nacre_transport::http1::{StatusCode, reply};
 

@@ -67,7 +67,7 @@ impl MetricSource for BackupMetrics {
             &self.retained,
             &self.interval,
         ]
-        .map(SharedGauge::family)
+        .map(SharedGauge::to_family)
         .into()
     }
 }

@@ -105,17 +105,17 @@ async fn read_body(mut body: RecvStream) -> Result<Bytes, LinkError> {
 mod tests {
     use super::*;
     use crate::cluster::Secret;
-    use crate::cluster::stream::Stream;
+    use crate::cluster::stream::PeerStream;
     use bytes::BytesMut;
     use nacre_runtime::executor::{self, Pollable};
     use std::net::TcpListener;
 
     /// Sends messages of these sizes over TLS. Returns the acked sizes and the receiver's error.
     fn transfer(sizes: &[usize]) -> (Vec<usize>, LinkError) {
-        let secret = Secret::read("a secret of sufficient length").unwrap();
+        let secret = Secret::parse("a secret of sufficient length").unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let io = |stream: Stream| stream.detach(BytesMut::new()).unwrap().attach().unwrap();
+        let io = |stream: PeerStream| stream.detach(BytesMut::new()).unwrap().attach().unwrap();
         let (mut sizes, mut acknowledged) = (sizes.iter(), Vec::new());
         let sending = async {
             let next = async |response: Option<Bytes>| {
@@ -123,12 +123,12 @@ mod tests {
                 acknowledged.extend(response.map(size));
                 sizes.next().map(|size| vec![7; *size].into())
             };
-            send_all(io(Stream::connect(&address, &secret).await.unwrap()), next).await
+            send_all(io(PeerStream::connect(&address, &secret).await.unwrap()), next).await
         };
         let receiving = async {
             let listener = Pollable::new(listener).unwrap();
             listener.readable().await.unwrap();
-            let stream = Stream::accept(listener.get_ref().accept().unwrap().0, &secret).await;
+            let stream = PeerStream::accept(listener.get_ref().accept().unwrap().0, &secret).await;
             let apply = async |message: Bytes| Some(message.len().to_string().into());
             receive_all(io(stream.unwrap()), apply).await
         };

@@ -3,8 +3,8 @@
 
 use super::LinkError;
 use crate::cluster::links::{Links, Service};
-use crate::cluster::stream::{DetachedStream, Stream};
-use crate::cluster::wire::{Reader, send};
+use crate::cluster::stream::{DetachedStream, PeerStream};
+use crate::cluster::wire::{MessageReader, send};
 use bytes::Bytes;
 use nacre_shards::distro::item::RunId;
 use nacre_shards::distro::link::SlotRange;
@@ -24,26 +24,26 @@ pub(in crate::cluster) async fn connect(
     slots: SlotRange,
 ) -> Result<DetachedStream, LinkError> {
     // Use the bulk channel: closing a `Changes` connection would signal this node's departure.
-    let (stream, mut reader, hello) = links.open(address, PeerChannel::Bulk).await?;
-    if hello.run() != Some(run) {
+    let (stream, mut reader, hello) = links.open_dedicated(address, PeerChannel::Bulk).await?;
+    if hello.run_id() != Some(run) {
         return Err(LinkError::Rejected);
     }
     send(&stream, LINK_CALL_ID, &[&[Service::Link as u8], &slots.encode()[..]].concat()).await?;
-    if reader.next(&stream).await?.1 != ACCEPTED {
+    if reader.read(&stream).await?.1 != ACCEPTED {
         return Err(LinkError::Rejected);
     }
     Ok(stream.detach(reader.into_unread())?)
 }
 
 /// An authenticated connection on which a peer has requested a link.
-pub struct Upgrade {
-    pub(in crate::cluster) stream: Stream,
-    pub(in crate::cluster) reader: Reader,
+pub struct LinkUpgrade {
+    pub(in crate::cluster) stream: PeerStream,
+    pub(in crate::cluster) reader: MessageReader,
     pub(in crate::cluster) call: u32,
     pub(in crate::cluster) request: Bytes,
 }
 
-impl Upgrade {
+impl LinkUpgrade {
     pub(in crate::cluster) fn slots(&self) -> Option<SlotRange> {
         SlotRange::decode(&self.request)
     }

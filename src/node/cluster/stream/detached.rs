@@ -1,6 +1,6 @@
 //! Moves an established connection to another core, where `h2` reads and writes it.
 
-use super::Stream;
+use super::PeerStream;
 use bytes::{Buf, BytesMut};
 use nacre_runtime::executor::Pollable;
 use rustls::Connection;
@@ -19,7 +19,7 @@ pub struct DetachedStream {
     unread: BytesMut,
 }
 
-impl Stream {
+impl PeerStream {
     /// Detaches the connection from this core. The next reader gets the plaintext `unread` first.
     pub fn detach(self, unread: BytesMut) -> io::Result<DetachedStream> {
         let socket = self.socket.get_ref().try_clone()?;
@@ -33,7 +33,8 @@ impl DetachedStream {
     /// # Errors
     /// Fails if the per-user limit of epoll watches is reached.
     pub fn attach(self) -> io::Result<TokioStream> {
-        let stream = Stream { socket: Pollable::new(self.socket)?, tls: RefCell::new(*self.tls) };
+        let stream =
+            PeerStream { socket: Pollable::new(self.socket)?, tls: RefCell::new(*self.tls) };
         Ok(TokioStream { stream, unread: self.unread })
     }
 }
@@ -41,7 +42,7 @@ impl DetachedStream {
 /// A [`PeerStream`] with tokio's I/O traits. Each poll creates a new read or write future, which
 /// works because these futures are stateless and their waker stays registered after a drop.
 pub struct TokioStream {
-    stream: Stream,
+    stream: PeerStream,
     unread: BytesMut,
 }
 

@@ -3,7 +3,7 @@ use nacre_runtime::executor;
 use std::net::TcpListener;
 
 fn secret(text: &str) -> Secret {
-    Secret::read(text).expect("a secret")
+    Secret::parse(text).expect("a secret")
 }
 
 /// Connects a client to a server with the given secrets. Returns the bytes that the server read.
@@ -15,7 +15,7 @@ fn transfer(client_secret: &str, server_secret: &str) -> io::Result<Vec<u8>> {
     let accepted = std::thread::spawn(move || {
         executor::run(async move {
             let (socket, _) = listener.accept()?;
-            let stream = Stream::accept(socket, &server_secret).await?;
+            let stream = PeerStream::accept(socket, &server_secret).await?;
             let mut bytes = BytesMut::new();
             while bytes.len() < 100_000 {
                 stream.read(&mut bytes).await?;
@@ -26,7 +26,7 @@ fn transfer(client_secret: &str, server_secret: &str) -> io::Result<Vec<u8>> {
         .expect("an executor")
     });
     let sent: io::Result<()> = executor::run(async move {
-        let stream = Stream::connect(&address, &client_secret).await?;
+        let stream = PeerStream::connect(&address, &client_secret).await?;
         stream.write(&[7; 100_000]).await?;
         stream.read(&mut BytesMut::new()).await
     })
@@ -42,7 +42,7 @@ fn nodes_with_the_same_secret_connect() {
 }
 
 #[test]
-fn a_secret_can_be_changed_node_by_node() {
+fn secret_can_be_rotated_one_node_at_a_time() {
     let (old, both, new) =
         ("the old old secret", "the new new secret\nthe old old secret", "the new new secret");
     assert!(transfer(both, both).is_ok());
@@ -55,6 +55,6 @@ fn a_secret_can_be_changed_node_by_node() {
 fn different_or_short_secrets_are_rejected() {
     let error = transfer("sixteen letters!", "seventeen letters").unwrap_err();
     assert_eq!(error.kind(), ErrorKind::InvalidData, "{error}");
-    assert!(Secret::read("short").unwrap_err().to_string().contains("at least 16"));
-    assert!(Secret::read("\n\n").is_err());
+    assert!(Secret::parse("short").unwrap_err().to_string().contains("at least 16"));
+    assert!(Secret::parse("\n\n").is_err());
 }

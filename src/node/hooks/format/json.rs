@@ -16,7 +16,7 @@ pub fn check(content: &str) -> Result<(), Problem> {
 }
 
 /// Finds duplicate keys in valid JSON. Parsers silently keep either the first or the last value.
-pub fn check_keys(content: &str) -> Result<(), Problem> {
+pub fn check_duplicate_keys(content: &str) -> Result<(), Problem> {
     let mut reader = serde_json::Deserializer::from_str(content);
     UniqueKeysVisitor.deserialize(&mut reader).map_err(|error| {
         let (line, end) = locate_error(content, &error);

@@ -14,7 +14,7 @@ use super::Problem;
 use crate::jobs::Deadline;
 use cursor::{Error, Result};
 use std::collections::{HashMap, HashSet};
-use tokens::{Kind, Tokens};
+use tokens::{Kind, Tokenizer};
 use types::{Node, NodeKind};
 
 /// Maximum nesting depth: SnakeYAML's limit. It also bounds the recursion.
@@ -30,9 +30,9 @@ const CORE_PREFIX: &str = "tag:yaml.org,2002:";
 
 /// Checks YAML content. Returns the first problem, or the position at which the check timed out.
 pub fn check(content: &str, deadline: Deadline) -> Result<(), Problem> {
-    let checked = Tokens::new(content).and_then(|tokens| {
+    let checked = Tokenizer::new(content).and_then(|tokens| {
         let (anchors, prefixes) = Default::default();
-        Parser { tokens, anchors, prefixes, depth: 0, nodes: 0, repeated: 0, deadline }
+        Parser { tokens, anchors, prefixes, depth: 0, nodes: 0, aliased_nodes: 0, deadline }
             .parse_stream()
     });
     checked.map_err(|error| Problem::at_offset(content, error.offset, error.reason))
@@ -48,14 +48,14 @@ enum Context {
 }
 
 struct Parser<'a> {
-    tokens: Tokens<'a>,
+    tokens: Tokenizer<'a>,
     /// The anchored nodes by name; `None` while a node is still being parsed.
     anchors: HashMap<&'a str, Option<Node>>,
     /// The prefixes that `%TAG` directives define, by tag handle.
     prefixes: HashMap<&'a str, &'a str>,
     depth: usize,
     nodes: u64,
-    repeated: u64,
+    aliased_nodes: u64,
     deadline: Deadline,
 }
 
@@ -108,8 +108,8 @@ impl<'a> Parser<'a> {
                     is_handle && !second.is_empty()
                 }
                 _ => {
-                    token.source[1..].starts_with(cursor::is_word)
-                        && name.chars().all(cursor::is_word)
+                    token.source[1..].starts_with(cursor::is_word_char)
+                        && name.chars().all(cursor::is_word_char)
                 }
             };
             if !is_valid {
@@ -157,20 +157,20 @@ impl<'a> Parser<'a> {
         if self.depth > DEPTH_MAX {
             return Err(Error::new(offset, format!("nested more than {DEPTH_MAX} levels deep")));
         }
-        let mut anchor = self.tokens.take(Kind::Anchor)?;
-        let tag = self.tokens.take(Kind::Tag)?;
+        let mut anchor = self.tokens.next_if(Kind::Anchor)?;
+        let tag = self.tokens.next_if(Kind::Tag)?;
         if anchor.is_none() {
-            anchor = self.tokens.take(Kind::Anchor)?;
+            anchor = self.tokens.next_if(Kind::Anchor)?;
         }
         let anchor = anchor.map(|anchor| &anchor.source[1..]);
         self.anchors.extend(anchor.map(|name| (name, None)));
-        let type_name = tag.as_ref().map(|tag| self.type_name(tag.source));
+        let type_name = tag.as_ref().map(|tag| self.resolve_tag(tag.source));
         self.depth += 1;
         let collection = self.parse_collection(context)?;
         self.depth -= 1;
         let node = match collection {
-            Some(node) => node.with_type(type_name),
-            None => match self.tokens.take(Kind::Scalar)? {
+            Some(node) => node.check_tag(type_name),
+            None => match self.tokens.next_if(Kind::Scalar)? {
                 Some(token) => {
                     Node::scalar(&scalar::unquote(token.source), token.is_plain(), type_name)
                 }
@@ -191,11 +191,11 @@ impl<'a> Parser<'a> {
         let reason = match self.anchors.get(&token.source[1..]) {
             None => "undefined alias; quote a value that starts with *".to_owned(),
             Some(None) => "the alias refers to a node that contains it".to_owned(),
-            Some(Some(node)) if self.repeated + node.size > ALIASED_NODES_MAX => {
+            Some(Some(node)) if self.aliased_nodes + node.size > ALIASED_NODES_MAX => {
                 format!("aliases repeat more than {ALIASED_NODES_MAX} nodes")
             }
             Some(Some(node)) => {
-                self.repeated += node.size;
+                self.aliased_nodes += node.size;
                 return Ok(*node);
             }
         };
@@ -203,7 +203,7 @@ impl<'a> Parser<'a> {
     }
 
     /// The standard type that a tag names: `!` for the non-specific tag, empty for an unknown one.
-    fn type_name(&self, tag: &'a str) -> &'static str {
+    fn resolve_tag(&self, tag: &'a str) -> &'static str {
         let (handle, suffix) = match tag.strip_prefix("!<").and_then(|it| it.strip_suffix('>')) {
             Some(verbatim) => ("", verbatim),
             None if tag == "!" => return "!",

@@ -45,7 +45,7 @@ struct ConfigChange<'a> {
 }
 
 /// Whether a command changes an internal config, or one of a private AI resource.
-pub fn is_concealed(command: &[u8], tables: &Tables) -> bool {
+pub fn is_internal_or_private(command: &[u8], tables: &Tables) -> bool {
     let name = Command::decode(command).ok().and_then(|command| config_change(&command)?.name);
     name.is_some_and(|it| {
         let (namespace, group, name) = (it.namespace, it.group, it.data_id);

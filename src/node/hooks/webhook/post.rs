@@ -31,7 +31,7 @@ pub enum AddressError {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Address {
+pub struct WebhookAddress {
     endpoint: Endpoint,
     /// The trust roots; `None` for plain HTTP.
     trust: Option<Trust>,
@@ -47,7 +47,7 @@ pub enum Outcome {
     Unavailable(String),
 }
 
-impl Address {
+impl WebhookAddress {
     /// Parses a URL such as `https://hooks.example.com/nacos?token=1`. `trust` loads the trust
     /// roots, and is called only for HTTPS.
     pub fn parse(text: &str, trust: impl FnOnce() -> Option<Trust>) -> Result<Self, AddressError> {
@@ -69,13 +69,13 @@ impl Address {
     }
 }
 
-pub(super) struct Client {
+pub(super) struct WebhookClient {
     agent: Agent,
-    address: Address,
+    address: WebhookAddress,
 }
 
-impl Client {
-    pub fn new(address: &Address) -> Self {
+impl WebhookClient {
+    pub fn new(address: &WebhookAddress) -> Self {
         let agent = http::single_use_agent(address.trust.as_ref(), IO_TIMEOUT, EXCHANGE_TIMEOUT);
         Self { agent, address: address.clone() }
     }
@@ -140,7 +140,7 @@ mod tests {
         use std::io::{Read, Write};
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
-        let mut client = Client::new(&Address::parse(&url, || None).unwrap());
+        let mut client = WebhookClient::new(&WebhookAddress::parse(&url, || None).unwrap());
         let outcome = std::thread::scope(|scope| {
             scope.spawn(|| {
                 let (mut stream, _) = listener.accept().unwrap();
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn parses_valid_urls_and_rejects_invalid_ones() {
-        let parse = |text| Address::parse(text, || None);
+        let parse = |text| WebhookAddress::parse(text, || None);
         assert_eq!(parse("http://[::1]:81/a?token=1").unwrap().authority(), "[::1]:81");
         assert_eq!(parse("https://hooks"), Err(AddressError::NoTrustRoots));
         for bad in ["", "hooks:80/a", "/a", "ftp://hooks/a", "http://u:p@hooks/", "http://a b/"] {

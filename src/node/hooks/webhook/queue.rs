@@ -62,7 +62,7 @@ impl Queue {
         })
     }
 
-    pub fn record(&self, write: &WriteResult<'_>) {
+    pub fn record_write(&self, write: &WriteResult<'_>) {
         for event in event::from_write(write, &self.settings) {
             self.push_event(event);
         }
@@ -95,7 +95,7 @@ impl Queue {
         }
     }
 
-    pub(super) fn take(&self) -> Option<Event> {
+    pub(super) fn pop(&self) -> Option<Event> {
         let event = *self.events.pop()?;
         self.bytes.fetch_sub(event.body.len(), Ordering::Relaxed);
         Some(event)
@@ -168,10 +168,10 @@ pub(super) fn save_backlog(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hooks::webhook::{Address, Format};
+    use crate::hooks::webhook::{Format, WebhookAddress};
 
     fn new_queue() -> Arc<Queue> {
-        let address = Address::parse("http://127.0.0.1:9/", || unreachable!()).unwrap();
+        let address = WebhookAddress::parse("http://127.0.0.1:9/", || unreachable!()).unwrap();
         let format = Format::Nacos;
         Queue::new(Settings { address, content_units_max: 10, format, secret: None })
     }
@@ -185,7 +185,7 @@ mod tests {
         let queue = new_queue();
         (0..EVENTS_MAX + 3).for_each(|id| queue.push_event(event(id, 1)));
         assert_eq!(queue.dropped.count(), 3);
-        assert_eq!(queue.take().unwrap().id, "3");
+        assert_eq!(queue.pop().unwrap().id, "3");
         assert_eq!(queue.bytes.load(Ordering::Relaxed), EVENTS_MAX - 1);
     }
 
@@ -193,7 +193,7 @@ mod tests {
     fn oldest_events_are_dropped_at_byte_limit() {
         let queue = new_queue();
         (0..5).for_each(|id| queue.push_event(event(id, BYTES_MAX / 4)));
-        assert_eq!((queue.dropped.count(), queue.take().unwrap().id), (1, "1".to_owned()));
+        assert_eq!((queue.dropped.count(), queue.pop().unwrap().id), (1, "1".to_owned()));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The webhook thread: sends events sequentially, retrying each until it is accepted or rejected.
 
 use super::event::Event;
-use super::post::{self, Client, Outcome};
+use super::post::{self, Outcome, WebhookClient};
 use super::queue::{self, Backlog, Queue};
 use super::{Format, Settings};
 use nacre_runtime::clock::Epoch;
@@ -25,23 +25,23 @@ pub fn run(
     epoch: Epoch,
 ) {
     queue.set_sender(current());
-    let mut client = Client::new(&queue.settings.address);
+    let mut client = WebhookClient::new(&queue.settings.address);
     let mut has_file = !backlog.is_empty();
     while !queue.is_stopping() {
         if has_file && backlog.is_empty() {
             queue::remove_backlog(data);
             has_file = false;
         }
-        match backlog.pop_front().or_else(|| queue.take()) {
+        match backlog.pop_front().or_else(|| queue.pop()) {
             None => park(),
             Some(event) => {
-                if !deliver(queue, &mut client, &event, epoch) {
+                if !deliver_event(queue, &mut client, &event, epoch) {
                     backlog.push_front(event);
                 }
             }
         }
     }
-    let remaining = backlog.into_iter().chain(std::iter::from_fn(|| queue.take()));
+    let remaining = backlog.into_iter().chain(std::iter::from_fn(|| queue.pop()));
     match queue::save_backlog(data, cipher, remaining) {
         Ok(0) => {}
         Ok(count) => {
@@ -54,7 +54,7 @@ pub fn run(
 }
 
 /// Sends an event, with retries. Returns false if the node stops before it is delivered or dropped.
-fn deliver(queue: &Queue, client: &mut Client, event: &Event, epoch: Epoch) -> bool {
+fn deliver_event(queue: &Queue, client: &mut WebhookClient, event: &Event, epoch: Epoch) -> bool {
     let Settings { address, format, secret, .. } = &queue.settings;
     let content_type = match format {
         Format::Nacos => "application/json;charset=UTF-8",

@@ -21,11 +21,11 @@ fn header_block(fields: &[(&str, &str)]) -> Vec<u8> {
     block
 }
 
-fn headers_frame(fields: &[(&str, &str)], more: u8) -> Vec<u8> {
-    encode_frame(FrameKind::Headers, frame::END_HEADERS | more, STREAM, &header_block(fields))
+fn headers_frame(fields: &[(&str, &str)], flags: u8) -> Vec<u8> {
+    encode_frame(FrameKind::Headers, frame::END_HEADERS | flags, STREAM, &header_block(fields))
 }
 
-fn data_frame(status: ServingStatus) -> Vec<u8> {
+fn health_message(status: ServingStatus) -> Vec<u8> {
     let message = HealthCheckResponse::new(status).encode_to_vec();
     [&Prefix::write(message.len())[..], &message].concat()
 }
@@ -35,7 +35,7 @@ fn health_response(status: ServingStatus) -> Vec<u8> {
         encode_frame(FrameKind::Settings, 0, 0, &[0, 4, 0, 1, 0, 0]),
         encode_frame(FrameKind::WindowUpdate, 0, 0, &[0, 1, 0, 0]),
         headers_frame(&[(":status", "200"), ("content-type", "application/grpc")], 0),
-        encode_frame(FrameKind::Data, 0, STREAM, &data_frame(status)),
+        encode_frame(FrameKind::Data, 0, STREAM, &health_message(status)),
         headers_frame(&[("grpc-status", "0")], frame::END_STREAM),
     ]
     .concat()
@@ -62,7 +62,7 @@ fn outcome_for_response(bytes: &[u8]) -> ProbeOutcome {
             let _ = stream.write_all(bytes).and_then(|()| stream.shutdown(Shutdown::Write));
             let _ = io::copy(&mut stream, &mut io::sink());
         });
-        nacre_runtime::executor::run(check(address, "service")).unwrap()
+        nacre_runtime::executor::run(check_health(address, "service")).unwrap()
     })
 }
 

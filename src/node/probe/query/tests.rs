@@ -16,13 +16,13 @@ const SHA2_PROOF: [u8; 32] = [
     0x38, 0x06, 0x4a, 0x16, 0xf1, 0xd0, 0x92, 0x36, 0x83, 0xab, 0x88, 0x67, 0x63, 0x15, 0x2d, 0x75,
 ];
 
-fn query(command: &str) -> Arc<MysqlProbe> {
+fn mysql_probe(command: &str) -> Arc<MysqlProbe> {
     let Ok(Probe::Query(query)) = Probe::mysql("me", "secret", command) else { panic!() };
     query
 }
 
 fn packet(number: u8, payload: &[u8]) -> Vec<u8> {
-    let mut output = Output { sequence: number, ..Output::default() };
+    let mut output = Encoder { sequence: number, ..Encoder::default() };
     output.write_packet(payload);
     output.bytes
 }
@@ -84,8 +84,11 @@ fn run_session(
 
 #[test]
 fn encodes_native_password_login() {
-    let (outcome, sent) =
-        run_session(&query("select 1"), &[greeting(CAPABILITIES, "mysql_native_password")], 99);
+    let (outcome, sent) = run_session(
+        &mysql_probe("select 1"),
+        &[greeting(CAPABILITIES, "mysql_native_password")],
+        99,
+    );
     assert_eq!(outcome, None);
     let proof = NATIVE_PROOF;
     let mut expected = vec![1, 0x82, 8, 0, 0, 0, 0, 1, 45];
@@ -130,7 +133,7 @@ fn outcome_is_independent_of_chunking() {
     ];
     for (command, parts, expected) in cases {
         for chunk_size in [1, 7, 10_000] {
-            let (outcome, sent) = run_session(&query(command), &parts, chunk_size);
+            let (outcome, sent) = run_session(&mysql_probe(command), &parts, chunk_size);
             assert_eq!(outcome, expected, "{command}, {chunk_size} bytes at a time");
             let quits = sent.ends_with(&packet(0, &[QUIT]));
             assert_eq!(quits, expected.is_some(), "{command}");
@@ -144,27 +147,29 @@ fn auth_switch_never_sends_plaintext_password() {
         let payload = [b"\xfe", plugin.as_bytes(), b"\0ABCDEFGHIJKLMNOPQRST\0"].concat();
         vec![greeting(CAPABILITIES, "mysql_native_password"), packet(2, &payload)]
     };
-    let (outcome, sent) = run_session(&query("select 1"), &other("caching_sha2_password"), 99);
+    let (outcome, sent) =
+        run_session(&mysql_probe("select 1"), &other("caching_sha2_password"), 99);
     let proof = SHA2_PROOF;
     assert_eq!((outcome, sent.ends_with(&packet(3, &proof))), (None, true));
     for plugin in ["mysql_clear_password", "mysql_old_password", ""] {
-        let (outcome, sent) = run_session(&query("select 1"), &other(plugin), 99);
+        let (outcome, sent) = run_session(&mysql_probe("select 1"), &other(plugin), 99);
         assert_eq!(outcome, Some(ProbeOutcome::DatabaseError), "{plugin}");
         assert!(!sent.windows(6).any(|bytes| bytes == b"secret"), "{plugin}");
     }
     // Without TLS, the password is not sent even if the server requests full authentication.
     let hello = greeting(CAPABILITIES, "caching_sha2_password");
     let fast_auth = [hello.clone(), packet(2, &[1, 3]), ok_packet(3), ok_packet(1)];
-    assert_eq!(run_session(&query("do 1"), &fast_auth, 99).0, Some(ProbeOutcome::Passed));
-    let (outcome, sent) = run_session(&query("do 1"), &[hello, packet(2, &[1, 4])], 99);
+    assert_eq!(run_session(&mysql_probe("do 1"), &fast_auth, 99).0, Some(ProbeOutcome::Passed));
+    let (outcome, sent) = run_session(&mysql_probe("do 1"), &[hello, packet(2, &[1, 4])], 99);
     assert_eq!(outcome, Some(ProbeOutcome::DatabaseError));
     assert!(!sent.windows(6).any(|bytes| bytes == b"secret"));
 }
 
 #[test]
-fn encryption_begins_before_the_login() {
+fn tls_starts_before_the_login_is_sent() {
     let hello = greeting(CAPABILITIES | TLS, "caching_sha2_password");
-    let (outcome, sent) = run_session(&query("select 1"), std::slice::from_ref(&hello), 10_000);
+    let (outcome, sent) =
+        run_session(&mysql_probe("select 1"), std::slice::from_ref(&hello), 10_000);
     assert_eq!(outcome, None);
     let ssl_request = packet(1, &login_prefix(CAPABILITIES | TLS));
     // A TLS handshake record follows, and the user name is not in plaintext.
@@ -172,7 +177,10 @@ fn encryption_begins_before_the_login() {
     assert!(!sent.windows(3).any(|bytes| bytes == b"me\0"));
     // Plaintext that directly follows the greeting may be injected, so the check fails.
     let injected = [hello, ok_packet(3)].concat();
-    assert_eq!(run_session(&query("select 1"), &[injected], 10_000).0, Some(ProbeOutcome::Failed));
+    assert_eq!(
+        run_session(&mysql_probe("select 1"), &[injected], 10_000).0,
+        Some(ProbeOutcome::Failed)
+    );
 }
 
 #[test]
@@ -181,11 +189,11 @@ fn endless_result_set_is_truncated() {
     let mut endless = result_set(&vec![row; 20_000]);
     endless.truncate(endless.len() - 9);
     let parts = [greeting(CAPABILITIES, ""), ok_packet(2), endless];
-    assert_eq!(run_session(&query("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Passed));
+    assert_eq!(run_session(&mysql_probe("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Passed));
     // Reaching the limit before the first row fails the check.
     let name = packet(1, &vec![b'x'; 100_000]);
     let parts = [greeting(CAPABILITIES, ""), ok_packet(2), name];
-    assert_eq!(run_session(&query("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Failed));
+    assert_eq!(run_session(&mysql_probe("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Failed));
 }
 
 proptest::proptest! {
@@ -197,6 +205,6 @@ proptest::proptest! {
         let prefix = [greeting(CAPABILITIES, "caching_sha2_password"), ok_packet(2), result_set(&[])];
         let mut parts = prefix[..stage].to_vec();
         parts.extend(payloads.iter().map(|payload| packet(0, payload)));
-        let _ = run_session(&query(MysqlProbe::IS_READ_ONLY), &parts, 5);
+        let _ = run_session(&mysql_probe(MysqlProbe::IS_READ_ONLY), &parts, 5);
     }
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 const TICK: Duration = Duration::from_millis(50);
 
 /// A notification to a waiting Nacos client that a lock is reserved for it.
-pub(super) struct Offer {
+pub(super) struct LockOffer {
     pub session: Session,
     pub key: LockKey,
     pub owner: Box<str>,
@@ -26,19 +26,19 @@ pub(super) struct Offer {
 
 impl LockService {
     /// Repeats offers and, on the leader, expires leases. Returns when there are no locks.
-    pub(super) async fn maintain(self: Rc<Self>) {
+    pub(super) async fn run_maintenance(self: Rc<Self>) {
         let (mut timers, mut term, mut last_tick) = (LeaseTimers::default(), None, now());
         loop {
             sleep(TICK).await;
             let previous = std::mem::replace(&mut last_tick, now());
-            if self.read(|locks| locks.table().claim_count()) == Ok(0) {
+            if self.with_locks(|locks| locks.table().claim_count()) == Ok(0) {
                 break;
             }
             let leader_term = self.leader_term();
             if std::mem::replace(&mut term, leader_term) != leader_term {
                 timers = LeaseTimers::default();
             }
-            let expired = self.read(|locks| {
+            let expired = self.with_locks(|locks| {
                 // Repeat offers with exponential backoff, because the Java client drops a
                 // notification that arrives before it starts waiting.
                 self.offers.borrow_mut().retain_mut(|offer| {
@@ -49,7 +49,7 @@ impl LockService {
             });
             for version in expired.ok().flatten().unwrap_or_default() {
                 let metrics = self.metrics.clone();
-                self.submit(LockOperation::Expire { version }, move |result| {
+                self.propose_then(LockOperation::Expire { version }, move |result| {
                     if result == Ok(LockOutcome::Removed) {
                         metrics.inc(Counter::LockExpired);
                     }
@@ -57,7 +57,7 @@ impl LockService {
             }
         }
         self.offers.take();
-        self.is_maintained.set(false);
+        self.has_maintenance_task.set(false);
     }
 
     /// The Raft term, if this node is the leader, has a quorum and accepts renewals.
@@ -69,8 +69,8 @@ impl LockService {
     }
 
     /// Sends an offer to its waiter. False if the offer has ended or the waiter is not local.
-    pub(super) fn push_offer(&self, offer: &Offer, locks: &Locks) -> bool {
-        let waiter = self.sessions.borrow().connection(offer.session);
+    pub(super) fn push_offer(&self, offer: &LockOffer, locks: &Locks) -> bool {
+        let waiter = self.sessions.borrow().connection_waiter(offer.session);
         let Some(waiter) = waiter.filter(|_| locks.table().key_by_version(offer.version).is_some())
         else {
             return false;

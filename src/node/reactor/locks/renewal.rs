@@ -17,7 +17,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 impl LockService {
     /// Completes a renewal whose `first` attempt has been proposed. The call holds its slot in the
     /// queue between two cores, which bounds the number of pending renewals.
-    pub(super) async fn renew(
+    pub(super) async fn renew_with_retries(
         &self,
         renewal: LockOperation<'_>,
         first: impl Future<Output = Result<LockOutcome, LockError>>,
@@ -36,7 +36,7 @@ impl LockService {
             sleep(RETRY_DELAY).await;
             // Stop if the connection has closed: a renewal moves the lock to its session, and the
             // client may have a new session by now.
-            if !is_typed && self.sessions.borrow().connection(session).is_none() {
+            if !is_typed && self.sessions.borrow().connection_waiter(session).is_none() {
                 break;
             }
             let left = deadline.saturating_duration_since(now());

@@ -26,7 +26,7 @@ impl LockService {
     /// The seconds for which leases of the previous cluster may still be valid. `None` if that
     /// cluster granted no lease, or locks have been unblocked.
     pub(super) fn blocked_seconds(&self) -> Result<Option<u64>, LockError> {
-        let header = self.read(|locks| locks.header())?;
+        let header = self.with_locks(|locks| locks.header())?;
         let left_ms = u64::from(header.longest_lease_ms).saturating_sub(self.epoch.elapsed_ms());
         let is_inherited = header.longest_lease_ms > 0 && header.cluster != self.cluster_id()?;
         Ok(is_inherited.then_some(left_ms.div_ceil(1_000)))
@@ -48,7 +48,7 @@ impl LockService {
     /// Updates the `locks-blocked` alert and the gauge of remaining seconds.
     pub fn report_blocked(&self, members: &Members) {
         let seconds = self.blocked_seconds().ok().flatten().unwrap_or(0);
-        self.metrics.gauge(Gauge::LocksBlockedSeconds, seconds);
+        self.metrics.set_gauge(Gauge::LocksBlockedSeconds, seconds);
         let alert = (seconds > 0).then(|| {
             format!(
                 "locks cannot be acquired or renewed for another {seconds} s, because the cluster \

@@ -43,7 +43,7 @@ impl LockSessions {
     }
 
     /// The session's waiter, if the session is an open connection of this node.
-    pub fn connection(&self, session: Session) -> Option<Waiter> {
+    pub fn connection_waiter(&self, session: Session) -> Option<Waiter> {
         self.connections.get(&session).copied()
     }
 
@@ -70,7 +70,7 @@ impl LockSessions {
         self.calls.get(&waiter) == Some(&session) && self.remove_call(waiter).is_some()
     }
 
-    pub fn grant(&mut self, session: Session, outcome: LockOutcome) {
+    pub fn deliver_grant(&mut self, session: Session, outcome: LockOutcome) {
         if let Some(sender) = self.grants.remove(&session) {
             // Ignore the error: the call may have stopped waiting.
             let _ = sender.put(outcome);

@@ -105,10 +105,10 @@ fn messages_wake_a_sleeping_core() {
     const MESSAGES: u64 = 5_000;
     let core_wakers = [core_waker(), core_waker()];
     let sizes = ChannelSizes { requests_max: 4, replies_max: 4 };
-    let mut both = create_ports::<(), u64>(&core_wakers, sizes);
-    let (second, mut first) = (both.pop().unwrap(), both.pop().unwrap());
+    let mut ports = create_ports::<(), u64>(&core_wakers, sizes);
+    let (second, mut first) = (ports.pop().unwrap(), ports.pop().unwrap());
     first.send_reply(Core(1), 1).unwrap();
-    let play = |mut port: Port<(), u64>, to: Core| {
+    let ping_pong = |mut port: Port<(), u64>, to: Core| {
         move || async move {
             let (mut engine, parker) = engine_and_parker(port.core_waker().clone());
             let (mut echo, mut last, mut sleeps) = (EchoHandler::default(), 0, 0);
@@ -133,8 +133,8 @@ fn messages_wake_a_sleeping_core() {
         }
     };
     let cores = [
-        spawn_core(0, play(first, Core(1))).unwrap(),
-        spawn_core(1 % available_cpus(), play(second, Core(0))).unwrap(),
+        spawn_core(0, ping_pong(first, Core(1))).unwrap(),
+        spawn_core(1 % available_cpus(), ping_pong(second, Core(0))).unwrap(),
     ];
     let sleeps: u32 = cores.map(|core| core.join().unwrap()).iter().sum();
     assert!(sleeps > 0, "no core slept, so no wake-up was tested");

@@ -19,14 +19,14 @@ fn single_member_raises_the_cluster_version_on_demand() {
         let (replica, group) = open_replica(&dir).await;
         let gated = Command::CheckState.encode();
         group.set_max_version(1);
-        let rejected = replica.put(gated.clone()).await;
+        let rejected = replica.execute(gated.clone()).await;
         assert!(matches!(rejected, Err(SubmitError::Uncommitted(CommitError::ClusterVersion))));
         group.set_max_version(2);
-        replica.put(Command::SweepHistory { before_ms: 0 }.encode()).await.unwrap();
+        replica.execute(Command::SweepHistory { before_ms: 0 }.encode()).await.unwrap();
         assert_eq!(replica.cluster_version(), 1);
-        assert!(matches!(replica.put(gated).await, Ok(Decision::Done { .. })));
+        assert!(matches!(replica.execute(gated).await, Ok(Decision::Done { .. })));
         assert_eq!(replica.cluster_version(), 2);
-        let unknown = replica.put(Bytes::from_static(b"\x01\x7f")).await;
+        let unknown = replica.execute(Bytes::from_static(b"\x01\x7f")).await;
         assert!(
             matches!(unknown, Ok(Decision::Rejected(_)))
                 && group.unsupported_data_error().is_none()

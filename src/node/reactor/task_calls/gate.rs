@@ -44,7 +44,7 @@ impl SendGate {
     }
 
     /// Wakes the oldest tasks, after the reactor has taken all queued messages.
-    pub fn end_turn(&self) {
+    pub fn end_iteration(&self) {
         self.was_full.set(self.queued_bytes.take() >= BYTES_PER_TURN_MAX);
         let mut waiting = self.waiting.borrow_mut();
         let oldest = std::iter::from_fn(|| waiting.pop_first()).take(WAKES_PER_TURN);
@@ -75,7 +75,7 @@ mod tests {
             }
             // Poll the task that was just admitted first; it must not overtake the others.
             order.sort_by_key(|task| tickets[*task]);
-            gate.end_turn();
+            gate.end_iteration();
         }
         assert_eq!(passed, (0..TASKS).chain(0..TASKS).collect::<Vec<_>>());
     }

@@ -1,10 +1,10 @@
 use super::{Scrape, write_counter, write_gauge};
-use crate::telemetry::health::State;
+use crate::telemetry::health::ReadinessState;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
 use std::fmt;
 
-pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result {
+pub(super) fn write_cluster_health(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result {
     let config = scrape.metrics.config();
     let mut gauge = |name, help, value: u64| {
         write_gauge(&mut out.encode_descriptor(name, help, None, MetricType::Gauge)?, &[], value)
@@ -12,7 +12,7 @@ pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result
     gauge(
         "nacre_ready",
         "Whether this node is ready",
-        (config.readiness.get() == State::Up).into(),
+        (config.readiness.state() == ReadinessState::Up).into(),
     )?;
     let Some(health) = config.members.health() else { return Ok(()) };
     let help = "Whether this node has a leader that a quorum responds to";

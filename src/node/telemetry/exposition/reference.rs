@@ -3,7 +3,9 @@
 //! Some of these metrics duplicate nacre's own. Metrics of components that this server lacks
 //! (certain queues) are 0. Misleading ones are omitted: `jvm_*`, data sources, top lists.
 
-use super::{CONNECTIONS, Labels, Page, Scrape, seconds, write_counter, write_gauge, write_timer};
+use super::{
+    CONNECTION_GAUGES, Labels, Page, Scrape, to_seconds, write_counter, write_gauge, write_timer,
+};
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::request::{self, OUTCOMES};
 use nacre_proto::request::Kind;
@@ -18,11 +20,11 @@ type MonitorValue = (&'static str, &'static str, f64);
 /// handles the requests that it receives.
 const EXECUTOR: &str = "grpcSdkServer";
 
-pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result {
-    scrape.write_monitor(out)?;
-    scrape.write_timers(out)?;
-    scrape.write_exceptions(out)?;
-    scrape.write_executor(out)?;
+pub(super) fn write_nacos_metrics(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result {
+    scrape.write_nacos_monitor(out)?;
+    scrape.write_nacos_timers(out)?;
+    scrape.write_nacos_exceptions(out)?;
+    scrape.write_executor_gauges(out)?;
     match scrape.page {
         Page::Conformant => Ok(()),
         Page::Full => {
@@ -33,7 +35,7 @@ pub(super) fn write(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result
 }
 
 impl Scrape {
-    fn write_monitor(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_nacos_monitor(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Values of Nacos' dashboards, by module and name";
         let mut metric = out.encode_descriptor("nacos_monitor", help, None, MetricType::Gauge)?;
         for (module, name, value) in
@@ -110,11 +112,11 @@ impl Scrape {
             ("grpcUnLockSuccess", released),
             ("aliveLockCount", gauge(Gauge::LocksHeld)),
         ];
-        let [naming, config_clients, ai, locks, ..] = CONNECTIONS.map(gauge);
+        let [naming, config_clients, ai, locks, ..] = CONNECTION_GAUGES.map(gauge);
         let mut values: Vec<MonitorValue> =
             config.map(|(name, value)| ("config", name, value)).into();
         values.extend(lock.map(|(name, value)| ("lock", name, value)));
-        values.push(("core", "longConnection", CONNECTIONS.map(gauge).iter().sum()));
+        values.push(("core", "longConnection", CONNECTION_GAUGES.map(gauge).iter().sum()));
         for (module, connections) in
             [("naming", naming), ("config", config_clients), ("ai", ai), ("lock", locks)]
         {
@@ -125,7 +127,7 @@ impl Scrape {
 
     /// Writes Nacos' config and lock timers. `dumpRt` reports the Raft log's fsync time; `notifyRt`
     /// is not measured.
-    fn write_timers(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_nacos_timers(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Duration of config operations over gRPC";
         let mut metric =
             out.encode_descriptor("nacos_timer_seconds", help, None, MetricType::Histogram)?;
@@ -146,12 +148,12 @@ impl Scrape {
         let (name, help) = ("nacos_timer_seconds_max", "Maximum over the last 1 to 2 minutes");
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         let writes =
-            [Kind::ConfigPublish, Kind::ConfigRemove].map(|kind| self.metrics.max_us(kind));
+            [Kind::ConfigPublish, Kind::ConfigRemove].map(|kind| self.metrics.max_latency_us(kind));
         for (name, max_us) in [
-            ("readConfigRt", self.metrics.max_us(Kind::ConfigQuery)),
+            ("readConfigRt", self.metrics.max_latency_us(Kind::ConfigQuery)),
             ("writeConfigRt", writes[0].max(writes[1])),
         ] {
-            write_gauge(&mut metric, &[("module", "config"), ("name", name)], seconds(max_us))?;
+            write_gauge(&mut metric, &[("module", "config"), ("name", name)], to_seconds(max_us))?;
         }
         Ok(())
     }
@@ -161,7 +163,7 @@ impl Scrape {
         outcomes.fold((0, 0), |(count, sum), (more, us)| (count + more, sum + us))
     }
 
-    fn write_exceptions(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_nacos_exceptions(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "Errors, in Nacos' classes";
         let mut metric =
             out.encode_descriptor("nacos_exception", help, None, MetricType::Counter)?;
@@ -190,7 +192,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn write_executor(&self, out: &mut DescriptorEncoder) -> fmt::Result {
+    fn write_executor_gauges(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let help = "The cores, as Nacos' gRPC executor";
         let mut metric =
             out.encode_descriptor("grpc_server_executor", help, None, MetricType::Gauge)?;
@@ -226,7 +228,7 @@ impl Scrape {
                 let labels: Labels = &[
                     ("requestClass", request::kind_labels(kind).class),
                     ("success", if column == 0 { "true" } else { "false" }),
-                    ("errorCode", request::outcome_tag(column)),
+                    ("errorCode", request::error_code_label(column)),
                     ("throwableClass", "None"),
                     ("module", request::kind_labels(kind).module),
                 ];
@@ -237,11 +239,11 @@ impl Scrape {
         let name = "grpc_server_requests_seconds_max";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for kind in Kind::ALL {
-            let max_us = self.metrics.max_us(kind);
+            let max_us = self.metrics.max_latency_us(kind);
             if max_us > 0 {
                 let tag = request::kind_labels(kind);
                 let labels: Labels = &[("requestClass", tag.class), ("module", tag.module)];
-                write_gauge(&mut metric, labels, seconds(max_us))?;
+                write_gauge(&mut metric, labels, to_seconds(max_us))?;
             }
         }
         Ok(())

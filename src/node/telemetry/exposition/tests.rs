@@ -40,15 +40,15 @@ fn sample_metrics() -> Arc<Metrics> {
     let core = metrics.core(0);
     core.add(Counter::Accepted, 5);
     core.inc(Counter::ClosedPeer);
-    core.gauge(Gauge::Services, 2);
-    core.gauge(Gauge::ConnectionsNaming, 3);
-    core.gauge(Gauge::ConnectionsUnset, 1);
+    core.set_gauge(Gauge::Services, 2);
+    core.set_gauge(Gauge::ConnectionsNaming, 3);
+    core.set_gauge(Gauge::ConnectionsUnset, 1);
     core.record_request(Kind::Instance, 0, 40);
     core.record_request(Kind::Instance, 0, 3);
     core.record_request(Kind::Instance, 503, 1_000);
     core.record_http(0, "GET", 404, 2_000);
     core.add(Counter::StoreFsyncMicroseconds, 1_500);
-    core.gauge(Gauge::HttpConnections, 3);
+    core.set_gauge(Gauge::HttpConnections, 3);
     core.set_push_cost(3_000, 2, 2_500);
     core.add_busy_us(1_500_000);
     core.set_http2_closed(0, 4);
@@ -62,7 +62,7 @@ fn assert_has_line(text: &str, line: &str) {
 
 #[test]
 fn exports_nacos_dashboard_series() {
-    let text = write(&sample_metrics(), Format::OpenMetrics, Page::Full);
+    let text = render_metrics(&sample_metrics(), Format::OpenMetrics, Page::Full);
     for line in [
         "nacos_monitor{module=\"naming\",name=\"serviceCount\"} 2.0",
         "nacos_monitor{module=\"naming\",name=\"avgPushCost\"} 1.5",
@@ -86,7 +86,7 @@ fn exports_nacos_dashboard_series() {
 
 #[test]
 fn exports_nacre_series() {
-    let text = write(&sample_metrics(), Format::OpenMetrics, Page::Conformant);
+    let text = render_metrics(&sample_metrics(), Format::OpenMetrics, Page::Conformant);
     for line in [
         "nacre_connections_accepted_total 7",
         "nacre_connections_closed_total{reason=\"peer_closed\"} 1",
@@ -116,11 +116,11 @@ fn exports_nacre_series() {
 
 /// Checks, like `promtool`, that names are valid, types are declared once and series are unique.
 #[test]
-fn both_formats_are_well_formed() {
+fn classic_and_openmetrics_output_is_well_formed() {
     let pages = [Page::Conformant, Page::Full];
     let formats = [Format::Classic, Format::OpenMetrics];
     for (format, page) in formats.into_iter().flat_map(|it| pages.map(|page| (it, page))) {
-        let text = write(&sample_metrics(), format, page);
+        let text = render_metrics(&sample_metrics(), format, page);
         let mut types = HashSet::new();
         let mut series = HashSet::new();
         let mut family = String::new();

@@ -50,21 +50,22 @@ impl HostInfo {
         let mut host = Self::default();
         for name in SYSCTLS {
             if let Ok(text) = fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/"))) {
-                host.set(name, text.trim());
+                host.set_sysctl(name, text.trim());
             }
         }
-        let limits = read("/proc/self/limits");
+        let limits = read_or_empty("/proc/self/limits");
         host.nofile = hard_limit(&limits, "Max open files");
         host.memlock_bytes = hard_limit(&limits, "Max locked memory");
-        let status = read("/proc/self/status");
+        let status = read_or_empty("/proc/self/status");
         let capabilities =
             field_after_label(&status, "CapEff:").map(|bits| u64::from_str_radix(bits, 16));
         host.ipc_lock = matches!(capabilities, Some(Ok(bits)) if bits & (1 << CAP_IPC_LOCK) != 0);
-        host.huge_pages = selected_option(&read("/sys/kernel/mm/transparent_hugepage/enabled"));
+        host.huge_pages =
+            selected_option(&read_or_empty("/sys/kernel/mm/transparent_hugepage/enabled"));
         host.nics = read_nics();
         host.numa_nodes = count_numbered_entries("/sys/devices/system/node", "node");
         host.cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
-        let available = read("/proc/meminfo");
+        let available = read_or_empty("/proc/meminfo");
         let kib = field_after_label(&available, "MemAvailable:")
             .and_then(|text| text.parse::<u64>().ok());
         host.memory_available = kib.unwrap_or(0) * 1_024;
@@ -84,12 +85,12 @@ impl HostInfo {
         words.filter_map(|word| word.parse().ok()).collect()
     }
 
-    pub fn set(&mut self, name: &str, value: &str) {
+    pub fn set_sysctl(&mut self, name: &str, value: &str) {
         self.sysctls.insert(name.to_owned(), value.to_owned());
     }
 }
 
-fn read(path: &str) -> String {
+fn read_or_empty(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_default()
 }
 
@@ -125,16 +126,16 @@ fn count_numbered_entries(dir: &str, prefix: &str) -> u64 {
 
 /// Lists physical network interfaces, without loopback and virtual ones.
 fn read_nics() -> Vec<(String, u64)> {
-    let mut cards = Vec::new();
+    let mut nics = Vec::new();
     for entry in fs::read_dir("/sys/class/net").into_iter().flatten().flatten() {
         let path = entry.path();
         if path.join("device").exists() {
             let queues = count_numbered_entries(&path.join("queues").to_string_lossy(), "rx-");
-            cards.push((entry.file_name().to_string_lossy().into_owned(), queues));
+            nics.push((entry.file_name().to_string_lossy().into_owned(), queues));
         }
     }
-    cards.sort();
-    cards
+    nics.sort();
+    nics
 }
 
 #[cfg(test)]
@@ -142,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_kernel_formats() {
+    fn parses_proc_and_sysfs_formats() {
         let limits = "Limit                 Soft Limit    Hard Limit    Units\n\
                       Max open files        20000         1048576       files\n\
                       Max locked memory     8388608       unlimited     bytes\n";

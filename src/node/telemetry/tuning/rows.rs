@@ -34,7 +34,7 @@ const BUFFER_PAGES_PER_THOUSAND: u64 = 600;
 pub(super) fn all_rows(host: &HostInfo, clients: u64, cores: u64) -> Vec<SettingRow> {
     vec![
         open_files_row(host, clients, cores),
-        minimum_row(
+        sysctl_minimum_row(
             host,
             "fs.file-max",
             clients + clients / 10 + 65_536,
@@ -42,20 +42,20 @@ pub(super) fn all_rows(host: &HostInfo, clients: u64, cores: u64) -> Vec<Setting
         ),
         locked_memory_row(host, clients, cores),
         io_uring_row(host),
-        minimum_row(
+        sysctl_minimum_row(
             host,
             "net.core.somaxconn",
             BACKLOG,
             "limits the accept queue; when it is full, connection attempts are dropped and \
              retried after a second",
         ),
-        minimum_row(
+        sysctl_minimum_row(
             host,
             "net.ipv4.tcp_max_syn_backlog",
             if clients > 100_000 { BACKLOG } else { 1_024 },
             "limits half-open connections during a reconnect storm; above it, SYN cookies are used",
         ),
-        minimum_row(
+        sysctl_minimum_row(
             host,
             "net.core.netdev_max_backlog",
             if clients > 100_000 { NETDEV_BACKLOG } else { 1_000 },
@@ -119,7 +119,7 @@ fn unavailable_row(setting: &'static str) -> SettingRow {
     )
 }
 
-fn minimum_row(
+fn sysctl_minimum_row(
     host: &HostInfo,
     name: &'static str,
     recommended: u64,
@@ -366,7 +366,7 @@ mod tests {
             ("net.netfilter.nf_conntrack_max", "2000000"),
             ("net.netfilter.nf_conntrack_count", "5"),
         ] {
-            host.set(name, value);
+            host.set_sysctl(name, value);
         }
         host
     }
@@ -398,7 +398,7 @@ mod tests {
             ("net.netfilter.nf_conntrack_max", "262144", "max=1265536"),
         ] {
             let mut host = tuned_host();
-            host.set(name, value);
+            host.set_sysctl(name, value);
             let row = find_row(&host, name);
             assert_eq!(row.status, SettingStatus::Change, "{row:?}");
             assert!(row.command.contains(command) && !row.reason.is_empty(), "{row:?}");
@@ -423,14 +423,14 @@ mod tests {
     #[test]
     fn inapplicable_settings_need_no_change() {
         let mut host = tuned_host();
-        host.set("net.ipv4.ip_local_reserved_ports", "");
-        host.set("net.ipv4.ip_local_port_range", "32768 60999");
+        host.set_sysctl("net.ipv4.ip_local_reserved_ports", "");
+        host.set_sysctl("net.ipv4.ip_local_port_range", "32768 60999");
         assert_eq!(find_row(&host, "net.ipv4.ip_local_reserved_ports").status, SettingStatus::Good);
-        host.set("net.netfilter.nf_conntrack_count", "0");
-        host.set("net.netfilter.nf_conntrack_max", "1");
+        host.set_sysctl("net.netfilter.nf_conntrack_count", "0");
+        host.set_sysctl("net.netfilter.nf_conntrack_max", "1");
         assert_eq!(find_row(&host, "net.netfilter.nf_conntrack_max").status, SettingStatus::Info);
-        host.set("net.ipv4.tcp_available_congestion_control", "reno bbr");
-        host.set("net.ipv4.tcp_congestion_control", "bbr");
+        host.set_sysctl("net.ipv4.tcp_available_congestion_control", "reno bbr");
+        host.set_sysctl("net.ipv4.tcp_congestion_control", "bbr");
         assert_eq!(find_row(&host, "net.ipv4.tcp_congestion_control").status, SettingStatus::Info);
         host.nics = vec![("eth0".into(), 1)];
         let row = find_row(&host, "NIC receive queues");

@@ -29,7 +29,7 @@ pub fn is_separator(char: char) -> bool {
     matches!(char, ' ' | '\t') || ends_line(char)
 }
 
-pub fn is_word(char: char) -> bool {
+pub fn is_word_char(char: char) -> bool {
     char.is_ascii_alphanumeric() || matches!(char, '-' | '_')
 }
 

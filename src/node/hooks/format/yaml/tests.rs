@@ -88,7 +88,7 @@ fn nesting_is_limited_on_a_small_stack() {
 
 proptest! {
     #[test]
-    fn no_text_causes_a_panic(content in r#"[-?:,\[\]{}#&*!|>'"%\\ \t\r\n.<0aé\x{2028}]{0,24}"#) {
+    fn arbitrary_input_never_panics(content in r#"[-?:,\[\]{}#&*!|>'"%\\ \t\r\n.<0aé\x{2028}]{0,24}"#) {
         let _ = check(&content);
     }
 }

@@ -64,7 +64,7 @@ impl KeyCandidate<'_> {
     }
 }
 
-pub struct Tokens<'a> {
+pub struct Tokenizer<'a> {
     cursor: Cursor<'a>,
     queue: VecDeque<Token<'a>>,
     /// The number of tokens that have left the queue.
@@ -78,7 +78,7 @@ pub struct Tokens<'a> {
     may_start_key: bool,
 }
 
-impl<'a> Tokens<'a> {
+impl<'a> Tokenizer<'a> {
     pub fn new(text: &'a str) -> Result<Self> {
         if let Some((offset, char)) = text.char_indices().find(|it| !cursor::is_printable(it.1)) {
             let reason = format!("the character U+{:04X} is not allowed", u32::from(char));
@@ -102,7 +102,7 @@ impl<'a> Tokens<'a> {
                 self.candidates.front().is_some_and(|it| it.token_index == self.consumed);
             match self.queue.front() {
                 Some(token) if !is_undecided => return Ok(*token),
-                _ => self.scan()?,
+                _ => self.scan_token()?,
             }
         }
     }
@@ -127,12 +127,12 @@ impl<'a> Tokens<'a> {
         Ok(kinds.contains(&self.peek()?.kind))
     }
 
-    pub fn take(&mut self, kind: Kind) -> Result<Option<Token<'a>>> {
+    pub fn next_if(&mut self, kind: Kind) -> Result<Option<Token<'a>>> {
         self.next_is(&[kind])?.then(|| self.next()).transpose()
     }
 
     pub fn skip(&mut self, kind: Kind) -> Result<bool> {
-        Ok(self.take(kind)?.is_some())
+        Ok(self.next_if(kind)?.is_some())
     }
 
     pub fn expect(&mut self, kind: Kind, reason: &str) -> Result<()> {
@@ -140,7 +140,7 @@ impl<'a> Tokens<'a> {
     }
 
     /// Queues the next token, and those that it implies.
-    fn scan(&mut self) -> Result<()> {
+    fn scan_token(&mut self) -> Result<()> {
         self.cursor.skip_spaces_and_comment();
         while is_break(self.cursor.peek()) {
             self.cursor.advance();

@@ -95,7 +95,7 @@ impl Node {
         })
     }
 
-    pub fn with_type(self, tag: Option<&str>) -> Result<Self, &'static str> {
+    pub fn check_tag(self, tag: Option<&str>) -> Result<Self, &'static str> {
         match (tag, self.kind) {
             (None | Some("!"), _)
             | (Some("map" | "set"), NodeKind::Mapping { .. })

@@ -1,5 +1,5 @@
 use super::*;
-use crate::hooks::webhook::Address;
+use crate::hooks::webhook::WebhookAddress;
 use nacre_shards::config::md5::Md5;
 use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::durable::answer::CommandRejection;
@@ -10,7 +10,7 @@ const NAME: ConfigName<'static> =
     ConfigName { data_id: "a\"b\n.yaml", group: "G", namespace: "public" };
 
 fn settings_with_format(format: Format) -> Settings {
-    let address = Address::parse("http://127.0.0.1:9/hook", || unreachable!()).unwrap();
+    let address = WebhookAddress::parse("http://127.0.0.1:9/hook", || unreachable!()).unwrap();
     Settings { address, content_units_max: 5, format, secret: None }
 }
 
@@ -110,7 +110,7 @@ fn batch_produces_one_event_per_write() {
 }
 
 #[test]
-fn other_commands_produce_no_events() {
+fn non_config_commands_produce_no_events() {
     let command = Command::DeleteNamespace { id: "dev" }.encode();
     let done = Decision::Done { revision: 1 };
     let write = WriteResult { command: &command, purpose: Purpose::Http, outcome: Ok(&done) };
