@@ -37,7 +37,7 @@ impl DeletionGuard {
         }
         let is_permitted = self.paused.is_empty()
             && !is_source_empty
-            && self.recent.admit(new.len(), DELETIONS_MAX, now_ms);
+            && self.recent.try_record(new.len(), DELETIONS_MAX, now_ms);
         let newly_paused = if is_permitted { 0 } else { new.len() };
         (if is_permitted { &mut self.permitted } else { &mut self.paused }).extend(new);
         batch.retain(|object| !self.paused.contains(object));

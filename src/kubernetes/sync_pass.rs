@@ -313,7 +313,8 @@ impl SyncPass<'_> {
         match item.action {
             Action::InSync if previous.is_none() && item.observed.local.digest.is_none() => None,
             Action::InSync => {
-                let baseline = item.observed.in_sync(previous.map(|record| &record.baseline));
+                let baseline =
+                    item.observed.synced_baseline(previous.map(|record| &record.baseline));
                 let same = previous.filter(|record| record.baseline.digest == baseline.digest);
                 let synced_ms = same.map(|record| record.synced_ms).filter(|ms| *ms > 0);
                 let (source, paused) = (same.and_then(|record| record.source), false);

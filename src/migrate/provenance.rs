@@ -6,7 +6,7 @@
 use super::http::{HttpError, Method};
 use super::services::{Instance, InstanceKey, ServiceName};
 use super::side::{Paths, Server, rows, text};
-use nacre_reconcile::instance::Stamp;
+use nacre_reconcile::instance::RegistrationStamp;
 use nacre_shards::naming::host::mirror::{HOLD_KEY, HOLD_ON_NACOS};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -127,7 +127,7 @@ impl Server {
         &self,
         name: &ServiceName,
         instance: &mut Instance,
-    ) -> Result<Option<Stamp>, HttpError> {
+    ) -> Result<Option<RegistrationStamp>, HttpError> {
         let key = instance.key();
         let value = if self.is_nacre() {
             let provenance = self.get_provenance(name, Some(&key))?;
@@ -142,7 +142,7 @@ impl Server {
         } else {
             instance.last_beat
         };
-        Ok(value.map(|value| Stamp { value, is_exact: self.is_nacre() }))
+        Ok(value.map(|value| RegistrationStamp { value, is_exact: self.is_nacre() }))
     }
 
     /// Returns false for Nacos 1.x, which has no overrides and edits the registration itself.

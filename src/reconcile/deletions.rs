@@ -23,7 +23,7 @@ impl DeletionWindow {
     }
 
     /// If `count` more deletions stay within `limit`, records them and returns true.
-    pub fn admit(&mut self, count: usize, limit: usize, now_ms: u64) -> bool {
+    pub fn try_record(&mut self, count: usize, limit: usize, now_ms: u64) -> bool {
         let is_allowed = self.allows(count, limit, now_ms);
         self.record(if is_allowed { count } else { 0 }, now_ms);
         is_allowed

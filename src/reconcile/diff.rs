@@ -43,7 +43,7 @@ pub fn diff(old: &[&str], new: &[&str]) -> LineDiff {
     let suffix = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| a == b).count();
     let (old, new) = (&old[..old.len() - suffix], &new[..new.len() - suffix]);
     let [(old_ids, old_at), (new_ids, new_at)] = shared_lines([old, new]);
-    let mut search = Search { old: &old_ids, new: &new_ids, steps: 0, matches: Vec::new() };
+    let mut search = MyersSearch { old: &old_ids, new: &new_ids, steps: 0, matches: Vec::new() };
     let is_coarse = !search.run();
     let (mut edits, mut from) = (Vec::<Edit>::new(), (0, 0));
     let mut steps = 0;
@@ -68,7 +68,7 @@ pub fn diff(old: &[&str], new: &[&str]) -> LineDiff {
 }
 
 /// Groups the edits into hunks with context lines, for display.
-pub fn hunks(edits: &[Edit], old_lines: usize) -> Vec<Vec<DiffOp>> {
+pub fn group_into_hunks(edits: &[Edit], old_lines: usize) -> Vec<Vec<DiffOp>> {
     let (mut ops, mut at) = (Vec::new(), (0, 0));
     let equal = |(old_index, new_index): (usize, usize), end: usize| {
         (end > old_index).then(|| DiffOp::Equal { old_index, new_index, len: end - old_index })
@@ -88,9 +88,9 @@ pub fn hunks(edits: &[Edit], old_lines: usize) -> Vec<Vec<DiffOp>> {
 }
 
 /// Returns the diff in the unified format, without a file header.
-pub fn unified(old: &str, new: &str) -> String {
+pub fn unified_diff(old: &str, new: &str) -> String {
     let (old, new, mut text) = (lines(old), lines(new), String::new());
-    for hunk in hunks(&diff(&old, &new).edits, old.len()) {
+    for hunk in group_into_hunks(&diff(&old, &new).edits, old.len()) {
         text += &format!("{}\n", UnifiedHunkHeader::new(&hunk));
         for change in hunk.iter().flat_map(|op| op.iter_changes(&old, &new)) {
             text += &format!("{}{}", change.tag(), change.value());
@@ -133,7 +133,7 @@ fn can_join(last: &Edit, edit: &Edit, [old, new]: [&[&str]; 2], steps: &mut usiz
     })
 }
 
-struct Search<'a> {
+struct MyersSearch<'a> {
     old: &'a [usize],
     new: &'a [usize],
     steps: usize,
@@ -143,7 +143,7 @@ struct Search<'a> {
 
 /// The furthest point that a number of edits reaches on one diagonal.
 #[derive(Clone, Copy)]
-struct Path {
+struct SearchPath {
     end: (u32, u32),
     /// The number of equal lines directly before `end`.
     equal: u32,
@@ -151,7 +151,7 @@ struct Path {
     parent: u32,
 }
 
-impl Search<'_> {
+impl MyersSearch<'_> {
     /// Returns false if the work limit ended the search.
     fn run(&mut self) -> bool {
         let mut from = (0, 0);
@@ -159,17 +159,17 @@ impl Search<'_> {
             if self.steps >= STEPS_MAX {
                 return false;
             }
-            from = self.round(from);
+            from = self.run_round(from);
         }
         true
     }
 
     /// Records the matches of the furthest-reaching path from `from`, and returns the path's end.
-    fn round(&mut self, from: (usize, usize)) -> (usize, usize) {
+    fn run_round(&mut self, from: (usize, usize)) -> (usize, usize) {
         let goal = (self.old.len() as u32, self.new.len() as u32);
-        let progress = |path: &Path| path.end.0 + path.end.1;
+        let progress = |path: &SearchPath| path.end.0 + path.end.1;
         // Indexed as `rows[edits][deletions]`; `None` marks a path that leaves the texts.
-        let mut rows = vec![vec![self.extend((from.0 as u32, from.1 as u32), 0)]];
+        let mut rows = vec![vec![self.extend_path((from.0 as u32, from.1 as u32), 0)]];
         while let Some(last) = rows.last()
             && rows.len() <= ROUND_EDITS_MAX
             && self.steps < STEPS_MAX
@@ -182,7 +182,7 @@ impl Search<'_> {
                 };
                 let deletion = at.checked_sub(1).and_then(|parent| step(parent, (1, 0)));
                 let (start, parent) = deletion.max(step(at, (0, 1)))?;
-                self.extend(start, parent)
+                self.extend_path(start, parent)
             };
             let row: Vec<_> = (0..=last.len()).map(next).collect();
             self.steps += row.len();
@@ -190,7 +190,7 @@ impl Search<'_> {
         }
         let furthest = rows.pop().into_iter().flatten().flatten().max_by_key(progress);
         let (mut path, first) = (furthest, self.matches.len());
-        while let Some(Path { end: (x, y), equal, parent }) = path {
+        while let Some(SearchPath { end: (x, y), equal, parent }) = path {
             self.matches.extend((1..=equal).map(|back| ((x - back) as usize, (y - back) as usize)));
             path = rows.pop().and_then(|row| row[parent as usize]);
         }
@@ -200,7 +200,7 @@ impl Search<'_> {
     }
 
     /// Extends a path from `(x, y)` for as long as the lines are equal.
-    fn extend(&mut self, (x, y): (u32, u32), parent: usize) -> Option<Path> {
+    fn extend_path(&mut self, (x, y): (u32, u32), parent: usize) -> Option<SearchPath> {
         let (old, new) = (self.old.get(x as usize..)?, self.new.get(y as usize..)?);
         let mut equal = 0;
         while equal < old.len() && equal < new.len() && old[equal] == new[equal] {
@@ -208,7 +208,7 @@ impl Search<'_> {
         }
         self.steps += equal;
         let equal = equal as u32;
-        Some(Path { end: (x + equal, y + equal), equal, parent: parent as u32 })
+        Some(SearchPath { end: (x + equal, y + equal), equal, parent: parent as u32 })
     }
 }
 
@@ -217,7 +217,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn patched<'a>(old: &[&'a str], new: &[&'a str], edits: &[Edit]) -> Vec<&'a str> {
+    fn apply_edits<'a>(old: &[&'a str], new: &[&'a str], edits: &[Edit]) -> Vec<&'a str> {
         let (mut result, mut at) = (Vec::new(), 0);
         for edit in edits {
             result.extend(&old[at..edit.old.start]);
@@ -234,7 +234,7 @@ mod tests {
         fn diff_produces_a_minimal_patch(old in "([abcx]\n){0,30}", new in "([abcy]\n){0,30}") {
             let (old, new) = (lines(&old), lines(&new));
             let edits = diff(&old, &new).edits;
-            prop_assert_eq!(&patched(&old, &new, &edits), &new);
+            prop_assert_eq!(&apply_edits(&old, &new, &edits), &new);
             let shortest = similar::capture_diff_slices(similar::Algorithm::RawMyers, &old, &new);
             let changed = shortest.iter().filter(|op| op.tag() != similar::DiffTag::Equal);
             let removed: usize = changed.map(|op| op.old_range().len()).sum();
@@ -247,7 +247,7 @@ mod tests {
         let long = "1\n2\n3\n4\n5\n6\n7\n8\n9\n10";
         for (old, new) in [("", "a"), ("a\n", ""), ("a", "a"), (long, &long.replace('1', "x"))] {
             let expected = similar::TextDiff::from_lines(old, new).unified_diff().to_string();
-            assert_eq!(unified(old, new), expected);
+            assert_eq!(unified_diff(old, new), expected);
         }
     }
 
@@ -258,6 +258,6 @@ mod tests {
         let new: Vec<_> = old.iter().rev().copied().collect();
         let LineDiff { edits, is_coarse } = diff(&old, &new);
         assert!(is_coarse);
-        assert_eq!(patched(&old, &new, &edits), new);
+        assert_eq!(apply_edits(&old, &new, &edits), new);
     }
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 /// A number that changes whenever an instance is registered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stamp {
+pub struct RegistrationStamp {
     pub value: u64,
     /// True if only a registration changes the stamp, and not a health check or a restart.
     pub is_exact: bool,
@@ -20,9 +20,9 @@ pub struct Stamp {
 
 /// What was observed of an instance on one side, besides its version.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Evidence {
+pub struct InstanceEvidence {
     /// `None` if the instance is absent, or the server does not report registrations.
-    pub stamp: Option<Stamp>,
+    pub stamp: Option<RegistrationStamp>,
     /// True if neither server nor caller has restarted since this side last equalled the baseline.
     pub is_watched: bool,
 }
@@ -61,7 +61,7 @@ pub fn decide<D: Clone + Eq>(
     baseline: Option<&Baseline<D>>,
     registrations: &Registrations,
     observed: &Observation<D>,
-    evidence: &dyn Fn(Replica) -> Evidence,
+    evidence: &dyn Fn(Replica) -> InstanceEvidence,
 ) -> Result<Decision, Ambiguity> {
     let decision = crate::decide(baseline, observed);
     let (Decision::Copy { to: target } | Decision::Delete { from: target }) = decision else {
@@ -85,7 +85,7 @@ pub fn decide<D: Clone + Eq>(
 }
 
 impl Registration {
-    fn after_observing(self, stamp: Option<Stamp>, is_own_write: bool) -> Self {
+    fn with_observed_stamp(self, stamp: Option<RegistrationStamp>, is_own_write: bool) -> Self {
         let Some(stamp) = stamp else { return Self::default() };
         let is_event = stamp.is_exact && self.stamp.is_some_and(|it| it != stamp.value);
         Self { stamp: Some(stamp.value), is_claimed: self.is_claimed || is_event && !is_own_write }
@@ -106,13 +106,13 @@ impl Registrations {
 
     /// The state to store after [`Decision::InSync`]. `pending` is the target of a pending write.
     #[must_use]
-    pub fn in_sync(
+    pub fn after_in_sync(
         &self,
         pending: Option<Replica>,
-        stamp: &dyn Fn(Replica) -> Option<Stamp>,
+        stamp: &dyn Fn(Replica) -> Option<RegistrationStamp>,
     ) -> Self {
         Self::from_fn(|side| {
-            self.for_side(side).after_observing(stamp(side), pending == Some(side))
+            self.for_side(side).with_observed_stamp(stamp(side), pending == Some(side))
         })
     }
 
@@ -121,10 +121,10 @@ impl Registrations {
     pub fn after_write(
         &self,
         target: Replica,
-        source: Option<Stamp>,
-        written: Option<Stamp>,
+        source: Option<RegistrationStamp>,
+        written: Option<RegistrationStamp>,
     ) -> Self {
-        self.in_sync(Some(target), &|side| if side == target { written } else { source })
+        self.after_in_sync(Some(target), &|side| if side == target { written } else { source })
     }
 }
 

@@ -248,7 +248,7 @@ impl<D: Clone + Eq> Observation<D> {
     /// current content would look like a new change after a stale read. A stale read can be
     /// detected only with a valid `previous`, so a first baseline needs current reads of both
     /// sides.
-    pub fn in_sync(&self, previous: Option<&Baseline<D>>) -> Baseline<D> {
+    pub fn synced_baseline(&self, previous: Option<&Baseline<D>>) -> Baseline<D> {
         let highest = |side| {
             let valid = previous.filter(|it| side == Replica::Remote || it.cluster == self.cluster);
             let pending = valid.and_then(|it| it.pending.as_ref()).filter(|it| it.target != side);
@@ -284,10 +284,10 @@ impl<D: Clone + Eq> Observation<D> {
         previous: Option<&Baseline<D>>,
         target: Replica,
     ) -> Option<Baseline<D>> {
-        let settled = previous.filter(|it| it.cluster == self.cluster)?.resolve_pending(self)?;
+        let resolved = previous.filter(|it| it.cluster == self.cluster)?.resolve_pending(self)?;
         let source = self.version(target.other()).clone();
         let write = PendingWrite { target, source, replaced: self.version(target).clone() };
-        Some(Baseline { pending: Some(Box::new(write)), ..settled })
+        Some(Baseline { pending: Some(Box::new(write)), ..resolved })
     }
 
     /// The baseline after a write to `target` that produced the revision `written`.

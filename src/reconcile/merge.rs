@@ -17,7 +17,7 @@ pub enum MergeChunk {
     },
 }
 
-struct Side<'a> {
+struct MergeSide<'a> {
     lines: Vec<&'a str>,
     /// The edits that were not merged yet, last first.
     edits: Vec<Edit>,
@@ -25,7 +25,7 @@ struct Side<'a> {
     merged: (usize, usize),
 }
 
-impl<'a> Side<'a> {
+impl<'a> MergeSide<'a> {
     fn new(base: &[&str], text: &'a str) -> Option<Self> {
         let lines = diff::lines(text);
         let diff = Some(diff::diff(base, &lines)).filter(|it| !it.is_coarse)?;
@@ -42,13 +42,13 @@ impl<'a> Side<'a> {
     }
 
     /// Maps a line index of the base to this side. It must not precede the last merged edit's end.
-    fn position(&self, base: usize) -> usize {
+    fn map_base_line(&self, base: usize) -> usize {
         base - self.merged.0 + self.merged.1
     }
 
     /// Adds this side's next edit to `region` if they overlap or touch. Lines edited in place are
     /// independent of each other, so a conflict does not extend to neighbouring settings.
-    fn extend(&mut self, region: &mut Region) -> bool {
+    fn extend_region(&mut self, region: &mut Region) -> bool {
         let Some(next) = self.edits.last() else { return false };
         let is_in_place = region.is_in_place && next.old.len() == next.new.len();
         let (start, end) = (next.old.start, region.base.end);
@@ -95,32 +95,32 @@ pub fn merge_chunks(
             }
         }
     }
-    let mut sides = [Side::new(&base, mine)?, Side::new(&base, theirs)?];
+    let mut sides = [MergeSide::new(&base, mine)?, MergeSide::new(&base, theirs)?];
     let (mut chunks, mut at) = (Vec::new(), 0);
     while let Some(start) = sides.iter().filter_map(|it| Some(it.edits.last()?.old.start)).min() {
-        append(&mut chunks, MergeChunk::Merged { text: base[at..start].concat() });
-        let starts = sides.each_ref().map(|side| side.position(start));
+        push_chunk(&mut chunks, MergeChunk::Merged { text: base[at..start].concat() });
+        let starts = sides.each_ref().map(|side| side.map_base_line(start));
         let mut region = Region { base: start..start, is_in_place: true };
-        while sides.iter_mut().any(|side| side.extend(&mut region)) {}
+        while sides.iter_mut().any(|side| side.extend_region(&mut region)) {}
         at = region.base.end;
         let was_restored = was_changed[positions(&region.base)].contains(&true);
         let original = base[region.base].concat();
         let [mine, theirs] =
-            [0, 1].map(|it| sides[it].lines[starts[it]..sides[it].position(at)].concat());
+            [0, 1].map(|it| sides[it].lines[starts[it]..sides[it].map_base_line(at)].concat());
         if mine == original {
-            append(&mut chunks, MergeChunk::Merged { text: theirs });
+            push_chunk(&mut chunks, MergeChunk::Merged { text: theirs });
         } else if (theirs == original && !was_restored) || theirs == mine {
-            append(&mut chunks, MergeChunk::Merged { text: mine });
+            push_chunk(&mut chunks, MergeChunk::Merged { text: mine });
         } else {
-            append(&mut chunks, MergeChunk::Conflict { mine, theirs });
+            push_chunk(&mut chunks, MergeChunk::Conflict { mine, theirs });
         }
     }
-    append(&mut chunks, MergeChunk::Merged { text: base[at..].concat() });
+    push_chunk(&mut chunks, MergeChunk::Merged { text: base[at..].concat() });
     Some(chunks)
 }
 
 /// Adds a chunk, or extends the last one if it is of the same kind.
-fn append(chunks: &mut Vec<MergeChunk>, chunk: MergeChunk) {
+fn push_chunk(chunks: &mut Vec<MergeChunk>, chunk: MergeChunk) {
     match (chunks.last_mut(), chunk) {
         (_, MergeChunk::Merged { text }) if text.is_empty() => {}
         (Some(MergeChunk::Merged { text }), MergeChunk::Merged { text: more }) => *text += &more,

@@ -15,7 +15,7 @@ pub const SIDES: [Replica; 2] = [Replica::Local, Replica::Remote];
 
 /// One state of a side, including history that the reconciler cannot see.
 #[derive(Debug, Clone, Default)]
-struct State {
+struct ItemState {
     content: Option<u32>,
     revision: u64,
     /// The ID of the user write that produced this state; 0 for an empty store.
@@ -26,17 +26,17 @@ struct State {
 
 /// The states of a side, oldest first.
 #[derive(Debug)]
-struct Store(Vec<State>);
+struct Store(Vec<ItemState>);
 
 impl Store {
-    fn current(&self) -> &State {
+    fn current(&self) -> &ItemState {
         self.0.last().unwrap()
     }
 
-    fn push(&mut self, state: State, random: &mut StdRng) {
+    fn push(&mut self, state: ItemState, random: &mut StdRng) {
         // Skip some revisions, as if other items had been written in between.
         let revision = self.current().revision + random.random_range(1..4);
-        self.0.push(State { revision, ..state });
+        self.0.push(ItemState { revision, ..state });
     }
 }
 
@@ -55,7 +55,7 @@ impl Simulation {
     fn new(seed: u64) -> Self {
         Self {
             random: StdRng::seed_from_u64(seed),
-            stores: SIDES.map(|_| Store(vec![State::default()])),
+            stores: SIDES.map(|_| Store(vec![ItemState::default()])),
             cluster: 1,
             baseline: None,
             writes: 0,
@@ -64,11 +64,11 @@ impl Simulation {
         }
     }
 
-    fn injects_fault(&mut self) -> bool {
+    fn should_inject_fault(&mut self) -> bool {
         self.has_faults && self.random.random_ratio(1, 6)
     }
 
-    fn user_writes(&mut self, at: usize) {
+    fn write_as_user(&mut self, at: usize) {
         self.writes += 1;
         let store = &mut self.stores[at];
         let content = match self.random.random_range(0..5) {
@@ -81,7 +81,7 @@ impl Simulation {
             let mut ancestors = store.current().ancestors.clone();
             ancestors.insert(store.current().write);
             store.push(
-                State { content, revision: 0, write: self.writes, ancestors },
+                ItemState { content, revision: 0, write: self.writes, ancestors },
                 &mut self.random,
             );
         }
@@ -94,8 +94,9 @@ impl Simulation {
         self.cluster += u128::from(SIDES[at] == Replica::Local);
     }
 
-    fn read(&mut self, at: usize, may_lag: bool) -> State {
-        let lag = if may_lag && self.injects_fault() { self.random.random_range(1..4) } else { 0 };
+    fn read(&mut self, at: usize, may_lag: bool) -> ItemState {
+        let lag =
+            if may_lag && self.should_inject_fault() { self.random.random_range(1..4) } else { 0 };
         let states = &self.stores[at].0;
         states[(states.len() - 1).saturating_sub(lag)].clone()
     }
@@ -120,20 +121,20 @@ impl Simulation {
         let is_current = [0, 1].map(|at| states[at].revision == self.stores[at].current().revision);
         if decision == Decision::InSync
             && (is_valid || is_current == [true; 2])
-            && !self.injects_fault()
+            && !self.should_inject_fault()
         {
-            self.baseline = Some(seen.in_sync(self.baseline.as_ref()));
+            self.baseline = Some(seen.synced_baseline(self.baseline.as_ref()));
         }
         let Some(target) = target else { return decision };
         let to = usize::from(target == Replica::Remote);
         self.baseline = seen.before_write(self.baseline.as_ref(), target).or(self.baseline.take());
-        if self.injects_fault() {
+        if self.should_inject_fault() {
             let at = self.random.random_range(0..2);
-            self.user_writes(at);
+            self.write_as_user(at);
         }
         // Skip the write if the reconciler crashes or the compare-and-set fails.
         let replaced = self.stores[to].current().clone();
-        if self.injects_fault() || replaced.revision != states[to].revision {
+        if self.should_inject_fault() || replaced.revision != states[to].revision {
             return decision;
         }
         let source = &states[1 - to];
@@ -150,14 +151,14 @@ impl Simulation {
             written.write = self.writes;
         }
         self.stores[to].push(written, &mut self.random);
-        if !self.injects_fault() {
+        if !self.should_inject_fault() {
             self.baseline =
                 Some(seen.after_write(target, Some(self.stores[to].current().revision)));
         }
         decision
     }
 
-    fn is_equal(&self) -> bool {
+    fn are_sides_equal(&self) -> bool {
         self.stores[0].current().content == self.stores[1].current().content
     }
 
@@ -165,9 +166,9 @@ impl Simulation {
         for _ in 0..EVENTS {
             let at = self.random.random_range(0..2);
             match self.random.random_range(0..40) {
-                0..10 => self.user_writes(at),
+                0..10 => self.write_as_user(at),
                 10 => self.restore(at),
-                11 if self.injects_fault() => self.baseline = None,
+                11 if self.should_inject_fault() => self.baseline = None,
                 12..15 => drop(self.reconcile(Some(SIDES[at]))),
                 _ => drop(self.reconcile(None)),
             }
@@ -177,7 +178,7 @@ impl Simulation {
             let winner = SIDES[self.random.random_range(0..2)];
             self.reconcile(Some(winner));
         }
-        assert!(self.is_equal(), "neither converged nor reported a conflict");
+        assert!(self.are_sides_equal(), "neither converged nor reported a conflict");
         assert_eq!(self.reconcile(None), Decision::InSync);
     }
 }
@@ -213,7 +214,7 @@ fn one_sided_changes_never_conflict_without_faults() {
         let mut simulation = Simulation { has_faults: false, ..Simulation::new(seed) };
         for _ in 0..EVENTS {
             let at = simulation.random.random_range(0..2);
-            simulation.user_writes(at);
+            simulation.write_as_user(at);
             let written = simulation.stores[at].current().content;
             simulation.reconcile(None);
             assert_eq!(simulation.stores[1 - at].current().content, written, "seed {seed}");

@@ -151,7 +151,8 @@ fn diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result<Stri
     };
     let stale = if item["stale"] == true { " (stale: the config has changed since)" } else { "" };
     let mut text = format!("--- {}{stale}\n+++ {}\n", label(before), label(after));
-    text += &nacre_reconcile::diff::unified(&cell(&before["content"]), &cell(&after["content"]));
+    text +=
+        &nacre_reconcile::diff::unified_diff(&cell(&before["content"]), &cell(&after["content"]));
     for (name, new) in after.as_object().into_iter().flatten() {
         if name != "content" && cell(new) != cell(&before[name]) {
             text += &format!("# {name}: {} -> {new}\n", before[name]);

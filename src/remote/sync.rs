@@ -109,7 +109,7 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
             None => "/dev/null".to_owned(),
         };
         let mut unified =
-            nacre_reconcile::diff::unified(old.unwrap_or_default(), new.unwrap_or_default());
+            nacre_reconcile::diff::unified_diff(old.unwrap_or_default(), new.unwrap_or_default());
         if !unified.is_empty() {
             unified =
                 format!("--- {}\n+++ {}\n{unified}", label("server", old), label("local", new));

@@ -8,7 +8,7 @@ use crate::item::Item;
 use crate::services::{Instance, InstanceKey, ServiceName};
 use crate::side::Server;
 use nacre_reconcile::Version;
-use nacre_reconcile::instance::Stamp;
+use nacre_reconcile::instance::RegistrationStamp;
 use nacre_shards::config::md5::Md5;
 use serde::Serialize;
 use serde_json::json;
@@ -28,7 +28,7 @@ pub enum Content {
 pub struct ItemState {
     pub version: Version<Digest>,
     /// The instance's provenance stamp; `None` for a config.
-    pub stamp: Option<Stamp>,
+    pub stamp: Option<RegistrationStamp>,
     pub content: Option<Content>,
 }
 

@@ -458,8 +458,8 @@ impl<'a> StoredReconciler<'a> {
                 let previous = previous.map(|it| &it.baseline);
                 let pending = previous.and_then(|it| it.pending.as_ref()).map(|it| it.target);
                 let stamp = |side| states[index(side)].stamp;
-                let registrations = self.registrations(item).in_sync(pending, &stamp);
-                self.set_baseline_with(item, seen.in_sync(previous), registrations);
+                let registrations = self.registrations(item).after_in_sync(pending, &stamp);
+                self.set_baseline_with(item, seen.synced_baseline(previous), registrations);
                 self.mark_in_sync(item);
                 return None;
             }
@@ -560,7 +560,8 @@ impl<'a> StoredReconciler<'a> {
             write.is_deletion() && write.write_reason != WriteReason::Request
         };
         let count = writes.iter().filter(|write| is_counted(write)).count();
-        if self.paused.is_empty() && self.deletions.admit(count, self.options.deletions_max, now_ms)
+        if self.paused.is_empty()
+            && self.deletions.try_record(count, self.options.deletions_max, now_ms)
         {
             return;
         }

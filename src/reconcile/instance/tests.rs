@@ -20,7 +20,7 @@ enum Origin {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct State {
+struct InstanceState {
     content: Option<u32>,
     stamp: u64,
     origin: Origin,
@@ -32,12 +32,12 @@ struct State {
 
 #[derive(Default)]
 struct Server {
-    state: State,
-    snapshots: Vec<State>,
+    state: InstanceState,
+    snapshots: Vec<InstanceState>,
     is_exact: bool,
     is_watched: bool,
     /// The last stored baseline has the instance, and it has not been absent since.
-    is_known: bool,
+    is_in_baseline: bool,
 }
 
 struct Simulation {
@@ -52,7 +52,7 @@ struct Simulation {
     results: [u64; 6],
 }
 
-fn index(side: Replica) -> usize {
+fn side_index(side: Replica) -> usize {
     usize::from(side == Replica::Remote)
 }
 
@@ -73,7 +73,7 @@ impl Simulation {
     }
 
     /// Randomly injects a crash of the reconciler. Returns true if it crashed.
-    fn crashes(&mut self) -> bool {
+    fn maybe_crash(&mut self) -> bool {
         let crashes = self.has_faults && self.random.random_ratio(1, 12);
         self.servers.iter_mut().for_each(|server| server.is_watched &= !crashes);
         crashes
@@ -83,10 +83,11 @@ impl Simulation {
         self.stamps += 1;
         let server = &mut self.servers[at];
         server.snapshots.push(server.state);
-        server.is_known &= content.is_some();
+        server.is_in_baseline &= content.is_some();
         let is_unsynced = origin == Origin::Client && content.is_some();
-        let is_claimed = server.is_known && (server.state.is_claimed || is_unsynced);
-        server.state = State { content, stamp: self.stamps, origin, is_unsynced, is_claimed };
+        let is_claimed = server.is_in_baseline && (server.state.is_claimed || is_unsynced);
+        server.state =
+            InstanceState { content, stamp: self.stamps, origin, is_unsynced, is_claimed };
     }
 
     fn restart(&mut self, at: usize) {
@@ -102,24 +103,25 @@ impl Simulation {
     fn restore(&mut self, at: usize) {
         let server = &mut self.servers[at];
         let chosen = self.random.random_range(0..=server.snapshots.len());
-        let State { content, stamp, .. } =
+        let InstanceState { content, stamp, .. } =
             server.snapshots.get(chosen).copied().unwrap_or_default();
-        server.state = State { content, stamp, origin: Origin::Restore, ..State::default() };
-        server.is_known = false;
+        server.state =
+            InstanceState { content, stamp, origin: Origin::Restore, ..InstanceState::default() };
+        server.is_in_baseline = false;
         self.cluster += u128::from(at == 0 && self.random.random_bool(0.5));
         self.restart(at);
     }
 
-    fn stamp(&self, side: Replica) -> Option<Stamp> {
-        let Server { state, is_exact, .. } = &self.servers[index(side)];
-        state.content.map(|_| Stamp { value: state.stamp, is_exact: *is_exact })
+    fn stamp(&self, side: Replica) -> Option<RegistrationStamp> {
+        let Server { state, is_exact, .. } = &self.servers[side_index(side)];
+        state.content.map(|_| RegistrationStamp { value: state.stamp, is_exact: *is_exact })
     }
 
-    fn store(&mut self, baseline: Baseline<u32>, registrations: Registrations) {
+    fn store_baseline(&mut self, baseline: Baseline<u32>, registrations: Registrations) {
         (self.baseline, self.registrations) = (Some(baseline), registrations);
         for server in &mut self.servers {
             (server.is_watched, server.state.is_unsynced) = (true, false);
-            server.is_known = server.state.content.is_some();
+            server.is_in_baseline = server.state.content.is_some();
         }
     }
 
@@ -133,9 +135,9 @@ impl Simulation {
         for server in self.servers.iter_mut().filter(|_| pending.is_none()) {
             server.is_watched |= valid.as_ref().is_some_and(|it| it.digest == server.state.content);
         }
-        let evidence = |side| Evidence {
+        let evidence = |side| InstanceEvidence {
             stamp: self.stamp(side),
-            is_watched: self.servers[index(side)].is_watched,
+            is_watched: self.servers[side_index(side)].is_watched,
         };
         let result = match winner {
             Some(winner) => Ok(seen.overwrite(winner)),
@@ -150,24 +152,25 @@ impl Simulation {
             Err(Ambiguity::Registered(_) | Ambiguity::Unreported(_)) => (5, None),
         };
         self.results[kind] += 1;
-        if kind == 0 && !self.crashes() {
-            let registrations = self.registrations.in_sync(pending, &|side| self.stamp(side));
+        if kind == 0 && !self.maybe_crash() {
+            let registrations = self.registrations.after_in_sync(pending, &|side| self.stamp(side));
             // A registration during an interrupted write is indistinguishable from that write.
-            pending.inspect(|side| self.servers[index(*side)].state.is_claimed = false);
-            self.store(seen.in_sync(self.baseline.as_ref()), registrations);
+            pending.inspect(|side| self.servers[side_index(*side)].state.is_claimed = false);
+            self.store_baseline(seen.synced_baseline(self.baseline.as_ref()), registrations);
         }
         if let Some(target) = target {
             if winner.is_none() {
-                self.check(target, valid.is_some());
+                self.assert_write_is_safe(target, valid.is_some());
             }
-            self.copy(&seen, target);
+            self.copy_instance(&seen, target);
         }
         kind < 3
     }
 
     /// Asserts the safety properties of a write that no user has confirmed.
-    fn check(&self, target: Replica, has_baseline: bool) {
-        let (server, source) = (&self.servers[index(target)], &self.servers[index(target.other())]);
+    fn assert_write_is_safe(&self, target: Replica, has_baseline: bool) {
+        let (server, source) =
+            (&self.servers[side_index(target)], &self.servers[side_index(target.other())]);
         let (replaced, source) = (server.state, source.state);
         assert!(has_baseline || replaced.content.is_none(), "replaced without a baseline");
         assert!(!has_baseline || source.origin != Origin::Restore, "copied a restored {source:?}");
@@ -176,19 +179,19 @@ impl Simulation {
         assert!(!is_client_deleted, "deleted {replaced:?}, whose client has moved there");
     }
 
-    fn copy(&mut self, seen: &Observation<u32>, target: Replica) {
+    fn copy_instance(&mut self, seen: &Observation<u32>, target: Replica) {
         self.baseline = seen.before_write(self.baseline.as_ref(), target).or(self.baseline.take());
-        if self.crashes() {
+        if self.maybe_crash() {
             return;
         }
-        self.write(index(target), seen.version(target.other()).digest, Origin::Reconciler);
+        self.write(side_index(target), seen.version(target.other()).digest, Origin::Reconciler);
         // A client's registration that a user has overwritten is no longer protected.
-        self.servers[index(target)].state.is_claimed &=
+        self.servers[side_index(target)].state.is_claimed &=
             self.registrations.for_side(target).is_claimed;
-        if !self.crashes() {
+        if !self.maybe_crash() {
             let (source, written) = (self.stamp(target.other()), self.stamp(target));
             let registrations = self.registrations.after_write(target, source, written);
-            self.store(seen.after_write(target, None), registrations);
+            self.store_baseline(seen.after_write(target, None), registrations);
         }
     }
 
@@ -236,7 +239,7 @@ fn sync_never_loses_registrations_or_resurrects_instances() {
 }
 
 #[test]
-fn a_client_that_deregisters_before_it_switches_never_conflicts() {
+fn deregistering_before_switching_servers_never_conflicts() {
     for seed in 0..100 {
         let mut simulation = Simulation { has_faults: false, ..Simulation::new(seed) };
         let mut at = 0;
@@ -253,11 +256,11 @@ fn a_client_that_deregisters_before_it_switches_never_conflicts() {
 }
 
 #[test]
-fn a_server_that_reports_no_registrations_gets_updates_but_no_deletions() {
+fn server_without_registration_stamps_gets_updates_but_no_deletions() {
     let version = |digest| Version { digest, revision: None };
     let seen = |remote| Observation { cluster: ClusterId(1), local: version(Some(1)), remote };
-    let baseline = seen(version(Some(1))).in_sync(None);
-    let evidence = |_| Evidence { stamp: None, is_watched: true };
+    let baseline = seen(version(Some(1))).synced_baseline(None);
+    let evidence = |_| InstanceEvidence { stamp: None, is_watched: true };
     let decided = |digest| {
         decide(Some(&baseline), &Registrations::default(), &seen(version(digest)), &evidence)
     };

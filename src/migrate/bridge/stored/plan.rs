@@ -108,7 +108,7 @@ fn write_target(
             Some(_) => Decision::Conflict(Conflict::RolledBack(Replica::Remote)),
         },
         Some(entry) if matches!(item, Item::Instance(..)) => {
-            let evidence = |side| instance::Evidence {
+            let evidence = |side| instance::InstanceEvidence {
                 stamp: states[index(side)].stamp,
                 is_watched: evidence.has_stayed_up[index(side)],
             };

@@ -20,7 +20,7 @@ pub fn diff_json(before: &str, after: &str) -> Value {
     let (mut hunks, mut lines, mut work_left) = (Vec::new(), 0, WORDS_WORK_MAX);
     let mut words = InlineChangeOptions::new();
     words.semantic_cleanup(true);
-    for ops in diff::hunks(&edits, old.len()) {
+    for ops in diff::group_into_hunks(&edits, old.len()) {
         let mut hunk = Vec::new();
         for op in &ops {
             let (removed, inserted) = (&old[op.old_range()], &new[op.new_range()]);
