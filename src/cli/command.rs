@@ -5,7 +5,7 @@ use crate::startup::version;
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 use nacre_api::local_admin::wire::ROWS_DEFAULT;
-use nacre_remote::args::{Connection, Remote};
+use nacre_remote::args::{Connection, RemoteCommand};
 use std::path::PathBuf;
 
 /// The parsed command line. See [`crate::cli::load::load_settings`] for how it is used.
@@ -77,7 +77,7 @@ pub enum Tool {
     #[command(flatten)]
     Node(NodeCommand),
     #[command(flatten)]
-    Remote(Box<Remote>),
+    Remote(Box<RemoteCommand>),
     #[cfg(feature = "migrate")]
     #[command(flatten)]
     Migration(Box<super::migrate::Migration>),

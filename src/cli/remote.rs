@@ -5,7 +5,7 @@ use crate::cli::command::Command;
 use crate::cli::prompt;
 use nacre_node::hooks::format;
 use nacre_node::jobs::Deadline;
-use nacre_remote::args::{Connection, Remote};
+use nacre_remote::args::{Connection, RemoteCommand};
 use nacre_remote::http::Login;
 use nacre_remote::variable::{self, Environment};
 use nacre_remote::{Context, Error};
@@ -18,11 +18,11 @@ use std::time::Duration;
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub fn run(
-    tool: &Remote,
+    tool: &RemoteCommand,
     command: &Command,
     environment: &Environment,
 ) -> Result<ExitCode, FatalError> {
-    let needs_password = matches!(tool, Remote::Login { .. });
+    let needs_password = matches!(tool, RemoteCommand::Login { .. });
     let context = build_context(tool.connection(), needs_password, command, environment);
     exit_code(context.and_then(|context| nacre_remote::run(tool, &context)))
 }

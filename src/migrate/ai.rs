@@ -181,7 +181,7 @@ fn list_all_rows(side: &Server, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Va
 /// Treats a missing resource or a disabled AI module as an empty list.
 fn empty_if_absent(listed: Result<Vec<Value>, HttpError>) -> Result<Vec<Value>, HttpError> {
     match listed {
-        Err(error) if error.is_absent() || error.status == 501 => Ok(Vec::new()),
+        Err(error) if error.is_not_found() || error.status == 501 => Ok(Vec::new()),
         // Nacos reports Spring's error for an unknown path with status 500.
         Err(error) if error.text.contains("No static resource") => Ok(Vec::new()),
         listed => listed,

@@ -107,7 +107,7 @@ impl Layout {
         let roots: Vec<_> = configs.iter().map(|row| &row.name).filter(is_root).collect();
         let mut layout = Self::default();
         for names in roots.chunks(super::configs::PAGE_ROWS) {
-            for (name, content) in names.iter().zip(parallel::each(names, jobs, |it| read(it))) {
+            for (name, content) in names.iter().zip(parallel::map(names, jobs, |it| read(it))) {
                 let Some(content) = content? else { continue };
                 let root = serde_json::from_str(&content).unwrap_or_default();
                 match &*name.group {

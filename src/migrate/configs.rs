@@ -513,7 +513,7 @@ impl Server {
 fn none_if_absent(response: Result<Value, HttpError>) -> Result<Option<Value>, HttpError> {
     match response {
         Ok(Value::Null) => Ok(None),
-        Err(error) if error.is_absent() => Ok(None),
+        Err(error) if error.is_not_found() => Ok(None),
         response => response.map(Some),
     }
 }

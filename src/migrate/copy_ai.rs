@@ -146,7 +146,7 @@ impl AiResources {
     ) -> Result<(), HttpError> {
         let mut names = source.list_services(&self.namespace)?;
         names.retain(|name| self.owner(&name.group, &name.service).is_some());
-        let compared = parallel::each(&names, jobs, |name| {
+        let compared = parallel::map(&names, jobs, |name| {
             copy_services::is_target_compatible(source, target, name)
         });
         for (name, is_compatible) in names.into_iter().zip(compared) {
@@ -264,7 +264,7 @@ impl AiResources {
             .retain(|(_, it)| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed));
         let mut rejected = self.copy_reservations(copier, copied)?;
         let is_unreachable = AtomicBool::new(false);
-        let results = parallel::each(&selected, copier.jobs, |(id, resource)| {
+        let results = parallel::map(&selected, copier.jobs, |(id, resource)| {
             if (copier.is_stopped)() {
                 return Err(HttpError::no_response(STOPPED));
             }

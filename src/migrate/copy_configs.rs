@@ -184,7 +184,7 @@ impl ConfigCopier<'_> {
     pub fn compare_namespace(&self, namespace: &str, betas: bool) -> Result<ConfigDiff, HttpError> {
         let mut diff = ConfigDiff::default();
         let target_only = self.for_each_page(namespace, |rows| {
-            let results = parallel::each(&rows, self.jobs, |(name, listed)| {
+            let results = parallel::map(&rows, self.jobs, |(name, listed)| {
                 let formal = listed.map(|state| self.diff_formal(name, state)).transpose()?;
                 let beta =
                     if betas { self.compare_beta(name)?.map(|beta| beta.state) } else { None };
@@ -275,7 +275,7 @@ impl ConfigCopier<'_> {
     ) -> Result<(), HttpError> {
         let copy_page = |rows: Vec<ListedConfig>| {
             let result =
-                parallel::each(&rows, self.jobs, |(name, state)| match (self.is_stopped)() {
+                parallel::map(&rows, self.jobs, |(name, state)| match (self.is_stopped)() {
                     true => Err(HttpError::no_response(STOPPED)),
                     false => self.with_retries(|| self.copy_config_and_beta(name, *state)),
                 });

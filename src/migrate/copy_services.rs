@@ -152,7 +152,7 @@ pub fn sync_namespace(
     let mut names = source.list_services(namespace)?;
     names.retain(|name| !ai.omits_service(name));
     for names in names.chunks(CHUNK_SERVICES) {
-        let result = parallel::each(names, jobs, |name| sync_service(source, target, name, writer));
+        let result = parallel::map(names, jobs, |name| sync_service(source, target, name, writer));
         for (name, result) in names.iter().zip(result) {
             match result {
                 // The service was removed after it was listed.

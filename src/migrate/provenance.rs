@@ -92,7 +92,7 @@ fn parse_overrides(provenance: &Value) -> HashMap<InstanceKey, Override> {
 /// Maps an unsupported route or a missing resource to `null`.
 fn null_if_unavailable(response: Result<Value, HttpError>) -> Result<Value, HttpError> {
     match response {
-        Err(error) if error.is_absent() || error.is_unsupported_route() => Ok(Value::Null),
+        Err(error) if error.is_not_found() || error.is_unsupported_route() => Ok(Value::Null),
         response => response,
     }
 }
@@ -177,7 +177,7 @@ impl Server {
         pairs.extend(weight.as_deref().map(|it| ("weight", it)));
         pairs.extend(enabled.as_deref().map(|it| ("enabled", it)));
         pairs.push(("metadata", "{}"));
-        self.http.text(method, path, &pairs, &[]).map(drop)
+        self.http.bytes(method, path, &pairs, &[]).map(drop)
     }
 
     /// Removes metadata keys from the override of an ephemeral instance. Its registration stays.
@@ -218,7 +218,7 @@ impl Server {
         let mut pairs = self.service_params(name, &grouped);
         pairs.extend([("instances", &*instances), ("metadata", &*metadata)]);
         pairs.push(("consistencyType", "ephemeral"));
-        self.http.text(method, OVERRIDE_METADATA.select(self.generation), &pairs, &[]).map(drop)
+        self.http.bytes(method, OVERRIDE_METADATA.select(self.generation), &pairs, &[]).map(drop)
     }
 
     /// Registers a persistent instance with its operator's override, and waits until it is listed.

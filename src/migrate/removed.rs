@@ -19,7 +19,7 @@ pub fn check_presence(
     items: &[Item],
     jobs: usize,
 ) -> Vec<Result<[bool; 2], HttpError>> {
-    parallel::each(items, jobs, |item| match (item.namespace(), accounts) {
+    parallel::map(items, jobs, |item| match (item.namespace(), accounts) {
         (None, Some(accounts)) => Ok(accounts.each_ref().map(|all| all.contains(item))),
         _ => Ok([!read_item(sides[0], item)?.is_null(), !read_item(sides[1], item)?.is_null()]),
     })
@@ -55,8 +55,9 @@ pub fn delete(
 }
 
 fn delete_item(target: &Server, item: &Item) -> Result<(), HttpError> {
-    let request =
-        |path, pairs: &[(&str, &str)]| target.http.text(Method::Delete, path, pairs, &[]).map(drop);
+    let request = |path, pairs: &[(&str, &str)]| {
+        target.http.bytes(Method::Delete, path, pairs, &[]).map(drop)
+    };
     match item {
         Item::Config(name) => target.remove_config(name),
         Item::Beta(name) => target.stop_beta(name),

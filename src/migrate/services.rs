@@ -337,7 +337,7 @@ impl Server {
             pairs.push(("selector", &selector));
         }
         let method = if exists { Method::Put } else { Method::Post };
-        self.http.text(method, SERVICE.select(self.generation), &pairs, &[]).map(drop)
+        self.http.bytes(method, SERVICE.select(self.generation), &pairs, &[]).map(drop)
     }
 
     pub fn set_cluster(&self, name: &ServiceName, cluster: &Cluster) -> Result<(), HttpError> {
@@ -352,7 +352,7 @@ impl Server {
             ("healthChecker", &*checker),
             ("metadata", &*metadata),
         ]);
-        self.http.text(Method::Put, CLUSTER.select(self.generation), &pairs, &[]).map(drop)
+        self.http.bytes(Method::Put, CLUSTER.select(self.generation), &pairs, &[]).map(drop)
     }
 
     /// The instances of a service, including disabled ones.
@@ -491,7 +491,7 @@ impl Server {
         let path = INSTANCE.select(self.generation);
         match self.generation {
             // The response is `ok`, without an envelope.
-            ApiVersion::V1 => self.http.text(method, path, pairs, &[]).map(drop),
+            ApiVersion::V1 => self.http.bytes(method, path, pairs, &[]).map(drop),
             ApiVersion::V3 => self.http.json(method, path, pairs, &[]).map(drop),
         }
     }
@@ -533,7 +533,7 @@ impl Server {
 
 /// True for a missing service or cluster, but not for "user not found", which is a failed login.
 fn is_not_found(error: &HttpError) -> bool {
-    error.is_absent() || error.text.contains("not found") && !matches!(error.status, 401 | 403)
+    error.is_not_found() || error.text.contains("not found") && !matches!(error.status, 401 | 403)
 }
 
 fn parse_cluster(value: &Value) -> Cluster {

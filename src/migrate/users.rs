@@ -150,12 +150,12 @@ impl Accounts {
         }
         for (role, user) in &self.roles {
             let pairs = [("role", role.as_str()), ("username", user)];
-            let result = side.http.text(Method::Post, "/v3/auth/role", &pairs, &[]);
+            let result = side.http.bytes(Method::Post, "/v3/auth/role", &pairs, &[]);
             record(format!("role {role} of {user}"), result.map(drop))?;
         }
         for (role, resource, action) in &self.permissions {
             let pairs = [("role", role.as_str()), ("resource", resource), ("action", action)];
-            let result = side.http.text(Method::Post, "/v3/auth/permission", &pairs, &[]);
+            let result = side.http.bytes(Method::Post, "/v3/auth/permission", &pairs, &[]);
             record(format!("permission of {role} for {resource}"), result.map(drop))?;
         }
         Ok(rejected)
@@ -175,7 +175,7 @@ impl User {
         // A random password blocks logins until a new one is set.
         let password = password::generate();
         let pairs = [("username", name.as_str()), ("password", &password.0)];
-        side.http.text(Method::Post, "/v3/auth/user", &pairs, &[]).map(drop)
+        side.http.bytes(Method::Post, "/v3/auth/user", &pairs, &[]).map(drop)
     }
 }
 

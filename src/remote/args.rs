@@ -2,7 +2,7 @@
 
 pub mod sharing;
 
-use crate::change::args::{ChangeCommand, PolicyCommand, Proposal, TokenCommand};
+use crate::change::args::{ChangeCommand, PolicyCommand, ProposalArgs, TokenCommand};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, value_parser};
 use nacre_shards::config::md5::Md5;
@@ -16,25 +16,25 @@ const SECONDS_MAX: u64 = 86_400;
 
 /// The commands that use a server's HTTP API.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
-pub enum Remote {
+pub enum RemoteCommand {
     /// Read, publish and watch the configs of a server, or keep them in a directory
     Config {
         #[command(flatten)]
-        options: Options,
+        options: CommonArgs,
         #[command(subcommand)]
         command: ConfigCommand,
     },
     /// Review, publish and roll back config changes
     Change {
         #[command(flatten)]
-        options: Options,
+        options: CommonArgs,
         #[command(subcommand)]
         command: ChangeCommand,
     },
     /// Manage the policies that require approval for config changes
     Policy {
         #[command(flatten)]
-        options: Options,
+        options: CommonArgs,
         #[command(subcommand)]
         command: PolicyCommand,
     },
@@ -51,14 +51,14 @@ pub enum Remote {
     /// List and watch the services of a server
     Service {
         #[command(flatten)]
-        options: Options,
+        options: CommonArgs,
         #[command(subcommand)]
         command: ServiceCommand,
     },
     /// Enable or disable instances of a service
     Instance {
         #[command(flatten)]
-        options: Options,
+        options: CommonArgs,
         #[command(subcommand)]
         command: InstanceCommand,
     },
@@ -75,7 +75,7 @@ pub enum Remote {
     /// Share services and configs between namespaces
     Sharing {
         #[command(flatten)]
-        options: Options,
+        options: CommonArgs,
         #[command(subcommand)]
         command: sharing::SharingCommand,
     },
@@ -89,7 +89,7 @@ pub enum Remote {
     },
 }
 
-impl Remote {
+impl RemoteCommand {
     pub fn connection(&self) -> &Connection {
         match self {
             Self::Config { options, .. }
@@ -136,7 +136,7 @@ pub struct Connection {
 
 /// The options of all commands on a namespace.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Options {
+pub struct CommonArgs {
     /// Namespace ID, not its name (NACRE_NAMESPACE; default public)
     #[arg(long, short, value_name = "ID", global = true)]
     pub namespace: Option<String>,
@@ -161,7 +161,7 @@ pub enum ConfigCommand {
         write: ConditionalWrite,
     },
     /// List the configs of a namespace
-    List(Filter),
+    List(ListFilter),
     /// List the changes of a config. An entry stores the content that was created, replaced or
     /// deleted
     History {
@@ -216,7 +216,7 @@ pub struct ConfigName {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Filter {
+pub struct ListFilter {
     /// Only this group
     #[arg(long, short)]
     pub group: Option<String>,
@@ -280,7 +280,7 @@ pub struct WriteMode {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Scope {
+pub struct DirectoryScope {
     /// Directory with one subdirectory per group
     pub directory: PathBuf,
     /// Only this group
@@ -295,7 +295,7 @@ pub struct Scope {
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct Pull {
     #[command(flatten)]
-    pub scope: Scope,
+    pub scope: DirectoryScope,
     /// Delete the files of configs that were deleted on the server
     #[arg(long)]
     pub prune: bool,
@@ -310,7 +310,7 @@ pub struct Pull {
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct Diff {
     #[command(flatten)]
-    pub scope: Scope,
+    pub scope: DirectoryScope,
     /// Include the deletion of configs that this source applied or pulled, and that have no file
     #[arg(long)]
     pub prune: bool,
@@ -338,13 +338,13 @@ pub struct Apply {
     #[command(flatten)]
     pub mode: WriteMode,
     #[command(flatten)]
-    pub proposal: Proposal,
+    pub proposal: ProposalArgs,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum ServiceCommand {
     /// List the services of a namespace
-    List(Filter),
+    List(ListFilter),
     /// List the instances of a service, including disabled ones
     Get(ServiceName),
     /// Print the instances of a service, now and after each change
@@ -371,11 +371,11 @@ pub struct ServiceName {
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum InstanceCommand {
     /// Return instances to the list that clients receive
-    Enable(Instances),
+    Enable(InstanceSelector),
     /// Remove instances from the list that clients receive; they stay registered
     Disable {
         #[command(flatten)]
-        instances: Instances,
+        instances: InstanceSelector,
         /// Proceed even if no healthy instance stays enabled
         #[arg(long)]
         force: bool,
@@ -383,7 +383,7 @@ pub enum InstanceCommand {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Instances {
+pub struct InstanceSelector {
     #[command(flatten)]
     pub name: ServiceName,
     /// Addresses of the instances

@@ -7,7 +7,7 @@ use crate::client::Session;
 use crate::error::Error;
 use crate::http::Method;
 use crate::output::{cell, format_time, note, table};
-use args::{ChangeCommand, Proposal, Target};
+use args::{ChangeCommand, ChangeTarget, ProposalArgs};
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::escape;
 use nacre_shards::config::change::plan::{ServiceName, Stage};
@@ -20,8 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
     let change = match command {
-        ChangeCommand::List { all } => return list(session, *all),
-        ChangeCommand::Show { id } => return show(session, *id),
+        ChangeCommand::List { all } => return list_changes(session, *all),
+        ChangeCommand::Show { id } => return show_change(session, *id),
         ChangeCommand::Rollback(target) => return roll_back(session, target),
         ChangeCommand::Publish { target, bypass, wait, wait_timeout } => {
             let change = send_action(session, target, if *bypass { "bypass" } else { "publish" })?;
@@ -40,8 +40,8 @@ pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
     print_outcome(session, change, None)
 }
 
-fn elements(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
+fn elements(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
 }
 
 fn format_json_time(unix_ms: &Value) -> String {
@@ -65,13 +65,13 @@ fn status_text(change: &Value) -> String {
     }
 }
 
-fn get(session: &Session, id: u64) -> Result<Value, Error> {
+fn get_change(session: &Session, id: u64) -> Result<Value, Error> {
     session.client.get(PATH, &[("namespaceId", &session.namespace), ("id", &id.to_string())])
 }
 
-pub fn send_action(session: &Session, target: &Target, action: &str) -> Result<Value, Error> {
+pub fn send_action(session: &Session, target: &ChangeTarget, action: &str) -> Result<Value, Error> {
     // Send the current stage, so that a retry on another node cannot advance a second time.
-    let stage = (action == "advance").then(|| get(session, target.id)).transpose()?;
+    let stage = (action == "advance").then(|| get_change(session, target.id)).transpose()?;
     let stage = stage.map(|change| cell(&change["stage"])).unwrap_or_default();
     let pairs = [
         ("namespaceId", &*session.namespace),
@@ -84,8 +84,8 @@ pub fn send_action(session: &Session, target: &Target, action: &str) -> Result<V
     session.client.call(|http| http.json(Method::Post, &format!("{PATH}/action"), &pairs, &[]))
 }
 
-fn roll_back(session: &Session, target: &Target) -> Result<(), Error> {
-    let is_completed = get(session, target.id)?["state"] == "completed";
+fn roll_back(session: &Session, target: &ChangeTarget) -> Result<(), Error> {
+    let is_completed = get_change(session, target.id)?["state"] == "completed";
     let change = send_action(session, target, if is_completed { "revert" } else { "rollback" })?;
     print_outcome(session, change.clone(), None)?;
     if change["state"] != "draft" {
@@ -98,7 +98,7 @@ fn roll_back(session: &Session, target: &Target) -> Result<(), Error> {
     )))
 }
 
-fn list(session: &Session, all: bool) -> Result<(), Error> {
+fn list_changes(session: &Session, all: bool) -> Result<(), Error> {
     let pairs = [("namespaceId", &*session.namespace), ("open", &*(!all).to_string())];
     let changes: Value = session.client.get(LIST_PATH, &pairs)?;
     let row = |it: &Value| {
@@ -110,11 +110,11 @@ fn list(session: &Session, all: bool) -> Result<(), Error> {
     session.output.print(&changes, || table(header, elements(&changes).map(row)))
 }
 
-fn show(session: &Session, id: u64) -> Result<(), Error> {
-    let mut change = get(session, id)?;
+fn show_change(session: &Session, id: u64) -> Result<(), Error> {
+    let mut change = get_change(session, id)?;
     let digest = change["digest"].clone();
     for item in change["items"].as_array_mut().into_iter().flatten() {
-        item["diff"] = diff(session, id, &digest, item)?.into();
+        item["diff"] = item_diff(session, id, &digest, item)?.into();
     }
     session.output.print(&change, || {
         let mut text = format!("change {id}: {}\n", status_text(&change));
@@ -135,7 +135,7 @@ fn show(session: &Session, id: u64) -> Result<(), Error> {
 }
 
 /// The unified diff of one item, followed by its modified attributes.
-fn diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result<String, Error> {
+fn item_diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result<String, Error> {
     let (id, group, data_id) = (id.to_string(), cell(&item["groupName"]), cell(&item["dataId"]));
     let namespace = &*session.namespace;
     let pairs =
@@ -163,11 +163,11 @@ fn diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result<Stri
 
 /// Creates a draft change, or reuses an identical one from an earlier run. Publishes it unless
 /// `--propose` is set.
-pub fn submit(
+pub fn submit_change(
     session: &Session,
     source: &str,
     mut draft: Value,
-    proposal: &Proposal,
+    proposal: &ProposalArgs,
 ) -> Result<Value, Error> {
     if let Some(plan) = &proposal.rollout {
         let stage = |stage: &Stage| {
@@ -181,13 +181,14 @@ pub fn submit(
     let (pairs, body) =
         ([("namespaceId", &*session.namespace), ("source", source)], draft.to_string());
     let change = session.client.call(|http| http.send_json(Method::Post, PATH, &pairs, &body));
-    let change = change.map_err(|error| error.during("failed to submit the change"))?;
+    let change = change.map_err(|error| error.context("failed to submit the change"))?;
     if proposal.propose || has_rollout(&change) {
         return Ok(change);
     }
-    let target = Target { id: id(&change), digest: Some(cell(&change["digest"])), comment: None };
+    let target =
+        ChangeTarget { id: id(&change), digest: Some(cell(&change["digest"])), comment: None };
     let published = send_action(session, &target, "publish");
-    published.map_err(|error| error.during(format_args!("change {} was saved", target.id)))
+    published.map_err(|error| error.context(format_args!("change {} was saved", target.id)))
 }
 
 /// Prints the state of a change. With `wait_seconds`, waits for the end of its rollout first.
@@ -228,7 +229,7 @@ fn await_rollout(session: &Session, change: &mut Value, timeout_seconds: u64) ->
             note(&progress);
         }
         std::thread::sleep(POLL_INTERVAL);
-        let latest = match get(session, id) {
+        let latest = match get_change(session, id) {
             Err(Error::Unavailable(reason)) => reason,
             result => {
                 *change = result?;

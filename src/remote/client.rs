@@ -56,14 +56,14 @@ impl Session {
 
 /// A client for the nodes of one cluster. Requests go to one node until it fails.
 pub struct Client {
-    nodes: Vec<Node>,
+    nodes: Vec<ClusterNode>,
     current: AtomicUsize,
     cluster_id: OnceLock<String>,
     /// Authentication is on, but the first administrator has not been created.
     lacks_administrator: AtomicBool,
 }
 
-struct Node {
+struct ClusterNode {
     http: HttpClient,
     /// Whether [`Client::connect`] has succeeded since the last failure.
     is_connected: AtomicBool,
@@ -81,9 +81,9 @@ impl Client {
         let addresses = options.server.as_deref().or(get(variable::SERVER)).unwrap_or("127.0.0.1");
         let context_path = options.context_path.as_deref().or(get(variable::CONTEXT_PATH));
         let ca_file = options.ca_file.as_deref().or(get(variable::CA_FILE).map(Path::new));
-        let parse = |address| parse_endpoint(address, context_path, ca_file.is_some());
+        let parse_address = |address| parse_endpoint(address, context_path, ca_file.is_some());
         let endpoints =
-            list::words_or_whole_input(addresses).map(parse).collect::<Result<Vec<_>, _>>();
+            list::words_or_whole_input(addresses).map(parse_address).collect::<Result<Vec<_>, _>>();
         let endpoints = endpoints
             .map_err(|reason| Error::Input(format!("invalid server address: {reason}")))?;
         let is_tls = |endpoint: &Endpoint| endpoint.scheme == "https";
@@ -98,7 +98,7 @@ impl Client {
             let (url, login) = (endpoint.url(), login.clone());
             let http =
                 HttpClient::with_base(url, trust.as_ref(), "nacre-cli", login, limits, clock);
-            Node { http, is_connected: false.into() }
+            ClusterNode { http, is_connected: false.into() }
         };
         let nodes = endpoints.iter().map(node).collect();
         let (cluster_id, lacks_administrator) = (OnceLock::new(), false.into());
@@ -143,7 +143,7 @@ impl Client {
     }
 
     /// Checks that the node is in the same cluster as the nodes contacted earlier, and logs in.
-    fn connect(&self, node: &Node) -> Result<(), Error> {
+    fn connect(&self, node: &ClusterNode) -> Result<(), Error> {
         if node.is_connected.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -199,17 +199,17 @@ impl Client {
             _ if error.is_retryable() => Error::Unavailable(format!("{}: {text}", http.base())),
             _ if CONFLICT_CODES.contains(&error.code) => Error::Conflict(text),
             // A 404 without an error code means an unknown route, not a missing resource.
-            _ if error.is_absent() && error.code != 0 => Error::NotFound(text),
+            _ if error.is_not_found() && error.code != 0 => Error::NotFound(text),
             _ => Error::Request(text),
         }
     }
 
     pub fn get<T: DeserializeOwned>(&self, path: &str, pairs: &[Pair<'_>]) -> Result<T, Error> {
-        parse(path, self.call(|http| http.json(Method::Get, path, pairs, &[]))?)
+        parse_response(path, self.call(|http| http.json(Method::Get, path, pairs, &[]))?)
     }
 
     /// Like [`Client::get`]; `None` if the resource does not exist.
-    pub fn find<T: DeserializeOwned>(
+    pub fn get_optional<T: DeserializeOwned>(
         &self,
         path: &str,
         pairs: &[Pair<'_>],
@@ -230,7 +230,7 @@ impl Client {
             Err(error) if error.status == 404 => Ok(None),
             result => result.map(Some),
         })?;
-        value.map(|value| parse(path, value)).transpose()
+        value.map(|value| parse_response(path, value)).transpose()
     }
 
     /// Fetches the first `limit` items of a paged list.
@@ -244,7 +244,7 @@ impl Client {
         for number in 1_u64.. {
             let paging = [("pageNo", &*number.to_string()), ("pageSize", &*size)];
             let mut page: Value = self.get(path, &[pairs, &paging].concat())?;
-            let more: Vec<T> = parse(path, page["pageItems"].take())?;
+            let more: Vec<T> = parse_response(path, page["pageItems"].take())?;
             items.extend(more);
             if items.len() >= limit || page["pagesAvailable"].as_u64().unwrap_or(0) <= number {
                 break;
@@ -268,7 +268,7 @@ impl Client {
     }
 }
 
-fn parse<T: DeserializeOwned>(path: &str, value: Value) -> Result<T, Error> {
+fn parse_response<T: DeserializeOwned>(path: &str, value: Value) -> Result<T, Error> {
     serde_json::from_value(value)
         .map_err(|error| Error::Request(format!("unexpected response to {path}: {error}")))
 }

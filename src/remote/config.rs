@@ -4,12 +4,12 @@ pub mod api;
 pub mod content;
 pub mod delivery;
 
-use crate::args::{ConditionalWrite, ConfigName, Filter, Put, WriteMode};
+use crate::args::{ConditionalWrite, ConfigName, ListFilter, Put, WriteMode};
 use crate::client::Session;
 use crate::error::Error;
 use crate::output::{format_time, note, table};
 use api::{Config, HistoryEntry, Key, Metadata};
-use content::{FormatCheck, Validator};
+use content::{ContentValidator, FormatCheck};
 use delivery::{ExpectedVersion, LongPollSnapshot};
 use serde_json::{Value, json};
 use std::fs::File;
@@ -21,12 +21,12 @@ const ROLLBACK_ENTRIES_MAX: usize = 500;
 
 pub fn get(session: &Session, name: &ConfigName) -> Result<(), Error> {
     let key = Key::from(name);
-    let config = api::read(session, &key)?.ok_or_else(|| not_found(session, &key))?;
+    let config = api::get_config(session, &key)?.ok_or_else(|| not_found(session, &key))?;
     session.output.print_content(&json!(config), &config.content)
 }
 
-pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
-    let mut all = api::list(session, filter.group.as_deref())?;
+pub fn list(session: &Session, filter: &ListFilter) -> Result<(), Error> {
+    let mut all = api::list_configs(session, filter.group.as_deref())?;
     all.retain(|config| config.key.data_id.contains(filter.name.as_deref().unwrap_or_default()));
     session.output.print(&json!(all), || {
         let rows = all.into_iter().map(|it| {
@@ -50,7 +50,7 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
         false => File::open(&put.file).map_err(|error| error.to_string()).and_then(content::read),
     };
     let content = content.map_err(|reason| Error::file(&put.file, reason))?;
-    let mut validator = Validator::new(check_format, put.no_validate);
+    let mut validator = ContentValidator::new(check_format, put.no_validate);
     // The server rejects even a read of an illegal name, so prefer the validator's clearer error.
     let current = match read_and_check_md5(session, &key, &put.write) {
         Err(error @ Error::Request(_)) => {
@@ -62,13 +62,13 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
     let mut metadata = match &current {
         Some(_) if put.if_absent => return Err(Error::Conflict(format!("{key} already exists"))),
         Some(current) => {
-            check_decrypted(&key, &current.encrypted_data_key, current.is_ciphertext)?;
+            reject_client_encrypted(&key, &current.encrypted_data_key, current.is_ciphertext)?;
             current.metadata.clone()
         }
         None => {
             if !session.has_namespace()? {
                 // Reject a mistyped namespace: listing fails if it is unknown and has no configs.
-                api::list(session, Some(&key.group))?;
+                api::list_configs(session, Some(&key.group))?;
             }
             new_metadata(&key)
         }
@@ -85,7 +85,7 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
     }
     validator.check(&key, current.is_none(), &metadata.config_type, &content);
     validator.finish()?;
-    apply_change(
+    write_and_report(
         session,
         key,
         current,
@@ -99,16 +99,16 @@ pub fn delete(session: &Session, name: &ConfigName, write: &ConditionalWrite) ->
     let key = Key::from(name);
     let current =
         read_and_check_md5(session, &key, write)?.ok_or_else(|| not_found(session, &key))?;
-    apply_change(session, key, Some(current), None, None, &write.mode)
+    write_and_report(session, key, Some(current), None, None, &write.mode)
 }
 
 pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), Error> {
     let key = Key::from(name);
-    let entries = api::history(session, &key, limit as usize)?;
+    let entries = api::get_history(session, &key, limit as usize)?;
     if entries.is_empty() {
         return Err(Error::NotFound(format!("{key} has no history")));
     }
-    session.output.print(&entries.iter().map(entry_json).collect(), || {
+    session.output.print(&entries.iter().map(history_entry_json).collect(), || {
         let rows = entries.into_iter().map(|it| {
             let operation = operation_name(&it).to_owned();
             [
@@ -136,9 +136,11 @@ pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), E
     })
 }
 
-pub fn print_version(session: &Session, name: &ConfigName, id: u64) -> Result<(), Error> {
+pub fn print_history_content(session: &Session, name: &ConfigName, id: u64) -> Result<(), Error> {
     let entry = api::history_entry(session, &name.into(), &id.to_string())?;
-    session.output.print_content(&entry_json(&entry), entry.content.as_deref().unwrap_or_default())
+    session
+        .output
+        .print_content(&history_entry_json(&entry), entry.content.as_deref().unwrap_or_default())
 }
 
 pub fn rollback(
@@ -153,7 +155,7 @@ pub fn rollback(
     let is_formal = |entry: &HistoryEntry| entry.publish_type == "formal";
     let id = match to {
         Some(id) => id.to_string(),
-        None => api::history(session, &key, ROLLBACK_ENTRIES_MAX)?
+        None => api::get_history(session, &key, ROLLBACK_ENTRIES_MAX)?
             .into_iter()
             .find(|it| is_formal(it) && current.as_ref().is_none_or(|config| config.md5 != it.md5))
             .map(|entry| entry.id)
@@ -165,7 +167,7 @@ pub fn rollback(
         return Err(Error::Input(text));
     }
     let data_key = entry.encrypted_data_key.as_deref().unwrap_or_default();
-    check_decrypted(&key, data_key, entry.is_ciphertext)?;
+    reject_client_encrypted(&key, data_key, entry.is_ciphertext)?;
     let stored = entry.ext_info.and_then(|json| serde_json::from_str::<Metadata>(&json).ok());
     let stored = Metadata { app: entry.app_name, ..stored.unwrap_or_default() };
     // Restore the config type too, because it describes the content.
@@ -175,7 +177,7 @@ pub fn rollback(
         None => stored,
     };
     let content = entry.content.unwrap_or_default();
-    apply_change(session, key, current, Some((&content, &metadata)), comment, &write.mode)
+    write_and_report(session, key, current, Some((&content, &metadata)), comment, &write.mode)
 }
 
 pub fn new_metadata(key: &Key) -> Metadata {
@@ -183,7 +185,7 @@ pub fn new_metadata(key: &Key) -> Metadata {
 }
 
 /// Replaces `current` with `new`, or deletes the config if `new` is `None`, and prints the result.
-fn apply_change(
+fn write_and_report(
     session: &Session,
     key: Key,
     current: Option<Config>,
@@ -210,17 +212,17 @@ fn apply_change(
     }
     let replaces = current.as_ref().map(|config| &*config.md5);
     let pollers = mode.wait.then(|| LongPollSnapshot::read(session, &key, replaces)).transpose()?;
-    let mut md5 = new.map(|(content, _)| content::md5(content));
+    let mut md5 = new.map(|(content, _)| content::md5_hex(content));
     if old != new {
         if new.is_none() {
             api::warn_about_links(session, &key);
         }
         match new {
-            _ if mode.dry_run => api::dry_run(session, &key, new, replaces)?,
+            _ if mode.dry_run => api::dry_run_write(session, &key, new, replaces)?,
             Some((content, metadata)) => {
                 api::publish(session, &key, content, metadata, replaces, comment)?
             }
-            None => api::delete(session, &key)?,
+            None => api::delete_config(session, &key)?,
         }
     }
     if old == new && comment.is_some() {
@@ -228,12 +230,12 @@ fn apply_change(
     }
     if key.is_encrypted() && new.is_some() && !mode.dry_run {
         // Read the config back, because listeners report the MD5 of the ciphertext.
-        md5 = api::read(session, &key)?.map(|stored| stored.md5);
+        md5 = api::get_config(session, &key)?.map(|stored| stored.md5);
     }
     let pending = pollers.map_or_else(Vec::new, |pollers| {
         let expected =
             ExpectedVersion { key: key.clone(), md5: md5.clone().unwrap_or_default(), pollers };
-        delivery::wait(session, vec![expected], mode.wait_timeout)
+        delivery::wait_for_delivery(session, vec![expected], mode.wait_timeout)
     });
     let result = json!({
         "group": key.group,
@@ -253,7 +255,7 @@ fn read_and_check_md5(
     key: &Key,
     write: &ConditionalWrite,
 ) -> Result<Option<Config>, Error> {
-    match (api::read(session, key)?, &write.if_md5) {
+    match (api::get_config(session, key)?, &write.if_md5) {
         (None, Some(_)) => Err(Error::Conflict(format!("{key} does not exist"))),
         (Some(config), Some(md5)) if config.md5 != *md5 => {
             Err(Error::Conflict(format!("{key} has MD5 {}, not {md5}", config.md5)))
@@ -263,7 +265,7 @@ fn read_and_check_md5(
 }
 
 /// Rejects a config that only its clients can encrypt: a publish would drop its data key.
-fn check_decrypted(key: &Key, data_key: &str, is_ciphertext: bool) -> Result<(), Error> {
+fn reject_client_encrypted(key: &Key, data_key: &str, is_ciphertext: bool) -> Result<(), Error> {
     // Earlier server releases do not report `is_ciphertext`.
     if data_key.trim().is_empty() || key.data_id.starts_with("cipher-aes-") && !is_ciphertext {
         return Ok(());
@@ -284,7 +286,7 @@ fn operation_name(entry: &HistoryEntry) -> &str {
     }
 }
 
-fn entry_json(entry: &HistoryEntry) -> Value {
+fn history_entry_json(entry: &HistoryEntry) -> Value {
     let mut json = json!({
         "id": entry.id,
         "time": entry.modify_time,

@@ -54,7 +54,7 @@ impl Error {
     }
 
     /// Prefixes the message with the operation that failed.
-    pub(crate) fn during(mut self, operation: impl Display) -> Self {
+    pub(crate) fn context(mut self, operation: impl Display) -> Self {
         if let Self::Request(text) | Self::Unavailable(text) | Self::Denied(text) = &mut self {
             *text = format!("{operation}: {text}");
         }

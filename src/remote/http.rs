@@ -82,7 +82,7 @@ impl HttpError {
     }
 
     /// Whether the resource does not exist. The numbers are Nacos' "not found" error codes.
-    pub fn is_absent(&self) -> bool {
+    pub fn is_not_found(&self) -> bool {
         self.status == 404 || matches!(self.code, 20_004 | 21_008 | 22_001)
     }
 
@@ -225,7 +225,7 @@ impl HttpClient {
     }
 
     /// Sends a request and returns the body of a 200 response.
-    pub fn text(
+    pub fn bytes(
         &self,
         method: Method,
         path: &str,
@@ -255,13 +255,13 @@ impl HttpClient {
             let sent = request.content_type("application/json").send(body);
             self.read_body(sent.map_err(|error| self.transport_error(error))?)
         })?;
-        self.parse(path, &text)
+        self.parse_json_data(path, &text)
     }
 
     /// Calls `send` with the access token, and again with a new one if that is rejected.
     fn with_token(&self, send: &dyn Fn(Option<&String>) -> BodyResult) -> BodyResult {
         if self.clock.elapsed_ms() >= self.renew_at_ms.load(Ordering::Relaxed) {
-            self.log_in_again();
+            self.renew_token();
         }
         let token = self.token.load_full();
         let result = send(token.as_deref());
@@ -270,7 +270,7 @@ impl HttpClient {
         }
         // Another thread may have logged in meanwhile.
         if *self.token.load() == token {
-            self.log_in_again();
+            self.renew_token();
         }
         match self.token.load_full() {
             same if same == token => result,
@@ -286,10 +286,10 @@ impl HttpClient {
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
     ) -> Result<Value, HttpError> {
-        self.parse(path, &self.text(method, path, pairs, headers)?)
+        self.parse_json_data(path, &self.bytes(method, path, pairs, headers)?)
     }
 
-    fn parse(&self, path: &str, text: &[u8]) -> Result<Value, HttpError> {
+    fn parse_json_data(&self, path: &str, text: &[u8]) -> Result<Value, HttpError> {
         if text.iter().all(u8::is_ascii_whitespace) {
             return Ok(Value::Null);
         }
@@ -410,7 +410,7 @@ impl HttpClient {
 
     /// Renews the token, at most once per `LOGIN_INTERVAL_MS` across all threads. If the login
     /// fails, the next request reports the rejected token.
-    fn log_in_again(&self) {
+    fn renew_token(&self) {
         let now = self.clock.elapsed_ms();
         let claim = |last| (now >= last + LOGIN_INTERVAL_MS).then_some(now);
         let claimed = self.logged_in_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim);
@@ -477,7 +477,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn addresses_are_normalized() {
+    fn base_url_adds_default_scheme_and_context_path() {
         for (input, expected) in [
             ("old:8848", "http://old:8848/nacos"),
             (" http://old:8848/ ", "http://old:8848/nacos"),
@@ -516,11 +516,11 @@ mod tests {
         );
         let bad =
             unwrap_envelope(json!({"code": 20004, "message": "resource not found", "data": null}));
-        assert!(bad.unwrap_err().is_absent());
+        assert!(bad.unwrap_err().is_not_found());
     }
 
     #[test]
-    fn parses_all_three_error_formats() {
+    fn parses_spring_plain_text_and_nacos_error_bodies() {
         let spring = br#"{"timestamp":1,"status":403,"error":"Forbidden","message":"no right"}"#;
         assert_eq!(parse_error(403, spring, &Login::None).text, "access denied: no right");
         assert_eq!(parse_error(400, b"caused: bad;\n", &Login::None).text, "bad");

@@ -24,7 +24,7 @@ mod sync;
 pub mod variable;
 mod watch;
 
-use args::{ConfigCommand, Connection, Options, Remote, ServiceCommand};
+use args::{CommonArgs, ConfigCommand, Connection, RemoteCommand, ServiceCommand};
 use client::{Client, Session};
 use config::content::FormatCheck;
 pub use error::Error;
@@ -42,47 +42,47 @@ pub struct Context<'a> {
     pub check_format: FormatCheck,
 }
 
-pub fn run(command: &Remote, context: &Context<'_>) -> Result<u8, Error> {
+pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> {
     match command {
-        Remote::Config { options, command } => {
+        RemoteCommand::Config { options, command } => {
             let is_watch = matches!(command, ConfigCommand::Watch { .. });
-            return in_namespace(options, is_watch, context, |session| {
+            return with_session(options, is_watch, context, |session| {
                 run_config(session, command, context.check_format)
             });
         }
-        Remote::Change { options, command } => {
-            in_namespace(options, false, context, |session| change::run(session, command))?;
+        RemoteCommand::Change { options, command } => {
+            with_session(options, false, context, |session| change::run(session, command))?;
         }
-        Remote::Policy { options, command } => {
-            in_namespace(options, false, context, |session| {
+        RemoteCommand::Policy { options, command } => {
+            with_session(options, false, context, |session| {
                 change::admin::run_policy(session, command)
             })?;
         }
-        Remote::Token { json, connection, command } => {
+        RemoteCommand::Token { json, connection, command } => {
             let client = new_client(connection, Duration::ZERO, context)?;
             change::admin::run_token(&client, Output { json: *json }, command)?;
         }
-        Remote::Service { options, command } => {
+        RemoteCommand::Service { options, command } => {
             let is_watch = matches!(command, ServiceCommand::Watch { .. });
-            in_namespace(options, is_watch, context, |session| match command {
+            with_session(options, is_watch, context, |session| match command {
                 ServiceCommand::List(filter) => service::list(session, filter),
                 ServiceCommand::Get(name) => service::get(session, name),
                 ServiceCommand::Watch { name, count } => watch::service(session, name, *count),
             })?;
         }
-        Remote::Sharing { options, command } => {
-            in_namespace(options, false, context, |session| sharing::run(session, command))?;
+        RemoteCommand::Sharing { options, command } => {
+            with_session(options, false, context, |session| sharing::run(session, command))?;
         }
-        Remote::Instance { options, command } => {
-            in_namespace(options, false, context, |session| {
+        RemoteCommand::Instance { options, command } => {
+            with_session(options, false, context, |session| {
                 service::set_enabled(session, command)
             })?;
         }
-        Remote::Namespace { json, connection, command } => {
+        RemoteCommand::Namespace { json, connection, command } => {
             let client = new_client(connection, Duration::ZERO, context)?;
             namespace::run(client, Output { json: *json }, command)?;
         }
-        Remote::Login { connection, json } => {
+        RemoteCommand::Login { connection, json } => {
             if !matches!(context.login, Login::Password { .. }) {
                 return Err(Error::Input("login needs --user or NACRE_USER".to_owned()));
             }
@@ -105,13 +105,13 @@ fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) ->
         ConfigCommand::Delete { name, write } => config::delete(session, name, write)?,
         ConfigCommand::List(filter) => config::list(session, filter)?,
         ConfigCommand::History { name, id: Some(id), .. } => {
-            config::print_version(session, name, *id)?
+            config::print_history_content(session, name, *id)?
         }
         ConfigCommand::History { name, id: None, limit } => config::history(session, name, *limit)?,
         ConfigCommand::Rollback { name, to, comment, write } => {
             config::rollback(session, name, *to, comment.as_deref(), write)?;
         }
-        ConfigCommand::Watch { name, count } => watch::config(session, name, *count)?,
+        ConfigCommand::Watch { name, count } => watch::watch_config(session, name, *count)?,
         ConfigCommand::Pull(pull) => sync::pull(session, pull)?,
         ConfigCommand::Diff(diff) => return sync::diff(session, diff, check),
         ConfigCommand::Apply(apply) => sync::apply(session, apply, check)?,
@@ -127,8 +127,8 @@ fn new_client(
     Client::new(connection, context.environment, &context.login, hold)
 }
 
-fn in_namespace<T>(
-    options: &Options,
+fn with_session<T>(
+    options: &CommonArgs,
     is_watch: bool,
     context: &Context<'_>,
     command: impl FnOnce(&Session) -> Result<T, Error>,
@@ -140,11 +140,11 @@ fn in_namespace<T>(
         namespace: options.namespace.as_deref().or(inherited).unwrap_or(PUBLIC).to_owned(),
         output: Output { json: options.json },
     };
-    namespace::check_session(&session)?;
+    namespace::check_session_namespace(&session)?;
     if is_watch {
         // Connect first, so that a wrong password is tried only once.
         session.client.cluster_id()?;
         namespace::warn_if_unknown(&session);
     }
-    command(&session).map_err(|error| namespace::diagnose(&session, error))
+    command(&session).map_err(|error| namespace::add_namespace_hint(&session, error))
 }

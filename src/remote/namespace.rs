@@ -47,7 +47,7 @@ pub fn run(client: Client, output: Output, command: &NamespaceCommand) -> Result
             ("delete", id, *dry_run, delete(&session(id, client), *force, *dry_run))
         }
     };
-    result.map_err(|error| error.during(format_args!("failed to {action} namespace {id}")))?;
+    result.map_err(|error| error.context(format_args!("failed to {action} namespace {id}")))?;
     let suffix = if dry_run { " (dry run)" } else { "" };
     let result = json!({ "id": id, "action": action, "dryRun": dry_run });
     output.print(&result, || format!("{action} namespace {id}{suffix}\n"))
@@ -57,13 +57,13 @@ fn list_readable(client: &Client) -> Result<Vec<Namespace>, Error> {
     client.get("/v3/console/core/namespace/list", &[])
 }
 
-fn find(session: &Session) -> Result<Option<Namespace>, Error> {
+fn find_namespace(session: &Session) -> Result<Option<Namespace>, Error> {
     Ok(list_readable(&session.client)?.into_iter().find(|it| it.id == session.namespace))
 }
 
 fn list(client: &Client, output: Output) -> Result<(), Error> {
     let all =
-        list_readable(client).map_err(|error| error.during("failed to list the namespaces"))?;
+        list_readable(client).map_err(|error| error.context("failed to list the namespaces"))?;
     output.print(&json!(all), || {
         let row = |it: Namespace| {
             [it.id, it.name, it.configs.to_string(), it.description.unwrap_or_default()]
@@ -98,7 +98,7 @@ fn create(session: &Session, name: &str, description: &str, dry_run: bool) -> Re
             let is_ours = |it: &Namespace| {
                 it.name == name && it.description.as_deref().unwrap_or_default() == description
             };
-            find(session)?.filter(is_ours).map(drop).ok_or_else(conflict)
+            find_namespace(session)?.filter(is_ours).map(drop).ok_or_else(conflict)
         }
         result => result,
     }
@@ -106,7 +106,7 @@ fn create(session: &Session, name: &str, description: &str, dry_run: bool) -> Re
 
 fn delete(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
     let id = &*session.namespace;
-    check_session(session)?;
+    check_session_namespace(session)?;
     if id == PUBLIC {
         return Err(Error::Input("the namespace public cannot be deleted".to_owned()));
     }
@@ -130,7 +130,7 @@ fn delete(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
             note(&format!("warning: namespace {id} may not be empty ({error}); {consequence}"));
         }
         Err(error) => {
-            return Err(error.during("cannot check that it is empty (--force skips this)"));
+            return Err(error.context("cannot check that it is empty (--force skips this)"));
         }
     }
     if dry_run { Ok(()) } else { write(session, Method::Delete, &[("namespaceId", id)]) }
@@ -160,7 +160,7 @@ fn describe_contents(session: &Session) -> Result<Option<String>, Error> {
     let internal = in_group(AI_RECORD_GROUP, "false") + in_group(AI_CONTENT_GROUP, "false");
     // A deleted AI resource leaves a tombstone record, which no user can remove.
     let ai_records = in_group(AI_RECORD_GROUP, "true");
-    let configs = find(session)?.map_or(0, |it| it.configs).max(listed.len());
+    let configs = find_namespace(session)?.map_or(0, |it| it.configs).max(listed.len());
     let configs = configs.saturating_sub(internal);
     // Count orphaned gray releases. Nacos ignores the parameter and lists published configs
     // instead.
@@ -195,7 +195,7 @@ fn check_id(id: &str) -> Result<(), String> {
         })
 }
 
-pub fn check_session(session: &Session) -> Result<(), Error> {
+pub fn check_session_namespace(session: &Session) -> Result<(), Error> {
     check_id(&session.namespace)
         .map_err(|reason| Error::Input(explain_display_name(session).unwrap_or(reason)))
 }
@@ -223,7 +223,7 @@ pub fn warn_if_unknown(session: &Session) {
     }
 }
 
-pub fn diagnose(session: &Session, error: Error) -> Error {
+pub fn add_namespace_hint(session: &Session, error: Error) -> Error {
     // Query only if connected: otherwise each request would be another failed login.
     let is_unknown =
         || session.client.is_connected() && matches!(session.has_namespace(), Ok(false));

@@ -14,19 +14,19 @@ pub struct Output {
 impl Output {
     /// Prints `value` as one line of JSON with `--json`, and the result of `text` otherwise.
     pub fn print(self, value: &Value, text: impl FnOnce() -> String) -> Result<(), Error> {
-        write(&escape::output(&if self.json { format!("{value}\n") } else { text() }))
+        write_stdout(&escape::output(&if self.json { format!("{value}\n") } else { text() }))
     }
 
     /// Prints `value` as JSON, or the content byte for byte unless the output is a terminal.
     pub fn print_content(self, value: &Value, content: &str) -> Result<(), Error> {
         match self.json || io::stdout().is_terminal() {
             true => self.print(value, || with_line_feeds(content)),
-            false => write(content),
+            false => write_stdout(content),
         }
     }
 }
 
-fn write(text: &str) -> Result<(), Error> {
+fn write_stdout(text: &str) -> Result<(), Error> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|error| match error.kind() {
         ErrorKind::BrokenPipe => Error::OutputClosed,

@@ -6,7 +6,7 @@ use std::thread;
 pub const JOBS_MAX: usize = 256;
 
 /// Calls `job` for each item, `jobs` at a time, and returns the results in the order of the items.
-pub fn each<T: Sync, R: Send>(items: &[T], jobs: usize, job: impl Fn(&T) -> R + Sync) -> Vec<R> {
+pub fn map<T: Sync, R: Send>(items: &[T], jobs: usize, job: impl Fn(&T) -> R + Sync) -> Vec<R> {
     let next = AtomicUsize::new(0);
     let work = || {
         let mut done = Vec::new();
@@ -23,8 +23,8 @@ pub fn each<T: Sync, R: Send>(items: &[T], jobs: usize, job: impl Fn(&T) -> R + 
         return items.iter().map(job).collect();
     }
     let mut done: Vec<(usize, R)> = thread::scope(|scope| {
-        let working: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-        let joined = working.into_iter().map(|thread| thread.join().expect("a job panicked"));
+        let handles: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
+        let joined = handles.into_iter().map(|thread| thread.join().expect("a job panicked"));
         joined.flatten().collect()
     });
     done.sort_unstable_by_key(|(at, _)| *at);
@@ -40,8 +40,8 @@ mod tests {
         let items: Vec<u32> = (0..1_000).collect();
         let doubled: Vec<u32> = items.iter().map(|item| item * 2).collect();
         for jobs in [0, 1, 7, 100_000] {
-            assert_eq!(each(&items, jobs, |item| item * 2), doubled, "{jobs}");
+            assert_eq!(map(&items, jobs, |item| item * 2), doubled, "{jobs}");
         }
-        assert_eq!(each(&[], 4, |item: &u32| *item), Vec::<u32>::new());
+        assert_eq!(map(&[], 4, |item: &u32| *item), Vec::<u32>::new());
     }
 }

@@ -1,6 +1,6 @@
 //! `nacre service` and `nacre instance`.
 
-use crate::args::{Filter, InstanceCommand, Instances, ServiceName};
+use crate::args::{InstanceCommand, InstanceSelector, ListFilter, ServiceName};
 use crate::client::Session;
 use crate::error::Error;
 use crate::http::{Method, Pair};
@@ -54,7 +54,7 @@ pub fn query_params<'a>(session: &'a Session, name: &'a ServiceName) -> [Pair<'a
     ]
 }
 
-pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
+pub fn list(session: &Session, filter: &ListFilter) -> Result<(), Error> {
     let (group, name) = (filter.group.as_deref(), filter.name.as_deref());
     let pairs = [
         ("namespaceId", &*session.namespace),
@@ -64,7 +64,8 @@ pub fn list(session: &Session, filter: &Filter) -> Result<(), Error> {
     ];
     let all = session.client.get_paged("/v3/console/ns/service/list", &pairs, usize::MAX);
     let mut all: Vec<Service> = all.map_err(|error| {
-        error.during(format_args!("failed to list the services of namespace {}", session.namespace))
+        error
+            .context(format_args!("failed to list the services of namespace {}", session.namespace))
     })?;
     if all.is_empty() {
         namespace::warn_if_unknown(session);
@@ -87,7 +88,7 @@ pub fn instances(session: &Session, name: &ServiceName) -> Result<Vec<Instance>,
             "service {}/{} does not exist in namespace {}",
             name.group, name.service, session.namespace
         )),
-        error => error.during(format_args!("failed to read service {}", name.service)),
+        error => error.context(format_args!("failed to read service {}", name.service)),
     })?;
     all.sort_by_cached_key(|it| (it.ip.clone(), it.port, it.cluster.clone()));
     Ok(all)
@@ -117,7 +118,7 @@ pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), E
     };
     let all = instances(session, &targets.name)?;
     // Validate the addresses here, because the server silently accepts unknown ones.
-    let selected = select(&all, targets)?;
+    let selected = select_instances(&all, targets)?;
     let serving: Vec<_> = all.iter().filter(|it| it.enabled && it.healthy).collect();
     if is_guarded && !serving.is_empty() && serving.iter().all(|it| selected.contains(it)) {
         let service = &targets.name.service;
@@ -133,7 +134,7 @@ pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), E
         .client
         .call(|http| http.json(Method::Put, "/v3/console/nacre/instances", &pairs, &[]))
         .map_err(|error| {
-            error.during(format_args!("failed to update instances of {}", targets.name.service))
+            error.context(format_args!("failed to update instances of {}", targets.name.service))
         })?;
     let result = |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "cluster": it.cluster, "enabled": enabled });
     session.output.print(&selected.iter().map(result).collect(), || {
@@ -142,7 +143,10 @@ pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), E
     })
 }
 
-fn select<'a>(all: &'a [Instance], targets: &Instances) -> Result<Vec<&'a Instance>, Error> {
+fn select_instances<'a>(
+    all: &'a [Instance],
+    targets: &InstanceSelector,
+) -> Result<Vec<&'a Instance>, Error> {
     let mut selected = Vec::new();
     for (ip, port) in &targets.addresses {
         let (address, service) = (authority(ip, Some(*port)), &targets.name.service);

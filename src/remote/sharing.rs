@@ -1,6 +1,6 @@
 //! `nacre sharing`: manages the exports and links that share resources between namespaces.
 
-use crate::args::sharing::{Link, Record, Selector, SharingCommand};
+use crate::args::sharing::{Link, ResourceSelector, SharingCommand, SharingRecordArgs};
 use crate::client::Session;
 use crate::error::Error;
 use crate::http::Method;
@@ -18,27 +18,27 @@ pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
             if !force {
                 check_dependents(session, &record.name, &body)?;
             }
-            write(session, "export", &record.name, Some(body))
+            save_or_delete(session, "export", &record.name, Some(body))
         }
         SharingCommand::Unexport { name, force } => {
             if !force {
                 check_dependents(session, name, &Value::Null)?;
             }
-            write(session, "export", name, None)
+            save_or_delete(session, "export", name, None)
         }
         SharingCommand::Link(link) => {
-            write(session, "link", &link.record.name, Some(link_json(link)))
+            save_or_delete(session, "link", &link.record.name, Some(link_json(link)))
         }
-        SharingCommand::Unlink { name } => write(session, "link", name, None),
-        SharingCommand::Sources(selector) => sources(session, selector),
+        SharingCommand::Unlink { name } => save_or_delete(session, "link", name, None),
+        SharingCommand::Sources(selector) => print_sources(session, selector),
     }
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+fn elements(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn record_json(Record { selector, comment, .. }: &Record) -> Value {
+fn record_json(SharingRecordArgs { selector, comment, .. }: &SharingRecordArgs) -> Value {
     json!({
         "kind": if selector.service.is_some() { "service" } else { "config" },
         "groupName": selector.group,
@@ -48,12 +48,12 @@ fn record_json(Record { selector, comment, .. }: &Record) -> Value {
 }
 
 fn link_json(link: &Link) -> Value {
-    let sources = link.from.iter().map(|source| {
+    let source_list = link.from.iter().map(|source| {
         let (namespace, group) = source.split_once('/').unwrap_or((source, ""));
         json!({ "namespaceId": namespace, "groupName": group })
     });
     let mut body = record_json(&link.record);
-    body["sources"] = sources.collect();
+    body["sources"] = source_list.collect();
     body["mode"] = link.merge.then_some("merge").into();
     body["minAvailable"] = link.min_available.into();
     body["stableSeconds"] = link.stable_seconds.into();
@@ -72,15 +72,15 @@ fn qualified_name(record: &Value) -> String {
 /// Fails if replacing the export `name` with `new` could break the links that use it.
 fn check_dependents(session: &Session, name: &str, new: &Value) -> Result<(), Error> {
     let all = fetch_records(session)?;
-    let Some(old) = items(&all["exports"]).find(|it| it["name"] == name) else {
+    let Some(old) = elements(&all["exports"]).find(|it| it["name"] == name) else {
         return Ok(());
     };
     let covers =
         ["kind", "groupName", "pattern"].iter().all(|it| new[it] == old[it] || new[it] == "*");
     let is_kept =
-        |link: &Value| covers && items(&new["consumers"]).any(|it| *it == link["namespaceId"]);
+        |link: &Value| covers && elements(&new["consumers"]).any(|it| *it == link["namespaceId"]);
     let affected: Vec<_> =
-        items(&old["dependents"]).filter(|it| !is_kept(it)).map(qualified_name).collect();
+        elements(&old["dependents"]).filter(|it| !is_kept(it)).map(qualified_name).collect();
     if affected.is_empty() {
         return Ok(());
     }
@@ -91,7 +91,12 @@ fn check_dependents(session: &Session, name: &str, new: &Value) -> Result<(), Er
 }
 
 /// Saves an export or link, or deletes it if `body` is `None`.
-fn write(session: &Session, side: &str, name: &str, body: Option<Value>) -> Result<(), Error> {
+fn save_or_delete(
+    session: &Session,
+    side: &str,
+    name: &str,
+    body: Option<Value>,
+) -> Result<(), Error> {
     let (path, pairs) =
         (format!("{PATH}/{side}"), [("namespaceId", &*session.namespace), ("name", name)]);
     let verb = if body.is_some() { "save" } else { "delete" };
@@ -99,7 +104,7 @@ fn write(session: &Session, side: &str, name: &str, body: Option<Value>) -> Resu
         Some(body) => http.send_json(Method::Put, &path, &pairs, &body.to_string()),
         None => http.json(Method::Delete, &path, &pairs, &[]),
     });
-    result.map_err(|error| error.during(format_args!("failed to {verb} {side} {name}")))?;
+    result.map_err(|error| error.context(format_args!("failed to {verb} {side} {name}")))?;
     let json = json!({ "type": side, "name": name, "result": format!("{verb}d") });
     session.output.print(&json, || format!("{verb}d {side} {name}\n"))
 }
@@ -113,10 +118,10 @@ fn source_text(source: &Value) -> String {
 fn list(session: &Session) -> Result<(), Error> {
     let all = fetch_records(session)?;
     let join =
-        |list, text: fn(&Value) -> String| items(list).map(text).collect::<Vec<_>>().join(",");
+        |list, text: fn(&Value) -> String| elements(list).map(text).collect::<Vec<_>>().join(",");
     let mut rows = Vec::new();
     for side in ["export", "link", "offer"] {
-        for record in items(&all[format!("{side}s")]) {
+        for record in elements(&all[format!("{side}s")]) {
             let namespaces = match side {
                 "export" => format!("to {}", join(&record["consumers"], cell)),
                 "link" => format!("from {}", join(&record["sources"], source_text)),
@@ -132,7 +137,7 @@ fn list(session: &Session) -> Result<(), Error> {
     session.output.print(&all, || table(header, rows.into_iter()))
 }
 
-fn sources(session: &Session, selector: &Selector) -> Result<(), Error> {
+fn print_sources(session: &Session, selector: &ResourceSelector) -> Result<(), Error> {
     let (path, name, [title, field]) = match (&selector.service, &selector.config) {
         (Some(name), _) => {
             ("ns/service", ("serviceName", &**name), ["AVAILABLE", "availableCount"])
@@ -147,6 +152,6 @@ fn sources(session: &Session, selector: &Selector) -> Result<(), Error> {
         let row = |it: &Value| {
             [source_text(it), cell(&found["link"]), cell(&it["active"]), cell(&it[field])]
         };
-        table(["SOURCE", "LINK", "ACTIVE", title], items(&found["sources"]).map(row))
+        table(["SOURCE", "LINK", "ACTIVE", title], elements(&found["sources"]).map(row))
     })
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
     let cluster_id = client.cluster_id()?;
-    let servers = parallel::each(&client.servers(), JOBS, |http| server_status(http, &cluster_id));
+    let servers = parallel::map(&client.servers(), JOBS, |http| server_status(http, &cluster_id));
     let members = match client.get::<Vec<Value>>("/v3/console/core/cluster/nodes", &[]) {
         Ok(members) => Some(members.iter().map(member_status).collect::<Vec<_>>()),
         Err(Error::Denied(reason)) => {

@@ -16,16 +16,16 @@ mod workspace;
 use crate::args::{Apply, Diff, Pull};
 use crate::client::{JOBS, Session};
 use crate::config::api;
-use crate::config::content::{self, FormatCheck, Validator};
+use crate::config::content::{self, ContentValidator, FormatCheck};
 use crate::config::delivery::{self, ExpectedVersion, LongPollSnapshot};
 use crate::error::{EXIT_NEGATIVE, Error, SUCCESS, format_list};
 use crate::output::{note, note_lines};
 use crate::parallel;
-use directory::Directory;
+use directory::ConfigDirectory;
 use nacre_runtime::escape;
 use order::OutdatedReason;
-use plan::{Action, Owner, Versions};
-use report::Report;
+use plan::{Action, ConfigVersions, Owner};
+use report::SyncReport;
 use serde_json::json;
 use std::path::Path;
 use workspace::{Item, Workspace};
@@ -35,14 +35,15 @@ const DOWNLOADS_MAX: usize = 32;
 
 pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
     let path = &pull.scope.directory;
-    let decide = |versions: &_| plan::pull(versions, pull.prune, pull.force);
-    let mut workspace = Workspace::load(session, &pull.scope, Directory::open(path)?, decide)?;
+    let decide = |versions: &_| plan::decide_pull(versions, pull.prune, pull.force);
+    let mut workspace =
+        Workspace::load(session, &pull.scope, ConfigDirectory::open(path)?, decide)?;
     if !pull.force {
         workspace.check_target("use --force")?;
     }
-    names::check(workspace.items.iter().map(|item| &item.key))?;
+    names::check_file_names(workspace.items.iter().map(|item| &item.key))?;
     let remedy = "Commit or copy your edits, then use --force and merge them.";
-    let mut report = Report::start(session.output, &workspace.items, pull.dry_run, remedy)?;
+    let mut report = SyncReport::start(session.output, &workspace.items, pull.dry_run, remedy)?;
     if pull.dry_run {
         workspace.items.iter().filter(|it| it.action.is_write()).for_each(|item| report.add(item));
         return report.finish(Ok(()), &[]);
@@ -66,11 +67,11 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
     let is_first = !workspace.sources.contains(&workspace.source)
         && directory.scan(None).is_ok_and(|files| files.is_empty());
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
-    let result = download(session, &mut items, |item, config| {
+    let result = download_each(session, &mut items, |item, config| {
         let content = config.map(|config| &*config.content);
-        directory.replace(&item.key, item.content.as_deref(), content)?;
+        directory.replace_config(&item.key, item.content.as_deref(), content)?;
         item.set_synchronized(item.versions.server.clone());
-        item.versions.record.pulled = !is_first && item.versions.is_tracked;
+        item.versions.record.pulled = !is_first && item.versions.has_baselines;
         report.add(item);
         Ok(())
     });
@@ -88,12 +89,12 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
 }
 
 pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result<u8, Error> {
-    let mut workspace = plan_apply(session, diff, Mode::Diff, check_format)?;
+    let mut workspace = plan_apply(session, diff, PlanMode::Diff, check_format)?;
     workspace.items.iter_mut().for_each(|item| item.versions.record.diffed = None);
     let (mut changes, mut text) = (Vec::new(), String::new());
     let differs = |item: &&mut Item| item.action.is_write() || item.action.is_conflict();
     let mut items: Vec<_> = workspace.items.iter_mut().filter(differs).collect();
-    download(session, &mut items, |item, config| {
+    download_each(session, &mut items, |item, config| {
         let (old, new) = (config.map(|config| &*config.content), item.content.as_deref());
         let versions = &mut item.versions;
         let has_changed = versions.has_changed_on_server();
@@ -145,22 +146,22 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
 pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Result<(), Error> {
     let mode = &apply.mode;
     let mut workspace =
-        plan_apply(session, &apply.changes, Mode::Apply { force: apply.force }, check_format)?;
+        plan_apply(session, &apply.changes, PlanMode::Apply { force: apply.force }, check_format)?;
     if !apply.force {
         workspace.check_target("run config diff first")?;
     }
-    check_deletions(&workspace.items, apply.max_deletions)?;
+    check_deletion_limit(&workspace.items, apply.max_deletions)?;
     let mut remedy = conflict_hint(session, &apply.changes, &workspace);
     if apply.proposal.is_requested() {
         remedy += "\nRepeat --propose or --rollout there; otherwise apply publishes directly.";
     }
-    let mut report = Report::start(session.output, &workspace.items, mode.dry_run, &remedy)?;
+    let mut report = SyncReport::start(session.output, &workspace.items, mode.dry_run, &remedy)?;
     for change in
         pending::superseded_changes(session, &workspace, apply.changes.scope.group.as_deref())?
     {
         match mode.dry_run {
             true => note(&format!("apply would cancel change {}", change.id)),
-            false => pending::cancel(session, change)?,
+            false => pending::cancel_change(session, change)?,
         }
     }
     if apply.proposal.is_requested() && workspace.items.iter().any(|item| item.action.is_write()) {
@@ -186,7 +187,7 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
     }
     let result = result.and(workspace.save());
     let pending = match mode.wait && result.is_ok() {
-        true => delivery::wait(session, expected, mode.wait_timeout),
+        true => delivery::wait_for_delivery(session, expected, mode.wait_timeout),
         false => Vec::new(),
     };
     report.finish(result.and(delivery::check_delivered(&pending)), &pending)
@@ -233,7 +234,8 @@ fn conflict_hint(session: &Session, options: &Diff, workspace: &Workspace) -> St
     });
     let flag = |is_set, text| if is_set { text } else { "" };
     let deletes = flag(conflicts.clone().any(|item| item.versions.server.is_none()), " --prune");
-    let needs_force = conflicts.any(|item| !plan::pull(&item.versions, true, false).is_write());
+    let needs_force =
+        conflicts.any(|item| !plan::decide_pull(&item.versions, true, false).is_write());
     let outdated = match workspace.outdated {
         None => "",
         Some(OutdatedReason::RepeatedFiles) => {
@@ -264,12 +266,12 @@ fn note_unused_comment(items: &[Item]) {
     }
 }
 
-fn open_existing(path: &Path) -> Result<Directory, Error> {
-    Directory::open(path)?.ok_or_else(|| Error::file(path, "the directory does not exist"))
+fn open_existing(path: &Path) -> Result<ConfigDirectory, Error> {
+    ConfigDirectory::open(path)?.ok_or_else(|| Error::file(path, "the directory does not exist"))
 }
 
 #[derive(Clone, Copy)]
-enum Mode {
+enum PlanMode {
     Diff,
     Apply { force: bool },
 }
@@ -278,27 +280,27 @@ enum Mode {
 fn plan_apply(
     session: &Session,
     options: &Diff,
-    mode: Mode,
+    mode: PlanMode,
     check_format: FormatCheck,
 ) -> Result<Workspace, Error> {
     let path = &options.scope.directory;
-    let decide = |versions: &Versions| match mode {
-        Mode::Apply { force } => plan::apply(versions, options.prune, force),
+    let decide = |versions: &ConfigVersions| match mode {
+        PlanMode::Apply { force } => plan::decide_apply(versions, options.prune, force),
         // Plan as `apply` would once this diff has been recorded.
-        Mode::Diff => plan::apply(&versions.after_diff(), options.prune, false),
+        PlanMode::Diff => plan::decide_apply(&versions.after_diff(), options.prune, false),
     };
     let mut workspace =
         Workspace::load(session, &options.scope, Some(open_existing(path)?), decide)?;
     if workspace.items.iter().all(|item| item.content.is_none()) {
         return Err(Error::file(path, "no config files found; the layout is GROUP/DATA_ID"));
     }
-    workspace.check_order(options, matches!(mode, Mode::Apply { force: true }));
+    workspace.detect_outdated_checkout(options, matches!(mode, PlanMode::Apply { force: true }));
     if workspace.items.iter().any(|item| item.action == Action::Delete) {
-        source::check_complete(path, options.scope.group.as_deref())?;
+        source::reject_sparse_checkout(path, options.scope.group.as_deref())?;
     }
     let remaining = workspace.items.iter().filter(|item| item.content.is_some() || !options.prune);
-    names::check(remaining.map(|item| &item.key))?;
-    let mut validator = Validator::new(check_format, options.no_validate);
+    names::check_file_names(remaining.map(|item| &item.key))?;
+    let mut validator = ContentValidator::new(check_format, options.no_validate);
     for item in workspace.items.iter().filter(|item| item.action != Action::Unchanged) {
         let Some(content) = &item.content else { continue };
         let by_extension = content::type_by_extension(&item.key.data_id);
@@ -327,7 +329,7 @@ fn plan_apply(
 
 /// Limits the deletions of `--prune`, even with `--force`, to protect a namespace from a wrong or
 /// incomplete directory.
-fn check_deletions(items: &[Item], max_deletions: Option<usize>) -> Result<(), Error> {
+fn check_deletion_limit(items: &[Item], max_deletions: Option<usize>) -> Result<(), Error> {
     let managed = items.iter().filter(|item| item.versions.is_managed());
     let total = managed.filter(|item| item.versions.server.is_some()).count();
     let deletions = items.iter().filter(|item| item.action == Action::Delete).count();
@@ -341,13 +343,13 @@ fn check_deletions(items: &[Item], max_deletions: Option<usize>) -> Result<(), E
     )))
 }
 
-fn download(
+fn download_each(
     session: &Session,
     items: &mut [&mut Item],
     mut visit: impl FnMut(&mut Item, Option<&api::Config>) -> Result<(), Error>,
 ) -> Result<(), Error> {
     for batch in items.chunks_mut(DOWNLOADS_MAX) {
-        let configs = parallel::each(batch, JOBS, |item| read_planned_version(session, item));
+        let configs = parallel::map(batch, JOBS, |item| read_planned_version(session, item));
         for (item, config) in batch.iter_mut().zip(configs) {
             visit(item, config?.as_ref())?;
         }
@@ -361,9 +363,9 @@ fn read_planned_version(session: &Session, item: &Item) -> Result<Option<api::Co
     if item.versions.server.is_none() {
         return Ok(None);
     }
-    let config = api::read(session, &item.key)?;
+    let config = api::get_config(session, &item.key)?;
     match config.as_ref().map(|config| &config.md5) == item.versions.server.as_ref() {
         true => Ok(config),
-        false => Err(api::changed_concurrently(&item.key)),
+        false => Err(api::concurrent_change_error(&item.key)),
     }
 }

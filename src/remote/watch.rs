@@ -22,26 +22,28 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(PartialEq, Deserialize)]
-struct Version {
+struct ConfigVersion {
     content: String,
     md5: String,
 }
 
-pub fn config(session: &Session, name: &ConfigName, count: Option<u64>) -> Result<(), Error> {
+pub fn watch_config(session: &Session, name: &ConfigName, count: Option<u64>) -> Result<(), Error> {
     let key = Key::from(name);
-    let next = |previous: Option<&Option<Version>>| {
+    let next = |previous: Option<&Option<ConfigVersion>>| {
         if let Some(previous) = previous {
             let (md5, namespace) = (previous.as_ref().map_or("", |it| &it.md5), &session.namespace);
             let probe = format!("{}\u{2}{}\u{2}{md5}\u{2}{namespace}\u{1}", key.data_id, key.group);
             let pairs = [("Listening-Configs", &*probe)];
             let headers = [("Long-Pulling-Timeout", &*POLL_TIMEOUT.as_millis().to_string())];
             let path = "/v1/cs/configs/listener";
-            session.client.call(|http| http.text(Method::Post, path, &pairs, &headers))?;
+            session.client.call(|http| http.bytes(Method::Post, path, &pairs, &headers))?;
         }
         // Use the client API: it returns the variant that the poll compares, maybe a gray release.
-        session.client.find::<Version>("/v3/client/cs/config", &key.query_params(session))
+        session
+            .client
+            .get_optional::<ConfigVersion>("/v3/client/cs/config", &key.query_params(session))
     };
-    run(count, next, |version| {
+    print_changes(count, next, |version| {
         let (md5, content) = version.as_ref().map(|it| (&it.md5, &it.content)).unzip();
         let now_ms = wall_ms();
         session.output.print(&json!({ "time": now_ms, "md5": md5, "content": content }), || {
@@ -73,7 +75,7 @@ pub fn service(session: &Session, name: &ServiceName, count: Option<u64>) -> Res
             result => result.inspect_err(|_| revision = 0),
         }
     };
-    run(count, next, |instances| {
+    print_changes(count, next, |instances| {
         let now_ms = wall_ms();
         session.output.print(&json!({ "time": now_ms, "instances": instances }), || {
             format!("--- {}\n{}", format_time(now_ms), service::instance_table(instances))
@@ -83,7 +85,7 @@ pub fn service(session: &Session, name: &ServiceName, count: Option<u64>) -> Res
 
 /// Prints each state that differs from the one before. `next` waits for a change of the previous
 /// state. An unavailable server is an error only for the first state.
-fn run<T: PartialEq>(
+fn print_changes<T: PartialEq>(
     count: Option<u64>,
     mut next: impl FnMut(Option<&T>) -> Result<T, Error>,
     print: impl Fn(&T) -> Result<(), Error>,

@@ -238,7 +238,7 @@ impl<'a> EphemeralReconciler<'a> {
             changes.extend(planned.into_iter().map(|(key, hold)| (name, key, hold)));
         }
         if !self.is_read_only {
-            let failures = parallel::each(&changes, self.jobs, |(name, key, hold)| {
+            let failures = parallel::map(&changes, self.jobs, |(name, key, hold)| {
                 let error = new.call(|it| it.set_hold(name, key, *hold)).err()?;
                 let item = Item::Instance((*name).clone(), key.clone());
                 Some(format!("hold of {item} on the new server: {error}"))
@@ -261,7 +261,7 @@ impl<'a> EphemeralReconciler<'a> {
         };
         let names: Vec<_> = lists.iter().filter(is_read).map(|(name, _)| name.clone()).collect();
         let results =
-            parallel::each(&names, self.jobs, |name| server.call(|it| it.get_overrides(name)));
+            parallel::map(&names, self.jobs, |name| server.call(|it| it.get_overrides(name)));
         for (name, result) in names.iter().zip(results) {
             match result {
                 Ok(overrides) => lists.get_mut(name).into_iter().flatten().for_each(|instance| {
@@ -287,7 +287,7 @@ impl<'a> EphemeralReconciler<'a> {
         if self.is_read_only {
             return;
         }
-        let results = parallel::each(&steps, self.jobs, |(name, step)| {
+        let results = parallel::map(&steps, self.jobs, |(name, step)| {
             server.call(|it| step.execute(it, name))
         });
         for ((name, step), result) in steps.into_iter().zip(results) {
@@ -422,7 +422,7 @@ impl<'a> EphemeralReconciler<'a> {
         let mut queries = queries;
         queries.retain(|(at, name)| !is_unreachable[*at] && !lists[*at].contains_key(name));
         let servers = &self.servers;
-        let result = parallel::each(&queries, self.jobs, |(at, name)| {
+        let result = parallel::map(&queries, self.jobs, |(at, name)| {
             servers[*at].call(|it| it.get_instances(name))
         });
         for ((at, name), result) in queries.into_iter().zip(result) {
@@ -430,7 +430,7 @@ impl<'a> EphemeralReconciler<'a> {
                 Ok(list) => {
                     lists[at].insert(name, list);
                 }
-                Err(error) if error.is_absent() => {
+                Err(error) if error.is_not_found() => {
                     lists[at].insert(name, Vec::new());
                 }
                 Err(error) => {
@@ -459,7 +459,7 @@ impl<'a> EphemeralReconciler<'a> {
         let namespaces: BTreeSet<(usize, &str)> =
             queries.iter().map(|(at, name)| (*at, &*name.namespace)).collect();
         let namespaces: Vec<_> = namespaces.into_iter().filter(|(at, _)| is_v3(*at)).collect();
-        let result = parallel::each(&namespaces, self.jobs, |(at, namespace)| {
+        let result = parallel::map(&namespaces, self.jobs, |(at, namespace)| {
             servers[*at].call(|side| side.list_namespace_instances(namespace))
         });
         let (mut lists, mut is_unreachable) = (Lists::default(), [false; 2]);
@@ -484,7 +484,7 @@ impl<'a> EphemeralReconciler<'a> {
         let (origin, target) = (&self.servers[1 - to], &self.servers[to]);
         let names = origin.originals.keys().filter(|name| name.group == MCP_SERVICE_GROUP);
         let names: Vec<_> = names.filter(|name| lists[to].contains_key(*name)).cloned().collect();
-        let results = parallel::each(&names, self.jobs, |it| {
+        let results = parallel::map(&names, self.jobs, |it| {
             origin.require_reachable()?.scope_mismatch(target.require_reachable()?, it)
         });
         let mut withheld = HashSet::new();
@@ -547,7 +547,7 @@ impl<'a> EphemeralReconciler<'a> {
             !matches!(step, MirrorStep::Remove(_))
                 || writer(*to, *name, step).conditional_form().is_some()
         });
-        let results = parallel::each(&steps, self.jobs, |(to, name, step)| {
+        let results = parallel::map(&steps, self.jobs, |(to, name, step)| {
             execute_mirror_step([&servers[1 - *to], &servers[*to]], &writer(*to, *name, step), step)
         });
         // Re-read the clock, so that a slow round does not make a mirror look older than it is.

@@ -83,7 +83,7 @@ impl<'a> ConfigScanner<'a> {
         let side = self.side;
         let mut changed = Vec::new();
         for (batch, names) in
-            batches.iter().zip(parallel::each(&batches, jobs, |it| query_listener(side, it)))
+            batches.iter().zip(parallel::map(&batches, jobs, |it| query_listener(side, it)))
         {
             match names {
                 Ok(names) => changed.extend(names),
@@ -112,7 +112,7 @@ fn query_listener(side: &Server, cached: &[(&Name, &Md5)]) -> Result<Vec<Name>, 
     }
     let headers = [("Long-Pulling-Timeout", "30000"), ("Long-Pulling-Timeout-No-Hangup", "true")];
     let pairs = [("Listening-Configs", request.as_str())];
-    let response = side.http.text(Method::Post, "/v1/cs/configs/listener", &pairs, &headers)?;
+    let response = side.http.bytes(Method::Post, "/v1/cs/configs/listener", &pairs, &headers)?;
     let response = nacre_transport::http1::form::decode(response.trim_ascii());
     let response =
         response.map_err(|_| HttpError::no_response("invalid response to a listening request"))?;

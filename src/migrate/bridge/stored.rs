@@ -407,7 +407,7 @@ impl<'a> StoredReconciler<'a> {
     ) -> Result<(), RoundError> {
         let (sides, cluster) = (self.sides, self.baseline_cluster_id());
         let jobs: Vec<_> = batch.iter().map(|item| (item, self.valid_baseline(item))).collect();
-        let results = parallel::each(&jobs, self.options.jobs, |(item, baseline)| {
+        let results = parallel::map(&jobs, self.options.jobs, |(item, baseline)| {
             ObservedItem::read(sides, item, cluster, *baseline)
         });
         if self.cluster_ids()? != clusters {
@@ -590,7 +590,7 @@ impl<'a> StoredReconciler<'a> {
         self.directory.log_writes(&records)?;
         self.journal.commit()?;
         let sides = self.sides;
-        let results = parallel::each(&writes, self.options.jobs, |write| {
+        let results = parallel::map(&writes, self.options.jobs, |write| {
             let (ObservedItem { item, states, .. }, to) = (&write.observed, index(write.target));
             access::copy_item(
                 sides,

@@ -10,7 +10,7 @@ pub enum SharingCommand {
     /// Allow other namespaces to use services or configs. Replaces the export of this name
     Export {
         #[command(flatten)]
-        record: Record,
+        record: SharingRecordArgs,
         /// IDs of the namespaces that may link to them, separated by commas
         #[arg(long, value_name = "ID", value_delimiter = ',', required = true)]
         to: Vec<String>,
@@ -34,11 +34,11 @@ pub enum SharingCommand {
         name: String,
     },
     /// Show the sources of one service or config, and which of them clients receive
-    Sources(Selector),
+    Sources(ResourceSelector),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Selector {
+pub struct ResourceSelector {
     /// Service name; in an export or link it may contain one *
     #[arg(long, value_name = "NAME", required_unless_present = "config")]
     pub service: Option<String>,
@@ -51,11 +51,11 @@ pub struct Selector {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Record {
+pub struct SharingRecordArgs {
     /// Name of the export or link
     pub name: String,
     #[command(flatten)]
-    pub selector: Selector,
+    pub selector: ResourceSelector,
     /// Comment
     #[arg(long, short = 'm', value_name = "TEXT")]
     pub comment: Option<String>,
@@ -64,7 +64,7 @@ pub struct Record {
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct Link {
     #[command(flatten)]
-    pub record: Record,
+    pub record: SharingRecordArgs,
     /// Up to four sources in order, separated by commas
     #[arg(long, value_name = "ID[/GROUP]", value_delimiter = ',', required = true)]
     pub from: Vec<String>,

@@ -18,11 +18,11 @@ pub enum ChangeCommand {
     },
     /// Approve the version of a change that has this digest
     #[command(mut_arg("digest", |digest| digest.required(true)))]
-    Approve(Target),
+    Approve(ChangeTarget),
     /// Publish a change, or start its rollout
     Publish {
         #[command(flatten)]
-        target: Target,
+        target: ChangeTarget,
         /// Publish immediately, without approvals or stages; needs a bypass role
         #[arg(long, requires = "comment")]
         bypass: bool,
@@ -36,21 +36,21 @@ pub enum ChangeCommand {
     },
     /// Roll back a rollout, or revert a completed change
     #[command(visible_alias = "revert")]
-    Rollback(Target),
+    Rollback(ChangeTarget),
     /// Pause a rollout; it is still rolled back if its instances fail
-    Pause(Target),
+    Pause(ChangeTarget),
     /// Resume a paused rollout
-    Resume(Target),
+    Resume(ChangeTarget),
     /// Start the next stage of a rollout, regardless of its gates and bake time
-    Advance(Target),
+    Advance(ChangeTarget),
     /// Close a draft without publishing it
-    Withdraw(Target),
+    Withdraw(ChangeTarget),
     /// Delete a closed change, which frees its storage; administrators only
-    Delete(Target),
+    Delete(ChangeTarget),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Target {
+pub struct ChangeTarget {
     /// ID of the change
     pub id: u64,
     /// Fail unless the change has this digest, which `change show` prints
@@ -63,7 +63,7 @@ pub struct Target {
 
 /// The options of `config apply` that submit a change instead of writing directly.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Proposal {
+pub struct ProposalArgs {
     /// Submit the differences as a draft, and publish nothing
     #[arg(long, conflicts_with_all = ["wait", "dry_run"])]
     pub propose: bool,
@@ -75,7 +75,7 @@ pub struct Proposal {
     pub watch_service: Vec<ServiceName>,
 }
 
-impl Proposal {
+impl ProposalArgs {
     pub fn is_requested(&self) -> bool {
         self.propose || self.rollout.is_some()
     }

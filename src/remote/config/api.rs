@@ -150,7 +150,7 @@ pub fn batch_item(
 }
 
 /// Checks permissions, policies and quotas for a write, if the server supports the batch API.
-pub fn dry_run(
+pub fn dry_run_write(
     session: &Session,
     key: &Key,
     new: Option<(&str, &Metadata)>,
@@ -167,7 +167,7 @@ pub fn dry_run(
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Summary {
+pub struct ConfigSummary {
     #[serde(flatten)]
     pub key: Key,
     pub md5: String,
@@ -199,19 +199,19 @@ pub struct HistoryEntry {
     pub is_ciphertext: bool,
 }
 
-pub fn read(session: &Session, key: &Key) -> Result<Option<Config>, Error> {
-    let config = session.client.find(CONFIG_PATH, &key.query_params(session));
-    config.map_err(|error| error.during(format_args!("failed to read {key}")))
+pub fn get_config(session: &Session, key: &Key) -> Result<Option<Config>, Error> {
+    let config = session.client.get_optional(CONFIG_PATH, &key.query_params(session));
+    config.map_err(|error| error.context(format_args!("failed to read {key}")))
 }
 
 /// Lists readable configs by name, in one request, since concurrent changes would shift pages.
-pub fn list(session: &Session, group: Option<&str>) -> Result<Vec<Summary>, Error> {
+pub fn list_configs(session: &Session, group: Option<&str>) -> Result<Vec<ConfigSummary>, Error> {
     let namespace = &*session.namespace;
     // The server uses the group only for authorization.
     let pairs = [("namespaceId", namespace), ("groupName", group.unwrap_or_default())];
     let all = session.client.get("/v3/console/cs/history/configs", &pairs);
-    let mut all: Vec<Summary> =
-        all.map_err(|error| error.during(format_args!("failed to list namespace {namespace}")))?;
+    let mut all: Vec<ConfigSummary> =
+        all.map_err(|error| error.context(format_args!("failed to list namespace {namespace}")))?;
     if all.is_empty() && !session.has_namespace()? {
         return Err(Error::Input(crate::namespace::unknown_namespace_message(session)));
     }
@@ -239,18 +239,18 @@ pub fn publish(
     key: &Key,
     content: &str,
     metadata: &Metadata,
-    replaces: Option<&str>,
+    expected_md5: Option<&str>,
     comment: Option<&str>,
 ) -> Result<(), Error> {
     let fields = publish_fields(content, metadata);
     let mut pairs = [&key.query_params(session)[..], &fields].concat();
     pairs.extend(comment.map(|comment| ("comment", comment)));
-    let headers = [("casMd5", replaces.unwrap_or(NO_CONTENT_MD5))];
+    let headers = [("casMd5", expected_md5.unwrap_or(NO_CONTENT_MD5))];
     match session.client.call(|http| http.json(Method::Post, CONFIG_PATH, &pairs, &headers)) {
         // An attempt whose response was lost may have succeeded.
-        Err(Error::Conflict(_)) => match read(session, key)? {
+        Err(Error::Conflict(_)) => match get_config(session, key)? {
             Some(config) if config.content == content && config.metadata == *metadata => Ok(()),
-            _ => Err(changed_concurrently(key)),
+            _ => Err(concurrent_change_error(key)),
         },
         result => check_write(result, "publish", key),
     }?;
@@ -264,7 +264,7 @@ pub fn publish(
 fn verify_comment(session: &Session, key: &Key, comment: &str) {
     /// History entries to search, since other publishes may have followed this one.
     const ENTRIES: usize = 20;
-    match history(session, key, ENTRIES) {
+    match get_history(session, key, ENTRIES) {
         Ok(entries) if entries.iter().any(|entry| entry.comment == comment) => {}
         Ok(_) => note(&format!(
             "warning: {key} was published, but the comment is not in its history; earlier server \
@@ -274,7 +274,7 @@ fn verify_comment(session: &Session, key: &Key, comment: &str) {
     }
 }
 
-pub fn delete(session: &Session, key: &Key) -> Result<(), Error> {
+pub fn delete_config(session: &Session, key: &Key) -> Result<(), Error> {
     let pairs = key.query_params(session);
     check_write(
         session.client.call(|http| http.json(Method::Delete, CONFIG_PATH, &pairs, &[])),
@@ -288,23 +288,23 @@ fn check_write(result: Result<Value, Error>, verb: &str, key: &Key) -> Result<()
         Ok(Value::Bool(true)) => Ok(()),
         Ok(other) => Err(Error::Request(format!("failed to {verb} {key}: response {other}"))),
         Err(error @ Error::Unavailable(_)) => {
-            Err(error.during(format_args!("the request to {verb} {key} has an unknown outcome")))
+            Err(error.context(format_args!("the request to {verb} {key} has an unknown outcome")))
         }
-        Err(error) => Err(error.during(format_args!("failed to {verb} {key}"))),
+        Err(error) => Err(error.context(format_args!("failed to {verb} {key}"))),
     }
 }
 
-pub fn changed_concurrently(key: &Key) -> Error {
+pub fn concurrent_change_error(key: &Key) -> Error {
     Error::Conflict(format!("{key} has changed on the server while the command ran"))
 }
 
 /// Returns up to `limit` history entries, newest first.
-pub fn history(session: &Session, key: &Key, limit: usize) -> Result<Vec<HistoryEntry>, Error> {
+pub fn get_history(session: &Session, key: &Key, limit: usize) -> Result<Vec<HistoryEntry>, Error> {
     session.client.get_paged("/v3/console/cs/history/list", &key.query_params(session), limit)
 }
 
 pub fn history_entry(session: &Session, key: &Key, id: &str) -> Result<HistoryEntry, Error> {
     let pairs = [&key.query_params(session)[..], &[("nid", id)]].concat();
-    let entry = session.client.find("/v3/console/cs/history", &pairs)?;
+    let entry = session.client.get_optional("/v3/console/cs/history", &pairs)?;
     entry.ok_or_else(|| Error::NotFound(format!("{key} has no history entry {id}")))
 }

@@ -14,7 +14,7 @@ const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 /// A function from (config type, content) to the content's syntax errors.
 pub type FormatCheck = fn(&str, &str) -> Vec<String>;
 
-pub fn md5(content: &str) -> String {
+pub fn md5_hex(content: &str) -> String {
     String::from_utf8_lossy(&Md5::digest(content).hex_bytes()).into_owned()
 }
 
@@ -50,13 +50,13 @@ pub fn type_by_extension(data_id: &str) -> &'static str {
 }
 
 /// Collects validation errors of config contents, so that one run reports all of them.
-pub struct Validator {
+pub struct ContentValidator {
     /// `None` with `--no-validate`.
     check_format: Option<FormatCheck>,
     problems: Vec<String>,
 }
 
-impl Validator {
+impl ContentValidator {
     pub fn new(check_format: FormatCheck, no_validate: bool) -> Self {
         Self { check_format: (!no_validate).then_some(check_format), problems: Vec::new() }
     }

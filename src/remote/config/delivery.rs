@@ -35,7 +35,7 @@ pub struct LongPollSnapshot {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Report {
+struct DeliveryReport {
     clients: usize,
     have_newest: usize,
     long_polls: u64,
@@ -87,18 +87,18 @@ impl LongPollSnapshot {
         Ok(Self {
             is_counted_locally,
             count: report.long_polls,
-            addresses: listener_md5s(session, key)?.into_keys().collect(),
+            addresses: fetch_listener_md5s(session, key)?.into_keys().collect(),
             replaced_md5: replaced_md5.unwrap_or_default().to_owned(),
         })
     }
 }
 
-fn fetch_report(session: &Session, key: &Key) -> Result<Report, Error> {
+fn fetch_report(session: &Session, key: &Key) -> Result<DeliveryReport, Error> {
     let pairs = [&key.query_params(session)[..], &[("outdatedPolls", "true")]].concat();
     session.client.get("/v3/console/cs/config/delivery", &pairs)
 }
 
-fn listener_md5s(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, Error> {
+fn fetch_listener_md5s(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, Error> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Response {
@@ -109,7 +109,7 @@ fn listener_md5s(session: &Session, key: &Key) -> Result<BTreeMap<String, String
 }
 
 /// Describes each node and listener in `report` that is not known to have the content `md5`.
-fn find_outdated(report: &Report, md5: &str) -> Vec<String> {
+fn find_outdated(report: &DeliveryReport, md5: &str) -> Vec<String> {
     let mut lagging = Vec::new();
     for node in &report.silent {
         lagging.push(format!("node {node} did not respond, so its listeners are unknown"));
@@ -163,7 +163,7 @@ fn find_undelivered(
     if pollers.count == 0 || pollers.replaced_md5 == *md5 {
         return Ok((lagging, listeners));
     }
-    let current = listener_md5s(session, key)?;
+    let current = fetch_listener_md5s(session, key)?;
     let missing = pollers.count.saturating_sub(report.long_polls);
     if missing > 0 {
         lagging
@@ -181,7 +181,7 @@ fn find_undelivered(
 }
 
 /// Waits until all versions are delivered. Returns the nodes and listeners outdated at the timeout.
-pub fn wait(
+pub fn wait_for_delivery(
     session: &Session,
     expected: Vec<ExpectedVersion>,
     timeout_seconds: u64,
@@ -191,7 +191,7 @@ pub fn wait(
         expected.iter().map(|it| (it, vec!["not checked in time".to_owned()])).collect();
     let (mut interval, confirmed) = (INTERVAL_MIN, AtomicU64::new(0));
     loop {
-        waiting = parallel::each(&waiting, JOBS, |(expected, before)| {
+        waiting = parallel::map(&waiting, JOBS, |(expected, before)| {
             let (lagging, listeners) = match now() < deadline {
                 true => find_undelivered(session, expected)
                     .unwrap_or_else(|error| (vec![error.to_string()], 0)),

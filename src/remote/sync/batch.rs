@@ -30,7 +30,7 @@ pub struct Baseline {
 /// Why a server keeps no baselines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum NoBaselines {
+pub enum NoBaselinesReason {
     /// The server uses an external database. It still applies batches.
     Database,
     /// The cluster version is too low: the server validates batches, but cannot apply them.
@@ -40,7 +40,7 @@ pub enum NoBaselines {
     Release,
 }
 
-impl NoBaselines {
+impl NoBaselinesReason {
     pub fn reason(self) -> &'static str {
         match self {
             Self::Database => "the server stores configs in an external database",
@@ -52,7 +52,7 @@ impl NoBaselines {
 
 #[derive(Debug, Default, Deserialize)]
 pub struct Baselines {
-    pub unsupported: Option<NoBaselines>,
+    pub unsupported: Option<NoBaselinesReason>,
     pub items: Vec<Baseline>,
     pub applies: Vec<ApplyLogEntry>,
 }
@@ -62,8 +62,11 @@ pub fn baselines(session: &Session, group: Option<&str>, source: &str) -> Result
     let group = group.unwrap_or_default();
     let pairs = [("namespaceId", &*session.namespace), ("groupName", group), ("source", source)];
     let all = session.client.get_if_supported(BASELINES_PATH, &pairs);
-    let all = all.map_err(|error| error.during("failed to read the baselines"))?;
-    Ok(all.unwrap_or(Baselines { unsupported: Some(NoBaselines::Release), ..Baselines::default() }))
+    let all = all.map_err(|error| error.context("failed to read the baselines"))?;
+    Ok(all.unwrap_or(Baselines {
+        unsupported: Some(NoBaselinesReason::Release),
+        ..Baselines::default()
+    }))
 }
 
 pub fn encode(item: &Item, action: &str, publish: Option<(&Metadata, Option<&str>)>) -> String {
@@ -119,7 +122,7 @@ pub fn send(
 
 /// Whether every item's config on the server equals its file.
 pub fn is_applied(session: &Session, group: Option<&str>, items: &[&mut Item]) -> bool {
-    api::list(session, group).is_ok_and(|all| {
+    api::list_configs(session, group).is_ok_and(|all| {
         let all: BTreeMap<_, _> = all.into_iter().map(|config| (config.key, config.md5)).collect();
         items.iter().all(|item| all.get(&item.key) == item.versions.file.as_ref())
     })

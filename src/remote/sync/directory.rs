@@ -19,12 +19,12 @@ const TOTAL_BYTES_MAX: usize = 1 << 30;
 /// The temporary file for atomic writes. Scans ignore it.
 const TEMP_FILE: &str = ".nacre-tmp";
 
-pub struct Directory {
+pub struct ConfigDirectory {
     file: File,
     path: PathBuf,
 }
 
-impl Directory {
+impl ConfigDirectory {
     /// Opens the directory that the user named; `None` if it does not exist.
     pub fn open(path: &Path) -> Result<Option<Self>, Error> {
         match at::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty()) {
@@ -71,17 +71,17 @@ impl Directory {
         Err(self.error(name, problem))
     }
 
-    pub fn child(&self, name: &str) -> Result<Option<Self>, Error> {
+    pub fn open_subdirectory(&self, name: &str) -> Result<Option<Self>, Error> {
         let file = self.open_entry(name, FileType::Directory)?;
         Ok(file.map(|file| Self { file, path: self.path.join(name) }))
     }
 
-    pub fn create_child(&self, name: &str) -> Result<Self, Error> {
+    pub fn create_subdirectory(&self, name: &str) -> Result<Self, Error> {
         match at::mkdirat(&self.file, name, Mode::from_raw_mode(0o777)) {
             Ok(()) | Err(Errno::EXIST) => {}
             Err(error) => return Err(self.error(name, error)),
         }
-        self.child(name)?.ok_or_else(|| self.error(name, ErrorKind::NotFound))
+        self.open_subdirectory(name)?.ok_or_else(|| self.error(name, ErrorKind::NotFound))
     }
 
     pub fn open_file(&self, name: &str) -> Result<Option<File>, Error> {
@@ -112,7 +112,7 @@ impl Directory {
         write().map_err(|error| self.error(name, error))
     }
 
-    fn entries(&self) -> Result<Vec<String>, Error> {
+    fn visible_entries(&self) -> Result<Vec<String>, Error> {
         let failed = |error| Error::file(&self.path, error);
         let mut names = Vec::new();
         for entry in Dir::read_from(&self.file).map_err(failed)? {
@@ -123,7 +123,7 @@ impl Directory {
         Ok(names)
     }
 
-    fn decode(&self, name: &str) -> Result<String, Error> {
+    fn decode_name(&self, name: &str) -> Result<String, Error> {
         let reason = "invalid name: expected ASCII letters, digits and _ - . :";
         names::decode(name).ok_or_else(|| self.error(name, reason))
     }
@@ -132,7 +132,7 @@ impl Directory {
     pub fn scan(&self, only_group: Option<&str>) -> Result<BTreeMap<Key, String>, Error> {
         let (mut files, mut problems, mut bytes) = (BTreeMap::new(), Vec::new(), 0);
         let filter = only_group.map(names::encode);
-        for name in self.entries()? {
+        for name in self.visible_entries()? {
             match &filter {
                 Some(filter) if !filter.eq_ignore_ascii_case(&name) => continue,
                 Some(filter) if *filter != name => {
@@ -146,9 +146,9 @@ impl Directory {
                 note(&format!("ignoring {name}: it is not in a group directory"));
                 continue;
             }
-            let group = self.decode(&name)?;
-            let Some(child) = self.child(&name)? else { continue };
-            for name in child.entries()? {
+            let group = self.decode_name(&name)?;
+            let Some(child) = self.open_subdirectory(&name)? else { continue };
+            for name in child.visible_entries()? {
                 match child.read_config(&group, &name) {
                     Ok((key, content)) => {
                         bytes += content.len();
@@ -168,7 +168,7 @@ impl Directory {
     }
 
     fn read_config(&self, group: &str, name: &str) -> Result<(Key, String), Error> {
-        let key = Key { group: group.to_owned(), data_id: self.decode(name)? };
+        let key = Key { group: group.to_owned(), data_id: self.decode_name(name)? };
         if key.is_encrypted() {
             return Err(self.error(name, "encrypted configs are not kept in files; use config put"));
         }
@@ -176,8 +176,13 @@ impl Directory {
     }
 
     /// Writes or deletes a config's file, unless it has changed since the scan returned `old`.
-    pub fn replace(&self, key: &Key, old: Option<&str>, new: Option<&str>) -> Result<(), Error> {
-        let group = self.create_child(&names::encode(&key.group))?;
+    pub fn replace_config(
+        &self,
+        key: &Key,
+        old: Option<&str>,
+        new: Option<&str>,
+    ) -> Result<(), Error> {
+        let group = self.create_subdirectory(&names::encode(&key.group))?;
         let name = names::encode(&key.data_id);
         if group.read(&name)?.as_deref() != old {
             return Err(Error::Conflict(format!(

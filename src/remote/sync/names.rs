@@ -32,7 +32,7 @@ pub fn path(key: &Key) -> String {
 }
 
 /// Checks that each config gets a distinct file name, even on a case-insensitive file system.
-pub fn check<'a>(keys: impl Iterator<Item = &'a Key>) -> Result<(), Error> {
+pub fn check_file_names<'a>(keys: impl Iterator<Item = &'a Key>) -> Result<(), Error> {
     let (mut seen, mut problems) = (HashMap::new(), BTreeSet::new());
     for key in keys {
         let path = path(key);

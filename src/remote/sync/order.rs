@@ -35,7 +35,7 @@ impl OutdatedReason {
 
 /// The version of a directory that is about to be applied.
 #[derive(Debug, Default)]
-pub struct Candidate {
+pub struct ApplyCandidate {
     /// The selected group; empty for all groups.
     pub group: String,
     /// A digest of the files' names and contents.
@@ -43,11 +43,11 @@ pub struct Candidate {
     pub checkout: Checkout,
 }
 
-impl Candidate {
+impl ApplyCandidate {
     /// Why this version is outdated, if it is. `log` lists the applies that overlap the group,
     /// oldest first. `has_seen` says if this working copy had an apply's result, so that edits are
     /// deliberate.
-    pub fn check(
+    pub fn outdated_reason(
         &self,
         log: &[ApplyLogEntry],
         has_seen: &dyn Fn(&ApplyLogEntry) -> bool,
@@ -124,10 +124,15 @@ mod tests {
         ] {
             let ancestors = ancestors.split_whitespace().map(Into::into).collect();
             let checkout = Checkout { revision: Revision::parse(revision), ancestors, is_complete };
-            let candidate = Candidate { group: String::new(), digest: digest.into(), checkout };
-            assert_eq!(candidate.check(&log, &|_| false), expected, "{digest} {revision}");
+            let candidate =
+                ApplyCandidate { group: String::new(), digest: digest.into(), checkout };
+            assert_eq!(
+                candidate.outdated_reason(&log, &|_| false),
+                expected,
+                "{digest} {revision}"
+            );
             let edited = expected.filter(|it| *it != RepeatedFiles);
-            assert_eq!(candidate.check(&log, &|_| true), edited, "{digest} {revision}");
+            assert_eq!(candidate.outdated_reason(&log, &|_| true), edited, "{digest} {revision}");
         }
     }
 }

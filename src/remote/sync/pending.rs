@@ -1,7 +1,7 @@
 //! Finds and cancels a source's drafts and rollouts that no longer match its files.
 
 use super::workspace::Workspace;
-use crate::change::{self, args::Target};
+use crate::change::{self, args::ChangeTarget};
 use crate::client::Session;
 use crate::config::api::Key;
 use crate::error::Error;
@@ -39,7 +39,9 @@ pub fn superseded_changes(
     {
         // A user who cannot list the changes cannot have submitted any.
         Err(Error::Denied(_)) => Vec::new(),
-        all => all.map_err(|error| error.during("failed to list the changes"))?.unwrap_or_default(),
+        all => {
+            all.map_err(|error| error.context("failed to list the changes"))?.unwrap_or_default()
+        }
     };
     let differs = |open: &OpenItem| {
         let item = workspace.items.iter().find(|item| item.key == open.key);
@@ -59,11 +61,11 @@ pub fn superseded_changes(
 }
 
 /// Withdraws a draft, or rolls back a rollout.
-pub fn cancel(session: &Session, change: OpenChange) -> Result<(), Error> {
+pub fn cancel_change(session: &Session, change: OpenChange) -> Result<(), Error> {
     let OpenChange { id, state, digest, .. } = change;
     let action = if matches!(&*state, "draft" | "approved") { "withdraw" } else { "rollback" };
     let comment = Some("superseded by a later apply of the same source".to_owned());
-    change::send_action(session, &Target { id, digest: Some(digest), comment }, action)?;
+    change::send_action(session, &ChangeTarget { id, digest: Some(digest), comment }, action)?;
     note(&format!("cancelled change {id}, which no longer matches the files"));
     Ok(())
 }

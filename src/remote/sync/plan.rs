@@ -11,13 +11,13 @@ pub const UNMANAGED: &str = "not applied or pulled by this source";
 
 /// A config's MD5 in its file, on the server and in the sync records; `None` where it is absent.
 #[derive(Debug, Clone, Default)]
-pub struct Versions {
+pub struct ConfigVersions {
     pub file: Option<String>,
     pub server: Option<String>,
     /// The versions recorded in this working copy's state file.
     pub record: Record,
     /// Whether the server keeps baselines.
-    pub is_tracked: bool,
+    pub has_baselines: bool,
     /// This source's baseline on the server.
     pub baseline: Option<String>,
     pub owner: Owner,
@@ -32,7 +32,7 @@ pub enum Owner {
     Other(String),
 }
 
-impl Versions {
+impl ConfigVersions {
     /// Whether this source has applied or pulled the config.
     pub fn is_managed(&self) -> bool {
         self.baseline.is_some() || self.record.base.is_some()
@@ -48,7 +48,7 @@ impl Versions {
     /// The server's version that `apply` may replace.
     fn replaceable_md5(&self) -> Option<&str> {
         let Self { file, server, record, baseline, .. } = self;
-        if !self.is_tracked {
+        if !self.has_baselines {
             return record.last_seen_md5();
         }
         // This working copy has pulled the server's change, and the file does not just revert it.
@@ -117,7 +117,7 @@ impl Action {
 }
 
 /// Reconciles the server's config (`Local`) with its file (`Remote`). Neither side has revisions.
-fn decide(versions: &Versions, base: Option<&str>) -> Decision {
+fn decide(versions: &ConfigVersions, base: Option<&str>) -> Decision {
     // A constant cluster ID suffices: baselines are restored along with the configs, and state
     // files are kept per cluster.
     let cluster = ClusterId(0);
@@ -133,8 +133,8 @@ fn decide(versions: &Versions, base: Option<&str>) -> Decision {
     nacre_reconcile::decide(baseline.as_ref(), &Observation { cluster, local, remote })
 }
 
-pub fn pull(versions: &Versions, prune: bool, force: bool) -> Action {
-    let Versions { file, server, baseline, record, .. } = versions;
+pub fn decide_pull(versions: &ConfigVersions, prune: bool, force: bool) -> Action {
+    let ConfigVersions { file, server, baseline, record, .. } = versions;
     // If the file is missing, ignore the baseline, so that an empty directory pulls every config.
     let base = match file {
         Some(_) if file == baseline || record.base.is_none() => baseline,
@@ -159,8 +159,8 @@ pub fn pull(versions: &Versions, prune: bool, force: bool) -> Action {
     }
 }
 
-pub fn apply(versions: &Versions, prune: bool, force: bool) -> Action {
-    let Versions { file, server, owner, .. } = versions;
+pub fn decide_apply(versions: &ConfigVersions, prune: bool, force: bool) -> Action {
+    let ConfigVersions { file, server, owner, .. } = versions;
     match decide(versions, versions.replaceable_md5()) {
         Decision::InSync => Action::Unchanged,
         _ if file.is_none() && !versions.is_managed() => Action::Keep(UNMANAGED),
@@ -172,10 +172,12 @@ pub fn apply(versions: &Versions, prune: bool, force: bool) -> Action {
         Decision::Copy { to: Local } | Decision::Delete { from: Local } => {
             Action::for_copy(file, server)
         }
-        Decision::Conflict(Conflict::NoBaseline) => Action::Conflict(match versions.is_tracked {
-            true => "exists on the server, but was not applied or pulled by this source",
-            false => "exists on the server, but was not pulled or diffed",
-        }),
+        Decision::Conflict(Conflict::NoBaseline) => {
+            Action::Conflict(match versions.has_baselines {
+                true => "exists on the server, but was not applied or pulled by this source",
+                false => "exists on the server, but was not pulled or diffed",
+            })
+        }
         _ if server.is_none() => Action::Conflict("deleted on the server since the last sync"),
         _ if *server == versions.baseline => Action::Conflict(
             "changed on the server by another checkout of this source; config diff reviews and \
@@ -189,9 +191,9 @@ pub fn apply(versions: &Versions, prune: bool, force: bool) -> Action {
 mod tests {
     use super::*;
 
-    fn all_versions() -> impl Iterator<Item = Versions> {
+    fn all_versions() -> impl Iterator<Item = ConfigVersions> {
         let md5 = |number: u32| ["a", "b", "c"].get(number as usize % 4).map(|it| it.to_string());
-        (0..4_096).map(move |number| Versions {
+        (0..4_096).map(move |number| ConfigVersions {
             file: md5(number),
             server: md5(number >> 2),
             record: Record {
@@ -200,7 +202,7 @@ mod tests {
                 ..Record::default()
             },
             baseline: md5(number >> 8).filter(|_| number & 1_024 > 0),
-            is_tracked: number & 1_024 > 0,
+            has_baselines: number & 1_024 > 0,
             owner: if number & 2_048 > 0 { Owner::Other("other".into()) } else { Owner::None },
         })
     }
@@ -209,11 +211,11 @@ mod tests {
     fn unrecorded_version_is_not_overwritten_without_force() {
         for it in all_versions() {
             let is_recorded = |md5| md5 == &it.record.base || md5 == &it.baseline;
-            assert!(!pull(&it, true, false).is_write() || is_recorded(&it.file), "{it:?}");
-            if apply(&it, true, false).is_write() && it.is_tracked {
+            assert!(!decide_pull(&it, true, false).is_write() || is_recorded(&it.file), "{it:?}");
+            if decide_apply(&it, true, false).is_write() && it.has_baselines {
                 assert!(is_recorded(&it.server), "{it:?}");
                 assert!(it.file.is_none() || it.file != it.baseline, "it reverts: {it:?}");
-            } else if apply(&it, true, false).is_write() {
+            } else if decide_apply(&it, true, false).is_write() {
                 assert_eq!(it.server.as_deref(), it.record.last_seen_md5(), "{it:?}");
             }
         }
@@ -222,9 +224,9 @@ mod tests {
     #[test]
     fn only_prune_deletes_and_only_managed_configs() {
         for it in all_versions() {
-            assert_ne!(pull(&it, false, true), Action::Delete);
-            assert_ne!(apply(&it, false, true), Action::Delete);
-            if apply(&it, true, true) == Action::Delete {
+            assert_ne!(decide_pull(&it, false, true), Action::Delete);
+            assert_ne!(decide_apply(&it, false, true), Action::Delete);
+            if decide_apply(&it, true, true) == Action::Delete {
                 assert!(it.baseline.is_some() || it.record.base.is_some(), "{it:?}");
                 assert_eq!(it.owner, Owner::None, "{it:?}");
             }

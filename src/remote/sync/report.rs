@@ -6,7 +6,7 @@ use crate::error::{Error, format_list};
 use crate::output::{Output, note, pluralize};
 use serde_json::{Value, json};
 
-pub struct Report {
+pub struct SyncReport {
     output: Output,
     dry_run: bool,
     changes: Vec<Value>,
@@ -32,7 +32,7 @@ pub fn describe_conflict(item: &Item) -> String {
     }
 }
 
-impl Report {
+impl SyncReport {
     /// Starts a report. Fails with a list of all conflicts, if there are any.
     pub fn start(
         output: Output,

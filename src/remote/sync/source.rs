@@ -20,9 +20,9 @@ pub fn name(directory: &Path) -> Result<String, Error> {
 }
 
 pub fn head_commit(directory: &Path) -> Option<String> {
-    let (own, common) = git_directories(checkout_root(&fs::canonicalize(directory).ok()?)?);
+    let (worktree, common) = git_directories(checkout_root(&fs::canonicalize(directory).ok()?)?);
     let read = |path: PathBuf| Some(fs::read_to_string(path).ok()?.trim().to_owned());
-    let head = read(own.join("HEAD"))?;
+    let head = read(worktree.join("HEAD"))?;
     let id = match head.strip_prefix("ref: ") {
         None => head,
         Some(branch) => read(common.join(branch)).or_else(|| {
@@ -35,14 +35,16 @@ pub fn head_commit(directory: &Path) -> Option<String> {
 }
 
 /// Rejects a directory that a sparse checkout may have left incomplete.
-pub fn check_complete(directory: &Path, group: Option<&str>) -> Result<(), Error> {
+pub fn reject_sparse_checkout(directory: &Path, group: Option<&str>) -> Result<(), Error> {
     let mut path = fs::canonicalize(directory).map_err(|error| Error::file(directory, error))?;
     let Some(root) = checkout_root(&path).map(Path::to_owned) else { return Ok(()) };
     path.extend(group.map(names::encode));
-    let (own, common) = git_directories(&root);
+    let (worktree, common) = git_directories(&root);
     let read = |path: PathBuf| fs::read_to_string(path).unwrap_or_default();
-    let config = [common.join("config"), own.join("config.worktree")].map(read).join("\n");
-    if !is_sparse(&config) || is_included(&read(own.join("info/sparse-checkout")), &root, &path) {
+    let config = [common.join("config"), worktree.join("config.worktree")].map(read).join("\n");
+    if !is_sparse(&config)
+        || is_included(&read(worktree.join("info/sparse-checkout")), &root, &path)
+    {
         return Ok(());
     }
     let reason = "the sparse checkout may omit files, whose configs --prune would delete; check out \
@@ -71,9 +73,10 @@ fn checkout_root(path: &Path) -> Option<&Path> {
 /// The Git directories of a checkout and of its repository. They differ for a linked worktree.
 fn git_directories(root: &Path) -> (PathBuf, PathBuf) {
     let link = fs::read_to_string(root.join(".git")).unwrap_or_default();
-    let own = root.join(link.strip_prefix("gitdir:").map_or(".git", str::trim));
-    let common = own.join(fs::read_to_string(own.join("commondir")).unwrap_or_default().trim());
-    (own, common)
+    let worktree = root.join(link.strip_prefix("gitdir:").map_or(".git", str::trim));
+    let common =
+        worktree.join(fs::read_to_string(worktree.join("commondir")).unwrap_or_default().trim());
+    (worktree, common)
 }
 
 /// The URL of `origin`, or else of the first remote.

@@ -1,6 +1,6 @@
 //! `.nacre/state.json`: the versions that a directory has pulled, applied or diffed.
 
-use super::directory::Directory;
+use super::directory::ConfigDirectory;
 use crate::error::Error;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ const FORMAT_VERSION: u32 = 1;
 const BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub struct State {
+pub struct SyncState {
     format: u32,
     /// The source name used by the last command. Outside Git, it keeps the name stable if the
     /// directory is moved.
@@ -50,15 +50,17 @@ impl Record {
     }
 }
 
-impl Default for State {
+impl Default for SyncState {
     fn default() -> Self {
         Self { format: FORMAT_VERSION, source: None, applied: None, targets: BTreeMap::new() }
     }
 }
 
-impl State {
-    pub fn load(root: &Directory) -> Result<Self, Error> {
-        let Some(directory) = root.child(DIRECTORY)? else { return Ok(Self::default()) };
+impl SyncState {
+    pub fn load(root: &ConfigDirectory) -> Result<Self, Error> {
+        let Some(directory) = root.open_subdirectory(DIRECTORY)? else {
+            return Ok(Self::default());
+        };
         let Some(file) = directory.open_file(FILE)? else { return Ok(Self::default()) };
         Self::parse(BufReader::new(file.take(BYTES_MAX))).map_err(|reason| {
             directory.error(FILE, format_args!("{reason}; delete it, then run config diff"))
@@ -73,8 +75,8 @@ impl State {
         }
     }
 
-    pub fn save(&self, root: &Directory) -> Result<(), Error> {
-        let directory = root.create_child(DIRECTORY)?;
+    pub fn save(&self, root: &ConfigDirectory) -> Result<(), Error> {
+        let directory = root.create_subdirectory(DIRECTORY)?;
         // The state describes one working copy, so it does not belong in the repository.
         if directory.open_file(".gitignore")?.is_none() {
             directory.write(".gitignore", b"*\n")?;
@@ -91,13 +93,13 @@ mod tests {
     #[test]
     fn state_file_of_format_1_round_trips() {
         let fixture = include_str!("state-1.json");
-        let state = State::parse(fixture.as_bytes()).unwrap();
+        let state = SyncState::parse(fixture.as_bytes()).unwrap();
         let expected: Vec<_> =
             state.targets.values().flat_map(BTreeMap::values).map(Record::last_seen_md5).collect();
         let [pulled, diffed] =
             ["0cc175b9c0f1b6a831c399e269772661", "92eb5ffee6ae2fec3ad71c777531578f"];
         assert_eq!(expected, [Some(pulled), Some(diffed), None]);
         assert_eq!(serde_json::to_string_pretty(&state).unwrap(), fixture.trim_end());
-        assert!(State::parse(&br#"{"format":2,"targets":{}}"#[..]).is_err());
+        assert!(SyncState::parse(&br#"{"format":2,"targets":{}}"#[..]).is_err());
     }
 }

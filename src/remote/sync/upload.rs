@@ -1,10 +1,10 @@
 //! Sends the changes of `apply`, and the baselines of unchanged configs, to the server.
 
-use super::batch::{self, BatchPurpose, NoBaselines};
+use super::batch::{self, BatchPurpose, NoBaselinesReason};
 use super::plan::{Action, Owner};
-use super::report::Report;
+use super::report::SyncReport;
 use super::workspace::{Item, Workspace};
-use super::{download, read_planned_version};
+use super::{download_each, read_planned_version};
 use crate::args::Apply;
 use crate::change;
 use crate::client::{JOBS, Session};
@@ -20,7 +20,7 @@ pub fn write_changes(
     session: &Session,
     workspace: &mut Workspace,
     apply: &Apply,
-    report: &mut Report,
+    report: &mut SyncReport,
 ) -> Result<(), Error> {
     let (unsupported, comment) = (workspace.unsupported, apply.comment.as_deref());
     let mut entry = workspace.log_entry();
@@ -30,13 +30,13 @@ pub fn write_changes(
     items.sort_by_key(|item| item.action == Action::Delete);
     let encoded = encode(session, &mut items, comment)?;
     let batches = batch::split(&encoded);
-    let no_batches = unsupported.filter(|it| *it != NoBaselines::Database);
-    note_if_not_atomic(items.len(), batches.len(), no_batches);
+    let no_batches = unsupported.filter(|it| *it != NoBaselinesReason::Database);
+    warn_if_not_atomic(items.len(), batches.len(), no_batches);
     let is_atomic = no_batches.is_none() && batches.len() == 1;
-    if unsupported != Some(NoBaselines::Release) && (apply.mode.dry_run || !is_atomic) {
+    if unsupported != Some(NoBaselinesReason::Release) && (apply.mode.dry_run || !is_atomic) {
         let check =
             |encoded: &&[String]| batch::send(session, source, encoded, BatchPurpose::Check);
-        batches.iter().try_for_each(check).map_err(|error| error.during("nothing was changed"))?;
+        batches.iter().try_for_each(check).map_err(|error| error.context("nothing was changed"))?;
     }
     if apply.mode.dry_run {
         items.iter().for_each(|item| report.add(item));
@@ -59,9 +59,9 @@ pub fn write_changes(
             // An attempt whose response was lost may have succeeded.
             Err(Error::Conflict(_)) if batch::is_applied(session, group, items) => {}
             Err(error @ Error::Unavailable(_)) => {
-                return Err(error.during("the batch was applied either completely or not at all"));
+                return Err(error.context("the batch was applied either completely or not at all"));
             }
-            result => result.map_err(|error| error.during("the batch was rejected"))?,
+            result => result.map_err(|error| error.context("the batch was rejected"))?,
         }
         items.iter_mut().for_each(|item| written(item));
     }
@@ -73,7 +73,7 @@ pub fn propose(
     session: &Session,
     workspace: &mut Workspace,
     apply: &Apply,
-    report: &mut Report,
+    report: &mut SyncReport,
 ) -> Result<(), Error> {
     if let Some(cause) = workspace.unsupported {
         return Err(Error::Request(format!("changes are unavailable, because {}", cause.reason())));
@@ -87,7 +87,7 @@ pub fn propose(
     }
     workspace.set_applied();
     workspace.save()?;
-    let submitted = change::submit(session, &workspace.source, draft, &apply.proposal)?;
+    let submitted = change::submit_change(session, &workspace.source, draft, &apply.proposal)?;
     workspace.items.iter().filter(|it| it.action.is_write()).for_each(|item| report.add(item));
     record_unchanged_baselines(session, workspace, apply.force);
     change::print_outcome(session, submitted, apply.mode.wait.then_some(apply.mode.wait_timeout))
@@ -101,11 +101,11 @@ fn encode(
     comment: Option<&str>,
 ) -> Result<Vec<String>, Error> {
     let created: Vec<_> = items.iter().filter(|item| item.versions.server.is_none()).collect();
-    parallel::each(&created, JOBS, |item| {
+    parallel::map(&created, JOBS, |item| {
         api::warn_about_orphaned_gray_releases(session, &item.key)
     });
     let mut encoded = Vec::new();
-    download(session, items, |item, current| {
+    download_each(session, items, |item, current| {
         current.inspect(|config| config.warn_about_grays());
         let metadata = current.map_or_else(|| new_metadata(&item.key), |it| it.metadata.clone());
         encoded.push(match item.content {
@@ -117,9 +117,9 @@ fn encode(
     Ok(encoded)
 }
 
-fn note_if_not_atomic(changes: usize, batches: usize, no_batches: Option<NoBaselines>) {
+fn warn_if_not_atomic(changes: usize, batches: usize, no_batches: Option<NoBaselinesReason>) {
     match no_batches {
-        Some(NoBaselines::Release) if changes > 0 => note(
+        Some(NoBaselinesReason::Release) if changes > 0 => note(
             "warning: the server is an earlier release, so configs are published one at a time, \
              and permissions and quotas are not checked first",
         ),
@@ -139,7 +139,7 @@ fn note_if_not_atomic(changes: usize, batches: usize, no_batches: Option<NoBasel
 fn write_single(session: &Session, item: &Item, comment: Option<&str>) -> Result<(), Error> {
     // This read is the only check before a deletion, which has no compare-and-set.
     let current = read_planned_version(session, item)?;
-    let Some(content) = &item.content else { return api::delete(session, &item.key) };
+    let Some(content) = &item.content else { return api::delete_config(session, &item.key) };
     let metadata = current.map_or_else(|| new_metadata(&item.key), |config| config.metadata);
     api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref(), comment)
 }
@@ -159,7 +159,7 @@ pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(),
                 note(&format!("warning: no quorum has confirmed the comparison: {error}"));
                 break;
             }
-            result => result.map_err(|error| error.during("failed to confirm the comparison"))?,
+            result => result.map_err(|error| error.context("failed to confirm the comparison"))?,
         }
     }
     Ok(())
@@ -179,7 +179,7 @@ pub fn log_no_op_apply(session: &Session, workspace: &Workspace) -> Result<(), E
         let keep = [batch::encode(item, "keep", None)];
         match batch::send(session, &workspace.source, &keep, BatchPurpose::Write(Some(&entry))) {
             Err(Error::Denied(_)) => {}
-            result => return result.map_err(|error| error.during("failed to record the apply")),
+            result => return result.map_err(|error| error.context("failed to record the apply")),
         }
     }
     Ok(())

@@ -1,13 +1,13 @@
 //! Joins a directory's files, its recorded state and the server's configs.
 
-use super::batch::{self, Baseline, Baselines, NoBaselines};
-use super::directory::Directory;
-use super::order::{ApplyLogEntry, Candidate, OutdatedReason};
-use super::plan::{Action, Owner, REASON_NO_FILE, Versions};
+use super::batch::{self, Baseline, Baselines, NoBaselinesReason};
+use super::directory::ConfigDirectory;
+use super::order::{ApplyCandidate, ApplyLogEntry, OutdatedReason};
+use super::plan::{Action, ConfigVersions, Owner, REASON_NO_FILE};
 use super::revision::Checkout;
-use super::state::{Record, State};
+use super::state::{Record, SyncState};
 use super::{names, source};
-use crate::args::{Diff, Scope};
+use crate::args::{Diff, DirectoryScope};
 use crate::client::{NO_API, NOT_NACRE, Session};
 use crate::config::api::{self, Key};
 use crate::config::content;
@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A config that has a file, exists on the server, or has a baseline of this source.
 pub struct Item {
     pub key: Key,
-    pub versions: Versions,
+    pub versions: ConfigVersions,
     pub content: Option<String>,
     pub config_type: Option<String>,
     pub action: Action,
@@ -28,7 +28,7 @@ pub struct Item {
 
 impl Item {
     fn new(key: &Key) -> Self {
-        let (key, versions) = (key.clone(), Versions::default());
+        let (key, versions) = (key.clone(), ConfigVersions::default());
         Self { key, versions, content: None, config_type: None, action: Action::Unchanged }
     }
 
@@ -40,7 +40,7 @@ impl Item {
 
 pub struct Workspace {
     /// `None` if the directory does not exist.
-    pub directory: Option<Directory>,
+    pub directory: Option<ConfigDirectory>,
     /// Sorted by name.
     pub items: Vec<Item>,
     /// The source name; empty if there is no `--source` and the directory does not exist.
@@ -48,13 +48,13 @@ pub struct Workspace {
     /// The sources that have a baseline in any group.
     pub sources: BTreeSet<String>,
     /// Set if the server keeps no baselines, with the reason.
-    pub unsupported: Option<NoBaselines>,
+    pub unsupported: Option<NoBaselinesReason>,
     /// Set by [`Workspace::detect_outdated_checkout`].
     pub outdated: Option<OutdatedReason>,
-    candidate: Candidate,
+    candidate: ApplyCandidate,
     /// The source's log on the server, oldest first.
     applies: Vec<ApplyLogEntry>,
-    state: State,
+    state: SyncState,
     /// The key into the state file: `CLUSTER_ID/NAMESPACE`.
     target: String,
     /// The records of the groups that are not selected.
@@ -65,20 +65,20 @@ impl Workspace {
     /// Locks and reads the directory, lists the server's configs and chooses an action for each.
     pub fn load(
         session: &Session,
-        scope: &Scope,
-        directory: Option<Directory>,
-        decide: impl Fn(&Versions) -> Action,
+        scope: &DirectoryScope,
+        directory: Option<ConfigDirectory>,
+        decide: impl Fn(&ConfigVersions) -> Action,
     ) -> Result<Self, Error> {
         let group = scope.group.as_deref();
         let (files, state) = match &directory {
             Some(directory) => {
                 directory.lock()?;
-                (directory.scan(group)?, State::load(directory)?)
+                (directory.scan(group)?, SyncState::load(directory)?)
             }
             None => Default::default(),
         };
         let target = format!("{}/{}", cluster_id(session)?, session.namespace);
-        let mut sides = pair_with_server(session, group, files)?;
+        let mut items_by_key = pair_with_server(session, group, files)?;
         let source = match (&scope.source, &directory) {
             (Some(source), _) => source.clone(),
             (None, Some(_)) => default_source(scope, &state)?,
@@ -90,25 +90,25 @@ impl Workspace {
         let sources = baselines.iter().map(|baseline| baseline.source.clone()).collect();
         baselines.retain(|baseline| group.is_none_or(|group| group == baseline.key.group));
         for baseline in baselines.iter().filter(|baseline| baseline.source == source) {
-            let item = sides.entry(baseline.key.clone()).or_insert_with_key(Item::new);
+            let item = items_by_key.entry(baseline.key.clone()).or_insert_with_key(Item::new);
             item.versions.baseline = Some(baseline.md5.clone());
         }
         for Baseline { key, source: owner, .. } in baselines.into_iter().filter(|it| it.owner) {
             let owner = if owner == source { Owner::ThisSource } else { Owner::Other(owner) };
-            sides.entry(key).and_modify(|item| item.versions.owner = owner);
+            items_by_key.entry(key).and_modify(|item| item.versions.owner = owner);
         }
         let mut records = state.targets.get(&target).cloned().unwrap_or_default();
-        let mut items: Vec<_> = sides.into_values().collect();
+        let mut items: Vec<_> = items_by_key.into_values().collect();
         for item in &mut items {
             item.versions.record = records.remove(&names::path(&item.key)).unwrap_or_default();
-            let Versions { record, server, .. } = &item.versions;
+            let ConfigVersions { record, server, .. } = &item.versions;
             if record.proposed.as_deref() == Some(server.as_deref().unwrap_or_default()) {
                 item.set_synchronized(server.clone());
             }
-            item.versions.is_tracked = unsupported.is_none();
+            item.versions.has_baselines = unsupported.is_none();
             item.action = decide(&item.versions);
             if item.action == Action::Unchanged {
-                let Versions { file, baseline, record, .. } = &item.versions;
+                let ConfigVersions { file, baseline, record, .. } = &item.versions;
                 let pulled = record.pulled && record.base == *file && baseline != file;
                 item.set_synchronized(file.clone());
                 item.versions.record.pulled = pulled;
@@ -134,16 +134,16 @@ impl Workspace {
     }
 
     /// Turns all writes into conflicts if the source has applied a later version of the directory.
-    pub fn check_order(&mut self, options: &Diff, force: bool) {
+    pub fn detect_outdated_checkout(&mut self, options: &Diff, force: bool) {
         if self.unsupported.is_some() {
             return;
         }
         let line = |item: &Item| {
             item.versions.file.as_ref().map(|md5| format!("{} {md5}\n", names::path(&item.key)))
         };
-        self.candidate = Candidate {
+        self.candidate = ApplyCandidate {
             group: options.scope.group.clone().unwrap_or_default(),
-            digest: content::md5(&self.items.iter().filter_map(line).collect::<String>()),
+            digest: content::md5_hex(&self.items.iter().filter_map(line).collect::<String>()),
             checkout: Checkout::read(&options.scope.directory, options.revision.as_deref()),
         };
         let mut writes: Vec<_> = self.items.iter_mut().filter(|it| it.action.is_write()).collect();
@@ -162,7 +162,7 @@ impl Workspace {
         let has_seen = |it: &ApplyLogEntry| {
             had_all || self.state.applied.as_ref() == Some(&it.digest) || is_unaffected(it)
         };
-        self.outdated = self.candidate.check(&self.applies, &has_seen).filter(|_| !force);
+        self.outdated = self.candidate.outdated_reason(&self.applies, &has_seen).filter(|_| !force);
         if let Some(outdated) = self.outdated {
             writes.iter_mut().for_each(|item| item.action = Action::Conflict(outdated.reason()));
         }
@@ -171,7 +171,7 @@ impl Workspace {
     /// The entry that this apply adds to the source's log. An outdated directory that equals the
     /// server, as after a squash merge, counts as current, unless its commit is known to be older.
     pub fn log_entry(&self) -> Option<Value> {
-        let Candidate { group, digest, checkout } = &self.candidate;
+        let ApplyCandidate { group, digest, checkout } = &self.candidate;
         let (last, revision) = (self.applies.last(), checkout.revision.to_string());
         let is_known = last
             .is_some_and(|it| (&it.group, &it.digest, &it.revision) == (group, digest, &revision));
@@ -227,22 +227,23 @@ fn pair_with_server(
     group: Option<&str>,
     files: BTreeMap<Key, String>,
 ) -> Result<BTreeMap<Key, Item>, Error> {
-    let mut sides = BTreeMap::new();
+    let mut items_by_key = BTreeMap::new();
     for (key, content) in files {
-        let item = sides.entry(key).or_insert_with_key(Item::new);
-        (item.versions.file, item.content) = (Some(content::md5(&content)), Some(content));
+        let item = items_by_key.entry(key).or_insert_with_key(Item::new);
+        (item.versions.file, item.content) = (Some(content::md5_hex(&content)), Some(content));
     }
-    let (encrypted, configs): (Vec<_>, _) =
-        api::list(session, group)?.into_iter().partition(|config| config.key.is_encrypted());
+    let (encrypted, configs): (Vec<_>, _) = api::list_configs(session, group)?
+        .into_iter()
+        .partition(|config| config.key.is_encrypted());
     if !encrypted.is_empty() {
         note(&format!("ignoring encrypted configs (cipher-*): {}", encrypted.len()));
     }
     for config in configs {
-        let item = sides.entry(config.key).or_insert_with_key(Item::new);
+        let item = items_by_key.entry(config.key).or_insert_with_key(Item::new);
         (item.versions.server, item.config_type) = (Some(config.md5), Some(config.config_type));
     }
     let (mut kept, mut ignored_files) = (BTreeMap::new(), 0);
-    for (key, item) in sides {
+    for (key, item) in items_by_key {
         match is_user_config(session, &key)? {
             true => _ = kept.insert(key, item),
             false => ignored_files += usize::from(item.content.is_some()),
@@ -260,10 +261,10 @@ fn is_user_config(session: &Session, key: &Key) -> Result<bool, Error> {
     if is_user("") == is_user(AGENT_TAG) {
         return Ok(is_user(""));
     }
-    Ok(api::read(session, key)?.is_none_or(|config| is_user(&config.metadata.tags)))
+    Ok(api::get_config(session, key)?.is_none_or(|config| is_user(&config.metadata.tags)))
 }
 
-fn default_source(scope: &Scope, state: &State) -> Result<String, Error> {
+fn default_source(scope: &DirectoryScope, state: &SyncState) -> Result<String, Error> {
     let name = source::name(&scope.directory)?;
     let recorded = state.source.clone().filter(|it| it.starts_with('/') && name.starts_with('/'));
     Ok(recorded.unwrap_or(name))
