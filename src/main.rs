@@ -15,7 +15,7 @@ use std::process::ExitCode;
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn main() -> ExitCode {
-    nacre_runtime::panic::abort_unless_isolated();
+    nacre_runtime::panic::install_abort_hook();
     if cfg!(target_feature = "crt-static") {
         names::use_built_in_name_services();
     }

@@ -87,7 +87,7 @@ pub struct Settings {
     pub kms: Option<Kms>,
     pub file: Option<PathBuf>,
     /// The number of shards and their CPUs; at least one of each.
-    pub cores: nacre_runtime::process::cores::Placement,
+    pub cores: nacre_runtime::process::cores::CpuPlacement,
     pub engine: EngineSettings,
     pub log: LogSettings,
     pub transport: TransportSettings,
@@ -651,11 +651,11 @@ impl Reader<'_> {
         if path.is_empty() { String::new() } else { format!("/{path}") }
     }
 
-    fn read_placement(&mut self, sources: &Sources) -> nacre_runtime::process::cores::Placement {
+    fn read_placement(&mut self, sources: &Sources) -> nacre_runtime::process::cores::CpuPlacement {
         let cpus = self.read_cores(&sources.cpus);
         let listed = matches!(self.layers.value(&keys::CORES), Ok(Some(_))).then_some(cpus.len());
         let shards = self.configured(&keys::SHARDS).and_then(|(value, _)| value.parse().ok());
-        nacre_runtime::process::cores::Placement::new(cpus, shards.or(listed), sources.cpu_limit)
+        nacre_runtime::process::cores::CpuPlacement::new(cpus, shards.or(listed), sources.cpu_limit)
     }
 
     fn read_cores(&mut self, cpus: &[u16]) -> Vec<u16> {

@@ -71,7 +71,7 @@ use nacre_node::telemetry::histogram::Series;
 use nacre_node::telemetry::metrics;
 use nacre_proto::code::Code;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::heap::RequestError;
+use nacre_runtime::heap::RequestMemoryError;
 use nacre_shards::auth::{Action, Resource};
 use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::config::table::Tables;
@@ -379,7 +379,7 @@ impl Api {
         let body = body::read_budgeted(incoming, bytes_max, &self.body_budget).await;
         body.map_err(|error| match error {
             BodyError::OverBudget if memory::always_exceeds_budget(head) => {
-                memory::memory_error(RequestError::TooLarge)
+                memory::memory_error(RequestMemoryError::TooLarge)
             }
             error => body_rejection(error, bytes_max),
         })

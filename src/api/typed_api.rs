@@ -352,7 +352,7 @@ impl TypedApi {
 pub fn decode<M: Message + Default>(message: &[u8]) -> RpcResult<M> {
     const DECODED_SIZE_FACTOR: usize = 24;
     let bytes = if is_large(message) { message.len() * DECODED_SIZE_FACTOR } else { 0 };
-    let _reservation = heap::reserve_parsed(bytes)
+    let _reservation = heap::reserve_for_parsing(bytes)
         .map_err(|error| RpcError::new(Status::ResourceExhausted, error.to_string()))?;
     decode_flat(message)
 }

@@ -256,9 +256,9 @@ fn import(
         return Ok((text.to_owned(), u8::from(plan.has_failures())));
     }
     // From here on, SIGINT and SIGTERM are deferred while a config's history is being replayed.
-    let (signals, stopped) = (Signals::take()?, AtomicBool::new(false));
+    let (signals, stopped) = (Signals::install()?, AtomicBool::new(false));
     let is_stopped = &|| {
-        stopped.fetch_or(signals.is_pending(), Ordering::Relaxed);
+        stopped.fetch_or(signals.take_pending(), Ordering::Relaxed);
         stopped.load(Ordering::Relaxed)
     };
     let (report, is_complete) = Import { is_stopped, ..import }.run(&plan)?;

@@ -1,7 +1,7 @@
 //! The error of a request to the API server.
 
 use super::limits::MESSAGE_CHARACTERS_MAX;
-use nacre_runtime::panic::Panicked;
+use nacre_runtime::panic::PanicError;
 use serde_json::Value;
 use std::error::Error;
 use std::fmt;
@@ -38,8 +38,8 @@ impl fmt::Display for ApiError {
 
 impl Error for ApiError {}
 
-impl From<Panicked> for ApiError {
-    fn from(panicked: Panicked) -> Self {
+impl From<PanicError> for ApiError {
+    fn from(panicked: PanicError) -> Self {
         Self::other(panicked.to_string())
     }
 }

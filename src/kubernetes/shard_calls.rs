@@ -72,7 +72,7 @@ impl ShardCaller {
 impl CallReceiver {
     /// Executes jobs as long as the core runs. Fails if the open-files limit is reached.
     pub fn serve(self, shard_client: ShardClient, refresh_term: Rc<dyn Fn()>) -> io::Result<()> {
-        let woken = Pollable::new(self.core_waker.descriptor()?)?;
+        let woken = Pollable::new(self.core_waker.duplicate_fd()?)?;
         executor::spawn(async move {
             loop {
                 if let Ok(job) = self.jobs.try_recv() {

@@ -7,7 +7,7 @@
 use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::{self, run_tenant_job, with_task_local, with_timeout};
-use nacre_runtime::panic::{self, Panicked};
+use nacre_runtime::panic::{self, PanicError};
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_transport::http1::lower_priority;
 use std::any::Any;
@@ -63,7 +63,7 @@ pub enum JobError {
     #[error("the operation exceeded its time limit; narrow the request or retry later")]
     RunTimeout,
     #[error(transparent)]
-    Panicked(#[from] Panicked),
+    Panicked(#[from] PanicError),
 }
 
 impl From<JobError> for CallError {

@@ -3,7 +3,7 @@
 pub mod redo;
 pub mod unix_time;
 
-use crate::clock::unix_time::{ClockFollower, ClockStep, UnixTime};
+use crate::clock::unix_time::{ClockStep, ClockTracker, UnixTime};
 use nacre_types::Now;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -98,12 +98,12 @@ impl Epoch {
 #[derive(Debug)]
 pub struct ClockSync {
     epoch: Epoch,
-    follower: ClockFollower,
+    follower: ClockTracker,
 }
 
 impl ClockSync {
     pub fn new(epoch: Epoch) -> Self {
-        Self { epoch, follower: ClockFollower::new(&epoch.time.unix_time) }
+        Self { epoch, follower: ClockTracker::new(&epoch.time.unix_time) }
     }
 
     /// Resynchronizes with the system clock. First calls `before` with the later of the node's time
@@ -112,7 +112,7 @@ impl ClockSync {
         before(self.epoch.unix_ms().max(wall_ms()));
         let (at, wall_ms) = read_both_clocks();
         let elapsed_ms = at.duration_since(self.epoch.start).as_millis() as u64;
-        let step = self.follower.follow(elapsed_ms, wall_ms);
+        let step = self.follower.update(elapsed_ms, wall_ms);
         if let ClockStep::Back(step_ms) = step {
             // Existing revisions may be based on the time before the clock step, so that time
             // becomes the revision floor.
@@ -173,7 +173,7 @@ impl Clock {
 
     /// Call this after a sleep that was planned to last until `until_ms` (`None`: until woken). The
     /// planned time does not count as a stall.
-    pub fn after_sleep(&mut self, until_ms: Option<u64>) {
+    pub fn record_sleep(&mut self, until_ms: Option<u64>) {
         let now = self.elapsed_ms();
         self.last_ms = self.last_ms.max(until_ms.map_or(now, |until| until.min(now)));
     }
@@ -224,10 +224,10 @@ mod tests {
         let mut clock = Clock::new(Epoch::now());
         clock.epoch.start = clock.epoch.start.checked_sub(Duration::from_secs(100)).unwrap();
         clock.last_ms = 10_000;
-        clock.after_sleep(None);
+        clock.record_sleep(None);
         assert_eq!(clock.tick().stall_ms, 0);
         clock.last_ms = 10_000;
-        clock.after_sleep(Some(90_000));
+        clock.record_sleep(Some(90_000));
         assert!(clock.tick().stall_ms >= 10_000, "woken ten seconds late");
     }
 }

@@ -1,5 +1,5 @@
 //! The protocol-agnostic socket engine of one core. It accepts and closes connections, passes input
-//! to a [`SocketHandler`], and batches the writes of each turn (one event-loop iteration).
+//! to a [`Handler`], and batches the writes of each turn (one event-loop iteration).
 //!
 //! There are two implementations with the same interface: `uring` where the host allows io_uring,
 //! `epoll` everywhere else. They share the sibling modules: the slot table, send buffers, limits
@@ -32,7 +32,7 @@ pub use counters::Counters;
 pub use error::EngineError;
 pub use listen::check_address_unused;
 pub use pacer::AcceptRate;
-pub use sends::{Closing, Sends};
+pub use sends::{ClosePolicy, SendQueues};
 pub use sys::event_fd;
 pub use table::{CloseCause, Socket};
 
@@ -90,14 +90,14 @@ impl Default for Config {
 
 /// Receives the events of an engine's sockets.
 pub trait Handler {
-    fn accepted(&mut self, sends: &mut Sends, socket: Socket, peer: SocketAddr);
+    fn on_accepted(&mut self, sends: &mut SendQueues, socket: Socket, peer: SocketAddr);
     /// Bytes were received, in order. The slice is valid only during this call.
-    fn received(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]);
+    fn received(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]);
     /// The kernel accepted bytes; `backlog_bytes` are still queued. For small sends that leave no
     /// backlog the call may come late.
-    fn sent(&mut self, sends: &mut Sends, socket: Socket, backlog_bytes: usize);
+    fn on_sent(&mut self, sends: &mut SendQueues, socket: Socket, backlog_bytes: usize);
     /// The connection has ended. Called exactly once per socket, as the last call for it.
-    fn closed(&mut self, sends: &mut Sends, socket: Socket, reason: CloseCause);
+    fn on_closed(&mut self, sends: &mut SendQueues, socket: Socket, reason: CloseCause);
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -110,9 +110,9 @@ pub struct Progress {
 }
 
 /// The sockets of one core. Created and used on that core's thread only.
-pub struct Engine(Inner);
+pub struct Engine(Backend);
 
-enum Inner {
+enum Backend {
     IoUring(Box<uring::Engine>),
     Epoll(Box<epoll::Engine>),
 }
@@ -121,8 +121,8 @@ enum Inner {
 macro_rules! either {
     ($self:ident, $engine:ident => $call:expr) => {
         match &mut $self.0 {
-            Inner::IoUring($engine) => $call,
-            Inner::Epoll($engine) => $call,
+            Backend::IoUring($engine) => $call,
+            Backend::Epoll($engine) => $call,
         }
     };
 }
@@ -132,8 +132,8 @@ impl Engine {
     /// Fails if the host lacks a required feature or resource; the error names the remedy.
     pub fn new(config: &Config, core_waker: impl AsFd) -> Result<Self, EngineError> {
         Ok(Self(match config.kind {
-            Kind::IoUring => Inner::IoUring(Box::new(uring::Engine::new(config, core_waker)?)),
-            Kind::Epoll => Inner::Epoll(Box::new(epoll::Engine::new(config, core_waker)?)),
+            Kind::IoUring => Backend::IoUring(Box::new(uring::Engine::new(config, core_waker)?)),
+            Kind::Epoll => Backend::Epoll(Box::new(epoll::Engine::new(config, core_waker)?)),
         }))
     }
 
@@ -177,8 +177,8 @@ impl Engine {
     /// Sends queued data, fetches events and calls the handler. Never blocks. `now_ms` comes from
     /// any monotonic clock. Stops after the batch that reaches [`limits::EVENTS_PER_TURN_MAX`]
     /// events.
-    pub fn turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
-        either!(self, engine => engine.turn(now_ms, handler))
+    pub fn run_turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
+        either!(self, engine => engine.run_turn(now_ms, handler))
     }
 
     /// Submits queued sends in the middle of a turn. New events wait for [`Self::run_turn`].
@@ -187,19 +187,19 @@ impl Engine {
     }
 
     /// The write side, for use between turns.
-    pub fn sends(&mut self) -> &mut Sends {
+    pub fn sends(&mut self) -> &mut SendQueues {
         either!(self, engine => &mut engine.sends)
     }
 
-    pub fn connections(&mut self) -> u64 {
+    pub fn connection_count(&mut self) -> u64 {
         let counters = self.sends().counters();
         counters.accepted - counters.closed
     }
 
     /// Makes [`Self::wait`] return when `descriptor` is readable; see
-    /// [`TurnProgress::has_task_events`]. Fails at the per-user limit of epoll watches.
-    pub fn watch_tasks(&mut self, descriptor: OwnedFd) -> std::io::Result<()> {
-        either!(self, engine => engine.watch_tasks(descriptor))
+    /// [`Progress::has_task_events`]. Fails at the per-user limit of epoll watches.
+    pub fn watch_executor(&mut self, descriptor: OwnedFd) -> std::io::Result<()> {
+        either!(self, engine => engine.watch_executor(descriptor))
     }
 
     /// Submits queued operations and, unless work is pending, blocks until an event or `timeout`.

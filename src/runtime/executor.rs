@@ -28,7 +28,7 @@ pub use async_task::Task;
 pub use blocking::{run_blocking, run_tenant_job};
 pub use connect::{connect, with_timeout};
 pub use deadline::{resolve, resolve_blocking};
-pub use descriptors::{EventFlags, Listener, Pollable, WatchGuard, watch};
+pub use descriptors::{EventFlags, EventListener, Pollable, WatchGuard, watch_descriptor};
 pub use fallback::{FALLBACK_DELAY, connect_any};
 pub use slices::{for_each, yield_if_slice_ended};
 pub use task_local::with_task_local;
@@ -36,7 +36,7 @@ pub use threads::{Thread, spawn_thread, spawn_thread_on};
 pub use timers::{Sleep, sleep};
 pub use wakers::WakerSet;
 
-use descriptors::Descriptors;
+use descriptors::Poller;
 use rustix::thread::CpuSet;
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -47,7 +47,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
-use tasks::{RemoteWakeups, RootWaker, Tasks};
+use tasks::{RemoteWakeups, RootWaker, RunQueue};
 use timers::Timers;
 
 /// While tasks are always ready, [`run`] polls the descriptors once in this many rounds. The event
@@ -55,12 +55,12 @@ use timers::Timers;
 const ROUNDS_PER_POLL: u32 = 128;
 
 struct LocalExecutor {
-    tasks: Tasks,
+    tasks: RunQueue,
     root: Arc<RootWaker>,
     timers: Timers,
-    descriptors: Descriptors,
-    blocking: blocking::Worker,
-    tenant_jobs: blocking::Worker,
+    descriptors: Poller,
+    blocking: blocking::BlockingWorker,
+    tenant_jobs: blocking::BlockingWorker,
     /// The CPUs that the process may use; this thread may be pinned to one of them.
     cpus: Option<CpuSet>,
     rounds_since_poll: Cell<u32>,
@@ -79,9 +79,9 @@ fn current() -> Rc<LocalExecutor> {
 }
 
 /// Stops the executor of this thread when dropped, and drops its tasks.
-struct Guard(Rc<LocalExecutor>);
+struct ShutdownGuard(Rc<LocalExecutor>);
 
-impl Drop for Guard {
+impl Drop for ShutdownGuard {
     fn drop(&mut self) {
         // Loop, because dropping a waker or a task may release another task.
         loop {
@@ -98,18 +98,18 @@ impl Drop for Guard {
 /// Runs a future and the tasks it spawns on this thread. Drops remaining tasks when it ends. Fails
 /// at the open-files limit. Panics if the thread already runs an executor.
 pub fn run<T>(work: impl Future<Output = T>) -> io::Result<T> {
-    run_with(None, work)
+    run_with_cpu_set(None, work)
 }
 
-fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Result<T> {
+fn run_with_cpu_set<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Result<T> {
     let remote = Arc::new(RemoteWakeups::new()?);
     let local = Rc::new(LocalExecutor {
-        descriptors: Descriptors::new(&remote)?,
-        tasks: Tasks::new(Arc::clone(&remote)),
+        descriptors: Poller::new(&remote)?,
+        tasks: RunQueue::new(Arc::clone(&remote)),
         root: Arc::new(RootWaker::new(remote)),
         timers: Timers::default(),
-        blocking: blocking::Worker::new("beside"),
-        tenant_jobs: blocking::Worker::new("jobs"),
+        blocking: blocking::BlockingWorker::new("beside"),
+        tenant_jobs: blocking::BlockingWorker::new("jobs"),
         cpus,
         rounds_since_poll: Cell::new(0),
         slice_end: Cell::new(None),
@@ -117,7 +117,7 @@ fn run_with<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> io::Resul
     });
     let previous = CURRENT.with_borrow_mut(|current| current.replace(Rc::clone(&local)));
     assert!(previous.is_none(), "one executor a thread");
-    let local = Guard(local);
+    let local = ShutdownGuard(local);
     let waker = Waker::from(Arc::clone(&local.0.root));
     let mut cx = Context::from_waker(&waker);
     let mut work = pin!(work);
@@ -143,7 +143,7 @@ impl LocalExecutor {
         }
         let rounds = self.rounds_since_poll.get() + 1;
         self.rounds_since_poll.set(rounds);
-        self.timers.fire();
+        self.timers.wake_expired();
         if self.has_ready() {
             if rounds >= ROUNDS_PER_POLL {
                 self.poll_events(Some(Duration::ZERO));
@@ -151,19 +151,19 @@ impl LocalExecutor {
             return;
         }
         self.poll_events(self.timers.next_timeout());
-        self.timers.fire();
+        self.timers.wake_expired();
     }
 
     #[cfg(any(test, feature = "simulation"))]
     fn park_simulated(&self) {
         simulated::advance_round();
-        self.timers.fire();
+        self.timers.wake_expired();
         self.poll_events(Some(Duration::ZERO));
         if !self.has_ready() {
             simulated::advance(
                 self.timers.next_timeout().expect("a timer, or all tasks wait forever"),
             );
-            self.timers.fire();
+            self.timers.wake_expired();
         }
     }
 
@@ -199,13 +199,13 @@ pub fn next_timer() -> Option<Duration> {
 }
 
 /// Returns a descriptor that is readable while [`poll_events`] has events to handle.
-pub fn descriptor() -> io::Result<OwnedFd> {
-    current().descriptors.descriptor()
+pub fn event_descriptor() -> io::Result<OwnedFd> {
+    current().descriptors.duplicate_fd()
 }
 
 /// Wakes the tasks whose timers are due, without a system call.
 pub fn fire_timers() {
-    current().timers.fire();
+    current().timers.wake_expired();
 }
 
 /// Handles events of descriptors and wake-ups from other threads, without blocking.

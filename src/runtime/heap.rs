@@ -20,7 +20,7 @@ pub const UNCHECKED_BYTES: usize = 64 << 10;
 pub const RESPONSE_REJECTED: &str = "not enough memory for the response; retry later";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum RequestError {
+pub enum RequestMemoryError {
     #[error("not enough memory for the request; retry later")]
     Busy,
     /// The request exceeds the memory budget even of an idle node.
@@ -148,8 +148,10 @@ pub fn reserve_copies(bytes: usize, copies: usize) -> Option<Reservation> {
     reserve(if bytes > UNCHECKED_BYTES { bytes.saturating_mul(copies) } else { 0 })
 }
 
-pub fn reserve_parsed(bytes: usize) -> Result<Reservation, RequestError> {
-    let error = || if bytes as u64 > limit() { RequestError::TooLarge } else { RequestError::Busy };
+pub fn reserve_for_parsing(bytes: usize) -> Result<Reservation, RequestMemoryError> {
+    let error = || {
+        if bytes as u64 > limit() { RequestMemoryError::TooLarge } else { RequestMemoryError::Busy }
+    };
     reserve(bytes).ok_or_else(error)
 }
 
@@ -172,7 +174,7 @@ pub fn admit_backlog(bytes: usize) -> bool {
     bytes <= UNCHECKED_BYTES || record_admission(live_bytes() <= limit())
 }
 
-pub fn rejections() -> u64 {
+pub fn rejection_count() -> u64 {
     REJECTIONS.load(Relaxed)
 }
 

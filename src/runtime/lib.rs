@@ -1,8 +1,8 @@
 //! Threads, timers, sockets and channels of a thread-per-core process. Knows no protocol.
 //!
 //! Each core is a thread ([`process`]) that runs one [`executor`]. Its [`engine::Engine`] serves
-//! the client sockets on io_uring or epoll and calls an [`engine::SocketHandler`]. Its
-//! [`channels::MeshPort`] carries messages to the other cores, and a [`channels::CoreWaker`] wakes
+//! the client sockets on io_uring or epoll and calls an [`engine::Handler`]. Its
+//! [`channels::Port`] carries messages to the other cores, and a [`channels::CoreWaker`] wakes
 //! it. Its [`clock::Clock`] is read once per turn of the event loop. [`heap`] counts the live
 //! allocations of all threads for the memory budget.
 //!

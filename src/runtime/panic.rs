@@ -22,12 +22,12 @@ thread_local! {
 /// An isolated operation panicked. The log has the message and location.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("internal error in {component}; see the server log")]
-pub struct Panicked {
+pub struct PanicError {
     pub component: &'static str,
 }
 
 /// Installs a panic hook that aborts the process unless the panic is inside [`isolate`].
-pub fn abort_unless_isolated() {
+pub fn install_abort_hook() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if !IS_ISOLATED.get() {
@@ -51,21 +51,21 @@ pub fn recovered_count() -> u64 {
 
 /// Runs an operation whose panic must not stop the node. After an error, the caller discards
 /// whatever the operation was modifying, such as a connection.
-pub fn isolate<T>(component: &'static str, operation: impl FnOnce() -> T) -> Result<T, Panicked> {
+pub fn isolate<T>(component: &'static str, operation: impl FnOnce() -> T) -> Result<T, PanicError> {
     let was_isolated = IS_ISOLATED.replace(true);
     let result = catch_unwind(AssertUnwindSafe(|| {
         failpoint(component);
         operation()
     }));
     IS_ISOLATED.set(was_isolated);
-    result.map_err(|_| Panicked { component })
+    result.map_err(|_| PanicError { component })
 }
 
 /// Like [`isolate`], for a future.
 pub async fn isolate_future<T>(
     component: &'static str,
     operation: impl Future<Output = T>,
-) -> Result<T, Panicked> {
+) -> Result<T, PanicError> {
     let mut operation = pin!(operation);
     std::future::poll_fn(|context| match isolate(component, || operation.as_mut().poll(context)) {
         Ok(poll) => poll.map(Ok),

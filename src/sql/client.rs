@@ -97,7 +97,7 @@ impl Database {
         tables: Arc<Tables>,
         on_changes: impl Fn(Arc<[ConfigChange]>) + 'static,
     ) -> io::Result<Rc<Self>> {
-        let woken = Pollable::new(channels.core_waker.descriptor()?)?;
+        let woken = Pollable::new(channels.core_waker.duplicate_fd()?)?;
         let database = Rc::new(Self {
             channels,
             wake_fd: woken,
@@ -164,7 +164,7 @@ impl Database {
             self.complete(ticket, reply_result);
         }
         if count > 0 {
-            self.waiters.borrow_mut().wake();
+            self.waiters.borrow_mut().wake_all();
         }
         count
     }
@@ -290,7 +290,7 @@ impl Database {
     /// Makes [`Database::wait_until_loaded`] return, because the node is stopping.
     pub fn stop(&self) {
         self.is_stopping.set(true);
-        self.waiters.borrow_mut().wake();
+        self.waiters.borrow_mut().wake_all();
     }
 
     pub fn health(&self) -> Status {

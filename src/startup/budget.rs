@@ -58,7 +58,7 @@ pub async fn monitor(budget: Arc<Budget>, node: Arc<NodeState>, members: Members
         overheads[0] = charged_bytes(detected).saturating_sub(heap::allocated());
         budget.set_overhead(overheads.into_iter().min().unwrap_or(0), node.connections());
         heap::set_limit(budget.heap_limit());
-        let current = budget.rejections(BudgetRejection::Memory) + heap::rejections();
+        let current = budget.rejections(BudgetRejection::Memory) + heap::rejection_count();
         let (used, state_limit) = (budget.used(), budget.state_limit());
         if std::mem::replace(&mut rejections, current) != current || used > state_limit {
             exhausted_at = Some(now());
@@ -105,7 +105,7 @@ impl MetricSource for BudgetMetrics {
     fn counters(&self) -> Vec<&SharedCounter> {
         let values = [
             self.budget.rejections(BudgetRejection::Memory),
-            heap::rejections(),
+            heap::rejection_count(),
             self.budget.rejections(BudgetRejection::InstanceQuota),
             self.budget.rejections(BudgetRejection::StorageQuota),
             panic::recovered_count(),

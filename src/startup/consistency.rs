@@ -8,7 +8,7 @@ use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics;
 use nacre_runtime::executor::{self, sleep};
 use nacre_runtime::process::failure::{FatalError, exit};
-use nacre_runtime::process::stop::{Phase, Stop};
+use nacre_runtime::process::stop::{Stop, StopPhase};
 use nacre_storage::raft;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
@@ -27,7 +27,7 @@ impl HaltSignal {
             sleep(HALT_POLL_INTERVAL).await;
             if let Some(error) = replica.group().and_then(|group| group.unsupported_data_error()) {
                 self.set(error.to_string());
-                return stop.request(Phase::Drain);
+                return stop.request(StopPhase::Drain);
             }
         }
     }

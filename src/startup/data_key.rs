@@ -121,7 +121,7 @@ fn retry_while_unreachable(
             Ok(key_store) => return Ok(key_store),
             Err(error) => error,
         };
-        if now() - started_at >= STARTUP_TIMEOUT || signals.is_pending() {
+        if now() - started_at >= STARTUP_TIMEOUT || signals.take_pending() {
             return Err(error);
         }
         if !std::mem::replace(&mut was_logged, true) {

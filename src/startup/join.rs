@@ -13,7 +13,7 @@ use nacre_node::cluster::survey::{ClusterSurvey, HistoryConflict};
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::health::Impairment;
 use nacre_runtime::executor::{now, sleep};
-use nacre_runtime::process::stop::{Phase, Stop};
+use nacre_runtime::process::stop::{Stop, StopPhase};
 use nacre_shards::distro::peers::InstanceSync;
 use nacre_shards::limits::INITIAL_SYNC_WAIT_MS;
 use nacre_storage::raft::group::{InitMode, JoinError, JoinStatus, generate_identity};
@@ -73,7 +73,7 @@ impl Drop for StartupProgress<'_> {
 /// Awaits `step`. Returns `None` if a stop is requested first.
 pub async fn run_unless_stopped<T>(stop: &Stop, step: impl Future<Output = T>) -> Option<T> {
     let stopped = async {
-        while stop.phase() == Phase::Running {
+        while stop.phase() == StopPhase::Running {
             sleep(POLL_INTERVAL).await;
         }
         None
@@ -167,7 +167,7 @@ pub async fn join(
 
 /// Transfers leadership as soon as a stop is requested, while clients are still being drained.
 async fn step_down_on_shutdown(node: Rc<Node>, group: Group<Replica>) {
-    if node.shared.stop.requested(usize::from(node.shared.cores) - 1).await.is_ok() {
+    if node.shared.stop.wait(usize::from(node.shared.cores) - 1).await.is_ok() {
         group.step_down("the node is stopping").await;
     }
 }
@@ -210,7 +210,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
             (Some(JoinError::Removed), _) => {
                 // An operator removed this node, so the exit code is 0.
                 tracing::error!(target: "nacre::boot::keeper", "stopping: {}", JoinError::Removed);
-                return node.shared.stop.request(Phase::Drain);
+                return node.shared.stop.request(StopPhase::Drain);
             }
             (Some(error @ JoinError::Duplicate(_)), _) => Some(error.to_string()),
             (_, Some(conflict @ HistoryConflict::Outdated(_))) => Some(conflict.to_string()),
@@ -219,7 +219,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
         if let Some(failure) = failure {
             tracing::error!(target: "nacre::boot::keeper", "stopping: {failure}");
             node.shared.halt.set(failure);
-            return node.shared.stop.request(Phase::Drain);
+            return node.shared.stop.request(StopPhase::Drain);
         }
         sleep(if node.is_member.get() { JOIN_INTERVALS.1 } else { JOIN_INTERVALS.0 }).await;
     }

@@ -4,7 +4,7 @@
 //! same user join and receive half of the clients. A [`Reservation`] prevents that. All listeners
 //! have SO_REUSEADDR, so that connections in TIME_WAIT do not block a restart.
 
-use nacre_runtime::engine::listen::{bind, set_option, socket};
+use nacre_runtime::engine::listen::{bind, create_socket, set_option};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
@@ -23,7 +23,7 @@ pub fn open(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 fn bind_shared(address: SocketAddr) -> io::Result<OwnedFd> {
-    let shared = socket(address)?;
+    let shared = create_socket(address)?;
     set_option(&shared, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)?;
     bind(&shared, address)?;
     Ok(shared)
@@ -58,7 +58,7 @@ impl Reservation {
     /// competing process always conflicts with one of the two.
     fn try_acquire(address: SocketAddr) -> io::Result<Self> {
         let reserved = bind_shared(address)?;
-        let exclusive = socket(address)?;
+        let exclusive = create_socket(address)?;
         // A minimum TTL of 255 drops connection attempts, so that no client mistakes this listener
         // for a ready node. Sandboxes with their own network stack may lack the option.
         let _ = match address {

@@ -12,7 +12,7 @@ use nacre_node::telemetry::counter::CONNECTION_GAUGES;
 use nacre_node::telemetry::health::{Impairment, ReadinessState};
 use nacre_node::telemetry::members::{ClusterHealth, Member, MemberStatus};
 use nacre_runtime::executor::{now, sleep};
-use nacre_runtime::process::stop::Phase;
+use nacre_runtime::process::stop::StopPhase;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::distro::assessment::{Assessment, AssessmentInputs};
 use nacre_shards::distro::retention::Visibility;
@@ -180,10 +180,10 @@ impl Monitor {
         let ready = cluster.peers().filter(|hello| readiness.has_stale_store() && hello.is_ready());
         readiness.set_replacement(complete.or_else(|| least_loaded(ready, mode)));
         self.group.set_ineligible(match self.node.shared.stop.phase() {
-            Phase::Running => {
+            StopPhase::Running => {
                 (readiness.state() == ReadinessState::Impaired).then_some("the node is not ready")
             }
-            Phase::Drain | Phase::Now => Some("the node is stopping"),
+            StopPhase::Drain | StopPhase::Now => Some("the node is stopping"),
         });
     }
 

@@ -39,7 +39,7 @@ pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
         .map_err(|error| FatalError::new(exit::FAILED, error.to_string()))?;
     let ports = ReservedPorts::acquire(&settings, data.was_killed())?;
     DnsSockets::check_udp_free(&settings)?;
-    let signals = Signals::take().map_err(|error| {
+    let signals = Signals::install().map_err(|error| {
         FatalError::new(exit::FAILED, format!("failed to install signal handling: {error}"))
     })?;
     for warning in settings.warnings.iter().chain(&report.warnings) {

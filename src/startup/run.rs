@@ -34,7 +34,7 @@ use nacre_runtime::executor;
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::memory;
 use nacre_runtime::process::signals::Signals;
-use nacre_runtime::process::stop::{Phase, RunningCore, Stop, StopReason};
+use nacre_runtime::process::stop::{RunningCore, Stop, StopPhase, StopReason};
 use nacre_shards::config::table::Tables;
 use nacre_storage::at_rest::SmallFileCipher;
 use nacre_transport::tls;
@@ -110,20 +110,21 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         let peers = if is_last { take(&mut peers) } else { Vec::new() };
         let kubernetes = if is_last { take(&mut kubernetes) } else { Kubernetes::default() };
         let resources = CoreResources { core, port, disk, socket, console, peers, kubernetes };
-        spawn_core(resources, &shared, stop.running(), started.clone())
+        spawn_core(resources, &shared, stop.running_guard(), started.clone())
     });
     let spawn_error = |error: io::Error| startup_error("failed to start a core's thread", &error);
     let threads = threads.collect::<Result<Vec<_>, _>>().map_err(spawn_error)?;
     drop(started);
     let (up, start_error) = wait_for_cores(&starts, &signals, &stop);
-    if up == count && stop.phase() == Phase::Running {
+    if up == count && stop.phase() == StopPhase::Running {
         shared.set_ready();
         banner::announce(&shared, data.path(), has_console);
         memory::release_program_pages();
     } else {
-        stop.request(Phase::Now);
+        stop.request(StopPhase::Now);
     }
-    let reason = stop.watch(&signals).map_err(|it| startup_error("failed to read signals", &it))?;
+    let reason =
+        stop.supervise(&signals).map_err(|it| startup_error("failed to read signals", &it))?;
     let ended = join_cores(threads);
     webhook.stop();
     socket::remove_socket_file(&settings.data);
@@ -265,7 +266,9 @@ fn wait_for_cores(
             Ok(Ok(())) => up += 1,
             Ok(Err(error)) => return (up, Some(error)),
             Err(RecvTimeoutError::Disconnected) => return (up, None),
-            Err(RecvTimeoutError::Timeout) if signals.is_pending() => stop.request(Phase::Drain),
+            Err(RecvTimeoutError::Timeout) if signals.take_pending() => {
+                stop.request(StopPhase::Drain)
+            }
             Err(RecvTimeoutError::Timeout) => {}
         }
     }

@@ -179,8 +179,8 @@ impl SavedInstances {
     /// Appends the changes every [`WRITE_INTERVAL`] and on a stop request. Writes a snapshot
     /// instead when the appended changes outgrow the last one, or some are missing from the file.
     async fn save(&self, stop: &Stop) {
-        let (mut hold, mut is_stopping) = (Some(stop.hold()), false);
-        let mut stop_requested = pin!(stop.requested(usize::from(self.map.cores) - 1));
+        let (mut hold, mut is_stopping) = (Some(stop.delay_shutdown()), false);
+        let mut stop_requested = pin!(stop.wait(usize::from(self.map.cores) - 1));
         // Bytes that may be appended before the next snapshot.
         let mut capacity = 0u64;
         let mut snapshot_at = now();

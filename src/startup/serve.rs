@@ -29,7 +29,7 @@ use nacre_node::telemetry::metrics::CoreMetricsHandle;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor;
 use nacre_runtime::process::failure::{FatalError, exit};
-use nacre_runtime::process::stop::{Phase, Stop};
+use nacre_runtime::process::stop::{Stop, StopPhase};
 use nacre_shards::config::table::Tables;
 use nacre_shards::message::result::CallError;
 use nacre_storage::raft::Role;
@@ -178,12 +178,12 @@ fn spawn_background_tasks(
     let (stop, readiness) = (shared.stop.clone(), shared.readiness.clone());
     let (node, timeout_ms) = (Arc::clone(&shared.node), shared.settings.drain_ms);
     executor::spawn(async move {
-        if stop.requested(core).await.is_ok() {
+        if stop.wait(core).await.is_ok() {
             readiness.set_state(ReadinessState::Stopping);
             let clients = node.connections();
             core_waker.wake();
             // Any core may log this, because a core without clients can exit before this task runs.
-            if clients > 0 && stop.phase() == Phase::Drain && DRAIN_LOGGED.set(()).is_ok() {
+            if clients > 0 && stop.phase() == StopPhase::Drain && DRAIN_LOGGED.set(()).is_ok() {
                 tracing::info!(
                     target: "nacre::start",
                     clients,
@@ -273,7 +273,7 @@ fn start_node_tasks(shared: &NodeContext, api: &Api) {
 }
 
 async fn serve_http(server: Server, listener: TcpListener, api: Api, stop: Stop, core: usize) {
-    let stopped = Box::pin(async move { drop(stop.requested(core).await) });
+    let stopped = Box::pin(async move { drop(stop.wait(core).await) });
     if let Err(error) = api.listen(server, listener, stopped).await {
         tracing::error!(target: "nacre::boot::run", core, %error, "failed to accept HTTP connections");
     }
@@ -315,7 +315,7 @@ fn serve_admin_socket(
     let Ok(handler) = AdminHandler::new(parts) else { return };
     let stop = shared.stop.clone();
     executor::spawn(async move {
-        socket::serve(socket, handler, stop.requested(core)).await;
+        socket::serve(socket, handler, stop.wait(core)).await;
     })
     .detach();
 }
@@ -355,7 +355,7 @@ async fn open_store(
     let others = (cluster, saved_instances, &shared.stop);
     let (stop, it) = (shared.stop.clone(), replica.clone());
     executor::spawn(async move {
-        if stop.requested(core).await.is_ok()
+        if stop.wait(core).await.is_ok()
             && let Some(database) = it.database()
         {
             database.stop();
@@ -456,7 +456,7 @@ async fn offer_bootstrap_token(token: &BootstrapToken, policy: &AuthPolicy, tabl
 }
 
 async fn wait_for_forced_stop(stop: &Stop) {
-    while stop.phase() != Phase::Now {
+    while stop.phase() != StopPhase::Now {
         executor::sleep(GAUGE_INTERVAL).await;
     }
 }

@@ -22,7 +22,7 @@ pub async fn monitor(metrics: CoreMetricsHandle, members: Members) {
     let (mut rejections, mut reached_at) = (0, None);
     loop {
         sleep(UPDATE_INTERVAL).await;
-        let current = open_files::rejections();
+        let current = open_files::rejection_count();
         if std::mem::replace(&mut rejections, current) != current {
             reached_at = Some(now());
         }
@@ -30,7 +30,7 @@ pub async fn monitor(metrics: CoreMetricsHandle, members: Members) {
         match (members.set_alert(ALERT, is_raised.then(|| MESSAGE.to_owned())), is_raised) {
             (true, true) => {
                 let limit = open_files::limit();
-                let reserved = open_files::reserve(limit);
+                let reserved = open_files::reserved_count(limit);
                 tracing::warn!(
                     target: "nacre::boot::budget", alert = ALERT, limit, reserved, "{MESSAGE}"
                 );

@@ -12,7 +12,7 @@ use nacre_node::reactor::parker::Parker;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::engine::{
-    CloseCause, Config, Engine, Handler, Sends, Socket, check_address_unused, event_fd,
+    CloseCause, Config, Engine, Handler, SendQueues, Socket, check_address_unused, event_fd,
 };
 use nacre_runtime::process::cores::spawn_core;
 use std::net::SocketAddr;
@@ -37,7 +37,7 @@ struct EchoHandler {
 }
 
 impl Handler for EchoHandler {
-    fn accepted(&mut self, _: &mut Sends, socket: Socket, _: SocketAddr) {
+    fn on_accepted(&mut self, _: &mut SendQueues, socket: Socket, _: SocketAddr) {
         let slot = socket.slot as usize;
         if self.partial.len() <= slot {
             self.partial.resize(slot + 1, 0);
@@ -45,7 +45,7 @@ impl Handler for EchoHandler {
         self.partial[slot] = 0;
     }
 
-    fn received(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+    fn received(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
         let partial = &mut self.partial[socket.slot as usize];
         *partial += bytes.len();
         // With a request size of 0 each chunk is one request, whatever its size.
@@ -59,9 +59,9 @@ impl Handler for EchoHandler {
         }
     }
 
-    fn sent(&mut self, _: &mut Sends, _: Socket, _: usize) {}
+    fn on_sent(&mut self, _: &mut SendQueues, _: Socket, _: usize) {}
 
-    fn closed(&mut self, _: &mut Sends, _: Socket, _: CloseCause) {}
+    fn on_closed(&mut self, _: &mut SendQueues, _: Socket, _: CloseCause) {}
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -108,7 +108,7 @@ async fn serve(
     let mut echo = EchoHandler { config, partial: Vec::new(), responses: 0 };
     while !stop.load(Ordering::Acquire) {
         let now_ms = clock.tick().now.tick_ms;
-        let turn = engine.turn(now_ms, &mut echo);
+        let turn = engine.run_turn(now_ms, &mut echo);
         responses.fetch_add(std::mem::take(&mut echo.responses), Ordering::Relaxed);
         let is_running = || !stop.load(Ordering::Acquire);
         parker.park(&mut engine, turn, now_ms, None, is_running).await;

@@ -3,7 +3,7 @@
 use super::address;
 use crate::work;
 use nacre_runtime::executor::now;
-use nacre_runtime::panic::{Panicked, isolate};
+use nacre_runtime::panic::{PanicError, isolate};
 use nacre_shards::health::policy::Network;
 use nacre_transport::outbound::http::{self, Agent, Body, RequestError, Response};
 use nacre_transport::outbound::{Endpoint, Trust};
@@ -57,7 +57,7 @@ pub enum FetchError {
     #[error(transparent)]
     Request(RequestError),
     #[error(transparent)]
-    Panicked(#[from] Panicked),
+    Panicked(#[from] PanicError),
 }
 
 impl FetchError {

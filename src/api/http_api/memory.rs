@@ -13,16 +13,16 @@ use nacre_node::jobs;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
 use nacre_proto::request::{ELEMENTS_MAX, max_element_allocation};
-use nacre_runtime::heap::{self, RequestError, Reservation};
+use nacre_runtime::heap::{self, RequestMemoryError, Reservation};
 use nacre_shards::message::result::ErrorKind;
 
 /// Parameters with config content, which are not parsed on a core.
 const CONTENT_PARAMS: [&str; 3] = ["content", "before", "base"];
 
-pub(super) fn memory_error(error: RequestError) -> CallError {
+pub(super) fn memory_error(error: RequestMemoryError) -> CallError {
     let (reason, code) = match error {
-        RequestError::Busy => (ErrorKind::Busy, Code::OverThreshold),
-        RequestError::TooLarge => (ErrorKind::TooLarge, Code::ParameterValidateError),
+        RequestMemoryError::Busy => (ErrorKind::Busy, Code::OverThreshold),
+        RequestMemoryError::TooLarge => (ErrorKind::TooLarge, Code::ParameterValidateError),
     };
     CallError::new(reason, code, error.to_string())
 }
@@ -91,7 +91,7 @@ pub(super) async fn with_parse_budget<'a>(
         let inputs = values.map(|(_, value)| value.as_bytes()).chain(json);
         bytes = inputs.map(max_element_allocation).sum::<usize>();
     }
-    let reservation = heap::reserve_parsed(bytes).map_err(memory_error)?;
+    let reservation = heap::reserve_for_parsing(bytes).map_err(memory_error)?;
     let mut handler = handler();
     if let Some(outcome) = poll_once(&mut handler).await {
         return outcome;

@@ -44,7 +44,7 @@ pub(super) async fn collect_parameters<'a>(
     if !rest.is_empty() {
         // Decoding precedes authentication, because the body may contain the credentials. That is
         // safe: the decoded form is flat and no larger than the text.
-        let _reservation = heap::reserve_parsed(rest.len()).map_err(memory::memory_error)?;
+        let _reservation = heap::reserve_for_parsing(rest.len()).map_err(memory::memory_error)?;
         Box::pin(form.add_in_slices(rest)).await.map_err(malformed)?;
     }
     Ok(form)

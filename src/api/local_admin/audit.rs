@@ -2,14 +2,14 @@
 
 use super::wire::{MemberChange, Request, UserChange};
 use nacre_node::audit::{self, Request as AuditRequest, RequestSource};
-use nacre_runtime::process::peer::Peer;
+use nacre_runtime::process::peer::PeerCredentials;
 use nacre_shards::auth::Resource;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
 use rustix::process::Pid;
 use std::rc::Rc;
 
 /// Starts the audit record of a request. Returns `None` if the request is not audited.
-pub(super) fn start_record(request: &Request, peer: Peer) -> Option<Rc<AuditRequest>> {
+pub(super) fn start_record(request: &Request, peer: PeerCredentials) -> Option<Rc<AuditRequest>> {
     let (command, object) = match audit::is_enabled().then_some(request)? {
         Request::User(UserChange::Admin { .. }) => ("user", format!("user/{FIRST_ADMINISTRATOR}")),
         Request::User(

@@ -1,4 +1,4 @@
-use nacre_runtime::panic::Panicked;
+use nacre_runtime::panic::PanicError;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProviderError {
@@ -17,5 +17,5 @@ pub enum ProviderError {
     #[error("the key set has no usable signing key")]
     NoSigningKey,
     #[error(transparent)]
-    Panicked(#[from] Panicked),
+    Panicked(#[from] PanicError),
 }

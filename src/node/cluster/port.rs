@@ -222,6 +222,6 @@ impl ResponseQueue {
 
     fn end_request(&self) {
         self.in_flight.set(self.in_flight.get() - 1);
-        self.waiters.borrow_mut().wake();
+        self.waiters.borrow_mut().wake_all();
     }
 }

@@ -30,7 +30,7 @@ impl Outbox {
         }
         self.bytes.set(bytes);
         self.queue.borrow_mut().push_back((call, message));
-        self.sender.borrow_mut().wake();
+        self.sender.borrow_mut().wake_all();
         true
     }
 
@@ -46,7 +46,7 @@ impl Outbox {
 
     pub fn close(&self) {
         self.is_closed.set(true);
-        self.sender.borrow_mut().wake();
+        self.sender.borrow_mut().wake_all();
     }
 
     pub fn is_closed(&self) -> bool {

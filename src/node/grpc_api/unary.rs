@@ -10,7 +10,7 @@ use nacre_auth::{Authenticator, Credentials};
 use nacre_proto::code::Code;
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind, Module as RequestModule, Request};
-use nacre_runtime::heap::{self, RequestError};
+use nacre_runtime::heap::{self, RequestMemoryError};
 use nacre_shards::auth::Denial;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::home::requests;
@@ -141,10 +141,10 @@ fn translate_large_request<'a>(
     if let Err(error) = gate.authenticate(view) {
         return handle_auth_error(conn, stream, kind, view, error);
     }
-    let (code, error) = match heap::reserve_parsed(kind.max_parse_allocation(view.body)) {
+    let (code, error) = match heap::reserve_for_parsing(kind.max_parse_allocation(view.body)) {
         Ok(_reservation) => return translate_request(conn, stream, kind, gate, view),
-        Err(error @ RequestError::Busy) => (Code::OverThreshold, error),
-        Err(error @ RequestError::TooLarge) => (Code::InvalidParam, error),
+        Err(error @ RequestMemoryError::Busy) => (Code::OverThreshold, error),
+        Err(error @ RequestMemoryError::TooLarge) => (Code::InvalidParam, error),
     };
     UnaryOutcome::Response(response::naming::typed_error(kind, code.number(), &error.to_string()))
 }

@@ -18,7 +18,7 @@ use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::metrics;
 use nacre_auth::Authenticator;
 use nacre_runtime::clock::Clock;
-use nacre_runtime::engine::{CloseCause, Closing, Handler, Sends, Socket};
+use nacre_runtime::engine::{CloseCause, ClosePolicy, Handler, SendQueues, Socket};
 use nacre_runtime::heap;
 use nacre_shards::auth::Denial;
 use nacre_shards::key::{ConnKey, Core, Home};
@@ -140,14 +140,14 @@ impl CoreState {
     }
 
     /// Passes one message to the shard and executes the resulting effects.
-    pub fn dispatch(&mut self, sends: &mut Sends, message: Message<'_>) {
+    pub fn dispatch(&mut self, sends: &mut SendQueues, message: Message<'_>) {
         self.shard_client.audit().on_message(self.home.0, &message);
         self.shard.handle(self.now, message, &mut self.effects);
         self.run_effects(sends);
     }
 
     /// Resumes deferred calls that have a decision. Returns their number.
-    pub fn resume_deferred(&mut self, sends: &mut Sends) -> usize {
+    pub fn resume_deferred(&mut self, sends: &mut SendQueues) -> usize {
         let mut resumed = self.authenticator.wake_tasks();
         while let Some((call, decision)) = self.deferred.pop_ready() {
             resumed += 1;
@@ -217,7 +217,7 @@ impl CoreState {
         resumed
     }
 
-    pub fn run_shard_timers(&mut self, sends: &mut Sends) {
+    pub fn run_shard_timers(&mut self, sends: &mut SendQueues) {
         self.shard.tick(self.now, &mut self.effects);
         self.run_effects(sends);
     }
@@ -228,7 +228,7 @@ impl CoreState {
     }
 
     /// Sends delayed responses that are due and checks the protocol deadlines.
-    pub fn run_protocol_timers(&mut self, sends: &mut Sends) {
+    pub fn run_protocol_timers(&mut self, sends: &mut SendQueues) {
         for delayed in self.delayed.take_due(self.now.tick_ms) {
             self.reply(sends, delayed.conn, delayed.stream, &delayed.body);
         }
@@ -239,7 +239,7 @@ impl CoreState {
     }
 
     /// Sends pending pushes and changes, as far as the channels have capacity.
-    pub fn drain(&mut self, sends: &mut Sends, limits: DrainLimits<'_>) {
+    pub fn drain(&mut self, sends: &mut SendQueues, limits: DrainLimits<'_>) {
         self.shard.drain(self.now, limits, &mut self.effects);
         self.run_effects(sends);
     }
@@ -256,7 +256,7 @@ impl CoreState {
     }
 
     /// Closes all remaining connections when the node stops.
-    pub fn close_all_connections(&mut self, sends: &mut Sends) {
+    pub fn close_all_connections(&mut self, sends: &mut SendQueues) {
         let conns: Vec<ConnKey> =
             self.conns.iter_mut().map(|link| conn_key(self.home, link.socket)).collect();
         for conn in conns {
@@ -268,7 +268,7 @@ impl CoreState {
     /// `work` records in `postponed` run afterwards, so that the protocol code is never re-entered.
     fn drive_connection<T>(
         &mut self,
-        sends: &mut Sends,
+        sends: &mut SendQueues,
         socket: Socket,
         work: impl FnOnce(
             &mut grpc::Connection,
@@ -327,7 +327,7 @@ impl CoreState {
         }
     }
 
-    pub(super) fn receive(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+    pub(super) fn receive(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
         let now_ms = self.now.tick_ms;
         let progress = self.drive_connection(sends, socket, |grpc, codec, out, incoming| {
             grpc.receive(bytes, now_ms, codec, out, incoming)
@@ -342,7 +342,7 @@ impl CoreState {
     }
 
     /// Disconnects a client that ended its bidirectional stream. Like Nacos, ends our side first.
-    fn on_push_stream_ended(&mut self, sends: &mut Sends, socket: Socket) {
+    fn on_push_stream_ended(&mut self, sends: &mut SendQueues, socket: Socket) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         link.closed_by_client |= !link.closing;
         link.closing = true;
@@ -352,10 +352,10 @@ impl CoreState {
                 grpc.finish(stream.get(), codec, out);
             }
         });
-        secured::close_socket(sends, socket, &mut link.tls, Closing::AfterQueued);
+        secured::close_socket(sends, socket, &mut link.tls, ClosePolicy::AfterQueued);
     }
 
-    fn check_deadlines(&mut self, sends: &mut Sends, socket: Socket) {
+    fn check_deadlines(&mut self, sends: &mut SendQueues, socket: Socket) {
         let now_ms = self.now.tick_ms;
         self.drive_connection(sends, socket, |grpc, codec, out, incoming| {
             grpc.check(now_ms, codec, out, incoming)
@@ -371,7 +371,7 @@ impl CoreState {
     /// Closes a connection after a protocol error, once the queued error frames are sent.
     pub(super) fn close_on_error(
         &mut self,
-        sends: &mut Sends,
+        sends: &mut SendQueues,
         socket: Socket,
         reason: grpc::Reason,
     ) {
@@ -381,7 +381,7 @@ impl CoreState {
             grpc::Reason::TooSlow => Counter::ClosedTooSlow,
             _ => Counter::ClosedProtocol,
         });
-        secured::close_socket(sends, socket, &mut link.tls, Closing::AfterQueued);
+        secured::close_socket(sends, socket, &mut link.tls, ClosePolicy::AfterQueued);
     }
 
     /// Returns a timestamp-based ID that is unique in the process. Each core uses only numbers
@@ -397,16 +397,16 @@ impl CoreState {
 }
 
 impl Handler for CoreState {
-    fn accepted(&mut self, sends: &mut Sends, socket: Socket, peer: SocketAddr) {
+    fn on_accepted(&mut self, sends: &mut SendQueues, socket: Socket, peer: SocketAddr) {
         let open = || self.node.connections() + self.metrics.node_gauge(Gauge::LongPolls);
         if !self.node.limits.admit_connection(open) || !heap::admit(0) {
-            sends.close(socket, Closing::Immediately);
+            sends.close(socket, ClosePolicy::Immediately);
             return;
         }
         if !self.node.try_add_connection() {
             self.metrics.inc(Counter::LimitConnections);
             self.metrics.inc(Counter::RefusedLimit);
-            sends.close(socket, Closing::Immediately);
+            sends.close(socket, ClosePolicy::Immediately);
             return;
         }
         let mut link = GrpcConnection::new(socket, self.now.tick_ms);
@@ -423,14 +423,14 @@ impl Handler for CoreState {
         self.dispatch(sends, Message::Connected { conn, peer, id_ms });
     }
 
-    fn received(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+    fn received(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
         match self.node.tls {
             None => self.receive(sends, socket, bytes),
             Some(_) => self.receive_on_tls_port(sends, socket, bytes),
         }
     }
 
-    fn sent(&mut self, sends: &mut Sends, socket: Socket, _: usize) {
+    fn on_sent(&mut self, sends: &mut SendQueues, socket: Socket, _: usize) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
         if grpc.pending_bytes() > 0 || link.has_backlog {
@@ -449,7 +449,7 @@ impl Handler for CoreState {
         }
     }
 
-    fn closed(&mut self, sends: &mut Sends, socket: Socket, reason: CloseCause) {
+    fn on_closed(&mut self, sends: &mut SendQueues, socket: Socket, reason: CloseCause) {
         let Some(mut link) = self.conns.remove(socket) else { return };
         link.grpc.release(&mut self.codec);
         self.task_calls.drop_connection(conn_key(self.home, socket));

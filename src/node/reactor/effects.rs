@@ -14,7 +14,7 @@ use crate::telemetry::histogram::Series;
 use nacre_proto::code::Code;
 use nacre_proto::payload::encode_head;
 use nacre_proto::request::Kind;
-use nacre_runtime::engine::{Closing, Sends, Socket};
+use nacre_runtime::engine::{ClosePolicy, SendQueues, Socket};
 use nacre_shards::key::ConnKey;
 use nacre_shards::limits::{REJECTION_DELAY_MS, RETAINED_CAPACITY};
 use nacre_shards::message::Message;
@@ -24,7 +24,7 @@ use nacre_shards::response::naming::{failure_with_type, typed_error};
 use nacre_transport::grpc::{self, Outcome};
 
 impl CoreState {
-    pub(super) fn run_effects(&mut self, sends: &mut Sends) {
+    pub(super) fn run_effects(&mut self, sends: &mut SendQueues) {
         while !self.effects.list.is_empty() {
             let mut list = std::mem::take(&mut self.effects.list);
             for effect in list.drain(..) {
@@ -37,7 +37,7 @@ impl CoreState {
         }
     }
 
-    fn run_effect(&mut self, sends: &mut Sends, effect: Effect) {
+    fn run_effect(&mut self, sends: &mut SendQueues, effect: Effect) {
         self.shard_client.audit().on_effect(self.home.0, &effect);
         match effect {
             Effect::Reply { stream, body, .. } if is_internal_stream(stream) => {
@@ -100,7 +100,13 @@ impl CoreState {
         )
     }
 
-    pub(super) fn reply(&mut self, sends: &mut Sends, conn: ConnKey, stream: u32, body: &Body) {
+    pub(super) fn reply(
+        &mut self,
+        sends: &mut SendQueues,
+        conn: ConnKey,
+        stream: u32,
+        body: &Body,
+    ) {
         if self.node.limits.monitored.contains(|| self.shard.peer_ip(conn)) {
             self.log_sent(conn, body);
         }
@@ -130,7 +136,7 @@ impl CoreState {
     /// Closes the connection if a send exceeded its backlog limit, else updates its congestion.
     pub(super) fn after_send(
         &mut self,
-        sends: &mut Sends,
+        sends: &mut SendQueues,
         conn: ConnKey,
         backlog: Option<usize>,
         outcome: Outcome,
@@ -159,7 +165,7 @@ impl CoreState {
         );
     }
 
-    fn send_push(&mut self, sends: &mut Sends, conn: ConnKey, body: &Body) {
+    fn send_push(&mut self, sends: &mut SendQueues, conn: ConnKey, body: &Body) {
         if self.node.limits.monitored.contains(|| self.shard.peer_ip(conn)) {
             self.log_sent(conn, body);
         }
@@ -193,28 +199,28 @@ impl CoreState {
         }
     }
 
-    pub(super) fn close(&mut self, sends: &mut Sends, conn: ConnKey, reason: CloseReason) {
+    pub(super) fn close(&mut self, sends: &mut SendQueues, conn: ConnKey, reason: CloseReason) {
         let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         if std::mem::replace(&mut link.closing, true) {
             return;
         }
         let (counter, text, closing) = match reason {
-            CloseReason::Ejected => (Counter::ClosedEjected, "silent", Closing::AfterQueued),
+            CloseReason::Ejected => (Counter::ClosedEjected, "silent", ClosePolicy::AfterQueued),
             CloseReason::NeverSetUp => {
-                (Counter::ClosedNeverSetUp, "no ConnectionSetupRequest", Closing::AfterQueued)
+                (Counter::ClosedNeverSetUp, "no ConnectionSetupRequest", ClosePolicy::AfterQueued)
             }
             CloseReason::Starting => {
-                (Counter::ClosedStarting, "the server is starting", Closing::AfterQueued)
+                (Counter::ClosedStarting, "the server is starting", ClosePolicy::AfterQueued)
             }
-            CloseReason::TooSlow => (Counter::ClosedTooSlow, "too slow", Closing::Immediately),
+            CloseReason::TooSlow => (Counter::ClosedTooSlow, "too slow", ClosePolicy::Immediately),
             CloseReason::Redirected => {
-                (Counter::ClosedRedirected, "go elsewhere", Closing::AfterQueued)
+                (Counter::ClosedRedirected, "go elsewhere", ClosePolicy::AfterQueued)
             }
             CloseReason::Revoked => {
-                (Counter::ClosedRevoked, "credentials revoked", Closing::Immediately)
+                (Counter::ClosedRevoked, "credentials revoked", ClosePolicy::Immediately)
             }
             CloseReason::Stopping => {
-                (Counter::ClosedStopping, "app_requested", Closing::AfterQueued)
+                (Counter::ClosedStopping, "app_requested", ClosePolicy::AfterQueued)
             }
         };
         self.metrics.inc(counter);

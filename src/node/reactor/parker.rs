@@ -17,7 +17,7 @@ pub struct Parker {
 impl Parker {
     /// Must be called on the core's executor, whose I/O events then also wake `engine`.
     pub fn new(core_waker: Arc<CoreWaker>, epoch: Epoch, engine: &mut Engine) -> io::Result<Self> {
-        engine.watch_tasks(executor::descriptor()?)?;
+        engine.watch_executor(executor::event_descriptor()?)?;
         Ok(Self { core_waker, epoch })
     }
 

@@ -5,7 +5,7 @@ use super::limits::{IDLE_METRICS_DELAY_MS, METRICS_INTERVAL_MS, TRIM_AGAIN_MS, T
 use super::replica::ReplicaHandle;
 use crate::telemetry::counter::{Counter, Gauge, Sources};
 use crate::telemetry::metrics;
-use nacre_runtime::engine::Sends;
+use nacre_runtime::engine::SendQueues;
 use nacre_runtime::process::memory;
 use nacre_shards::durable::version;
 use nacre_storage::raft::Status;
@@ -29,7 +29,7 @@ impl MetricsReporter {
     }
 
     /// When to wake for the next update. An idle core has nothing new to report and sleeps longer.
-    pub fn wake_at_ms(&self, sends: &Sends) -> u64 {
+    pub fn wake_at_ms(&self, sends: &SendQueues) -> u64 {
         let is_stale = self.is_stale || self.activity != socket_activity(sends);
         if is_stale { self.next_ms } else { self.next_ms + IDLE_METRICS_DELAY_MS }
     }
@@ -39,7 +39,7 @@ impl MetricsReporter {
         now_ms: u64,
         core_state: &CoreState,
         replica: Option<&ReplicaHandle>,
-        sends: &Sends,
+        sends: &SendQueues,
     ) {
         self.next_ms = now_ms + METRICS_INTERVAL_MS;
         (self.is_stale, self.activity) = (false, socket_activity(sends));
@@ -106,7 +106,7 @@ struct MemoryTrimmer {
 }
 
 impl MemoryTrimmer {
-    fn update(&mut self, now_ms: u64, sends: &Sends) {
+    fn update(&mut self, now_ms: u64, sends: &SendQueues) {
         let counters = sends.counters();
         let churn = counters.accepted + counters.closed;
         let is_unchanged = churn == std::mem::replace(&mut self.last_churn, churn);
@@ -122,7 +122,7 @@ impl MemoryTrimmer {
 }
 
 /// A number that grows with all socket activity.
-fn socket_activity(sends: &Sends) -> u64 {
+fn socket_activity(sends: &SendQueues) -> u64 {
     let counters = sends.counters();
     counters.receives + counters.sends + counters.accepted + counters.closed
 }

@@ -7,7 +7,7 @@ use super::payload_calls::PayloadOutput;
 use super::secured;
 use super::task_calls::CallOutput;
 use crate::grpc_api::standard::{self, StandardResponse};
-use nacre_runtime::engine::{Sends, Socket};
+use nacre_runtime::engine::{SendQueues, Socket};
 use nacre_shards::limits::REJECTION_DELAY_MS;
 use nacre_shards::message::Message as ShardMessage;
 use nacre_shards::message::effect::Effect;
@@ -15,7 +15,7 @@ use nacre_transport::grpc::{self, Message, Outcome};
 
 impl CoreState {
     /// Sends the responses that were queued while the connection's bytes were processed.
-    pub(super) fn send_postponed(&mut self, sends: &mut Sends, socket: Socket) {
+    pub(super) fn send_postponed(&mut self, sends: &mut SendQueues, socket: Socket) {
         if self.postponed.responses.is_empty() {
             return;
         }
@@ -55,7 +55,7 @@ pub(super) fn push_not_serving(
 
 impl CoreState {
     /// Handles the output of payload handler tasks. Returns the number of items.
-    fn handle_payload_output(&mut self, sends: &mut Sends) -> usize {
+    fn handle_payload_output(&mut self, sends: &mut SendQueues) -> usize {
         let mut count = 0;
         while let Some((conn, stream, output)) = self.task_calls.payloads().pop_output() {
             count += 1;
@@ -78,7 +78,7 @@ impl CoreState {
     }
 
     /// Sends the output of handler tasks. Returns the number of messages.
-    pub fn send_task_output(&mut self, sends: &mut Sends) -> usize {
+    pub fn send_task_output(&mut self, sends: &mut SendQueues) -> usize {
         let mut count = self.handle_payload_output(sends);
         while let Some((conn, stream, mut output)) = self.task_calls.pop_output() {
             count += 1;

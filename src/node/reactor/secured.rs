@@ -5,7 +5,7 @@ use super::limits::{HANDSHAKES_PER_TURN_MAX, PLAINTEXT_BYTES_KEPT};
 use super::link::conn_key;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::engine::limits::{ACCEPTS_IN_FLIGHT, RECEIVE_BUFFER_BYTES};
-use nacre_runtime::engine::{Closing, Sends, Socket};
+use nacre_runtime::engine::{ClosePolicy, SendQueues, Socket};
 use nacre_transport::tls::{ReceiveStatus, Session};
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -53,7 +53,7 @@ impl HandshakeQueues {
 
 /// Queues what `write` appends, encrypted if the connection uses TLS.
 pub(super) fn send_encrypted_with(
-    sends: &mut Sends,
+    sends: &mut SendQueues,
     socket: Socket,
     tls: &mut Option<Box<Session>>,
     write: impl FnOnce(&mut Vec<u8>),
@@ -70,10 +70,10 @@ pub(super) fn send_encrypted_with(
 
 /// Closes a connection, with `close_notify` if it uses TLS.
 pub(super) fn close_socket(
-    sends: &mut Sends,
+    sends: &mut SendQueues,
     socket: Socket,
     tls: &mut Option<Box<Session>>,
-    closing: Closing,
+    closing: ClosePolicy,
 ) {
     if let Some(session) = tls {
         sends.send_with(socket, |out| session.end(out));
@@ -82,7 +82,12 @@ pub(super) fn close_socket(
 }
 
 impl CoreState {
-    pub(super) fn receive_on_tls_port(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+    pub(super) fn receive_on_tls_port(
+        &mut self,
+        sends: &mut SendQueues,
+        socket: Socket,
+        bytes: &[u8],
+    ) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         if std::mem::take(&mut link.is_detecting_tls) && !self.detect_tls(sends, socket, bytes) {
             return;
@@ -107,7 +112,7 @@ impl CoreState {
     }
 
     /// Detects TLS from the first byte. Returns false if the client is rejected.
-    fn detect_tls(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) -> bool {
+    fn detect_tls(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) -> bool {
         let Some(port) = &self.node.tls else { return true };
         if bytes.first() == Some(&TLS_HANDSHAKE_BYTE) {
             match Session::new(port.config()) {
@@ -134,14 +139,14 @@ impl CoreState {
         is_allowed
     }
 
-    fn send_preface(&mut self, sends: &mut Sends, socket: Socket) {
+    fn send_preface(&mut self, sends: &mut SendQueues, socket: Socket) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
         send_encrypted_with(sends, socket, &mut link.tls, |out| grpc.send_preface(codec, out));
     }
 
     /// Continues a bounded number of handshakes per event loop iteration.
-    pub fn advance_handshakes(&mut self, sends: &mut Sends) {
+    pub fn advance_handshakes(&mut self, sends: &mut SendQueues) {
         for _ in 0..HANDSHAKES_PER_TURN_MAX {
             let Some(socket) = self.handshakes.pop_next() else { return };
             if let Some(link) = self.conns.get(socket.slot, socket.generation) {
@@ -151,7 +156,7 @@ impl CoreState {
         }
     }
 
-    fn process_tls_input(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+    fn process_tls_input(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         let Some(session) = link.tls.as_mut().filter(|_| !link.closing) else { return };
         let mut plaintext = std::mem::take(&mut self.handshakes.plaintext);
@@ -185,16 +190,16 @@ impl CoreState {
     }
 
     /// Closes the connection after the client's `close_notify`.
-    fn on_close_notify(&mut self, sends: &mut Sends, socket: Socket) {
+    fn on_close_notify(&mut self, sends: &mut SendQueues, socket: Socket) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         if !std::mem::replace(&mut link.closing, true) {
             link.closed_by_client = true;
             self.metrics.inc(Counter::ClosedPeer);
-            close_socket(sends, socket, &mut link.tls, Closing::AfterQueued);
+            close_socket(sends, socket, &mut link.tls, ClosePolicy::AfterQueued);
         }
     }
 
-    fn reject_tls(&mut self, sends: &mut Sends, socket: Socket, reason: impl Display) {
+    fn reject_tls(&mut self, sends: &mut SendQueues, socket: Socket, reason: impl Display) {
         let peer = self.shard.peer_ip(conn_key(self.home, socket));
         let peer = peer.map_or("unknown".to_owned(), |peer| peer.to_string());
         self.node.tls.iter().for_each(|port| port.handshakes.record_failure(&peer, &reason));

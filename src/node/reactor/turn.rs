@@ -16,7 +16,7 @@ use nacre_runtime::channels::{CoreWaker, MeshMessage, Port};
 use nacre_runtime::engine::{AcceptRate, Engine, EngineError, Progress};
 use nacre_runtime::executor::{self, Task};
 use nacre_runtime::process::failure::{FatalError, exit};
-use nacre_runtime::process::stop::{Phase, Stop};
+use nacre_runtime::process::stop::{Stop, StopPhase};
 use nacre_shards::config::table::Tables;
 use nacre_shards::limits::QueueLimits;
 use nacre_shards::message::{CoreReply, CoreRequest, Message};
@@ -91,7 +91,7 @@ impl Reactor {
             let (prober, tasks) = (&self.core_state.prober, &self.core_state.task_calls);
             let replica = &self.replica;
             let is_idle = || {
-                let keeps_running = stopping || stop.phase() == Phase::Running;
+                let keeps_running = stopping || stop.phase() == StopPhase::Running;
                 let calls_idle = authenticator.is_idle()
                     && deferred.has_no_ready_calls()
                     && prober.has_no_results();
@@ -102,7 +102,7 @@ impl Reactor {
             let (parker, engine) = (&self.parker, &mut self.engine);
             if parker.park(engine, progress, now_ms, Some(wake_at_ms), is_idle).await {
                 self.core_state.metrics.inc(Counter::Sleeps);
-                self.core_state.clock.after_sleep(Some(wake_at_ms));
+                self.core_state.clock.record_sleep(Some(wake_at_ms));
             }
         }
     }
@@ -114,7 +114,7 @@ impl Reactor {
         self.core_state.metrics.inc(Counter::Turns);
         let now_ms = self.core_state.now.tick_ms;
         self.core_state.codec.http2.set_total_backlog(self.engine.sends().outstanding_bytes());
-        let mut progress = self.engine.turn(now_ms, &mut self.core_state);
+        let mut progress = self.engine.run_turn(now_ms, &mut self.core_state);
         let messages = self.handle_core_messages() + self.handle_raft_messages();
         self.core_state.advance_handshakes(self.engine.sends());
         let calls = self.handle_task_calls();
@@ -296,7 +296,7 @@ impl Reactor {
 
     /// Starts the shutdown once requested: stops accepting connections and notifies the shard.
     fn stop_if_requested(&mut self) {
-        if self.stop.phase() == Phase::Running || self.stopping_since_ms.is_some() {
+        if self.stop.phase() == StopPhase::Running || self.stopping_since_ms.is_some() {
             return;
         }
         self.stopping_since_ms = Some(self.core_state.now.tick_ms);
@@ -308,11 +308,11 @@ impl Reactor {
     fn advance_shutdown(&mut self) -> bool {
         let Some(since_ms) = self.stopping_since_ms else { return false };
         let waited_ms = self.core_state.now.tick_ms - since_ms;
-        let over = waited_ms >= self.drain_ms || self.stop.phase() == Phase::Now;
+        let over = waited_ms >= self.drain_ms || self.stop.phase() == StopPhase::Now;
         if over {
             self.core_state.close_all_connections(self.engine.sends());
         }
-        if !over && waited_ms < STOP_HOLD_MS_MAX && self.stop.is_held() {
+        if !over && waited_ms < STOP_HOLD_MS_MAX && self.stop.is_delayed() {
             return false;
         }
         // Further iterations flush the last bytes to the closed connections.

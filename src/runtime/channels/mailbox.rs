@@ -38,7 +38,7 @@ struct ReceivedCounts {
 
 /// The channels from this core to one other.
 #[derive(Clone, Default)]
-struct Peer {
+struct OutboundChannels {
     requests: SendWindow,
     replies: SendWindow,
     needs_wake: bool,
@@ -51,7 +51,7 @@ pub struct Port<A, T> {
     sizes: ChannelSizes,
     inboxes: Arc<[Inbox<A, T>]>,
     /// Indexed by core. This core's entry is unused, because a core calls its own shard directly.
-    peers: Vec<Peer>,
+    peers: Vec<OutboundChannels>,
     /// Cores that were sent messages since they were last woken.
     to_wake: Vec<Core>,
     /// Cores whose reply capacity must be reported, until their reply channel is empty again.
@@ -73,7 +73,7 @@ pub fn create_ports<A, T>(core_wakers: &[Arc<CoreWaker>], sizes: ChannelSizes) -
         core,
         sizes,
         inboxes: inboxes.clone(),
-        peers: vec![Peer { needs_report: true, ..Peer::default() }; cores],
+        peers: vec![OutboundChannels { needs_report: true, ..OutboundChannels::default() }; cores],
         to_wake: Vec::new(),
         to_report: all().filter(|other| *other != core).collect(),
     };
@@ -97,7 +97,7 @@ impl<A, T> Port<A, T> {
     /// exist. Call [`Self::wake_receivers`] afterwards, once for all messages.
     pub fn send_request(&mut self, to: Core, core_request: A) -> Result<(), A> {
         let capacity = self.sizes.requests_max;
-        let (peer, received) = self.peer(to);
+        let (peer, received) = self.channel_counters(to);
         if !peer.requests.reserve(capacity, &received.requests) {
             return Err(core_request);
         }
@@ -107,7 +107,7 @@ impl<A, T> Port<A, T> {
 
     pub fn send_reply(&mut self, to: Core, core_reply: T) -> Result<(), T> {
         let capacity = self.sizes.replies_max;
-        let (peer, received) = self.peer(to);
+        let (peer, received) = self.channel_counters(to);
         if !peer.replies.reserve(capacity, &received.replies) {
             return Err(core_reply);
         }
@@ -128,8 +128,8 @@ impl<A, T> Port<A, T> {
     /// Reports how many replies can be sent now, for each core for which this may have changed
     /// since the last call. The first call reports all other cores.
     pub fn report_reply_capacity(&mut self, mut report: impl FnMut(Core, usize)) {
-        let Self { core, sizes, inboxes, peers, to_report: unsettled, .. } = self;
-        unsettled.retain(|to| {
+        let Self { core, sizes, inboxes, peers, to_report: pending, .. } = self;
+        pending.retain(|to| {
             let peer = &mut peers[usize::from(to.0)];
             let received = &inboxes[usize::from(to.0)].received[usize::from(core.0)];
             let queued = peer.replies.queued(&received.replies);
@@ -181,7 +181,7 @@ impl<A, T> Port<A, T> {
     }
 
     /// Returns the sender's and the receiver's counters of the channels to `to`.
-    fn peer(&mut self, to: Core) -> (&mut Peer, &ReceivedCounts) {
+    fn channel_counters(&mut self, to: Core) -> (&mut OutboundChannels, &ReceivedCounts) {
         assert_ne!(to, self.core, "a core does not write to itself");
         let to = usize::from(to.0);
         (&mut self.peers[to], &self.inboxes[to].received[usize::from(self.core.0)])

@@ -68,7 +68,7 @@ impl CoreWaker {
     }
 
     /// A duplicate of the eventfd, for polling. Fails at the open-files limit.
-    pub fn descriptor(&self) -> io::Result<OwnedFd> {
+    pub fn duplicate_fd(&self) -> io::Result<OwnedFd> {
         self.fd.as_fd().try_clone_to_owned()
     }
 }

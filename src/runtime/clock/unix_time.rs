@@ -63,7 +63,7 @@ pub enum ClockStep {
 
 /// Updates a [`UnixTime`] from the system clock.
 #[derive(Debug)]
-pub struct ClockFollower {
+pub struct ClockTracker {
     unix_time: &'static UnixTime,
     /// The time before the last backward clock step. Initially the previous run's latest time.
     latest_ms: u64,
@@ -71,13 +71,13 @@ pub struct ClockFollower {
     stepped_ms: Option<u64>,
 }
 
-impl ClockFollower {
+impl ClockTracker {
     pub fn new(unix_time: &'static UnixTime) -> Self {
         Self { unix_time, latest_ms: unix_time.at(unix_time.behind_ms()), stepped_ms: None }
     }
 
     /// Updates the time from `wall_ms`, the system clock read `elapsed_ms` after the start.
-    pub fn follow(&mut self, elapsed_ms: u64, wall_ms: u64) -> ClockStep {
+    pub fn update(&mut self, elapsed_ms: u64, wall_ms: u64) -> ClockStep {
         let unix_time = self.unix_time;
         let (mut expected_ms, start_ms) =
             (unix_time.at(elapsed_ms), wall_ms.saturating_sub(elapsed_ms));
@@ -111,17 +111,17 @@ mod tests {
     const NOON: u64 = 1_795_264_950_755;
     const HOUR: u64 = 3_600_000;
 
-    fn unix_time(wall_ms: u64, earlier_ms: u64) -> (&'static UnixTime, ClockFollower) {
+    fn unix_time(wall_ms: u64, earlier_ms: u64) -> (&'static UnixTime, ClockTracker) {
         let unix_time = Box::leak(Box::new(UnixTime::new(wall_ms, earlier_ms)));
-        (unix_time, ClockFollower::new(unix_time))
+        (unix_time, ClockTracker::new(unix_time))
     }
 
     #[test]
-    fn clock_correction_after_startup_is_followed() {
+    fn forward_step_is_adopted_and_unconfirmed_for_an_hour() {
         let (unix_time, mut follower) = unix_time(1_000, 0);
         assert_eq!(unix_time.at(500), 1_500);
-        assert_eq!(follower.follow(2_000, 3_000), ClockStep::None);
-        assert_eq!(follower.follow(3_000, NOON), ClockStep::Forwards(NOON - 4_000));
+        assert_eq!(follower.update(2_000, 3_000), ClockStep::None);
+        assert_eq!(follower.update(3_000, NOON), ClockStep::Forwards(NOON - 4_000));
         assert_eq!(unix_time.at(3_500), NOON + 500);
         assert!(
             unix_time.has_unconfirmed_jump(3_500)
@@ -130,12 +130,12 @@ mod tests {
     }
 
     #[test]
-    fn a_backward_step_is_followed_and_reported_for_an_hour() {
+    fn backward_step_is_adopted_and_reported_for_an_hour() {
         let (unix_time, mut follower) = unix_time(NOON + 8 * HOUR, 0);
-        assert_eq!(follower.follow(500, NOON + 8 * HOUR + 500 - SLACK_MS), ClockStep::None);
-        assert_eq!(follower.follow(1_000, NOON + 1_000), ClockStep::Back(8 * HOUR));
+        assert_eq!(follower.update(500, NOON + 8 * HOUR + 500 - SLACK_MS), ClockStep::None);
+        assert_eq!(follower.update(1_000, NOON + 1_000), ClockStep::Back(8 * HOUR));
         assert_eq!((unix_time.at(1_007), unix_time.behind_ms()), (NOON + 1_007, 8 * HOUR));
-        assert_eq!(follower.follow(1_000 + HOUR, NOON + 1_000 + HOUR), ClockStep::None);
+        assert_eq!(follower.update(1_000 + HOUR, NOON + 1_000 + HOUR), ClockStep::None);
         assert_eq!(unix_time.behind_ms(), 0);
     }
 
@@ -143,8 +143,8 @@ mod tests {
     fn a_restart_with_an_earlier_clock_uses_that_clock() {
         let (unix_time, mut follower) = unix_time(NOON, NOON + 8 * HOUR);
         assert_eq!(unix_time.at(0), NOON);
-        assert_eq!(follower.follow(0, NOON), ClockStep::Back(8 * HOUR));
-        assert_eq!(follower.follow(1_000, NOON + 1_000), ClockStep::None);
+        assert_eq!(follower.update(0, NOON), ClockStep::Back(8 * HOUR));
+        assert_eq!(follower.update(1_000, NOON + 1_000), ClockStep::None);
         assert_eq!((unix_time.at(1_000), unix_time.behind_ms()), (NOON + 1_000, 8 * HOUR - 1_000));
     }
 }

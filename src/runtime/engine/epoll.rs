@@ -12,7 +12,7 @@ mod receive;
 mod send;
 
 use super::limits::{EVENTS_PER_TURN_MAX, REJECT_SLOTS};
-use super::{Config, EngineError, Handler, Progress, Sends, Socket, listen};
+use super::{Config, EngineError, Handler, Progress, SendQueues, Socket, listen};
 use rustix::buffer::spare_capacity;
 use rustix::event::Timespec;
 use rustix::event::epoll::{self, EventData, EventFlags};
@@ -43,7 +43,7 @@ mod source {
 
 pub(super) struct Engine {
     epoll: OwnedFd,
-    pub sends: Sends,
+    pub sends: SendQueues,
     descriptors: Vec<Option<OwnedFd>>,
     /// Free slots below the highest one ever used.
     free: Vec<u32>,
@@ -77,7 +77,7 @@ impl Engine {
             .map_err(|error| failed("wait for other cores")(error.into()))?;
         Ok(Self {
             epoll,
-            sends: Sends::new(config.backlog_bytes_max),
+            sends: SendQueues::new(config.backlog_bytes_max),
             descriptors: Vec::new(),
             free: Vec::new(),
             listeners: Vec::new(),
@@ -95,7 +95,7 @@ impl Engine {
 
     pub fn open_ports(&mut self) -> Result<(), EngineError> {
         for (number, listener) in self.listeners.iter().enumerate() {
-            listener.open()?;
+            listener.start_listening()?;
             let number = EventData::new_u64(source::LISTENER + number as u64);
             match epoll::add(&self.epoll, &listener.fd, number, EventFlags::IN) {
                 // `EXIST` means that an earlier call has registered the listener.
@@ -113,7 +113,7 @@ impl Engine {
         self.listeners.clear();
     }
 
-    pub fn watch_tasks(&mut self, descriptor: OwnedFd) -> io::Result<()> {
+    pub fn watch_executor(&mut self, descriptor: OwnedFd) -> io::Result<()> {
         let data = EventData::new_u64(source::TASKS);
         epoll::add(&self.epoll, &descriptor, data, EventFlags::IN)?;
         // The executor keeps its own copy; the kernel watches while any copy is open.
@@ -121,7 +121,7 @@ impl Engine {
         Ok(())
     }
 
-    pub fn turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
+    pub fn run_turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
         self.sends.now_ms = now_ms;
         self.sends.notify_closed(handler);
         self.flush();
@@ -136,7 +136,7 @@ impl Engine {
                 break;
             }
             while let Some(event) = self.events.pop_front() {
-                self.handle(event, &mut progress, handler);
+                self.handle_event(event, &mut progress, handler);
                 if progress.events >= EVENTS_PER_TURN_MAX {
                     progress.has_more = true;
                     return progress;
@@ -182,7 +182,12 @@ impl Engine {
         !self.events.is_empty()
     }
 
-    fn handle(&mut self, event: epoll::Event, progress: &mut Progress, handler: &mut impl Handler) {
+    fn handle_event(
+        &mut self,
+        event: epoll::Event,
+        progress: &mut Progress,
+        handler: &mut impl Handler,
+    ) {
         progress.events += 1;
         let data = event.data.u64();
         match data {
@@ -219,9 +224,9 @@ impl Engine {
         self.is_notify_urgent = false;
         let mut sent = std::mem::take(&mut self.sent);
         for (socket, backlog) in sent.drain(..) {
-            if self.sends.table.open_entry(socket).is_some() {
+            if self.sends.table.get_if_open(socket).is_some() {
                 progress.events += 1;
-                handler.sent(&mut self.sends, socket, backlog);
+                handler.on_sent(&mut self.sends, socket, backlog);
             }
         }
         self.sent = sent;

@@ -18,7 +18,7 @@ pub(super) struct Listener {
 /// [`Listener::start_listening`]. Accepted sockets inherit the options set here.
 pub(super) fn bind_listener(address: SocketAddr) -> Result<Listener, EngineError> {
     let failed = |what| move |source| EngineError::Listen { address, what, source };
-    let fd = socket(address).map_err(failed("open a socket"))?;
+    let fd = create_socket(address).map_err(failed("open a socket"))?;
     set_option(&fd, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1).map_err(failed("share the port"))?;
     set_option(&fd, libc::IPPROTO_TCP, libc::TCP_NODELAY, 1).map_err(failed("set TCP_NODELAY"))?;
     // Sandboxes with their own network stack may lack this option; it only saves kernel memory.
@@ -29,7 +29,7 @@ pub(super) fn bind_listener(address: SocketAddr) -> Result<Listener, EngineError
 }
 
 impl Listener {
-    pub fn open(&self) -> Result<(), EngineError> {
+    pub fn start_listening(&self) -> Result<(), EngineError> {
         // SAFETY: `fd` is an open socket; no pointer is passed.
         match unsafe { libc::listen(self.fd.as_raw_fd(), LISTEN_BACKLOG) } {
             0 => Ok(()),
@@ -46,12 +46,12 @@ impl Listener {
 /// half of the connections. Call once per process, before the first `bind_listener`.
 pub fn check_address_unused(address: SocketAddr) -> Result<(), EngineError> {
     let failed = |what| move |source| EngineError::Listen { address, what, source };
-    let fd = socket(address).map_err(failed("open a socket"))?;
+    let fd = create_socket(address).map_err(failed("open a socket"))?;
     bind(&fd, address).map_err(failed("bind"))
 }
 
 /// Creates a socket for listening. Sets IPV6_V6ONLY, so that `0.0.0.0` and `::` can both be bound.
-pub fn socket(address: SocketAddr) -> io::Result<OwnedFd> {
+pub fn create_socket(address: SocketAddr) -> io::Result<OwnedFd> {
     let family = if address.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
     let kind = libc::SOCK_STREAM | libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
     // SAFETY: no pointer is passed; the result is checked by `owned_fd`.

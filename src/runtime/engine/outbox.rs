@@ -13,17 +13,17 @@ pub(super) struct Outbox {
     /// The number of bytes of `in_flight` already sent.
     pub sent: usize,
     /// The bytes written since the current send started.
-    pub waiting: Vec<u8>,
+    pub queued: Vec<u8>,
 }
 
 impl Outbox {
     /// The number of bytes that the kernel has not accepted yet.
     pub fn backlog(&self) -> usize {
-        self.in_flight.len() - self.sent + self.waiting.len()
+        self.in_flight.len() - self.sent + self.queued.len()
     }
 }
 
-pub(super) struct Outboxes {
+pub(super) struct OutboxPool {
     boxes: Vec<Outbox>,
     free: Vec<u32>,
     pool: Vec<Vec<u8>>,
@@ -35,7 +35,7 @@ pub(super) struct Outboxes {
 /// Maximum size of the `boxes` table that is kept once all outboxes are free.
 const IDLE_OUTBOXES_MAX: usize = 1_024;
 
-impl Outboxes {
+impl OutboxPool {
     pub fn new() -> Self {
         Self {
             boxes: Vec::new(),
@@ -68,15 +68,15 @@ impl Outboxes {
     /// Lets `write` append to the queued bytes. Returns the new backlog.
     pub fn write(&mut self, index: u32, write: impl FnOnce(&mut Vec<u8>)) -> usize {
         let outbox = &mut self.boxes[index as usize];
-        if outbox.waiting.capacity() == 0 {
-            outbox.waiting =
+        if outbox.queued.capacity() == 0 {
+            outbox.queued =
                 self.pool.pop().unwrap_or_else(|| Vec::with_capacity(SEND_BUFFER_BYTES));
-            self.pool_bytes = self.pool_bytes.saturating_sub(outbox.waiting.capacity());
+            self.pool_bytes = self.pool_bytes.saturating_sub(outbox.queued.capacity());
         }
-        let before = outbox.waiting.len();
-        write(&mut outbox.waiting);
-        debug_assert!(outbox.waiting.len() >= before, "what is queued is only appended to");
-        self.outstanding += outbox.waiting.len().saturating_sub(before);
+        let before = outbox.queued.len();
+        write(&mut outbox.queued);
+        debug_assert!(outbox.queued.len() >= before, "what is queued is only appended to");
+        self.outstanding += outbox.queued.len().saturating_sub(before);
         outbox.backlog()
     }
 
@@ -86,7 +86,7 @@ impl Outboxes {
         let outbox = &mut self.boxes[index as usize];
         if outbox.sent == outbox.in_flight.len() {
             let empty = std::mem::take(&mut outbox.in_flight);
-            outbox.in_flight = std::mem::take(&mut outbox.waiting);
+            outbox.in_flight = std::mem::take(&mut outbox.queued);
             outbox.sent = 0;
             self.recycle(empty);
         }
@@ -105,8 +105,8 @@ impl Outboxes {
     }
 
     /// Discards the queued bytes. The buffer of a pending send stays until [`Self::release`].
-    pub fn discard_waiting(&mut self, index: u32) {
-        let waiting = std::mem::take(&mut self.boxes[index as usize].waiting);
+    pub fn discard_queued(&mut self, index: u32) {
+        let waiting = std::mem::take(&mut self.boxes[index as usize].queued);
         self.outstanding -= waiting.len();
         self.recycle(waiting);
     }
@@ -116,7 +116,7 @@ impl Outboxes {
         let outbox = std::mem::take(&mut self.boxes[index as usize]);
         self.outstanding -= outbox.backlog();
         self.recycle(outbox.in_flight);
-        self.recycle(outbox.waiting);
+        self.recycle(outbox.queued);
         self.free.push(index);
         if self.free.len() == self.boxes.len() && self.boxes.len() > IDLE_OUTBOXES_MAX {
             self.boxes = Vec::new();
@@ -140,7 +140,7 @@ impl Outboxes {
     pub fn allocated_bytes(&self) -> usize {
         let spare: usize = self.pool.iter().map(Vec::capacity).sum();
         let queued: usize =
-            self.boxes.iter().map(|b| b.in_flight.capacity() + b.waiting.capacity()).sum();
+            self.boxes.iter().map(|b| b.in_flight.capacity() + b.queued.capacity()).sum();
         spare + queued + self.boxes.capacity() * size_of::<Outbox>() + self.free.capacity() * 4
     }
 }
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn writes_during_a_send_go_into_the_next_send() {
-        let mut pool = Outboxes::new();
+        let mut pool = OutboxPool::new();
         let index = pool.acquire();
         assert_eq!(pool.write(index, |b| b.extend_from_slice(b"one")), 3);
         let first = pool.next_chunk(index).unwrap();
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn memory_is_released_after_a_burst() {
-        let mut pool = Outboxes::new();
+        let mut pool = OutboxPool::new();
         let taken: Vec<u32> = (0..20_000).map(|_| pool.acquire()).collect();
         for &index in &taken {
             pool.write(index, |b| b.extend_from_slice(&[7; 1_000]));

@@ -4,15 +4,15 @@
 use super::Handler;
 use super::counters::Counters;
 use super::limits::LINGER_MS;
-use super::outbox::Outboxes;
+use super::outbox::OutboxPool;
 use super::pacer::AcceptPacer;
-use super::table::{CloseCause, NO_OUTBOX, Socket, State, Table};
+use super::table::{CloseCause, NO_OUTBOX, SlotTable, Socket, State};
 use crate::heap;
 use std::collections::VecDeque;
 use std::time::Duration;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Closing {
+pub enum ClosePolicy {
     /// Sends the queued bytes and FIN, then awaits the peer's FIN, so that a reset does not destroy
     /// the last response. Times out after [`LINGER_MS`].
     AfterQueued,
@@ -21,9 +21,9 @@ pub enum Closing {
 }
 
 /// The write side of an engine, passed to its handler. Lives on the engine's core.
-pub struct Sends {
-    pub(super) table: Table,
-    pub(super) outboxes: Outboxes,
+pub struct SendQueues {
+    pub(super) table: SlotTable,
+    pub(super) outboxes: OutboxPool,
     /// Sockets with new bytes to send, each once.
     pub(super) dirty: Vec<Socket>,
     /// Closing sockets that are ready for the next step of their close.
@@ -40,11 +40,11 @@ pub struct Sends {
     backlog_bytes_max: usize,
 }
 
-impl Sends {
+impl SendQueues {
     pub(super) fn new(backlog_bytes_max: usize) -> Self {
         Self {
-            table: Table::new(),
-            outboxes: Outboxes::new(),
+            table: SlotTable::new(),
+            outboxes: OutboxPool::new(),
             dirty: Vec::new(),
             closing: Vec::new(),
             quick_acks: Vec::new(),
@@ -68,7 +68,7 @@ impl Sends {
 
     /// Like [`Self::send`], but saves a copy: `write` appends to the send buffer, and only appends.
     pub fn send_with(&mut self, socket: Socket, write: impl FnOnce(&mut Vec<u8>)) -> Option<usize> {
-        let entry = self.table.open_entry(socket).filter(|entry| !entry.write_failed)?;
+        let entry = self.table.get_if_open(socket).filter(|entry| !entry.write_failed)?;
         if entry.outbox == NO_OUTBOX {
             entry.outbox = self.outboxes.acquire();
         }
@@ -80,7 +80,7 @@ impl Sends {
             return Some(0);
         }
         if backlog > self.backlog_bytes_max || !heap::admit_backlog(backlog) {
-            self.end(socket, CloseCause::BacklogFull, CloseMode::Reset);
+            self.end_connection(socket, CloseCause::BacklogFull, CloseMode::Reset);
             return None;
         }
         if !entry.is_dirty {
@@ -92,7 +92,7 @@ impl Sends {
 
     /// The number of unsent bytes of a socket; 0 if the connection has ended.
     pub fn backlog(&mut self, socket: Socket) -> usize {
-        match self.table.open_entry(socket) {
+        match self.table.get_if_open(socket) {
             Some(entry) if entry.outbox != NO_OUTBOX => self.outboxes.backlog(entry.outbox),
             _ => 0,
         }
@@ -100,18 +100,18 @@ impl Sends {
 
     /// Closes a connection, unless it has ended already. Nothing more is received or sent, and the
     /// handler's `on_closed` is called with [`CloseCause::Requested`].
-    pub fn close(&mut self, socket: Socket, closing: Closing) {
+    pub fn close(&mut self, socket: Socket, closing: ClosePolicy) {
         let mode = match closing {
-            Closing::AfterQueued => CloseMode::Graceful,
-            Closing::Immediately => CloseMode::Now,
+            ClosePolicy::AfterQueued => CloseMode::Graceful,
+            ClosePolicy::Immediately => CloseMode::Now,
         };
-        self.end(socket, CloseCause::Requested, mode);
+        self.end_connection(socket, CloseCause::Requested, mode);
     }
 
     /// Makes the kernel acknowledge input immediately. Use it for partial requests: a peer without
     /// TCP_NODELAY delays the rest until the acknowledgement, for up to 40 ms.
     pub fn quick_ack(&mut self, socket: Socket) {
-        if self.table.open_entry(socket).is_some() && self.quick_acks.last() != Some(&socket) {
+        if self.table.get_if_open(socket).is_some() && self.quick_acks.last() != Some(&socket) {
             self.quick_acks.push(socket);
         }
     }
@@ -133,8 +133,8 @@ impl Sends {
     }
 
     /// Marks a connection as ended for the handler. The engine closes the socket later.
-    pub(super) fn end(&mut self, socket: Socket, cause: CloseCause, mode: CloseMode) {
-        let Some(entry) = self.table.open_entry(socket) else { return };
+    pub(super) fn end_connection(&mut self, socket: Socket, cause: CloseCause, mode: CloseMode) {
+        let Some(entry) = self.table.get_if_open(socket) else { return };
         entry.reset = mode == CloseMode::Reset || (mode == CloseMode::Now && entry.sending);
         entry.state = match mode {
             CloseMode::Graceful => State::Draining,
@@ -144,7 +144,7 @@ impl Sends {
         if entry.state < State::Cancelling {
             self.lingering.push_back((self.now_ms + LINGER_MS, socket));
         } else if entry.outbox != NO_OUTBOX {
-            self.outboxes.discard_waiting(entry.outbox);
+            self.outboxes.discard_queued(entry.outbox);
         }
         self.closing.push(socket);
         self.ended.push((socket, cause));
@@ -185,7 +185,7 @@ impl Sends {
         while !self.ended.is_empty() {
             let mut ended = std::mem::take(&mut self.ended);
             for (socket, cause) in ended.drain(..) {
-                handler.closed(self, socket, cause);
+                handler.on_closed(self, socket, cause);
             }
             if self.ended.is_empty() {
                 self.ended = ended;
@@ -227,7 +227,7 @@ mod tests {
     /// Handlers try to write after each completed send, and usually have nothing to write.
     #[test]
     fn empty_write_keeps_no_buffer() {
-        let mut sends = Sends::new(1_000);
+        let mut sends = SendQueues::new(1_000);
         for slot in 0..2_000 {
             let socket = sends.table.open(slot);
             assert_eq!(sends.send_with(socket, |_| {}), Some(0));

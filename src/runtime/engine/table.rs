@@ -57,7 +57,7 @@ pub(super) enum State {
 pub(super) const NO_OUTBOX: u32 = u32::MAX;
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Entry {
+pub(super) struct SlotEntry {
     pub generation: u32,
     /// Index of the send buffers, or [`NO_OUTBOX`]: an idle connection has none.
     pub outbox: u32,
@@ -75,9 +75,9 @@ pub(super) struct Entry {
 }
 
 // At 16 bytes per entry, a million idle connections take 16 MB.
-const _: () = assert!(size_of::<Entry>() <= 16);
+const _: () = assert!(size_of::<SlotEntry>() <= 16);
 
-impl Entry {
+impl SlotEntry {
     const FREE: Self = Self {
         generation: 0,
         outbox: NO_OUTBOX,
@@ -95,12 +95,12 @@ impl Entry {
 const CHUNK_ENTRIES: u32 = 512;
 const _: () = assert!(RING_SLOTS_MAX.is_multiple_of(CHUNK_ENTRIES));
 
-pub(super) struct Table {
-    chunks: Vec<Option<Box<[Entry; CHUNK_ENTRIES as usize]>>>,
+pub(super) struct SlotTable {
+    chunks: Vec<Option<Box<[SlotEntry; CHUNK_ENTRIES as usize]>>>,
     generation: u32,
 }
 
-impl Table {
+impl SlotTable {
     pub fn new() -> Self {
         Self { chunks: Vec::new(), generation: 0 }
     }
@@ -114,21 +114,21 @@ impl Table {
         self.generation = self.generation.checked_add(1).unwrap_or(1);
         let generation = self.generation;
         let chunk = self.chunks[chunk]
-            .get_or_insert_with(|| Box::new([Entry::FREE; CHUNK_ENTRIES as usize]));
+            .get_or_insert_with(|| Box::new([SlotEntry::FREE; CHUNK_ENTRIES as usize]));
         let entry = &mut chunk[(slot % CHUNK_ENTRIES) as usize];
         assert!(entry.state == State::Free, "the kernel gave out a slot that is still in use");
-        *entry = Entry { generation, state: State::Open, ..Entry::FREE };
+        *entry = SlotEntry { generation, state: State::Open, ..SlotEntry::FREE };
         Socket { slot, generation }
     }
 
     /// The entry of this connection in any state; `None` if the slot belongs to another one.
-    pub fn get(&mut self, socket: Socket) -> Option<&mut Entry> {
+    pub fn get(&mut self, socket: Socket) -> Option<&mut SlotEntry> {
         let chunk = self.chunks.get_mut((socket.slot / CHUNK_ENTRIES) as usize)?.as_mut()?;
         let entry = &mut chunk[(socket.slot % CHUNK_ENTRIES) as usize];
         (entry.generation == socket.generation && entry.state != State::Free).then_some(entry)
     }
 
-    pub fn open_entry(&mut self, socket: Socket) -> Option<&mut Entry> {
+    pub fn get_if_open(&mut self, socket: Socket) -> Option<&mut SlotEntry> {
         self.get(socket).filter(|entry| entry.state == State::Open)
     }
 
@@ -146,9 +146,9 @@ mod tests {
 
     #[test]
     fn stale_generation_finds_no_entry() {
-        let mut table = Table::new();
+        let mut table = SlotTable::new();
         let first = table.open(1_000);
-        assert!(table.open_entry(first).is_some());
+        assert!(table.get_if_open(first).is_some());
         table.free(first);
         assert!(table.get(first).is_none());
         let second = table.open(1_000);

@@ -42,7 +42,7 @@ pub(super) struct ConnectionLog {
     pub backlog: Option<usize>,
 }
 
-type Responder = Box<dyn FnMut(&mut Sends, Socket, &[u8])>;
+type Responder = Box<dyn FnMut(&mut SendQueues, Socket, &[u8])>;
 
 /// Records all events, and replies with `responder`.
 #[derive(Default)]
@@ -54,7 +54,7 @@ pub(super) struct Recorder {
 }
 
 impl Handler for Recorder {
-    fn accepted(&mut self, _: &mut Sends, socket: Socket, peer: SocketAddr) {
+    fn on_accepted(&mut self, _: &mut SendQueues, socket: Socket, peer: SocketAddr) {
         let former = self.live.insert(socket.slot, socket);
         assert!(former.is_none(), "slot {} given out while {former:?} has it", socket.slot);
         let seen = ConnectionLog { peer: Some(peer), ..ConnectionLog::default() };
@@ -62,7 +62,7 @@ impl Handler for Recorder {
         self.order.push(socket);
     }
 
-    fn received(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+    fn received(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
         let seen = self.logs.get_mut(&socket).expect("accepted before");
         assert!(seen.closed.is_none(), "bytes after the end");
         seen.bytes.extend_from_slice(bytes);
@@ -72,13 +72,13 @@ impl Handler for Recorder {
         }
     }
 
-    fn sent(&mut self, _: &mut Sends, socket: Socket, backlog_bytes: usize) {
+    fn on_sent(&mut self, _: &mut SendQueues, socket: Socket, backlog_bytes: usize) {
         let seen = self.logs.get_mut(&socket).expect("accepted before");
         assert!(seen.closed.is_none(), "sent after the end");
         seen.backlog = Some(backlog_bytes);
     }
 
-    fn closed(&mut self, _: &mut Sends, socket: Socket, cause: CloseCause) {
+    fn on_closed(&mut self, _: &mut SendQueues, socket: Socket, cause: CloseCause) {
         assert_eq!(self.live.remove(&socket.slot), Some(socket));
         let seen = self.logs.get_mut(&socket).expect("accepted before");
         assert!(seen.closed.replace(cause).is_none(), "closed twice");
@@ -88,7 +88,7 @@ impl Handler for Recorder {
 /// Runs an engine turn by turn, with a clock that the test can advance.
 pub(super) struct Harness {
     pub engine: Engine,
-    pub record: Recorder,
+    pub recorder: Recorder,
     pub address: SocketAddr,
     start: Instant,
     /// Added to the clock, to skip waiting times.
@@ -100,7 +100,7 @@ impl Harness {
         let mut engine = Engine::new(config, event_fd().unwrap()).unwrap();
         let address = engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap()[0];
         let record = Recorder::default();
-        Self { engine, record, address, start: now(), ahead_ms: 0 }
+        Self { engine, recorder: record, address, start: now(), ahead_ms: 0 }
     }
 
     /// Creates an engine with one ring of `usable` slots, plus those for rejecting connections.
@@ -111,7 +111,7 @@ impl Harness {
 
     pub fn echo_server(kind: Kind) -> Self {
         let mut harness = Self::new(&config_for(kind));
-        harness.record.responder = Some(Box::new(|sends, socket, bytes| {
+        harness.recorder.responder = Some(Box::new(|sends, socket, bytes| {
             sends.send(socket, bytes);
         }));
         harness
@@ -129,8 +129,8 @@ impl Harness {
     ) {
         let deadline = now() + TIMEOUT;
         loop {
-            let turn = self.engine.turn(self.now_ms(), &mut self.record);
-            if condition(&mut self.engine, &mut self.record) {
+            let turn = self.engine.run_turn(self.now_ms(), &mut self.recorder);
+            if condition(&mut self.engine, &mut self.recorder) {
                 return;
             }
             assert!(now() < deadline, "never: {what}; {:?}", self.engine.sends().counters);
@@ -160,8 +160,8 @@ impl Harness {
         (stream, found.unwrap())
     }
 
-    pub fn log(&self, socket: Socket) -> &ConnectionLog {
-        &self.record.logs[&socket]
+    pub fn connection_log(&self, socket: Socket) -> &ConnectionLog {
+        &self.recorder.logs[&socket]
     }
 }
 
@@ -173,20 +173,20 @@ impl Engine {
     /// Slots in use, including connections that are being closed.
     fn occupied_slots(&self) -> usize {
         match &self.0 {
-            Inner::IoUring(engine) => engine.occupied_slots(),
-            Inner::Epoll(engine) => engine.occupied_slots(),
+            Backend::IoUring(engine) => engine.occupied_slots(),
+            Backend::Epoll(engine) => engine.occupied_slots(),
         }
     }
 
     fn is_accepting(&self) -> bool {
         match &self.0 {
-            Inner::IoUring(engine) => engine.is_accepting(),
-            Inner::Epoll(engine) => engine.is_accepting(),
+            Backend::IoUring(engine) => engine.is_accepting(),
+            Backend::Epoll(engine) => engine.is_accepting(),
         }
     }
 
-    fn uring(&mut self) -> &mut uring::Engine {
-        let Inner::IoUring(engine) = &mut self.0 else { panic!("a test of io_uring") };
+    fn as_uring(&mut self) -> &mut uring::Engine {
+        let Backend::IoUring(engine) = &mut self.0 else { panic!("a test of io_uring") };
         engine
     }
 }

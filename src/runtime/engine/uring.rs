@@ -18,23 +18,23 @@ mod wait;
 use super::limits::{
     COMPLETION_BATCH, EVENTS_PER_TURN_MAX, REJECT_SLOTS, RING_SLOTS_MAX, RINGS_MAX,
 };
-use super::{Config, EngineError, Handler, Progress, Sends, Socket, listen, sys};
+use super::{Config, EngineError, Handler, Progress, SendQueues, Socket, listen, sys};
 use op::{Op, Tag};
 use ring::{Ring, WakeMode};
 use rustix::process::Resource;
 use std::marker::PhantomData;
 use std::mem::{ManuallyDrop, MaybeUninit};
 use std::os::fd::AsFd;
-use wait::Watch;
+use wait::WakeSource;
 
 pub(super) struct Engine {
     /// Declared first, so that the rings are dropped before the send buffers that they read.
     rings: Vec<Ring>,
-    pub sends: ManuallyDrop<Sends>,
+    pub sends: ManuallyDrop<SendQueues>,
     pub listeners: Vec<listen::Listener>,
     config: Config,
     /// The other descriptors that can wake the core; see the `wait` module.
-    watches: [Option<Watch>; 3],
+    watches: [Option<WakeSource>; 3],
     ring_slots: u32,
     rings_max: usize,
     /// The ring that the next event loop iteration polls first.
@@ -63,10 +63,10 @@ impl Engine {
         })?;
         let mut engine = Self {
             rings: Vec::new(),
-            sends: ManuallyDrop::new(Sends::new(config.backlog_bytes_max)),
+            sends: ManuallyDrop::new(SendQueues::new(config.backlog_bytes_max)),
             listeners: Vec::new(),
             config: config.clone(),
-            watches: [Some(Watch::new(core_waker, true)), None, None],
+            watches: [Some(WakeSource::new(core_waker, true)), None, None],
             ring_slots,
             rings_max: (config.connections_max.div_ceil(usable) as usize).clamp(1, RINGS_MAX),
             first_ring: 0,
@@ -80,13 +80,13 @@ impl Engine {
 
     pub fn open_ports(&mut self) -> Result<(), EngineError> {
         for listener in &self.listeners {
-            listener.open()?;
+            listener.start_listening()?;
         }
         self.accepts_due = true;
         Ok(())
     }
 
-    pub fn turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
+    pub fn run_turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
         self.sends.now_ms = now_ms;
         self.sends.notify_closed(handler);
         self.flush();
@@ -171,7 +171,8 @@ impl Engine {
                     Op::Install => self.on_descriptor_installed(ring, tag, result),
                     Op::Cancel => self.on_cancel_failed(ring, tag),
                     Op::Watch => {
-                        progress.has_task_events |= self.on_watch(tag, flags) == wait::TASKS
+                        progress.has_task_events |=
+                            self.on_wake_source_ready(tag, flags) == wait::TASKS
                     }
                     Op::Option => self.sends.counters.quick_acks_failed += 1,
                     Op::Ignored => {}
@@ -182,11 +183,11 @@ impl Engine {
         }
     }
 
-    fn socket(&self, ring: usize, tag: Tag) -> Socket {
+    fn socket_for_tag(&self, ring: usize, tag: Tag) -> Socket {
         Socket { slot: ring as u32 * self.ring_slots + tag.index, generation: tag.generation }
     }
 
-    fn locate(&self, socket: Socket) -> (usize, u32) {
+    fn ring_and_index(&self, socket: Socket) -> (usize, u32) {
         ((socket.slot / self.ring_slots) as usize, socket.slot % self.ring_slots)
     }
 }
@@ -206,7 +207,7 @@ impl Engine {
         self.rings.iter().any(|ring| ring.pending_accepts > 0)
     }
 
-    pub fn in_flight(&self) -> usize {
+    pub fn requests_in_flight(&self) -> usize {
         self.rings.iter().map(Ring::in_flight).sum()
     }
 

@@ -16,12 +16,12 @@ const JOBS_MAX: usize = 64;
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A helper thread of one core. It starts on first use and ends with the core.
-pub(super) struct Worker {
+pub(super) struct BlockingWorker {
     name: &'static str,
     jobs: OnceCell<SyncSender<Runnable>>,
 }
 
-impl Worker {
+impl BlockingWorker {
     pub(super) fn new(name: &'static str) -> Self {
         Self { name, jobs: OnceCell::new() }
     }
@@ -60,7 +60,7 @@ pub async fn run_tenant_job<T: Send + 'static>(work: impl FnOnce() -> T + Send +
 }
 
 async fn run_on_worker<T: Send + 'static>(
-    worker: fn(&LocalExecutor) -> &Worker,
+    worker: fn(&LocalExecutor) -> &BlockingWorker,
     work: Box<dyn FnOnce() -> T + Send>,
 ) -> T {
     #[cfg(any(test, feature = "simulation"))]

@@ -20,7 +20,7 @@ static LOOKUPS: AtomicUsize = AtomicUsize::new(0);
 /// the name is unknown, the lookup times out, or too many lookups are in progress.
 pub async fn resolve(name: impl ToSocketAddrs + Send + 'static) -> io::Result<Vec<SocketAddr>> {
     // The lookup never yields, so it is scheduled only once, below.
-    let (lookup, task) = async_task::spawn(async move { addresses(&name) }, |_| {});
+    let (lookup, task) = async_task::spawn(async move { lookup_addresses(&name) }, |_| {});
     spawn_lookup(move || _ = lookup.run())?;
     with_timeout(RESOLVE_TIMEOUT, task).await.unwrap_or_else(|| Err(lookup_timed_out()))
 }
@@ -31,11 +31,11 @@ pub fn resolve_blocking(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         return Ok(vec![SocketAddr::new(ip, port)]);
     }
     let (name, (sender, result)) = ((host.to_owned(), port), sync_channel(1));
-    spawn_lookup(move || _ = sender.send(addresses(&name)))?;
+    spawn_lookup(move || _ = sender.send(lookup_addresses(&name)))?;
     result.recv_timeout(RESOLVE_TIMEOUT).unwrap_or_else(|_| Err(lookup_timed_out()))
 }
 
-fn addresses(name: &impl ToSocketAddrs) -> io::Result<Vec<SocketAddr>> {
+fn lookup_addresses(name: &impl ToSocketAddrs) -> io::Result<Vec<SocketAddr>> {
     name.to_socket_addrs().map(Vec::from_iter)
 }
 

@@ -22,19 +22,19 @@ const EVENTS_PER_POLL: usize = 256;
 /// The epoll token of the eventfd that other threads write to wake this one.
 const CORE_WAKER: u64 = 0;
 
-pub trait Listener {
+pub trait EventListener {
     /// Called on the thread that watches the descriptor.
     fn on_event(&self, flags: EventFlags);
 }
 
-pub(super) struct Descriptors {
+pub(super) struct Poller {
     epoll: OwnedFd,
-    listeners: RefCell<HashMap<u64, Rc<dyn Listener>, ahash::RandomState>>,
+    listeners: RefCell<HashMap<u64, Rc<dyn EventListener>, ahash::RandomState>>,
     next_id: Cell<u64>,
     events: RefCell<Vec<epoll::Event>>,
 }
 
-impl Descriptors {
+impl Poller {
     pub fn new(remote: &Arc<RemoteWakeups>) -> io::Result<Self> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let flags = EventFlags::IN | EventFlags::ET;
@@ -48,7 +48,7 @@ impl Descriptors {
         })
     }
 
-    pub fn descriptor(&self) -> io::Result<OwnedFd> {
+    pub fn duplicate_fd(&self) -> io::Result<OwnedFd> {
         self.epoll.try_clone()
     }
 
@@ -94,10 +94,10 @@ impl Drop for WatchGuard {
 /// Reports the events in `flags` of a descriptor to `listener` until the returned guard is dropped.
 /// Then the descriptor must be closed or watched again: the kernel stops watching it when its last
 /// copy is closed. Fails at the per-user limit of epoll watches.
-pub fn watch(
+pub fn watch_descriptor(
     fd: impl AsFd,
     flags: EventFlags,
-    listener: Rc<dyn Listener>,
+    listener: Rc<dyn EventListener>,
 ) -> io::Result<WatchGuard> {
     let local = current();
     let id = local.descriptors.next_id.get();
@@ -140,7 +140,7 @@ struct ReadWriteReadiness {
     write: Readiness,
 }
 
-impl Listener for ReadWriteReadiness {
+impl EventListener for ReadWriteReadiness {
     fn on_event(&self, flags: EventFlags) {
         let is_closed = flags.intersects(EventFlags::ERR | EventFlags::HUP);
         for (side, interest) in
@@ -163,7 +163,7 @@ impl<T: AsFd> Pollable<T> {
     pub fn new(inner: T) -> io::Result<Self> {
         let sides = Rc::new(ReadWriteReadiness::default());
         // No events are requested until a task waits.
-        let watched = watch(&inner, EventFlags::ONESHOT, sides.clone())?;
+        let watched = watch_descriptor(&inner, EventFlags::ONESHOT, sides.clone())?;
         Ok(Self { watched: EpollRegistration { watched, inner }, sides })
     }
 

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Wake;
 
 /// The ready tasks of one thread. Each is queued at most once, which bounds the queue.
-pub(super) struct Tasks {
+pub(super) struct RunQueue {
     ready: RefCell<VecDeque<Runnable>>,
     remote: Arc<RemoteWakeups>,
 }
@@ -43,13 +43,13 @@ impl RemoteWakeups {
 }
 
 /// True if this thread runs the executor that `remote` belongs to.
-fn is_current(remote: &Arc<RemoteWakeups>) -> bool {
+fn is_executor_thread(remote: &Arc<RemoteWakeups>) -> bool {
     let is_own = |local: &super::LocalExecutor| Arc::ptr_eq(&local.tasks.remote, remote);
     // `try_with` fails during thread teardown, when no executor runs any more.
     CURRENT.try_with(|it| it.borrow().as_deref().is_some_and(is_own)).unwrap_or(false)
 }
 
-impl Tasks {
+impl RunQueue {
     pub fn new(remote: Arc<RemoteWakeups>) -> Self {
         Self { ready: RefCell::default(), remote }
     }
@@ -58,7 +58,7 @@ impl Tasks {
     pub fn spawn<T: 'static>(&self, future: BoxedLocal<T>) -> Task<T> {
         let remote = Arc::clone(&self.remote);
         let schedule = move |task: Runnable| {
-            if is_current(&remote) {
+            if is_executor_thread(&remote) {
                 CURRENT.with_borrow(|local| {
                     let local = local.as_ref().expect("seen above");
                     local.tasks.ready.borrow_mut().push_back(task);
@@ -126,7 +126,7 @@ impl RootWaker {
 impl Wake for RootWaker {
     fn wake(self: Arc<Self>) {
         self.woken.store(true, Ordering::SeqCst);
-        if !is_current(&self.remote) {
+        if !is_executor_thread(&self.remote) {
             self.remote.signal();
         }
     }

@@ -1,6 +1,6 @@
 //! Threads that run an executor.
 
-use super::run_with;
+use super::run_with_cpu_set;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::future::Future;
 use std::io;
@@ -46,7 +46,7 @@ where
             sched_setaffinity(None, &affinity)?;
         }
         // Call `make` inside the executor, so that it can spawn tasks and use timers.
-        run_with(Some(allowed), async move { make().await })
+        run_with_cpu_set(Some(allowed), async move { make().await })
     };
     Ok(Thread(Builder::new().name(name.to_owned()).spawn(body)?))
 }

@@ -22,7 +22,7 @@ impl Timers {
         Some(at.saturating_duration_since(now()))
     }
 
-    pub fn fire(&self) {
+    pub fn wake_expired(&self) {
         if self.waiting.borrow().is_empty() {
             return;
         }

@@ -12,7 +12,7 @@ impl WakerSet {
         }
     }
 
-    pub fn wake(&mut self) {
+    pub fn wake_all(&mut self) {
         for waker in self.0.drain(..) {
             waker.wake();
         }

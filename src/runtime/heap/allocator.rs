@@ -25,9 +25,9 @@ static HAS_RLIMIT: AtomicBool = AtomicBool::new(false);
 
 #[used]
 #[unsafe(link_section = ".init_array")]
-static BEFORE_MAIN: extern "C" fn() = configure;
+static BEFORE_MAIN: extern "C" fn() = configure_for_rlimit;
 
-extern "C" fn configure() {
+extern "C" fn configure_for_rlimit() {
     if [Resource::Data, Resource::As].into_iter().any(|limit| getrlimit(limit).current.is_some()) {
         HAS_RLIMIT.store(true, Relaxed);
         // SAFETY: both options exist, and no other thread runs yet.
@@ -42,7 +42,7 @@ extern "C" fn configure() {
 pub(super) struct Allocator;
 
 #[inline]
-fn is_mapped(size: usize, align: usize) -> bool {
+fn needs_own_mapping(size: usize, align: usize) -> bool {
     size >= LARGE_BYTES && align <= PAGE_BYTES && HAS_RLIMIT.load(Relaxed)
 }
 
@@ -51,7 +51,7 @@ fn block_or_null(mapping: *mut libc::c_void) -> *mut u8 {
 }
 
 #[cold]
-fn map(size: usize) -> *mut u8 {
+fn map_anonymous(size: usize) -> *mut u8 {
     let access = libc::PROT_READ | libc::PROT_WRITE;
     let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
     // SAFETY: a new anonymous mapping at an address of the kernel's choice affects no other memory.
@@ -63,8 +63,8 @@ fn map(size: usize) -> *mut u8 {
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        if is_mapped(layout.size(), layout.align()) {
-            return map(layout.size());
+        if needs_own_mapping(layout.size(), layout.align()) {
+            return map_anonymous(layout.size());
         }
         // SAFETY: the caller upholds the contract of `GlobalAlloc`.
         unsafe { MiMalloc.alloc(layout) }
@@ -72,8 +72,8 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        if is_mapped(layout.size(), layout.align()) {
-            return map(layout.size());
+        if needs_own_mapping(layout.size(), layout.align()) {
+            return map_anonymous(layout.size());
         }
         // SAFETY: the caller upholds the contract of `GlobalAlloc`.
         unsafe { MiMalloc.alloc_zeroed(layout) }
@@ -81,7 +81,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        if is_mapped(layout.size(), layout.align()) {
+        if needs_own_mapping(layout.size(), layout.align()) {
             // SAFETY: the block is a whole mapping of this size, and is no longer used.
             unsafe { libc::munmap(block.cast(), layout.size()) };
         } else {
@@ -93,7 +93,7 @@ unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         let (old, align) = (layout.size(), layout.align());
-        match (is_mapped(old, align), is_mapped(size, align)) {
+        match (needs_own_mapping(old, align), needs_own_mapping(size, align)) {
             // SAFETY: the caller upholds the contract of `GlobalAlloc`.
             (false, false) => unsafe { MiMalloc.realloc(block, layout, size) },
             // SAFETY: the block is a whole mapping of the old size.

@@ -13,7 +13,7 @@ pub fn cpu_limit() -> Option<usize> {
 
 /// The number of shards, and the CPUs of their threads.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Placement {
+pub struct CpuPlacement {
     shards: usize,
     /// The CPU IDs, in ascending order.
     pub cpus: Vec<u16>,
@@ -21,7 +21,7 @@ pub struct Placement {
     pub is_pinned: bool,
 }
 
-impl Placement {
+impl CpuPlacement {
     /// Assigns shards to `cpus`. `shards` defaults to one per CPU, up to [`cpu_limit`].
     ///
     /// Threads are pinned only if there is one for each CPU and no quota restricts them. Under a
@@ -88,7 +88,7 @@ mod tests {
             (Some(2), Some(4), (2, false)),
             (Some(16), Some(4), (16, false)),
         ] {
-            let placement = Placement::new(vec![0, 1, 2, 3], shards, cpu_limit);
+            let placement = CpuPlacement::new(vec![0, 1, 2, 3], shards, cpu_limit);
             assert_eq!((placement.shards, placement.is_pinned), expected, "{shards:?}");
         }
     }

@@ -15,7 +15,7 @@ impl MemoryLimit {
     pub fn detect() -> Option<Self> {
         let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
         let limits = [
-            ("physical memory", kib_field("/proc/meminfo", "MemTotal:")),
+            ("physical memory", read_kib_field("/proc/meminfo", "MemTotal:")),
             ("cgroup", cgroup_limit(Path::new("/sys/fs/cgroup"), &membership)),
             ("RLIMIT_DATA", getrlimit(Resource::Data).current),
             // Only half is usable, because the allocator reserves address space it does not use.
@@ -29,10 +29,10 @@ impl MemoryLimit {
 /// The memory that counts against `limit`: mapped data for an rlimit, else anonymous RSS.
 pub fn charged_bytes(limit: Option<MemoryLimit>) -> u64 {
     let is_rlimit = limit.is_some_and(|limit| limit.source.starts_with("RLIMIT"));
-    kib_field("/proc/self/status", if is_rlimit { "VmData:" } else { "RssAnon:" }).unwrap_or(0)
+    read_kib_field("/proc/self/status", if is_rlimit { "VmData:" } else { "RssAnon:" }).unwrap_or(0)
 }
 
-fn kib_field(path: &str, name: &str) -> Option<u64> {
+fn read_kib_field(path: &str, name: &str) -> Option<u64> {
     let text = fs::read_to_string(path).ok()?;
     let value = text.lines().find_map(|line| line.strip_prefix(name))?;
     Some(value.split_whitespace().next()?.parse::<u64>().ok()? << 10)

@@ -16,14 +16,14 @@ pub fn limit() -> u64 {
 }
 
 /// Returns the number of descriptors that client connections may not use.
-pub fn reserve(limit: u64) -> u64 {
+pub fn reserved_count(limit: u64) -> u64 {
     (limit / 16).clamp(128, 4_096).min(limit / 4)
 }
 
 /// Returns true if a client's descriptor is below the reserved range. Otherwise counts a rejection.
 pub fn admit_client(socket: impl AsFd) -> bool {
     let limit = limit();
-    record_admission(fd_number(socket) < limit - reserve(limit))
+    record_admission(fd_number(socket) < limit - reserved_count(limit))
 }
 
 /// Whether a health check or a forwarded query may open a socket; otherwise counts a rejection.
@@ -31,17 +31,17 @@ pub fn admit_client(socket: impl AsFd) -> bool {
 pub fn admit_outbound() -> bool {
     let limit = limit();
     record_admission(match fcntl_dupfd_cloexec(std::io::stderr(), 0) {
-        Ok(lowest_free) => fd_number(lowest_free) < limit - reserve(limit) / 2,
+        Ok(lowest_free) => fd_number(lowest_free) < limit - reserved_count(limit) / 2,
         Err(error) => error != Errno::MFILE,
     })
 }
 
 /// Counts a failed accept as a rejection if no descriptor was left.
-pub fn note_accept_error(errno: Option<i32>) {
+pub fn record_accept_error(errno: Option<i32>) {
     record_admission(!matches!(errno, Some(libc::EMFILE | libc::ENFILE)));
 }
 
-pub fn rejections() -> u64 {
+pub fn rejection_count() -> u64 {
     REJECTIONS.load(Relaxed)
 }
 
@@ -61,6 +61,6 @@ mod tests {
     #[test]
     fn descriptor_reserve_scales_with_the_limit_within_bounds() {
         let limits = [256, 1_024, 20_000, 1 << 20, u64::MAX];
-        assert_eq!(limits.map(super::reserve), [64, 128, 1_250, 4_096, 4_096]);
+        assert_eq!(limits.map(super::reserved_count), [64, 128, 1_250, 4_096, 4_096]);
     }
 }

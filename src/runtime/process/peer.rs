@@ -9,14 +9,14 @@ use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 
 #[derive(Debug, Clone, Copy)]
-pub struct Peer {
+pub struct PeerCredentials {
     /// `None` if the process is not visible in this PID namespace.
     pub pid: Option<Pid>,
     pub uid: Uid,
 }
 
 /// Reads `SO_PEERCRED`.
-pub fn credentials(stream: &UnixStream) -> io::Result<Peer> {
+pub fn credentials(stream: &UnixStream) -> io::Result<PeerCredentials> {
     let mut peer = libc::ucred { pid: 0, uid: 0, gid: 0 };
     let mut length = size_of::<libc::ucred>() as libc::socklen_t;
     let (fd, value) = (stream.as_raw_fd(), (&raw mut peer).cast());
@@ -27,5 +27,5 @@ pub fn credentials(stream: &UnixStream) -> io::Result<Peer> {
     if status != 0 {
         return Err(io::Error::last_os_error());
     }
-    Ok(Peer { pid: Pid::from_raw(peer.pid), uid: Uid::from_raw_unchecked(peer.uid) })
+    Ok(PeerCredentials { pid: Pid::from_raw(peer.pid), uid: Uid::from_raw_unchecked(peer.uid) })
 }

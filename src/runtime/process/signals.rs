@@ -25,7 +25,7 @@ pub enum WaitEvent {
 impl Signals {
     /// Blocks SIGTERM and SIGINT and opens a `signalfd(2)` for them. Call it before the first
     /// thread is created. Fails if there is no free descriptor.
-    pub fn take() -> io::Result<Signals> {
+    pub fn install() -> io::Result<Signals> {
         // SAFETY: SIG_IGN is a valid disposition; nothing else of the process handles SIGPIPE.
         unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
         let mut set = MaybeUninit::<libc::sigset_t>::uninit();
@@ -67,7 +67,7 @@ impl Signals {
                 return Err(error);
             }
             if entries[0].revents != 0 {
-                return self.read().map(WaitEvent::Signal);
+                return self.read_signal().map(WaitEvent::Signal);
             }
             if entries[1].revents != 0 {
                 return Ok(WaitEvent::Other);
@@ -76,14 +76,14 @@ impl Signals {
     }
 
     /// Consumes a pending signal without blocking. Returns true if there was one.
-    pub fn is_pending(&self) -> bool {
+    pub fn take_pending(&self) -> bool {
         let mut entry = libc::pollfd { fd: self.fd.as_raw_fd(), events: libc::POLLIN, revents: 0 };
         // SAFETY: `entry` is a valid pollfd, and its descriptor is open.
         let ready = unsafe { libc::poll(&raw mut entry, 1, 0) };
-        ready > 0 && self.read().is_ok()
+        ready > 0 && self.read_signal().is_ok()
     }
 
-    fn read(&self) -> io::Result<i32> {
+    fn read_signal(&self) -> io::Result<i32> {
         let mut info = MaybeUninit::<libc::signalfd_siginfo>::uninit();
         let bytes = size_of::<libc::signalfd_siginfo>();
         // SAFETY: `info` has room for `bytes` bytes.
@@ -109,23 +109,23 @@ mod tests {
 
     #[test]
     fn wait_reports_signals_and_core_exits() {
-        let signals = Signals::take().unwrap();
+        let signals = Signals::install().unwrap();
         let stop = Stop::new(1).unwrap();
-        assert!(!signals.is_pending());
+        assert!(!signals.take_pending());
         raise(libc::SIGTERM);
-        assert!(signals.is_pending());
-        assert!(!signals.is_pending());
+        assert!(signals.take_pending());
+        assert!(!signals.take_pending());
         raise(libc::SIGTERM);
-        assert_eq!(signals.wait(stop.ended()).unwrap(), WaitEvent::Signal(libc::SIGTERM));
+        assert_eq!(signals.wait(stop.core_exit_fd()).unwrap(), WaitEvent::Signal(libc::SIGTERM));
         raise(libc::SIGINT);
-        assert_eq!(signals.wait(stop.ended()).unwrap(), WaitEvent::Signal(libc::SIGINT));
-        drop(stop.running());
-        assert_eq!(signals.wait(stop.ended()).unwrap(), WaitEvent::Other);
+        assert_eq!(signals.wait(stop.core_exit_fd()).unwrap(), WaitEvent::Signal(libc::SIGINT));
+        drop(stop.running_guard());
+        assert_eq!(signals.wait(stop.core_exit_fd()).unwrap(), WaitEvent::Other);
     }
 
     #[test]
     fn sigpipe_is_ignored() {
-        let _signals = Signals::take().unwrap();
+        let _signals = Signals::install().unwrap();
         let (reader, mut writer) = io::pipe().unwrap();
         drop(reader);
         let error = io::Write::write(&mut writer, b"x").unwrap_err();

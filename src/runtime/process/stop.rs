@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
-pub enum Phase {
+pub enum StopPhase {
     Running = 0,
     /// Stop accepting, notify the clients, and wait a limited time for them to disconnect.
     Drain = 1,
@@ -39,7 +39,7 @@ impl Stop {
     pub fn new(cores: usize) -> io::Result<Stop> {
         let requested = (0..cores).map(|_| event_fd()).collect::<io::Result<_>>()?;
         let shared = StopState {
-            phase: AtomicU8::new(Phase::Running as u8),
+            phase: AtomicU8::new(StopPhase::Running as u8),
             running: AtomicUsize::new(cores),
             holds: AtomicUsize::new(0),
             requested,
@@ -49,71 +49,71 @@ impl Stop {
     }
 
     /// The current phase. Cheap enough for every loop iteration: one load of a stable cache line.
-    pub fn phase(&self) -> Phase {
+    pub fn phase(&self) -> StopPhase {
         match self.shared.phase.load(Ordering::Acquire) {
-            0 => Phase::Running,
-            1 => Phase::Drain,
-            _ => Phase::Now,
+            0 => StopPhase::Running,
+            1 => StopPhase::Drain,
+            _ => StopPhase::Now,
         }
     }
 
     /// Tells all cores to enter `phase`. A later phase is never replaced by an earlier one.
-    pub fn request(&self, phase: Phase) {
+    pub fn request(&self, phase: StopPhase) {
         self.shared.phase.fetch_max(phase as u8, Ordering::AcqRel);
         for fd in &self.shared.requested {
-            signal(fd);
+            signal_event_fd(fd);
         }
     }
 
     /// Resolves on this core when a stop was requested. Any number of tasks may wait. Fails if the
     /// executor is shutting down.
-    pub async fn requested(&self, core: usize) -> io::Result<()> {
+    pub async fn wait(&self, core: usize) -> io::Result<()> {
         let fd = self.shared.requested[core].try_clone()?;
         let pollable = Pollable::new(fd)?;
-        while self.phase() == Phase::Running {
+        while self.phase() == StopPhase::Running {
             pollable.readable().await?;
         }
         Ok(())
     }
 
     /// Returns a guard that keeps all cores running for a limited time after a stop request.
-    pub fn hold(&self) -> ShutdownDelayGuard {
+    pub fn delay_shutdown(&self) -> ShutdownDelayGuard {
         self.shared.holds.fetch_add(1, Ordering::AcqRel);
         ShutdownDelayGuard { stop: self.clone() }
     }
 
-    pub fn is_held(&self) -> bool {
+    pub fn is_delayed(&self) -> bool {
         self.shared.holds.load(Ordering::Acquire) > 0
     }
 
     /// A guard that a core holds while it runs. Dropping it notifies the main thread.
-    pub fn running(&self) -> RunningCore {
+    pub fn running_guard(&self) -> RunningCore {
         RunningCore { stop: self.clone() }
     }
 
-    pub fn ended(&self) -> BorrowedFd<'_> {
+    pub fn core_exit_fd(&self) -> BorrowedFd<'_> {
         self.shared.ended.as_fd()
     }
 
     /// The main thread's loop: waits for signals and core exits until no core runs. The first
     /// signal requests a graceful stop, the second an immediate one. If a core exits by itself, the
     /// others are stopped too, because the node would serve only some of its services.
-    pub fn watch(&self, signals: &Signals) -> io::Result<StopReason> {
+    pub fn supervise(&self, signals: &Signals) -> io::Result<StopReason> {
         let mut reason = StopReason::Requested;
-        if self.shared.running.load(Ordering::Acquire) == 0 && self.phase() == Phase::Running {
+        if self.shared.running.load(Ordering::Acquire) == 0 && self.phase() == StopPhase::Running {
             reason = StopReason::CoreLost;
         }
         while self.shared.running.load(Ordering::Acquire) > 0 {
-            match signals.wait(self.ended())? {
-                WaitEvent::Signal(_) if self.phase() == Phase::Running => {
-                    self.request(Phase::Drain)
+            match signals.wait(self.core_exit_fd())? {
+                WaitEvent::Signal(_) if self.phase() == StopPhase::Running => {
+                    self.request(StopPhase::Drain)
                 }
-                WaitEvent::Signal(_) => self.request(Phase::Now),
+                WaitEvent::Signal(_) => self.request(StopPhase::Now),
                 WaitEvent::Other => {
-                    clear(&self.shared.ended);
-                    if self.phase() == Phase::Running {
+                    clear_event_fd(&self.shared.ended);
+                    if self.phase() == StopPhase::Running {
                         reason = StopReason::CoreLost;
-                        self.request(Phase::Drain);
+                        self.request(StopPhase::Drain);
                     }
                 }
             }
@@ -148,7 +148,7 @@ pub struct RunningCore {
 impl Drop for RunningCore {
     fn drop(&mut self) {
         self.stop.shared.running.fetch_sub(1, Ordering::AcqRel);
-        signal(&self.stop.shared.ended);
+        signal_event_fd(&self.stop.shared.ended);
     }
 }
 
@@ -162,14 +162,14 @@ fn event_fd() -> io::Result<OwnedFd> {
     Ok(unsafe { OwnedFd::from_raw_fd(fd) })
 }
 
-fn signal(fd: &OwnedFd) {
+fn signal_event_fd(fd: &OwnedFd) {
     let one = 1u64;
     // SAFETY: eight bytes of `one` are read. The write fails only if the counter is full, and then
     // the descriptor is already readable.
     unsafe { libc::write(fd.as_raw_fd(), (&raw const one).cast(), size_of::<u64>()) };
 }
 
-fn clear(fd: &OwnedFd) {
+fn clear_event_fd(fd: &OwnedFd) {
     let mut count = 0u64;
     // SAFETY: eight bytes are written to `count`. An empty counter fails and changes nothing.
     unsafe { libc::read(fd.as_raw_fd(), (&raw mut count).cast(), size_of::<u64>()) };
@@ -183,32 +183,32 @@ mod tests {
     #[test]
     fn shutdown_phase_never_goes_back() {
         let stop = Stop::new(2).unwrap();
-        assert_eq!(stop.phase(), Phase::Running);
-        stop.request(Phase::Now);
-        stop.request(Phase::Drain);
-        assert_eq!(stop.phase(), Phase::Now);
+        assert_eq!(stop.phase(), StopPhase::Running);
+        stop.request(StopPhase::Now);
+        stop.request(StopPhase::Drain);
+        assert_eq!(stop.phase(), StopPhase::Now);
     }
 
     #[test]
     fn signal_stops_all_cores() {
-        let signals = Signals::take().unwrap();
+        let signals = Signals::install().unwrap();
         let stop = Stop::new(2).unwrap();
         let cores: Vec<_> = (0..2)
             .map(|core| {
                 let stop = stop.clone();
                 executor::spawn_thread("test", None, move || async move {
-                    let _running = stop.running();
-                    stop.requested(core).await.unwrap();
+                    let _running = stop.running_guard();
+                    stop.wait(core).await.unwrap();
                     // A second wait on the same core resolves as well.
-                    stop.requested(core).await.unwrap();
+                    stop.wait(core).await.unwrap();
                 })
                 .unwrap()
             })
             .collect();
         // SAFETY: the signal is blocked in this thread and waits for `supervise` to read it.
         assert_eq!(unsafe { libc::raise(libc::SIGTERM) }, 0);
-        assert_eq!(stop.watch(&signals).unwrap(), StopReason::Requested);
-        assert_eq!(stop.phase(), Phase::Drain);
+        assert_eq!(stop.supervise(&signals).unwrap(), StopReason::Requested);
+        assert_eq!(stop.phase(), StopPhase::Drain);
         for core in cores {
             core.join().unwrap();
         }
@@ -216,20 +216,20 @@ mod tests {
 
     #[test]
     fn unexpected_core_exit_stops_the_other_cores() {
-        let signals = Signals::take().unwrap();
+        let signals = Signals::install().unwrap();
         let stop = Stop::new(1).unwrap();
-        drop(stop.running());
+        drop(stop.running_guard());
         // The core ended before `supervise` was called, so there is nothing to wait for.
-        assert_eq!(stop.watch(&signals).unwrap(), StopReason::CoreLost);
+        assert_eq!(stop.supervise(&signals).unwrap(), StopReason::CoreLost);
         let stop = Stop::new(2).unwrap();
         let second = stop.clone();
-        drop(stop.running());
+        drop(stop.running_guard());
         let other = executor::spawn_thread("test", None, move || async move {
-            let _running = second.running();
-            second.requested(1).await.unwrap();
+            let _running = second.running_guard();
+            second.wait(1).await.unwrap();
         })
         .unwrap();
-        assert_eq!(stop.watch(&signals).unwrap(), StopReason::CoreLost);
+        assert_eq!(stop.supervise(&signals).unwrap(), StopReason::CoreLost);
         other.join().unwrap();
     }
 }

@@ -114,7 +114,7 @@ impl Store {
     /// Creates the store on the Raft core and spawns the task that receives the job results.
     pub fn new(disk: StorageThreads) -> io::Result<Rc<Self>> {
         let StorageThreads { shared, log, state, early_reader, results, core_waker } = disk;
-        let woken = Pollable::new(core_waker.descriptor()?)?;
+        let woken = Pollable::new(core_waker.duplicate_fd()?)?;
         let store = Rc::new(Self {
             shared,
             log: Worker::new(log),

@@ -120,7 +120,7 @@ impl Server {
                 AcceptEvent::Stop(_) => return Ok(()),
                 AcceptEvent::Stream(Ok(stream)) => stream,
                 AcceptEvent::Stream(Err(error)) => {
-                    open_files::note_accept_error(error.raw_os_error());
+                    open_files::record_accept_error(error.raw_os_error());
                     increment(&self.counters().accept_errors);
                     executor::sleep(Duration::from_millis(limits::ACCEPT_RETRY_MS)).await;
                     continue;
@@ -146,7 +146,8 @@ impl Server {
         // A client that has already disconnected has no address any more.
         let (Ok(peer), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else { return };
         let info = ConnectionInfo { peer, local, deadline: permit.state().deadline_extension() };
-        let Ok(registration) = executor::watch(&stream, INTEREST, Rc::clone(permit.state()) as _)
+        let Ok(registration) =
+            executor::watch_descriptor(&stream, INTEREST, Rc::clone(permit.state()) as _)
         else {
             increment(&self.counters().accept_errors);
             return;

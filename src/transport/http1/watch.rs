@@ -4,7 +4,7 @@
 use crate::http1::limits;
 use crate::http1::readiness::Readiness;
 use crate::http1::server::Counters;
-use nacre_runtime::executor::{EventFlags, Listener};
+use nacre_runtime::executor::{EventFlags, EventListener};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -135,7 +135,7 @@ impl ConnectionTable {
     }
 }
 
-impl Listener for ConnectionState {
+impl EventListener for ConnectionState {
     fn on_event(&self, flags: EventFlags) {
         if self.readiness.apply(flags)
             && let Some(waker) = &*self.waker.borrow()

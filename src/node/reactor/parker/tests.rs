@@ -3,7 +3,7 @@
 use super::*;
 use nacre_runtime::channels::{ChannelSizes, MeshMessage, Port, create_ports};
 use nacre_runtime::clock::{Clock, Epoch};
-use nacre_runtime::engine::{CloseCause, Config, Handler, Sends, Socket, event_fd};
+use nacre_runtime::engine::{CloseCause, Config, Handler, SendQueues, Socket, event_fd};
 use nacre_runtime::executor::Pollable;
 use nacre_runtime::process::cores::spawn_core;
 use nacre_shards::key::Core;
@@ -21,17 +21,17 @@ struct EchoHandler {
 }
 
 impl Handler for EchoHandler {
-    fn accepted(&mut self, _: &mut Sends, _: Socket, _: SocketAddr) {
+    fn on_accepted(&mut self, _: &mut SendQueues, _: Socket, _: SocketAddr) {
         self.connections += 1;
     }
 
-    fn received(&mut self, sends: &mut Sends, socket: Socket, bytes: &[u8]) {
+    fn received(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
         sends.send(socket, bytes);
     }
 
-    fn sent(&mut self, _: &mut Sends, _: Socket, _: usize) {}
+    fn on_sent(&mut self, _: &mut SendQueues, _: Socket, _: usize) {}
 
-    fn closed(&mut self, _: &mut Sends, _: Socket, _: CloseCause) {
+    fn on_closed(&mut self, _: &mut SendQueues, _: Socket, _: CloseCause) {
         self.connections -= 1;
         self.done = self.connections == 0;
     }
@@ -58,7 +58,7 @@ fn echo_core_sleeps_between_requests_and_replies_to_all() {
         let (mut echo, mut sleeps) = (EchoHandler::default(), 0);
         while !echo.done {
             let now_ms = clock.tick().now.tick_ms;
-            let turn = engine.turn(now_ms, &mut echo);
+            let turn = engine.run_turn(now_ms, &mut echo);
             sleeps += u32::from(parker.park(&mut engine, turn, now_ms, None, || true).await);
         }
         sleeps
@@ -90,7 +90,7 @@ fn idle_core_sleeps_until_its_deadline() {
                 return turns;
             }
             turns += 1;
-            let turn = engine.turn(now_ms, &mut echo);
+            let turn = engine.run_turn(now_ms, &mut echo);
             parker.park(&mut engine, turn, now_ms, Some(deadline), || true).await;
         }
     })
@@ -113,7 +113,7 @@ fn messages_wake_a_sleeping_core() {
             let (mut engine, parker) = engine_and_parker(port.core_waker().clone());
             let (mut echo, mut last, mut sleeps) = (EchoHandler::default(), 0, 0);
             while last < MESSAGES {
-                let mut turn = engine.turn(0, &mut echo);
+                let mut turn = engine.run_turn(0, &mut echo);
                 let mut received = None;
                 port.drain(10, |_, message| {
                     if let MeshMessage::CoreReply(number) = message {
@@ -173,7 +173,7 @@ fn tasks_run_on_busy_and_idle_cores() {
             while on_event.get() < 50 {
                 let now_ms = clock.tick().now.tick_ms;
                 assert!(now_ms < 90_000, "{} of 50 in 90 s", on_event.get());
-                let mut turn = engine.turn(now_ms, &mut EchoHandler::default());
+                let mut turn = engine.run_turn(now_ms, &mut EchoHandler::default());
                 turn.has_more |= is_busy;
                 parker.park(&mut engine, turn, now_ms, None, || true).await;
             }

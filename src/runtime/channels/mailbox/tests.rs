@@ -93,7 +93,7 @@ fn reply_capacity_is_reported_only_for_active_channels() {
 fn eventfd_is_written_once_and_only_for_a_sleeping_core() {
     let mut ports = create_mesh(2, SIZES);
     let core_waker = ports[1].core_waker().clone();
-    let mut on_event = std::fs::File::from(core_waker.descriptor().unwrap());
+    let mut on_event = std::fs::File::from(core_waker.duplicate_fd().unwrap());
     let mut count = [0; 8];
     ports[0].send_request(Core(1), 1).unwrap();
     ports[0].wake_receivers();

@@ -26,7 +26,8 @@ impl Engine {
             let Some(listener) = self.listeners.get(listener) else { return };
             let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
             let accepted = acceptfrom_with(&listener.fd, flags);
-            match accepted.inspect_err(|it| open_files::note_accept_error(Some(it.raw_os_error())))
+            match accepted
+                .inspect_err(|it| open_files::record_accept_error(Some(it.raw_os_error())))
             {
                 Ok((fd, peer)) => {
                     let peer = peer.and_then(|peer| SocketAddr::try_from(peer).ok());
@@ -94,6 +95,6 @@ impl Engine {
         self.descriptors[slot as usize] = Some(fd);
         self.sends.table.get(socket).expect("just opened").receiving = true;
         self.sends.counters.accepted += 1;
-        handler.accepted(&mut self.sends, socket, peer);
+        handler.on_accepted(&mut self.sends, socket, peer);
     }
 }

@@ -21,7 +21,7 @@ impl Engine {
             let is_open = entry.state == State::Open;
             let Some(Some(fd)) = self.descriptors.get(socket.slot as usize) else { return };
             match recv(fd, &mut self.receive_buffer[..], RecvFlags::DONTWAIT) {
-                Ok((0, _)) => return self.receive_ended(socket, None),
+                Ok((0, _)) => return self.on_receive_ended(socket, None),
                 Ok((length, _)) => {
                     self.sends.counters.receives += 1;
                     self.sends.counters.received_bytes += length as u64;
@@ -32,13 +32,13 @@ impl Engine {
                 }
                 Err(Errno::AGAIN) => return,
                 Err(Errno::INTR) => {}
-                Err(error) => return self.receive_ended(socket, Some(error)),
+                Err(error) => return self.on_receive_ended(socket, Some(error)),
             }
         }
         self.unread.push(socket);
     }
 
-    fn receive_ended(&mut self, socket: Socket, error: Option<Errno>) {
+    fn on_receive_ended(&mut self, socket: Socket, error: Option<Errno>) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = false;
         let (state, write_failed) = (entry.state, entry.write_failed);
@@ -51,8 +51,10 @@ impl Engine {
         };
         let peer_finished = cause == CloseCause::PeerClosed;
         match state {
-            State::Open if peer_finished => self.sends.end(socket, cause, CloseMode::AfterPeerFin),
-            State::Open => self.sends.end(socket, cause, CloseMode::Now),
+            State::Open if peer_finished => {
+                self.sends.end_connection(socket, cause, CloseMode::AfterPeerFin)
+            }
+            State::Open => self.sends.end_connection(socket, cause, CloseMode::Now),
             State::Draining if peer_finished => {
                 self.sends.set_state(socket, State::DrainingLast);
             }
@@ -64,7 +66,7 @@ impl Engine {
     pub(super) fn flush_quick_acks(&mut self) {
         let mut sockets = std::mem::take(&mut self.sends.quick_acks);
         for socket in sockets.drain(..) {
-            if self.sends.table.open_entry(socket).is_none() {
+            if self.sends.table.get_if_open(socket).is_none() {
                 continue;
             }
             self.sends.counters.quick_acks += 1;

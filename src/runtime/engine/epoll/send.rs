@@ -16,15 +16,15 @@ const DIRTY_CAPACITY_MAX: usize = 4_096;
 impl Engine {
     /// Sends the queued bytes of each dirty socket that is writable.
     pub(super) fn send_dirty(&mut self) {
-        let mut listed = std::mem::take(&mut self.sends.dirty);
-        for socket in listed.drain(..) {
+        let mut dirty = std::mem::take(&mut self.sends.dirty);
+        for socket in dirty.drain(..) {
             if let Some(entry) = self.sends.table.get(socket) {
                 entry.is_dirty = false;
                 self.start_send(socket);
             }
         }
-        if listed.capacity() <= DIRTY_CAPACITY_MAX {
-            self.sends.dirty = listed;
+        if dirty.capacity() <= DIRTY_CAPACITY_MAX {
+            self.sends.dirty = dirty;
         }
     }
 
@@ -57,7 +57,7 @@ impl Engine {
                     sends.table.get(socket).expect("seen above").sending = true;
                     break;
                 }
-                Err(error) => return self.send_failed(socket, error),
+                Err(error) => return self.on_send_failed(socket, error),
             }
         }
         let backlog = sends.outboxes.backlog(outbox);
@@ -77,7 +77,7 @@ impl Engine {
 
     /// Handles a send error. If the peer is gone, its last bytes may still be unread: the next
     /// receive delivers them and then reports the close.
-    fn send_failed(&mut self, socket: Socket, error: Errno) {
+    fn on_send_failed(&mut self, socket: Socket, error: Errno) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         if entry.state != State::Open {
             return self.sends.set_state(socket, State::Cancelling);
@@ -89,7 +89,7 @@ impl Engine {
             self.unread.push(socket);
             return;
         }
-        self.sends.end(
+        self.sends.end_connection(
             socket,
             CloseCause::SendFailed(error.raw_os_error() as u16),
             CloseMode::Reset,

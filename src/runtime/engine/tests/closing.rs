@@ -33,8 +33,8 @@ fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
     bed.run_until("all ended", |_, record| record.live.is_empty());
     bed.run_until("all slots free", |engine, _| engine.occupied_slots() == 0);
     for (mut stream, socket, bytes) in clients {
-        assert_eq!(bed.log(socket).closed, Some(CloseCause::PeerClosed));
-        assert!(bed.log(socket).bytes == bytes);
+        assert_eq!(bed.connection_log(socket).closed, Some(CloseCause::PeerClosed));
+        assert!(bed.connection_log(socket).bytes == bytes);
         // Bytes queued before the peer's FIN are still sent, followed by the server's FIN.
         let mut back = Vec::new();
         stream.read_to_end(&mut back).unwrap();
@@ -47,7 +47,7 @@ fn peer_reset_is_reported(kind: Kind) {
     let (stream, socket) = bed.connect_pair();
     reset_connection(stream);
     bed.run_until("ended", |_, record| record.logs[&socket].closed.is_some());
-    assert_eq!(bed.log(socket).closed, Some(CloseCause::Reset));
+    assert_eq!(bed.connection_log(socket).closed, Some(CloseCause::Reset));
     bed.run_until("free", |engine, _| engine.occupied_slots() == 0);
 }
 
@@ -61,7 +61,7 @@ fn reset_during_a_send_is_reported_once(kind: Kind) {
         bed.run_until("ended", |_, record| record.logs[&socket].closed.is_some());
         // The kernel reports a reset once, to the send or to the receive. If the send got it, the
         // receive sees an EOF.
-        let cause = bed.log(socket).closed;
+        let cause = bed.connection_log(socket).closed;
         assert!(matches!(cause, Some(CloseCause::Reset | CloseCause::PeerClosed)), "{cause:?}");
     }
     bed.run_until("all free", |engine, _| engine.occupied_slots() == 0);
@@ -70,15 +70,15 @@ fn reset_during_a_send_is_reported_once(kind: Kind) {
 
 fn graceful_close_delivers_the_last_response(kind: Kind) {
     let mut bed = Harness::with_slots(kind, 10);
-    bed.record.responder = Some(Box::new(|sends, socket, _| {
+    bed.recorder.responder = Some(Box::new(|sends, socket, _| {
         sends.send(socket, &[9; 500_000]);
-        sends.close(socket, Closing::AfterQueued);
+        sends.close(socket, ClosePolicy::AfterQueued);
         assert_eq!(sends.send(socket, b"too late"), None);
     }));
     let (mut stream, socket) = bed.connect_pair();
     stream.write_all(b"first").unwrap();
     bed.run_until("told", |_, record| record.logs[&socket].closed.is_some());
-    assert_eq!(bed.log(socket).closed, Some(CloseCause::Requested));
+    assert_eq!(bed.connection_log(socket).closed, Some(CloseCause::Requested));
     // Bytes that arrive after the close must not cause a reset that destroys the response.
     stream.write_all(&[1; 10_000]).unwrap();
     let client = spawn_peer(move || {
@@ -87,7 +87,7 @@ fn graceful_close_delivers_the_last_response(kind: Kind) {
     });
     bed.run_until("free", |engine, _| engine.occupied_slots() == 0);
     assert!(client.join().unwrap().unwrap() == [9; 500_000]);
-    assert_eq!(bed.log(socket).bytes, b"first");
+    assert_eq!(bed.connection_log(socket).bytes, b"first");
     assert_eq!(bed.engine.sends().counters().linger_timeouts, 0);
 }
 
@@ -95,13 +95,13 @@ fn ignored_graceful_close_times_out(kind: Kind) {
     let mut bed = Harness::with_slots(kind, 10);
     // One peer reads but never closes; the other does not even read.
     let (stream, socket) = bed.connect_pair();
-    let (_deaf, stalled_socket) = bed.connect_pair();
+    let (_stalled, stalled_socket) = bed.connect_pair();
     bed.engine.sends().send(stalled_socket, &vec![1; 10_000_000]);
     bed.run_until("under way", |engine, _| {
         engine.sends().table.get(stalled_socket).unwrap().sending
     });
-    bed.engine.sends().close(socket, Closing::AfterQueued);
-    bed.engine.sends().close(stalled_socket, Closing::AfterQueued);
+    bed.engine.sends().close(socket, ClosePolicy::AfterQueued);
+    bed.engine.sends().close(stalled_socket, ClosePolicy::AfterQueued);
     bed.run_until("told", |_, record| record.live.is_empty());
     let read = (&stream).read(&mut [0; 1]).unwrap();
     assert_eq!(read, 0, "the client receives FIN");
@@ -115,13 +115,15 @@ fn ignored_graceful_close_times_out(kind: Kind) {
 fn the_linger_timer_wakes_a_sleeping_core(kind: Kind) {
     let mut bed = Harness::with_slots(kind, 10);
     let (_stream, socket) = bed.connect_pair();
-    bed.engine.sends().close(socket, Closing::AfterQueued);
+    bed.engine.sends().close(socket, ClosePolicy::AfterQueued);
     bed.run_until("told", |_, record| record.live.is_empty());
     // Nothing else happens: only the timer can end this sleep.
     let start = now();
     while bed.engine.occupied_slots() > 0 {
         let now_ms = bed.now_ms();
-        if !bed.engine.turn(now_ms, &mut bed.record).has_more && bed.engine.occupied_slots() > 0 {
+        if !bed.engine.run_turn(now_ms, &mut bed.recorder).has_more
+            && bed.engine.occupied_slots() > 0
+        {
             bed.engine.wait(now_ms, Some(Duration::from_secs(60)));
         }
     }
@@ -133,10 +135,10 @@ fn immediate_close_notifies_once_and_frees_the_slot(kind: Kind) {
     let mut bed = Harness::echo_server(kind);
     for _ in 0..20 {
         let (mut stream, socket) = bed.connect_pair();
-        bed.engine.sends().close(socket, Closing::Immediately);
-        bed.engine.sends().close(socket, Closing::AfterQueued);
+        bed.engine.sends().close(socket, ClosePolicy::Immediately);
+        bed.engine.sends().close(socket, ClosePolicy::AfterQueued);
         bed.run_until("told", |_, record| record.logs[&socket].closed.is_some());
-        assert_eq!(bed.log(socket).closed, Some(CloseCause::Requested));
+        assert_eq!(bed.connection_log(socket).closed, Some(CloseCause::Requested));
         bed.run_until("free", |engine, _| engine.occupied_slots() == 0);
         assert_eq!(stream.read(&mut [0; 1]).unwrap(), 0);
     }
@@ -153,10 +155,10 @@ fn engine_can_be_dropped_with_pending_io(kind: Kind) {
     }
     for _ in 0..5 {
         let now = bed.now_ms();
-        bed.engine.turn(now, &mut bed.record);
+        bed.engine.run_turn(now, &mut bed.recorder);
     }
     assert!(bed.engine.sends().outstanding_bytes() > 0);
-    if let Inner::IoUring(engine) = &mut bed.engine.0 {
+    if let Backend::IoUring(engine) = &mut bed.engine.0 {
         assert!(engine.quiesce(), "the kernel still uses our buffers");
     }
     drop(bed);

@@ -19,7 +19,7 @@ fn large_message_is_echoed_intact(kind: Kind) {
     bed.run_until("echoed", |engine, _| engine.sends().counters.sent_bytes == length as u64);
     let _open = writing.join().unwrap().unwrap();
     assert!(reading.join().unwrap().unwrap() == bytes);
-    assert!(bed.log(socket).bytes == bytes);
+    assert!(bed.connection_log(socket).bytes == bytes);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
 }
 
@@ -33,7 +33,7 @@ fn writes_of_one_turn_are_coalesced(kind: Kind) {
     assert_eq!(bed.engine.sends().outstanding_bytes(), 2_000);
     bed.run_until("sent", |engine, _| engine.sends().outstanding_bytes() == 0);
     assert_eq!(bed.engine.sends().counters().sends - before, 1);
-    assert_eq!(bed.log(socket).backlog, Some(0));
+    assert_eq!(bed.connection_log(socket).backlog, Some(0));
     let mut back = vec![0; 2_000];
     stream.read_exact(&mut back).unwrap();
     let expected: Vec<u8> = (0..1_000_u16).flat_map(u16::to_be_bytes).collect();
@@ -57,7 +57,7 @@ fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
     });
     assert!(last > 800_000, "the bound is in bytes: {last}");
     bed.run_until("told", |_, record| record.logs[&socket].closed.is_some());
-    assert_eq!(bed.log(socket).closed, Some(CloseCause::BacklogFull));
+    assert_eq!(bed.connection_log(socket).closed, Some(CloseCause::BacklogFull));
     bed.run_until("gone", |engine, _| engine.occupied_slots() == 1);
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
     assert_eq!(bed.engine.sends().counters().closed_backlog_full, 1);
@@ -79,7 +79,7 @@ fn slow_reader_has_a_backlog_and_receives_everything(kind: Kind) {
     // The kernel accepts only part of the data; the rest is the backlog.
     for _ in 0..50 {
         let now = bed.now_ms();
-        bed.engine.turn(now, &mut bed.record);
+        bed.engine.run_turn(now, &mut bed.recorder);
     }
     assert!(bed.engine.sends().backlog(socket) > 0);
     let expected = bytes.clone();
@@ -96,7 +96,7 @@ fn slow_reader_has_a_backlog_and_receives_everything(kind: Kind) {
 #[test]
 fn slow_reader_starts_no_kernel_worker() {
     let mut bed = Harness::with_slots(Kind::IoUring, 10);
-    for listener in &bed.engine.uring().listeners {
+    for listener in &bed.engine.as_uring().listeners {
         // Accepted sockets inherit the small buffer, so the send blocks every few kilobytes.
         set_socket_send_buffer_size(&listener.fd, 4_096).unwrap();
     }
@@ -134,7 +134,7 @@ fn receive_is_rearmed_after_buffer_exhaustion() {
     bed.run_until("all in", |_, record| {
         record.logs.values().all(|seen| seen.bytes.len() == bytes.len())
     });
-    assert!(bed.record.logs.values().all(|seen| seen.bytes == bytes));
+    assert!(bed.recorder.logs.values().all(|seen| seen.bytes == bytes));
     assert!(bed.engine.sends().counters().receive_buffer_misses > 0, "buffers never ran out");
 }
 
@@ -158,7 +158,7 @@ fn input_burst_causes_linear_receive_retries() {
 
 fn kernel_accepts_the_quick_ack_option(kind: Kind) {
     let mut bed = Harness::with_slots(kind, 10);
-    bed.record.responder = Some(Box::new(|sends, socket, _| sends.quick_ack(socket)));
+    bed.recorder.responder = Some(Box::new(|sends, socket, _| sends.quick_ack(socket)));
     let (mut stream, socket) = bed.connect_pair();
     stream.write_all(b"half a request").unwrap();
     bed.run_until("heard", |_, record| record.logs[&socket].chunks == 1);
@@ -172,7 +172,7 @@ fn kernel_accepts_the_quick_ack_option(kind: Kind) {
 fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
     let rounds = 40;
     let mut bed = Harness::with_slots(kind, 10);
-    bed.record.responder = Some(Box::new(|sends, socket, bytes| {
+    bed.recorder.responder = Some(Box::new(|sends, socket, bytes| {
         if bytes.ends_with(b"b") {
             sends.send(socket, b"!")
         } else {
@@ -207,13 +207,13 @@ fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
 fn sleeping_does_not_accumulate_poll_requests() {
     let kind = Kind::IoUring;
     let mut bed = Harness::echo_server(kind);
-    let (tasks, _news) = std::os::unix::net::UnixStream::pair().unwrap();
-    bed.engine.watch_tasks(tasks.into()).unwrap();
+    let (tasks, _writer) = std::os::unix::net::UnixStream::pair().unwrap();
+    bed.engine.watch_executor(tasks.into()).unwrap();
     let mut most = 0;
     for _ in 0..100 {
         bed.engine.wait(bed.now_ms(), Some(Duration::from_millis(1)));
-        bed.engine.turn(bed.now_ms(), &mut bed.record);
-        most = most.max(bed.engine.uring().in_flight());
+        bed.engine.run_turn(bed.now_ms(), &mut bed.recorder);
+        most = most.max(bed.engine.as_uring().requests_in_flight());
     }
     let accepts = limits::ACCEPTS_IN_FLIGHT;
     assert!(most <= accepts + 2, "{most} requests under way, {accepts} of them accepts");

@@ -10,7 +10,7 @@ fn run_at(harness: &mut Harness, now_ms: u64, condition: impl Fn(&Counters) -> b
     let deadline = now() + TIMEOUT;
     while !condition(harness.engine.sends().counters()) {
         assert!(now() < deadline, "{:?}", harness.engine.sends().counters());
-        harness.engine.turn(now_ms, &mut harness.record);
+        harness.engine.run_turn(now_ms, &mut harness.recorder);
     }
 }
 
@@ -22,14 +22,14 @@ fn overloaded_core_accepts_in_paced_batches_and_serves_its_clients(kind: Kind) {
     run_at(&mut harness, 0, |counters| counters.accepts_postponed >= 10);
     clients[0].write_all(b"ping").unwrap();
     run_at(&mut harness, OVERLOADED_ACCEPT_INTERVAL_MS - 1, |counters| counters.sent_bytes == 4);
-    assert_eq!(harness.engine.connections(), BATCH);
+    assert_eq!(harness.engine.connection_count(), BATCH);
 
     run_at(&mut harness, OVERLOADED_ACCEPT_INTERVAL_MS, |counters| counters.accepted == 2 * BATCH);
 
     harness.engine.set_accept_rate(AcceptRate::Paused);
     let postponed = harness.engine.sends().counters().accepts_postponed;
     run_at(&mut harness, 1_000, |counters| counters.accepts_postponed >= postponed + 10);
-    assert_eq!(harness.engine.connections(), 2 * BATCH);
+    assert_eq!(harness.engine.connection_count(), 2 * BATCH);
     harness.engine.set_accept_rate(AcceptRate::Full);
     run_at(&mut harness, 1_000, |counters| counters.accepted == 3 * BATCH);
 }

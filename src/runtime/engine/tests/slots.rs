@@ -7,7 +7,7 @@ fn connection_burst_is_accepted_with_peer_addresses(kind: Kind) {
     let mut bed = Harness::with_slots(kind, 1_000);
     let streams: Vec<_> = (0..400).map(|_| bed.connect()).collect();
     bed.run_until("400 accepted", |_, record| record.order.len() == 400);
-    let mut seen: Vec<_> = bed.record.logs.values().map(|seen| seen.peer.unwrap()).collect();
+    let mut seen: Vec<_> = bed.recorder.logs.values().map(|seen| seen.peer.unwrap()).collect();
     let mut expected: Vec<_> = streams.iter().map(|s| s.local_addr().unwrap()).collect();
     seen.sort();
     expected.sort();
@@ -24,13 +24,13 @@ fn full_table_rejects_until_a_slot_is_free(kind: Kind) {
         let ended = stream.read(&mut [0; 1]).map_err(|error| error.kind());
         assert!(matches!(ended, Ok(0) | Err(std::io::ErrorKind::ConnectionReset)), "{ended:?}");
     }
-    assert_eq!(bed.record.order.len(), 10);
+    assert_eq!(bed.recorder.order.len(), 10);
     held.pop();
     bed.run_until("one left", |_, record| record.live.len() == 9);
     let (mut stream, socket) = bed.connect_pair();
     stream.write_all(b"hello").unwrap();
     bed.run_until("heard", |_, record| record.logs[&socket].bytes == b"hello");
-    assert_eq!(bed.engine.connections(), 10);
+    assert_eq!(bed.engine.connection_count(), 10);
 }
 
 #[test]
@@ -38,9 +38,9 @@ fn rings_are_added_before_connections_are_rejected() {
     let kind = Kind::IoUring;
     let config = Config { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
-    assert_eq!(bed.engine.uring().ring_count(), 1);
+    assert_eq!(bed.engine.as_uring().ring_count(), 1);
     let mut pairs: Vec<_> = (0..60).map(|_| bed.connect_pair()).collect();
-    assert_eq!(bed.engine.uring().ring_count(), 3);
+    assert_eq!(bed.engine.as_uring().ring_count(), 3);
     assert_eq!(bed.engine.sends().counters.rejected, 0);
     for (stream, _) in &mut pairs {
         stream.write_all(b"x").unwrap();
@@ -63,13 +63,13 @@ fn input_on_any_ring_wakes_the_core() {
     let config = Config { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
     let pairs: Vec<_> = (0..60).map(|_| bed.connect_pair()).collect();
-    assert_eq!(bed.engine.uring().ring_count(), 3);
+    assert_eq!(bed.engine.as_uring().ring_count(), 3);
     for (at, (mut stream, socket)) in pairs.into_iter().enumerate() {
         let writing = spawn_peer(move || stream.write_all(b"x").map(|()| stream));
         let start = now();
-        while bed.log(socket).bytes.is_empty() {
+        while bed.connection_log(socket).bytes.is_empty() {
             bed.engine.wait(bed.now_ms(), Some(TIMEOUT));
-            bed.engine.turn(bed.now_ms(), &mut bed.record);
+            bed.engine.run_turn(bed.now_ms(), &mut bed.recorder);
         }
         assert!(now().duration_since(start) < TIMEOUT, "connection {at} was slept over");
         drop(writing.join().unwrap().unwrap());
@@ -80,15 +80,15 @@ fn waker_and_task_events_always_end_a_sleep(kind: Kind) {
     let core_waker = event_fd().unwrap();
     let mut engine = Engine::new(&config_for(kind), &core_waker).unwrap();
     let (tasks, mut writer) = std::os::unix::net::UnixStream::pair().unwrap();
-    engine.watch_tasks(tasks.try_clone().unwrap().into()).unwrap();
+    engine.watch_executor(tasks.try_clone().unwrap().into()).unwrap();
     let (mut record, start) = (Recorder::default(), now());
     for _ in 0..100 {
         rustix::io::write(&core_waker, &1_u64.to_ne_bytes()).unwrap();
         engine.wait(0, Some(TIMEOUT));
-        while engine.turn(0, &mut record).events > 0 {}
+        while engine.run_turn(0, &mut record).events > 0 {}
         writer.write_all(b"x").unwrap();
         engine.wait(0, Some(TIMEOUT));
-        assert!(engine.turn(0, &mut record).has_task_events, "task events are reported");
+        assert!(engine.run_turn(0, &mut record).has_task_events, "task events are reported");
         assert_eq!((&tasks).read(&mut [0; 8]).unwrap(), 1);
     }
     assert!(now().duration_since(start) < TIMEOUT, "a wake-up was missed");
@@ -118,7 +118,7 @@ fn stale_socket_handle_has_no_effect_after_slot_reuse(kind: Kind) {
         for &former in &old {
             assert_ne!(former, socket);
             assert_eq!(bed.engine.sends().send(former, b"for somebody else"), None);
-            bed.engine.sends().close(former, Closing::Immediately);
+            bed.engine.sends().close(former, ClosePolicy::Immediately);
             bed.engine.sends().quick_ack(former);
         }
         assert_eq!(bed.engine.sends().send(socket, &round.to_be_bytes()), Some(4));
@@ -134,7 +134,7 @@ fn stale_socket_handle_has_no_effect_after_slot_reuse(kind: Kind) {
         bed.run_until("gone", |_, record| record.live.is_empty());
     }
     assert_eq!(bed.engine.sends().counters.closed, 200);
-    assert!(bed.record.order.iter().all(|socket| socket.slot < 66));
+    assert!(bed.recorder.order.iter().all(|socket| socket.slot < 66));
 }
 
 fn ipv4_and_ipv6_share_a_port(kind: Kind) {
@@ -143,13 +143,13 @@ fn ipv4_and_ipv6_share_a_port(kind: Kind) {
     let v6 = SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], v4.port()));
     assert_eq!(engine.listen(&[v6]).unwrap(), [v6]);
     let mut bed =
-        Harness { engine, record: Recorder::default(), address: v6, start: now(), ahead_ms: 0 };
+        Harness { engine, recorder: Recorder::default(), address: v6, start: now(), ahead_ms: 0 };
     let (stream, socket) = bed.connect_pair();
-    assert_eq!(bed.log(socket).peer, Some(stream.local_addr().unwrap()));
+    assert_eq!(bed.connection_log(socket).peer, Some(stream.local_addr().unwrap()));
     assert!(stream.local_addr().unwrap().is_ipv6());
     bed.address = v4;
     let (stream, socket) = bed.connect_pair();
-    assert_eq!(bed.log(socket).peer, Some(stream.local_addr().unwrap()));
+    assert_eq!(bed.connection_log(socket).peer, Some(stream.local_addr().unwrap()));
     // A second process of the same user must not be able to share the port.
     let error = check_address_unused(v4).unwrap_err().to_string();
     assert!(error.contains("another process"), "{error}");

@@ -33,7 +33,7 @@ impl Engine {
         for ring in &mut self.rings {
             ring.keep_slots_dense(self.ring_slots);
         }
-        let (chosen, free_slots) = self.accepting_ring();
+        let (chosen, free_slots) = self.choose_accept_ring();
         for ring in 0..self.rings.len() {
             if ring != chosen {
                 self.cancel_accepts(ring);
@@ -50,7 +50,7 @@ impl Engine {
     }
 
     /// The ring to accept on, and its number of free slots. Adds a ring when all are full.
-    fn accepting_ring(&mut self) -> (usize, u32) {
+    fn choose_accept_ring(&mut self) -> (usize, u32) {
         let usable = self.ring_slots - REJECT_SLOTS;
         loop {
             if let Some(ring) = self.rings.iter().position(|ring| ring.occupied < usable) {
@@ -125,7 +125,7 @@ impl Engine {
         self.rings[ring].pending_accepts -= 1;
         self.accepts_due = !self.listeners.is_empty();
         let Ok(index) = u32::try_from(result) else {
-            return self.accept_failed(-result);
+            return self.on_accept_failed(-result);
         };
         self.rings[ring].record_slot_allocated(index);
         let slot = ring as u32 * self.ring_slots + index;
@@ -138,10 +138,10 @@ impl Engine {
         }
         self.sends.counters.accepted += 1;
         self.arm_receive(socket);
-        handler.accepted(&mut self.sends, socket, peer);
+        handler.on_accepted(&mut self.sends, socket, peer);
     }
 
-    fn accept_failed(&mut self, errno: i32) {
+    fn on_accept_failed(&mut self, errno: i32) {
         match errno {
             libc::ECANCELED => return,
             // The host lacks resources: an immediate retry would spin.

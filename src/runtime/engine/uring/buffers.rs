@@ -66,13 +66,13 @@ impl ReceiveBuffers {
         assert!(buffer < self.count && length <= self.buffer_bytes as usize);
         // SAFETY: in bounds by the assertion; the buffer is ours until `recycle`, which needs `&mut
         // self`, so the kernel does not write to it while the slice lives.
-        unsafe { std::slice::from_raw_parts(self.address(buffer), length) }
+        unsafe { std::slice::from_raw_parts(self.buffer_address(buffer), length) }
     }
 
     /// Returns a buffer to the descriptor ring. Visible to the kernel after [`Self::publish`].
     pub fn recycle(&mut self, buffer: u16) {
         let at = usize::from(self.tail & (self.count - 1));
-        let address = self.address(buffer) as u64;
+        let address = self.buffer_address(buffer) as u64;
         // SAFETY: `at` is inside the descriptor ring; the kernel reads an entry only once the tail
         // beyond it is published, and there are as many entries as buffers. The fields are set one
         // by one because the first entry's last field is the tail itself.
@@ -94,7 +94,7 @@ impl ReceiveBuffers {
         unsafe { AtomicU16::from_ptr(tail.cast_mut()) }.store(self.tail, Ordering::Release);
     }
 
-    fn address(&self, buffer: u16) -> *mut u8 {
+    fn buffer_address(&self, buffer: u16) -> *mut u8 {
         let offset = self.buffers_at + usize::from(buffer) * self.buffer_bytes as usize;
         // SAFETY: callers pass `buffer < count`, so the offset is inside the region.
         unsafe { self.region.as_ptr().add(offset) }

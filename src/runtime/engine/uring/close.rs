@@ -30,7 +30,7 @@ impl Engine {
     }
 
     fn advance_close(&mut self, socket: Socket) {
-        let (ring, index) = self.locate(socket);
+        let (ring, index) = self.ring_and_index(socket);
         let Some(entry) = self.sends.table.get(socket) else { return };
         let drained = !entry.sending && entry.outbox == NO_OUTBOX;
         match entry.state {
@@ -51,7 +51,7 @@ impl Engine {
     }
 
     fn close_or_cancel(&mut self, socket: Socket) {
-        let (ring, index) = self.locate(socket);
+        let (ring, index) = self.ring_and_index(socket);
         let Some(entry) = self.sends.table.get(socket) else { return };
         let ring = &mut self.rings[ring];
         let tag = |op| Tag::new(op, index, socket.generation);
@@ -85,7 +85,7 @@ impl Engine {
 
     /// Retries a cancel that found no request, unless the request has finished meanwhile.
     pub(super) fn on_cancel_failed(&mut self, ring: usize, tag: Tag) {
-        let socket = self.socket(ring, tag);
+        let socket = self.socket_for_tag(ring, tag);
         if let Some(entry) = self.sends.table.get(socket)
             && entry.state == State::Cancelling
             && (entry.receiving || entry.sending)
@@ -95,7 +95,7 @@ impl Engine {
     }
 
     pub(super) fn on_descriptor_installed(&mut self, ring: usize, tag: Tag, result: i32) {
-        let socket = self.socket(ring, tag);
+        let socket = self.socket_for_tag(ring, tag);
         let installed = sys::owned_fd(result);
         let Some(entry) = self.sends.table.get(socket) else { return };
         if entry.state != State::Finishing {
@@ -112,7 +112,7 @@ impl Engine {
     }
 
     pub(super) fn on_close(&mut self, ring: usize, tag: Tag) {
-        let socket = self.socket(ring, tag);
+        let socket = self.socket_for_tag(ring, tag);
         self.sends.table.free(socket);
         self.rings[ring].occupied -= 1;
         self.accepts_due = !self.listeners.is_empty();

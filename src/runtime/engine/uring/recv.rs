@@ -17,7 +17,7 @@ static OPTION_ENABLED: i32 = 1;
 
 impl Engine {
     pub(super) fn arm_receive(&mut self, socket: Socket) {
-        let (ring, index) = self.locate(socket);
+        let (ring, index) = self.ring_and_index(socket);
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = true;
         let receive = RecvMulti::new(Fixed(index), BUFFER_GROUP).build();
@@ -33,25 +33,25 @@ impl Engine {
         flags: u32,
         handler: &mut impl Handler,
     ) {
-        let socket = self.socket(ring, tag);
+        let socket = self.socket_for_tag(ring, tag);
         if let Some(buffer) = cqueue::buffer_select(flags) {
             let length = usize::try_from(result).unwrap_or(0);
             self.sends.counters.receives += 1;
             self.sends.counters.received_bytes += length as u64;
             // After the handler has released the connection, input is read and discarded.
-            if length > 0 && self.sends.table.open_entry(socket).is_some() {
+            if length > 0 && self.sends.table.get_if_open(socket).is_some() {
                 let bytes = self.rings[ring].buffers.bytes(buffer, length);
                 handler.received(&mut self.sends, socket, bytes);
             }
             self.rings[ring].buffers.recycle(buffer);
         }
         if !cqueue::more(flags) {
-            self.receive_ended(socket, result);
+            self.on_receive_ended(socket, result);
         }
     }
 
     /// Handles the end of a multishot receive: no buffer was free, or the connection has ended.
-    fn receive_ended(&mut self, socket: Socket, result: i32) {
+    fn on_receive_ended(&mut self, socket: Socket, result: i32) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = false;
         let (state, write_failed) = (entry.state, entry.write_failed);
@@ -64,7 +64,7 @@ impl Engine {
         if result == -libc::ENOBUFS {
             entry.unbuffered = true;
             self.sends.counters.receive_buffer_misses += 1;
-            let (ring, _) = self.locate(socket);
+            let (ring, _) = self.ring_and_index(socket);
             return self.rings[ring].unbuffered.push_back(socket);
         }
         let cause = match -result {
@@ -76,8 +76,10 @@ impl Engine {
         };
         let peer_finished = cause == CloseCause::PeerClosed;
         match state {
-            State::Open if peer_finished => self.sends.end(socket, cause, CloseMode::AfterPeerFin),
-            State::Open => self.sends.end(socket, cause, CloseMode::Now),
+            State::Open if peer_finished => {
+                self.sends.end_connection(socket, cause, CloseMode::AfterPeerFin)
+            }
+            State::Open => self.sends.end_connection(socket, cause, CloseMode::Now),
             State::Draining if peer_finished => self.sends.set_state(socket, State::DrainingLast),
             // A descriptor for sending FIN is being created; its completion continues the close.
             State::Finishing => {}
@@ -115,11 +117,11 @@ impl Engine {
     pub(super) fn flush_quick_acks(&mut self) {
         let mut sockets = std::mem::take(&mut self.sends.quick_acks);
         for socket in sockets.drain(..) {
-            if self.sends.table.open_entry(socket).is_none() {
+            if self.sends.table.get_if_open(socket).is_none() {
                 continue;
             }
             self.sends.counters.quick_acks += 1;
-            let (ring, index) = self.locate(socket);
+            let (ring, index) = self.ring_and_index(socket);
             let value = (&raw const OPTION_ENABLED).cast();
             let (level, name) = (libc::IPPROTO_TCP as u32, libc::TCP_QUICKACK as u32);
             let entry = SetSockOpt::new(Fixed(index), level, name, value, size_of::<i32>() as u32);

@@ -120,7 +120,7 @@ impl Ring {
     pub unsafe fn push(&mut self, entry: squeue::Entry, tag: Tag) {
         self.in_flight += 1;
         // SAFETY: the caller upholds this function's contract.
-        unsafe { self.queue(entry.user_data(tag.pack())) }
+        unsafe { self.enqueue(entry.user_data(tag.pack())) }
     }
 
     /// Queues a request that reports only its failure.
@@ -131,13 +131,13 @@ impl Ring {
     pub unsafe fn push_skipping_success(&mut self, entry: squeue::Entry, tag: Tag) {
         let entry = entry.user_data(tag.pack()).flags(squeue::Flags::SKIP_SUCCESS);
         // SAFETY: the caller upholds this function's contract.
-        unsafe { self.queue(entry) }
+        unsafe { self.enqueue(entry) }
     }
 
     /// # Safety
     ///
     /// As for [`Self::push`].
-    unsafe fn queue(&mut self, entry: squeue::Entry) {
+    unsafe fn enqueue(&mut self, entry: squeue::Entry) {
         // SAFETY: the caller upholds the contract of `push`.
         if self.overflow.is_empty() && unsafe { self.uring.submission().push(&entry) }.is_ok() {
             return;

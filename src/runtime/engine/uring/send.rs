@@ -14,20 +14,20 @@ const DIRTY_CAPACITY_MAX: usize = 4_096;
 impl Engine {
     /// Starts a send on each dirty socket that has no pending one.
     pub(super) fn send_dirty(&mut self) {
-        let mut listed = std::mem::take(&mut self.sends.dirty);
-        for socket in listed.drain(..) {
+        let mut dirty = std::mem::take(&mut self.sends.dirty);
+        for socket in dirty.drain(..) {
             if let Some(entry) = self.sends.table.get(socket) {
                 entry.is_dirty = false;
                 self.start_send(socket);
             }
         }
-        if listed.capacity() <= DIRTY_CAPACITY_MAX {
-            self.sends.dirty = listed;
+        if dirty.capacity() <= DIRTY_CAPACITY_MAX {
+            self.sends.dirty = dirty;
         }
     }
 
     fn start_send(&mut self, socket: Socket) {
-        let (ring, index) = self.locate(socket);
+        let (ring, index) = self.ring_and_index(socket);
         let sends = &mut *self.sends;
         let Some(entry) = sends.table.get(socket) else { return };
         if entry.sending || entry.outbox == NO_OUTBOX || entry.state > State::DrainingLast {
@@ -51,7 +51,7 @@ impl Engine {
         result: i32,
         handler: &mut impl Handler,
     ) {
-        let socket = self.socket(ring, tag);
+        let socket = self.socket_for_tag(ring, tag);
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.sending = false;
         let (state, outbox) = (entry.state, entry.outbox);
@@ -59,7 +59,7 @@ impl Engine {
             return self.sends.closing.push(socket);
         }
         let Ok(bytes) = usize::try_from(result) else {
-            return self.send_failed(socket, -result);
+            return self.on_send_failed(socket, -result);
         };
         self.sends.counters.sends += 1;
         self.sends.counters.sent_bytes += bytes as u64;
@@ -71,7 +71,7 @@ impl Engine {
             self.mark_dirty(socket);
         }
         match state {
-            State::Open => handler.sent(&mut self.sends, socket, backlog),
+            State::Open => handler.on_sent(&mut self.sends, socket, backlog),
             _ => self.sends.closing.push(socket),
         }
     }
@@ -87,7 +87,7 @@ impl Engine {
 
     /// Handles a send error. If the peer is gone, its last bytes may still be unread: the active
     /// receive delivers them and then reports the close.
-    fn send_failed(&mut self, socket: Socket, errno: i32) {
+    fn on_send_failed(&mut self, socket: Socket, errno: i32) {
         let Some(entry) = self.sends.table.get(socket) else { return };
         let receiving = entry.receiving;
         if entry.state != State::Open {
@@ -100,6 +100,6 @@ impl Engine {
             return;
         }
         let errno = u16::try_from(errno).unwrap_or(u16::MAX);
-        self.sends.end(socket, CloseCause::SendFailed(errno), CloseMode::Reset);
+        self.sends.end_connection(socket, CloseCause::SendFailed(errno), CloseMode::Reset);
     }
 }

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// A descriptor that wakes the core when it is readable.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct WakeSource {
     fd: OwnedFd,
     /// The poll request is pending.
     armed: bool,
@@ -25,7 +25,7 @@ pub(super) struct Watch {
     is_multishot: bool,
 }
 
-impl Watch {
+impl WakeSource {
     pub fn new(fd: OwnedFd, each_write: bool) -> Self {
         Self { fd, armed: false, is_multishot: each_write }
     }
@@ -36,8 +36,8 @@ pub(super) const TASKS: usize = 1;
 pub(super) const RINGS: usize = 2;
 
 impl Engine {
-    pub fn watch_tasks(&mut self, descriptor: OwnedFd) -> io::Result<()> {
-        self.watches[TASKS] = Some(Watch::new(descriptor, false));
+    pub fn watch_executor(&mut self, descriptor: OwnedFd) -> io::Result<()> {
+        self.watches[TASKS] = Some(WakeSource::new(descriptor, false));
         Ok(())
     }
 
@@ -81,7 +81,7 @@ impl Engine {
     }
 
     /// Returns the index of the descriptor that is readable.
-    pub(super) fn on_watch(&mut self, tag: Tag, flags: u32) -> usize {
+    pub(super) fn on_wake_source_ready(&mut self, tag: Tag, flags: u32) -> usize {
         let number = tag.index as usize;
         if let Some(watch) = &mut self.watches[number] {
             watch.armed = cqueue::more(flags);
@@ -97,7 +97,7 @@ impl Engine {
         };
         if self.watches[RINGS].is_none() {
             let rings = epoll::create(epoll::CreateFlags::CLOEXEC).map_err(failed)?;
-            self.watches[RINGS] = Some(Watch::new(rings, false));
+            self.watches[RINGS] = Some(WakeSource::new(rings, false));
         }
         let rings = self.watches[RINGS].as_ref().expect("made above");
         let data = epoll::EventData::new_u64(0);

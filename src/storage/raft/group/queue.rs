@@ -96,7 +96,7 @@ impl<M: Machine> Queue<M> {
     }
 
     pub fn wake(&self) {
-        self.driver.borrow_mut().wake();
+        self.driver.borrow_mut().wake_all();
     }
 
     /// Dequeues the next log entry's commands: as many as the batch limits allow, at least one.

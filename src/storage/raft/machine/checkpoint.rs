@@ -157,7 +157,7 @@ impl<M: Machine> AppliedState<M> {
 
     pub(super) fn unlock_checkpoints(&self) {
         self.is_checkpointing.set(false);
-        self.checkpoint_waiters.borrow_mut().wake();
+        self.checkpoint_waiters.borrow_mut().wake_all();
     }
 
     async fn write_checkpoint(&self) -> Result<(), StoreError> {

@@ -51,7 +51,7 @@ impl<A: Clone> RecentOutputs<A> {
     /// Records that readers see every entry up to `last`, and wakes the waiters.
     pub fn set_visible(&self, last: Option<LogId>) {
         self.last_visible.set(last);
-        self.wakers.borrow_mut().wake();
+        self.wakers.borrow_mut().wake_all();
     }
 
     pub async fn wait_visible(&self, index: u64) {

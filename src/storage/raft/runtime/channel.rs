@@ -26,7 +26,7 @@ struct Queue<T> {
 impl<T> Queue<T> {
     fn take(&mut self) -> Option<T> {
         let item = self.items.pop_front()?;
-        self.blocked_senders.wake();
+        self.blocked_senders.wake_all();
         Some(item)
     }
 
@@ -139,7 +139,7 @@ impl<T> Drop for ChannelReceiver<T> {
     fn drop(&mut self) {
         let mut queue = self.0.borrow_mut();
         queue.receiver_dropped = true;
-        queue.blocked_senders.wake();
+        queue.blocked_senders.wake_all();
         // Dropped after the borrow ends: the items may own a sender or receiver of this same queue.
         let items = std::mem::take(&mut queue.items);
         drop(queue);

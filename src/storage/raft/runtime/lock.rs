@@ -55,6 +55,6 @@ impl<T> Drop for LocalGuard<'_, T> {
     fn drop(&mut self) {
         // Release the value before waking the tasks that wait for it.
         self.value = None;
-        self.waiters.borrow_mut().wake();
+        self.waiters.borrow_mut().wake_all();
     }
 }

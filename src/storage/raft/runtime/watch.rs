@@ -22,7 +22,7 @@ struct WatchState<T> {
 impl<T> WatchState<T> {
     fn notify_changed(&self) {
         self.version.set(self.version.get() + 1);
-        self.waiters.borrow_mut().wake();
+        self.waiters.borrow_mut().wake_all();
     }
 }
 
@@ -95,7 +95,7 @@ impl<T> Drop for LocalWatchSender<T> {
     fn drop(&mut self) {
         self.0.senders.set(self.0.senders.get() - 1);
         if self.0.senders.get() == 0 {
-            self.0.waiters.borrow_mut().wake();
+            self.0.waiters.borrow_mut().wake_all();
         }
     }
 }

@@ -147,7 +147,7 @@ pub struct JobPermit(Rc<JobLimiter>);
 impl Drop for JobPermit {
     fn drop(&mut self) {
         self.0.in_flight.set(self.0.in_flight.get() - 1);
-        self.0.waiters.borrow_mut().wake();
+        self.0.waiters.borrow_mut().wake_all();
     }
 }
 
