@@ -1,7 +1,7 @@
 //! All settings of a node, with their types and checks. An invalid value aborts startup.
 
 use crate::settings::source::{NOT_SHOWN, Origin, SettingError, SettingLayers};
-use inventory::{IgnoredSetting, Inventory};
+use inventory::{IgnoredSetting, SettingsInventory};
 use keys::{Key, ValueType};
 use nacre_node::hooks::PluginSettings;
 use nacre_node::kms::Kms;
@@ -44,7 +44,7 @@ mod unsupported;
 mod xds;
 
 pub use auth::{AuthSettings, read_signing_key};
-pub use cluster::{AddressServer, ClusterSettings, read_secret};
+pub use cluster::{AddressServer, ClusterSettings, read_secret_file};
 pub use consistency::ConsistencySettings;
 pub use database::DatabaseSettings;
 pub use memory::MemorySettings;
@@ -117,7 +117,7 @@ pub struct Settings {
     pub backup: Option<nacre_api::local_admin::schedule::BackupSettings>,
     /// How long a stop waits for clients to disconnect.
     pub drain_ms: u32,
-    pub inventory: Inventory,
+    pub inventory: SettingsInventory,
     pub warnings: Vec<String>,
 }
 
@@ -227,7 +227,7 @@ impl Settings {
         self.function_mode.serves(module)
     }
 
-    pub fn grpc_ports(&self) -> Vec<SocketAddr> {
+    pub fn grpc_addrs(&self) -> Vec<SocketAddr> {
         self.grpc.iter().chain(&self.xds.addresses).copied().collect()
     }
 
@@ -239,7 +239,7 @@ impl Settings {
         false
     }
 
-    pub fn registry_addresses(&self) -> &[SocketAddr] {
+    pub fn ai_registry_addresses(&self) -> &[SocketAddr] {
         #[cfg(feature = "ai")]
         if let Some(ai) = &self.ai {
             return &ai.addresses;
@@ -269,10 +269,10 @@ impl Settings {
         let mut reader = Reader { layers: &layers, errors: Vec::new(), warnings: Vec::new() };
         let mut settings = reader.read_settings(sources);
         settings.auth = auth::read(&mut reader, &settings);
-        settings.address_server = cluster::address_server(&mut reader, &settings);
+        settings.address_server = cluster::read_address_server(&mut reader, &settings);
         settings.cluster = cluster::read(&mut reader, sources, &settings);
         settings.database = database::read(&mut reader, settings.serves(Module::Config));
-        consistency::check_database(&mut reader, &settings);
+        consistency::reject_linearizable_with_database(&mut reader, &settings);
         settings.tls = tls::read(&mut reader);
         settings.xds = xds::read(&mut reader, &settings);
         #[cfg(feature = "dns")]
@@ -290,7 +290,7 @@ impl Settings {
         settings.plugins = plugins::read(&mut reader, &settings);
         unsupported::reject_unsupported(&mut reader);
         unsupported::reject_unknown_auth_keys(&mut reader);
-        settings.inventory = Inventory::new(&layers);
+        settings.inventory = SettingsInventory::new(&layers);
         settings.inventory.ignored.extend(sources.unread_files.iter().cloned());
         let unused_lists = cluster::unused_member_lists(&mut reader, sources, &settings);
         settings.inventory.ignored.extend(unused_lists);
@@ -298,11 +298,11 @@ impl Settings {
         #[cfg(feature = "dns")]
         settings.warnings.extend(dns::exposure_warning(&mut reader, &settings));
         settings.warnings.extend(function_mode::warnings(&mut reader, settings.function_mode));
-        settings.warnings.extend(auth::auth_warning(&settings));
+        settings.warnings.extend(auth::auth_disabled_warning(&settings));
         settings.warnings.extend(oidc::warnings(&settings));
         settings.warnings.extend(database::warnings(&mut reader, settings.database.as_ref()));
         let database = settings.database.as_ref();
-        settings.warnings.extend(database::variable_warnings(&sources.environment, database));
+        settings.warnings.extend(database::environment_warning(&sources.environment, database));
         settings.warnings.append(&mut reader.warnings);
         settings.warnings.extend(ignored::inactive_key_warnings(&settings));
         if reader.errors.is_empty() { Ok(settings) } else { Err(reader.errors) }
@@ -367,23 +367,23 @@ impl Reader<'_> {
 
     fn read_settings(&mut self, sources: &Sources) -> Settings {
         let port = self.integer(&keys::PORT) as u16;
-        let http = self.addresses(&keys::ADDRESS, port).unwrap_or_default();
+        let http = self.read_addresses(&keys::ADDRESS, port).unwrap_or_default();
         let grpc_port = port.saturating_add(GRPC_PORT_OFFSET);
-        let grpc = self.addresses(&keys::GRPC_ADDRESS, grpc_port);
+        let grpc = self.read_addresses(&keys::GRPC_ADDRESS, grpc_port);
         let as_http = || http.iter().map(|at| SocketAddr::new(at.ip(), grpc_port)).collect();
         Settings {
             function_mode: function_mode::read(self),
             grpc: grpc.unwrap_or_else(as_http),
             console: self.read_console(&http, [port, grpc_port]),
             http,
-            context_path: self.context_path(&keys::CONTEXT_PATH),
+            context_path: self.read_context_path(&keys::CONTEXT_PATH),
             data: self.text(&keys::DATA).0.into(),
             kms: self.read_kms(),
             file: sources.file.as_ref().map(|(path, _)| path.clone()),
             cores: self.read_placement(sources),
             engine: self.read_engine(),
             log: LogSettings {
-                filter: self.log_filter(),
+                filter: self.read_log_filter(),
                 json: self.text(&keys::LOG_FORMAT).0.eq_ignore_ascii_case("json"),
             },
             transport: self.read_transport(),
@@ -408,7 +408,7 @@ impl Reader<'_> {
             kubernetes: None,
             backup: backup::read(self),
             drain_ms: self.integer(&keys::DRAIN) as u32,
-            inventory: Inventory::default(),
+            inventory: SettingsInventory::default(),
             warnings: Vec::new(),
         }
     }
@@ -425,7 +425,7 @@ impl Reader<'_> {
     }
 
     fn read_naming(&mut self) -> NamingSettings {
-        let delay_is_set = self.configured(&keys::PUSH_DELAY).is_some();
+        let delay_is_set = self.valid_value(&keys::PUSH_DELAY).is_some();
         NamingSettings {
             param_check: self.flag(&keys::PARAM_CHECK),
             metadata_chars_max: self.integer(&keys::METADATA_LENGTH) as u32,
@@ -522,7 +522,7 @@ impl Reader<'_> {
     }
 
     /// The configured value of a key, if it is valid. An invalid value is reported here, once.
-    fn configured(&mut self, key: &Key) -> Option<(String, Origin)> {
+    fn valid_value(&mut self, key: &Key) -> Option<(String, Origin)> {
         let is_path = matches!(key.value_type, ValueType::Text(what) if what.ends_with(" file"));
         match self.layers.value(key) {
             // Reject inline PEM early: a file error would print the private key as a path.
@@ -546,7 +546,7 @@ impl Reader<'_> {
     }
 
     fn text(&mut self, key: &Key) -> (String, Origin) {
-        self.configured(key).unwrap_or_else(|| (key.default.to_owned(), Origin::Default))
+        self.valid_value(key).unwrap_or_else(|| (key.default.to_owned(), Origin::Default))
     }
 
     fn integer(&mut self, key: &Key) -> u64 {
@@ -583,7 +583,7 @@ impl Reader<'_> {
     }
 
     /// Resolves a list of hosts to socket addresses; `None` if the key has no value or default.
-    fn addresses(&mut self, key: &Key, port: u16) -> Option<Vec<SocketAddr>> {
+    fn read_addresses(&mut self, key: &Key, port: u16) -> Option<Vec<SocketAddr>> {
         let (value, origin) = self.text(key);
         if value.is_empty() {
             return None;
@@ -615,8 +615,8 @@ impl Reader<'_> {
     /// Reads the console's port, which is opened on the hosts of the HTTP port. If it equals the
     /// HTTP port, no listener is needed, because that port serves the console too.
     fn read_console(&mut self, http: &[SocketAddr], others: [u16; 2]) -> Option<ConsoleSettings> {
-        let configured = self.configured(&keys::CONSOLE_PORT);
-        let context_path = self.context_path(&keys::CONSOLE_PATH);
+        let configured = self.valid_value(&keys::CONSOLE_PORT);
+        let context_path = self.read_context_path(&keys::CONSOLE_PATH);
         let deployment = self.text(&keys::DEPLOYMENT).0;
         let port = self.integer(&keys::CONSOLE_PORT) as u16;
         if let Some((value, origin)) = &configured
@@ -638,7 +638,7 @@ impl Reader<'_> {
         Some(ConsoleSettings { addresses, is_explicit: configured.is_some(), context_path })
     }
 
-    fn context_path(&mut self, key: &Key) -> String {
+    fn read_context_path(&mut self, key: &Key) -> String {
         let (value, origin) = self.text(key);
         let path = value.trim_matches('/');
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
@@ -652,14 +652,14 @@ impl Reader<'_> {
     }
 
     fn read_placement(&mut self, sources: &Sources) -> nacre_runtime::process::cores::CpuPlacement {
-        let cpus = self.read_cores(&sources.cpus);
+        let cpus = self.read_cpus(&sources.cpus);
         let listed = matches!(self.layers.value(&keys::CORES), Ok(Some(_))).then_some(cpus.len());
-        let shards = self.configured(&keys::SHARDS).and_then(|(value, _)| value.parse().ok());
+        let shards = self.valid_value(&keys::SHARDS).and_then(|(value, _)| value.parse().ok());
         nacre_runtime::process::cores::CpuPlacement::new(cpus, shards.or(listed), sources.cpu_limit)
     }
 
-    fn read_cores(&mut self, cpus: &[u16]) -> Vec<u16> {
-        let Some((value, origin)) = self.configured(&keys::CORES) else {
+    fn read_cpus(&mut self, cpus: &[u16]) -> Vec<u16> {
+        let Some((value, origin)) = self.valid_value(&keys::CORES) else {
             return cpus.iter().copied().take(CORES_MAX).collect();
         };
         match parse_cpu_list(&value) {
@@ -680,8 +680,8 @@ impl Reader<'_> {
         }
     }
 
-    fn log_filter(&mut self) -> Option<String> {
-        let (value, origin) = self.configured(&keys::LOG)?;
+    fn read_log_filter(&mut self) -> Option<String> {
+        let (value, origin) = self.valid_value(&keys::LOG)?;
         if let Err(error) = tracing_subscriber::EnvFilter::builder().parse(&value) {
             let reason = format!("{error}; allowed: levels such as info or warn,nacre=debug");
             self.reject(&keys::LOG, &value, origin, reason);

@@ -45,7 +45,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<AiSet
         skill_registry: reader.flag(&keys::AI_SKILL_REGISTRY),
         registry_port: reader.integer(&keys::AI_REGISTRY_PORT) as u16,
         tool_import: reader.flag(&keys::AI_TOOL_IMPORT),
-        tool_import_allowed: allowed_addresses(reader),
+        tool_import_allowed: read_tool_import_allowlist(reader),
         import_endpoints: import_endpoints(reader),
     };
     let (is_on, port) = (registry.mcp_registry || registry.skill_registry, registry.registry_port);
@@ -64,7 +64,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<AiSet
     Some(AiSettings { registry, addresses })
 }
 
-fn allowed_addresses(reader: &mut Reader<'_>) -> Vec<String> {
+fn read_tool_import_allowlist(reader: &mut Reader<'_>) -> Vec<String> {
     let key = &keys::AI_TOOL_IMPORT_ALLOWED;
     let (value, origin) = reader.text(key);
     let entries = || list::words(&value);

@@ -55,7 +55,7 @@ impl Eq for AuthSettings {}
 
 impl AuthSettings {
     /// Builds the authentication policy. `stored_key` is the local copy of the replicated key.
-    pub fn policy(&self, stored_key: Option<Vec<u8>>) -> AuthPolicy {
+    pub fn build_policy(&self, stored_key: Option<Vec<u8>>) -> AuthPolicy {
         let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *self;
         let keys = Arc::new(TokenKeys::new(self.signer.clone(), stored_key));
         let directory = self.directory.clone();
@@ -82,7 +82,7 @@ fn external_address(settings: &Settings) -> Option<&SocketAddr> {
 }
 
 impl Settings {
-    pub fn is_reachable(&self) -> bool {
+    pub fn is_externally_reachable(&self) -> bool {
         external_address(self).is_some()
     }
 }
@@ -92,7 +92,7 @@ impl Settings {
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings {
     let clients =
         optional_flag(reader, &keys::AUTH).unwrap_or(external_address(settings).is_some());
-    let kind = provider_kind(reader);
+    let kind = read_provider_kind(reader);
     let admin = optional_flag(reader, &keys::AUTH_ADMIN).unwrap_or(clients);
     let console = optional_flag(reader, &keys::AUTH_CONSOLE).unwrap_or(clients);
     AuthSettings {
@@ -115,7 +115,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
 }
 
 fn optional_flag(reader: &mut Reader<'_>, key: &Key) -> Option<bool> {
-    reader.configured(key).and_then(|(value, _)| keys::parse_bool(&value))
+    reader.valid_value(key).and_then(|(value, _)| keys::parse_bool(&value))
 }
 
 #[derive(PartialEq, Eq)]
@@ -125,7 +125,7 @@ enum ProviderKind {
     Oidc,
 }
 
-fn provider_kind(reader: &mut Reader<'_>) -> ProviderKind {
+fn read_provider_kind(reader: &mut Reader<'_>) -> ProviderKind {
     let (name, origin) = reader.text(&keys::AUTH_TYPE);
     match name.to_ascii_lowercase().as_str() {
         "" | "nacos" => ProviderKind::Local,
@@ -141,7 +141,7 @@ fn provider_kind(reader: &mut Reader<'_>) -> ProviderKind {
 
 /// The CAs for a TLS server: those in the file that `key` names, or the system trust store. Startup
 /// fails if there are none.
-pub(super) fn trust_roots(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
+pub(super) fn read_trust_roots(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
     let (file, origin) = reader.text(key);
     let trust = match file.as_str() {
         "" => Trust::system().map_err(|error| error.to_string()),
@@ -165,7 +165,7 @@ pub(super) fn trust_roots(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
 
 /// Returns true unless the environment or a flag overrides the signing key of the properties file.
 fn key_comes_from_file(reader: &mut Reader<'_>) -> bool {
-    let origin = reader.configured(&keys::TOKEN_KEY).map(|(_, origin)| origin);
+    let origin = reader.valid_value(&keys::TOKEN_KEY).map(|(_, origin)| origin);
     !matches!(origin, Some(Origin::Environment { .. } | Origin::Flag { .. }))
 }
 
@@ -180,7 +180,7 @@ pub fn read_signing_key(
     layers.add_environment(&environment);
     let mut reader = Reader { layers: &layers, errors: Vec::new(), warnings: Vec::new() };
     if let Some((_, origin)) =
-        reader.configured(&keys::TOKEN_KEY).filter(|(it, _)| is_publicly_known_key(it))
+        reader.valid_value(&keys::TOKEN_KEY).filter(|(it, _)| is_publicly_known_key(it))
     {
         return Err(format!("the key in {origin} was published and is never used"));
     }
@@ -192,7 +192,7 @@ pub fn read_signing_key(
 }
 
 fn read_signer(reader: &mut Reader<'_>) -> Option<TokenSigner> {
-    let (value, origin) = reader.configured(&keys::TOKEN_KEY)?;
+    let (value, origin) = reader.valid_value(&keys::TOKEN_KEY)?;
     if is_nacos_default(&value, &origin) {
         return None;
     }
@@ -223,7 +223,7 @@ fn is_nacos_default(value: &str, origin: &Origin) -> bool {
 }
 
 pub(super) fn ignored_key_warning(reader: &mut Reader<'_>) -> Option<String> {
-    let (value, origin) = reader.configured(&keys::TOKEN_KEY)?;
+    let (value, origin) = reader.valid_value(&keys::TOKEN_KEY)?;
     is_nacos_default(&value, &origin).then(|| {
         format!(
             "{} is ignored: the key in {origin} was published, so anyone could forge tokens with \
@@ -234,7 +234,7 @@ pub(super) fn ignored_key_warning(reader: &mut Reader<'_>) -> Option<String> {
     })
 }
 
-pub(super) fn auth_warning(settings: &Settings) -> Option<String> {
+pub(super) fn auth_disabled_warning(settings: &Settings) -> Option<String> {
     let address = external_address(settings).filter(|_| !settings.auth.clients)?;
     Some(format!(
         "nacos.core.auth.enabled=false: authentication is disabled; any client that can \

@@ -25,7 +25,7 @@ impl fmt::Debug for RedactedString {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Certificates {
+pub struct CertificateSettings {
     pub alpn: &'static str,
     pub local_identity: IdentitySource,
     pub clients: ClientAuthMode,
@@ -66,8 +66,8 @@ pub struct CertificateFiles {
     trusted: Vec<u8>,
 }
 
-impl Certificates {
-    pub fn read(&self) -> Result<CertificateFiles, String> {
+impl CertificateSettings {
+    pub fn read_files(&self) -> Result<CertificateFiles, String> {
         let (local_identity, key) = match &self.local_identity {
             IdentitySource::Files { chain, key, .. } => (read(chain)?, read(key)?),
             IdentitySource::Store { path, .. } => (read(path)?, Vec::new()),
@@ -79,7 +79,7 @@ impl Certificates {
         Ok(CertificateFiles { local_identity, key, trusted })
     }
 
-    pub fn config(&self, files: &CertificateFiles) -> Result<ServerConfig, String> {
+    pub fn build_config(&self, files: &CertificateFiles) -> Result<ServerConfig, String> {
         let options = ServerOptions {
             identity: self.load_identity(files)?,
             clients: self.client_auth(files)?,
@@ -129,16 +129,16 @@ impl Certificates {
         }
     }
 
-    pub async fn watch(self, port: Arc<Port>) {
+    pub async fn reload_on_change(self, port: Arc<Port>) {
         let name = port.handshakes.port;
-        let mut used = self.read().ok();
+        let mut used = self.read_files().ok();
         let mut last_error: Option<(String, u32)> = None;
         loop {
             sleep(RELOAD_INTERVAL).await;
             let certificates = self.clone();
             let read = run_blocking(move || {
-                let files = certificates.read()?;
-                let config = certificates.config(&files);
+                let files = certificates.read_files()?;
+                let config = certificates.build_config(&files);
                 Ok((files, config))
             });
             let reason = match read.await {

@@ -33,7 +33,7 @@ pub struct ClusterSettings {
     pub secret_file: Option<PathBuf>,
     pub unreachable_retention_ms: u64,
     /// Whether clients are redirected to nodes with fewer connections.
-    pub balances: bool,
+    pub rebalances_clients: bool,
     pub bootstrap: Policy,
     pub timing: Timing,
 }
@@ -53,7 +53,7 @@ impl AddressServer {
     }
 }
 
-pub(super) fn address_server(
+pub(super) fn read_address_server(
     reader: &mut Reader<'_>,
     settings: &Settings,
 ) -> Option<AddressServer> {
@@ -104,7 +104,7 @@ pub(super) fn read(
         );
         return None;
     }
-    let own = own_address(reader, &members, settings);
+    let own = find_own_address(reader, &members, settings);
     let secret = read_cluster_secret(reader);
     let secret = match secret {
         Some(Ok(secret)) => secret,
@@ -136,7 +136,7 @@ pub(super) fn read(
         secret,
         secret_file: secret_file(reader),
         unreachable_retention_ms: reader.integer(&keys::UNREACHABLE_RETENTION),
-        balances: reader.flag(&keys::BALANCE),
+        rebalances_clients: reader.flag(&keys::BALANCE),
         bootstrap: match reader.text(&keys::BOOTSTRAP).0.to_ascii_lowercase().as_str() {
             "all" => Policy::All,
             "never" => Policy::Never,
@@ -151,7 +151,7 @@ fn read_raft_timing(reader: &mut Reader<'_>) -> Timing {
     let election = Duration::from_millis(reader.integer(&keys::RAFT_ELECTION));
     let ratio = Timing::HEARTBEATS_PER_ELECTION_MIN;
     if election < heartbeat * ratio {
-        let is_configured = reader.configured(&keys::RAFT_ELECTION).is_some();
+        let is_configured = reader.valid_value(&keys::RAFT_ELECTION).is_some();
         let key = if is_configured { &keys::RAFT_ELECTION } else { &keys::RAFT_HEARTBEAT };
         let (value, origin) = reader.text(key);
         let (election, heartbeat) = (keys::RAFT_ELECTION.name, keys::RAFT_HEARTBEAT.name);
@@ -169,7 +169,7 @@ fn member_list(
     settings: &Settings,
 ) -> Option<(BTreeSet<String>, &'static str, Origin)> {
     let configured =
-        settings.address_server.is_none().then(|| reader.configured(&keys::MEMBERS)).flatten();
+        settings.address_server.is_none().then(|| reader.valid_value(&keys::MEMBERS)).flatten();
     let configured = configured.map(|(text, origin)| (text, keys::MEMBERS.name, origin));
     let files = sources.member_files.iter().map(|(path, text)| {
         (text.clone(), LIST_FILE, Origin::File { path: path.clone(), line: 0 })
@@ -216,13 +216,13 @@ pub(super) fn unused_member_lists(
     ignored.collect()
 }
 
-fn own_address(
+fn find_own_address(
     reader: &mut Reader<'_>,
     members: &BTreeSet<String>,
     settings: &Settings,
 ) -> Result<String, String> {
     let port = settings.http.first().map_or(0, SocketAddr::port);
-    if let Some((named, _)) = reader.configured(&keys::OWN_ADDRESS) {
+    if let Some((named, _)) = reader.valid_value(&keys::OWN_ADDRESS) {
         let named = format!("{named}:{port}");
         return match members.contains(&named) {
             true => Ok(named),
@@ -255,20 +255,20 @@ fn own_address(
     }
 }
 
-pub fn read_secret(path: &Path) -> Result<String, String> {
+pub fn read_secret_file(path: &Path) -> Result<String, String> {
     let bytes = read_bounded(path).map_err(|error| error.to_string())?;
     text::decode(&bytes).map(|read| read.text).map_err(|reason| reason.to_string())
 }
 
 fn secret_file(reader: &mut Reader<'_>) -> Option<PathBuf> {
-    let (path, _) = reader.configured(&keys::CLUSTER_SECRET_FILE)?;
+    let (path, _) = reader.valid_value(&keys::CLUSTER_SECRET_FILE)?;
     Some(path).filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
 /// Reads the cluster secret; `None` if none is set, `Err` if it is invalid.
 fn read_cluster_secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
-    let (text, key, value, origin) = match reader.configured(&keys::CLUSTER_SECRET_FILE) {
-        Some((path, origin)) if !path.is_empty() => match read_secret(Path::new(&path)) {
+    let (text, key, value, origin) = match reader.valid_value(&keys::CLUSTER_SECRET_FILE) {
+        Some((path, origin)) if !path.is_empty() => match read_secret_file(Path::new(&path)) {
             Ok(text) => (text, &keys::CLUSTER_SECRET_FILE, path, origin),
             Err(reason) => {
                 let reason = format!("{reason}; allowed: a file with the secret in its first line");
@@ -277,7 +277,7 @@ fn read_cluster_secret(reader: &mut Reader<'_>) -> Option<Result<Secret, ()>> {
             }
         },
         _ => {
-            let (text, origin) = reader.configured(&keys::CLUSTER_SECRET)?;
+            let (text, origin) = reader.valid_value(&keys::CLUSTER_SECRET)?;
             (text, &keys::CLUSTER_SECRET, NOT_SHOWN.to_owned(), origin)
         }
     };

@@ -32,7 +32,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> ConsistencySettings {
 
 /// Rejects linearizable reads with an external database: its configs are not in the Raft log, so a
 /// read index does not cover them.
-pub(super) fn check_database(reader: &mut Reader<'_>, settings: &Settings) {
+pub(super) fn reject_linearizable_with_database(reader: &mut Reader<'_>, settings: &Settings) {
     if settings.consistency.linearizable_reads && settings.database.is_some() {
         let (value, origin) = reader.text(&keys::LINEARIZABLE_READS);
         let reason =

@@ -44,9 +44,9 @@ pub(super) fn read(reader: &mut Reader<'_>, reads_configs: bool) -> Option<Datab
             }
         }
     }
-    let timeout = Duration::from_millis(reader.integer(&keys::DB_PATIENCE));
+    let timeout = Duration::from_millis(reader.integer(&keys::DB_STARTUP_TIMEOUT));
     let both_names = reader.flag(&keys::DB_BOTH_NAMES);
-    let prunes_history = reader.configured(&keys::RETENTION).is_some();
+    let prunes_history = reader.valid_value(&keys::RETENTION).is_some();
     let settings = DatabaseSettings {
         targets,
         both_names,
@@ -89,7 +89,7 @@ pub(super) fn warnings(
     warnings
 }
 
-pub(super) fn variable_warnings(
+pub(super) fn environment_warning(
     environment: &[(String, String)],
     database: Option<&DatabaseSettings>,
 ) -> Option<String> {
@@ -121,7 +121,7 @@ pub(super) fn variable_warnings(
 fn read_platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {
     let mut selected = None;
     for key in [&keys::DATASOURCE_OLD, &keys::DATASOURCE] {
-        let Some((value, origin)) = reader.configured(key) else { continue };
+        let Some((value, origin)) = reader.valid_value(key) else { continue };
         let is = |word: &str| word.eq_ignore_ascii_case(&value);
         let found = [Platform::MySql, Platform::PostgreSql]
             .into_iter()
@@ -142,10 +142,10 @@ fn read_targets(
     platform: Platform,
     [url_key, user, password]: [&'static Key; 3],
 ) -> Option<Vec<Target>> {
-    let (url, origin) = reader.configured(url_key).filter(|(url, _)| !url.is_empty())?;
+    let (url, origin) = reader.valid_value(url_key).filter(|(url, _)| !url.is_empty())?;
     let mut or_first = |key: &'static Key, first: &'static Key| {
-        let own = reader.configured(key).map(|(value, _)| value);
-        own.or_else(|| reader.configured(first).map(|(value, _)| value)).unwrap_or_default()
+        let own = reader.valid_value(key).map(|(value, _)| value);
+        own.or_else(|| reader.valid_value(first).map(|(value, _)| value)).unwrap_or_default()
     };
     let user = or_first(user, &keys::DB_USER);
     let password = Password(or_first(password, &keys::DB_PASSWORD));

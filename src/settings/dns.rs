@@ -21,14 +21,14 @@ const PRIVATE_NETWORKS: [&str; 5] =
 
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre_dns::DnsSettings> {
     let as_nacos = reader.flag(&keys::DNS_AS_NACOS);
-    let listen = listen_addresses(reader, settings, as_nacos)?;
+    let listen = read_listen_addresses(reader, settings, as_nacos)?;
     let mut networks = read_list(reader, &keys::DNS_NETWORKS, Network::parse);
     if as_nacos && networks.is_empty() {
         networks.extend(PRIVATE_NETWORKS.into_iter().filter_map(Network::parse));
     }
-    let ttl_s = reader.configured(&keys::DNS_TTL).and_then(|(value, _)| value.parse().ok());
+    let ttl_s = reader.valid_value(&keys::DNS_TTL).and_then(|(value, _)| value.parse().ok());
     let timeout_ms =
-        reader.configured(&keys::DNS_FORWARD_TIMEOUT).and_then(|(ms, _)| ms.parse().ok());
+        reader.valid_value(&keys::DNS_FORWARD_TIMEOUT).and_then(|(ms, _)| ms.parse().ok());
     let timeout = match reader.flag(&keys::DNS_FORWARD) {
         true => NACOS_FORWARD_TIMEOUT,
         false => UPSTREAM_TIMEOUT,
@@ -50,7 +50,7 @@ pub(super) fn exposure_warning(reader: &mut Reader<'_>, settings: &Settings) -> 
     let dns = settings.dns.as_ref().filter(|_| has_access_control(settings))?;
     let address = dns.listen.iter().find(|address| !address.ip().is_loopback())?;
     let is_implicit =
-        reader.flag(&keys::DNS_AS_NACOS) && reader.configured(&keys::DNS_NETWORKS).is_none();
+        reader.flag(&keys::DNS_AS_NACOS) && reader.valid_value(&keys::DNS_NETWORKS).is_none();
     let namespaces = dns.namespaces.as_deref().unwrap_or_default().join(", ");
     is_implicit.then(|| {
         format!(
@@ -64,12 +64,12 @@ fn has_access_control(settings: &Settings) -> bool {
     settings.auth.clients || settings.auth.ext_authz.is_some()
 }
 
-fn listen_addresses(
+fn read_listen_addresses(
     reader: &mut Reader<'_>,
     settings: &Settings,
     as_nacos: bool,
 ) -> Option<Vec<SocketAddr>> {
-    let (key, default_hosts) = match reader.configured(&keys::DNS_PORT) {
+    let (key, default_hosts) = match reader.valid_value(&keys::DNS_PORT) {
         Some(_) => (&keys::DNS_PORT, settings.http.iter().map(SocketAddr::ip).collect()),
         None if as_nacos => (&keys::DNS_NACOS_PORT, vec![IpAddr::from(Ipv4Addr::LOCALHOST)]),
         None => return None,
@@ -85,7 +85,7 @@ fn listen_addresses(
         return None;
     }
     let defaults = || default_hosts.into_iter().map(|ip| SocketAddr::new(ip, port)).collect();
-    Some(reader.addresses(&keys::DNS_ADDRESS, port).unwrap_or_else(defaults))
+    Some(reader.read_addresses(&keys::DNS_ADDRESS, port).unwrap_or_else(defaults))
 }
 
 fn read_zone(reader: &mut Reader<'_>) -> Option<Zone> {
@@ -131,7 +131,7 @@ fn namespaces(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> O
         return Some(listed);
     }
     if has_access_control(settings)
-        && let Some((value, origin)) = reader.configured(&keys::DNS_PORT)
+        && let Some((value, origin)) = reader.valid_value(&keys::DNS_PORT)
     {
         let reason = "access control is enabled, but DNS has no authentication: list the namespaces \
                    that all DNS clients may read, such as nacre.dns.namespaces=public";
@@ -171,7 +171,7 @@ fn read_upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketA
                 )),
             }
         }
-        if upstreams.is_empty() && reader.configured(key).is_none() {
+        if upstreams.is_empty() && reader.valid_value(key).is_none() {
             let (value, origin) = reader.text(&keys::DNS_FORWARD);
             let reason = format!("missing upstream servers: set {}", key.name);
             reader.reject(&keys::DNS_FORWARD, &value, origin, reason);
@@ -203,6 +203,6 @@ fn read_upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketA
 
 fn own_ip(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> IpAddr {
     let listened = listen.iter().map(SocketAddr::ip).find(|ip| !ip.is_unspecified());
-    let named = || reader.configured(&keys::OWN_ADDRESS).and_then(|(value, _)| value.parse().ok());
+    let named = || reader.valid_value(&keys::OWN_ADDRESS).and_then(|(value, _)| value.parse().ok());
     listened.or_else(named).unwrap_or(Ipv4Addr::LOCALHOST.into())
 }

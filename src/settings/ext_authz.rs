@@ -11,7 +11,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<ExtAuthzSettings> {
     if address.is_empty() {
         return None;
     }
-    let trust = || super::auth::trust_roots(reader, &keys::EXT_AUTHZ_AUTHORITIES);
+    let trust = || super::auth::read_trust_roots(reader, &keys::EXT_AUTHZ_CA_FILE);
     let address = match PolicyAddress::parse(address.trim(), trust) {
         Ok(address) => address,
         Err(reason) => {

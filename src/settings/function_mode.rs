@@ -28,12 +28,12 @@ pub(super) fn read(reader: &mut Reader<'_>) -> FunctionMode {
 pub(super) fn warnings(reader: &mut Reader<'_>, mode: FunctionMode) -> Vec<String> {
     let mut warnings = Vec::new();
     for (key, module) in SWITCHES.into_iter().filter(|(_, module)| !mode.serves(*module)) {
-        if reader.configured(key).is_some_and(|(value, _)| keys::parse_bool(&value) != Some(false))
+        if reader.valid_value(key).is_some_and(|(value, _)| keys::parse_bool(&value) != Some(false))
         {
             warnings.push(format!("{} is ignored: {}", key.name, module.disabled_message()));
         }
     }
-    if mode != FunctionMode::All && reader.configured(&keys::KUBERNETES_RESOURCES).is_some() {
+    if mode != FunctionMode::All && reader.valid_value(&keys::KUBERNETES_RESOURCES).is_some() {
         let (kind, module) = match mode {
             FunctionMode::Naming => ("DynamicConfiguration", Module::Config),
             _ => ("ServiceDiscovery", Module::Naming),

@@ -142,7 +142,7 @@ fn standalone_warning(reader: &mut Reader<'_>, settings: &Settings) -> Option<St
         return None;
     }
     let (_, origin) =
-        reader.configured(&keys::MEMBERS).or_else(|| reader.configured(&keys::STANDALONE))?;
+        reader.valid_value(&keys::MEMBERS).or_else(|| reader.valid_value(&keys::STANDALONE))?;
     let list = keys::MEMBERS.name;
     Some(format!(
         "running standalone: {origin} requests a cluster, but {list} has fewer than two members"

@@ -43,7 +43,7 @@ const PREREQUISITES: &[(&str, &str)] = &[
 
 /// The effective and the ignored settings. Contains no secret.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Inventory {
+pub struct SettingsInventory {
     /// The effective settings, including defaults, in the order of the key table.
     pub effective: Vec<EffectiveSetting>,
     /// The ignored settings, in the order of the sources.
@@ -105,7 +105,7 @@ impl fmt::Display for IgnoreReason {
     }
 }
 
-impl Inventory {
+impl SettingsInventory {
     /// Call this after all features have read their keys, because unread keys count as inactive.
     pub(super) fn new(layers: &SettingLayers) -> Self {
         let active = keys::USED.iter().filter(|key| layers.is_active(key));
@@ -123,7 +123,7 @@ impl Inventory {
     }
 
     /// The configured keys that apply only to Nacos. Spring and Tomcat keys are grouped by prefix.
-    pub fn not_applicable(&self) -> Vec<String> {
+    pub fn nacos_only_names(&self) -> Vec<String> {
         let ignored = self.ignored.iter().filter(|it| it.reason == IgnoreReason::NotApplicable);
         let mut names: Vec<_> = ignored.map(|it| keys::summary_name(&it.name)).collect();
         names.sort_unstable();

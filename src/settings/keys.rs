@@ -8,7 +8,7 @@ pub mod reference;
 mod suggest;
 mod value_type;
 
-pub use newer::NEWER;
+pub use newer::NACOS_3_3_NAMES;
 pub use suggest::nearest_key;
 pub use value_type::{ValueType, parse_bool};
 
@@ -153,13 +153,13 @@ keys! {
     LDAP_REFERRALS = "nacre.auth.ldap.referral-urls", [],
         ValueType::Text("ldap:// or ldaps:// URLs"), "",
         "The LDAP servers that referrals may lead to, always over TLS. Others are ignored.";
-    LDAP_AUTHORITIES = "nacre.auth.ldap.ca-file", [],
+    LDAP_CA_FILE = "nacre.auth.ldap.ca-file", [],
         ValueType::Text("a PEM file"), "",
         "CA certificates for the LDAP server. Defaults to the system trust store.";
     LDAP_BASE = "nacos.core.auth.ldap.basedc", [],
         ValueType::Text("a distinguished name"), "dc=example,dc=org",
         "Base DN of LDAP user searches.";
-    LDAP_READER = "nacos.core.auth.ldap.userDn", [],
+    LDAP_BIND_DN = "nacos.core.auth.ldap.userDn", [],
         ValueType::Text("a distinguished name"), "",
         "Bind DN for LDAP searches. Searches are anonymous if unset.";
     LDAP_TEMPLATE = "nacos.core.auth.ldap.userdn", [],
@@ -212,7 +212,7 @@ keys! {
         "Cache TTL of the OIDC signing keys. An unknown key triggers an earlier refresh.";
     OIDC_LOCAL = "nacre.auth.oidc.local-users", [], ValueType::Flag, "false",
         "Also allow local users to log in when OIDC is enabled.";
-    OIDC_AUTHORITIES = "nacre.auth.oidc.ca-file", [], ValueType::Text("a PEM file"), "",
+    OIDC_CA_FILE = "nacre.auth.oidc.ca-file", [], ValueType::Text("a PEM file"), "",
         "CA certificates for the OIDC provider. Defaults to the system trust store.";
     EXT_AUTHZ = "nacre.auth.ext-authz.address", [],
         ValueType::Text("unix:/path, http://127.0.0.1:port or https://host:port"), "",
@@ -227,7 +227,7 @@ keys! {
         "Decision when the authorization service fails or times out.";
     EXT_AUTHZ_CACHE = "nacre.auth.ext-authz.cache-ms", [], ms(0, 3_600_000), "10000",
         "Cache TTL of external authorization decisions.";
-    EXT_AUTHZ_AUTHORITIES = "nacre.auth.ext-authz.ca-file", [], ValueType::Text("a PEM file"), "",
+    EXT_AUTHZ_CA_FILE = "nacre.auth.ext-authz.ca-file", [], ValueType::Text("a PEM file"), "",
         "CA certificates for the authorization service. Defaults to the system trust store.";
     TOKEN_KEY = "nacos.core.auth.plugin.nacos.token.secret.key",
         ["nacos.core.auth.default.token.secret.key", "NACOS_AUTH_TOKEN"],
@@ -475,7 +475,7 @@ keys! {
         "User for the fourth database. Defaults to db.user.0.";
     DB_PASSWORD_3 = "db.password.3", [], ValueType::Text("a password"), "",
         "Password for the fourth database. Defaults to db.password.0.";
-    DB_PATIENCE = "nacre.database.patience", [], ms(0, DAY_MS), "60000",
+    DB_STARTUP_TIMEOUT = "nacre.database.patience", [], ms(0, DAY_MS), "60000",
         "Maximum time that startup waits for an unreachable database.";
     DB_BOTH_NAMES = "nacos.config.namespace.compatible.mode", [], ValueType::Flag, "true",
         "Also store configs of the public namespace under the empty tenant that Nacos 2 uses.";
@@ -596,7 +596,7 @@ keys! {
     WEBHOOK_SECRET = "nacre.webhook.secret", [],
         ValueType::Text("Base64 of at least 24 bytes, optionally prefixed with whsec_"), "",
         "Key for Standard Webhooks signatures. Events are unsigned if unset.";
-    WEBHOOK_AUTHORITIES = "nacre.webhook.ca-file", [], ValueType::Text("a PEM file"), "",
+    WEBHOOK_CA_FILE = "nacre.webhook.ca-file", [], ValueType::Text("a PEM file"), "",
         "CA certificates for an https webhook. Defaults to the system trust store.";
     CONTROL = "nacos.plugin.control.manager.type", [], ValueType::Text("nacos, or empty"), "",
         "Set to nacos to enforce the rate limits and connection limits in the rule files.";
@@ -660,9 +660,10 @@ pub fn lookup(name: &str) -> KeyLookup {
     }
     let normalized = relaxed_name(name);
     let is_match = |candidate: &&str| relaxed_name(candidate) == normalized;
-    if let Some(at) = NEWER.iter().position(|(candidate, _)| is_match(candidate)) {
-        let key = NEWER[at].1;
-        let remaining = NEWER[at..].iter().filter(|(_, other)| other.name == key.name).count();
+    if let Some(at) = NACOS_3_3_NAMES.iter().position(|(candidate, _)| is_match(candidate)) {
+        let key = NACOS_3_3_NAMES[at].1;
+        let remaining =
+            NACOS_3_3_NAMES[at..].iter().filter(|(_, other)| other.name == key.name).count();
         return KeyLookup::Used { key, rank: -(remaining as isize) };
     }
     for key in USED {
@@ -682,7 +683,7 @@ pub fn lookup(name: &str) -> KeyLookup {
     let lower = name.to_ascii_lowercase();
     // An ignored prefix must not hide a misspelling of a supported key.
     if IGNORED_PREFIXES.iter().any(|prefix| lower.starts_with(prefix))
-        && suggest::intended_key(name).is_none()
+        && suggest::correct_typo(name).is_none()
     {
         return KeyLookup::Tolerated(None);
     }
@@ -703,7 +704,7 @@ pub fn is_auth_key(name: &str) -> bool {
     // Unknown keys of the OIDC plugin are exempt, because earlier releases accepted them.
     let is_oidc = name.to_ascii_lowercase().starts_with("nacos.core.auth.plugin.oidc.");
     let is_below = !is_oidc && relaxed_name(name).starts_with(&relaxed_name(ROOT));
-    is_below || suggest::intended_key(name).is_some_and(|key| key.starts_with(ROOT))
+    is_below || suggest::correct_typo(name).is_some_and(|key| key.starts_with(ROOT))
 }
 
 /// Whether an unknown environment variable was probably meant as a setting. The `NACOS_` prefix
@@ -714,7 +715,7 @@ pub fn is_misspelt_variable(name: &str) -> bool {
     is_plugin
         || ["DB_URL_", "DB_USER_", "DB_PASSWORD_"].into_iter().any(is_indexed)
         || name.starts_with("NACOS_")
-            && (is_auth_key(name) || suggest::intended_key(name).is_some())
+            && (is_auth_key(name) || suggest::correct_typo(name).is_some())
 }
 
 /// Normalizes a name for comparison: lower case, without separators and invisible characters.

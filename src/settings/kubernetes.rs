@@ -17,15 +17,15 @@ pub(super) fn read(
         true => (read_import(reader, settings), read_export(reader)),
         false => (None, None),
     };
-    let resources = explicit_namespaces(reader, &keys::KUBERNETES_RESOURCES);
-    let switch = match (&import, &export, &resources) {
+    let resources = read_explicit_namespaces(reader, &keys::KUBERNETES_RESOURCES);
+    let enabling_key = match (&import, &export, &resources) {
         (None, None, None) => return None,
         (Some(_), ..) if !reader.flag(&keys::KUBERNETES) => &keys::KUBERNETES_AS_NACOS,
         (Some(_), ..) => &keys::KUBERNETES,
         (None, Some(_), _) => &keys::KUBERNETES_PUBLISH,
         (None, None, Some(_)) => &keys::KUBERNETES_RESOURCES,
     };
-    let access = read_api_access(reader, sources, switch)?;
+    let access = read_api_access(reader, sources, enabling_key)?;
     let metadata_units_max = settings.naming.metadata_chars_max as usize;
     Some(nacre_kubernetes::SyncSettings { access, import, export, resources, metadata_units_max })
 }
@@ -35,7 +35,7 @@ fn read_import(reader: &mut Reader<'_>, settings: &Settings) -> Option<ImportSet
     if !reader.flag(&keys::KUBERNETES) && !as_nacos {
         return None;
     }
-    let group = match reader.configured(&keys::KUBERNETES_GROUP) {
+    let group = match reader.valid_value(&keys::KUBERNETES_GROUP) {
         Some((group, _)) => group,
         None if as_nacos => DEFAULT_GROUP.to_owned(),
         None => keys::KUBERNETES_GROUP.default.to_owned(),
@@ -50,7 +50,8 @@ fn read_import(reader: &mut Reader<'_>, settings: &Settings) -> Option<ImportSet
 }
 
 fn read_export(reader: &mut Reader<'_>) -> Option<ExportSettings> {
-    let namespaces = explicit_namespaces(reader, &keys::KUBERNETES_PUBLISH)?.explicit().clone();
+    let namespaces =
+        read_explicit_namespaces(reader, &keys::KUBERNETES_PUBLISH)?.explicit().clone();
     let (owner, origin) = reader.text(&keys::KUBERNETES_OWNER);
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     let has_valid_ends = !owner.starts_with('-') && !owner.ends_with('-');
@@ -63,8 +64,8 @@ fn read_export(reader: &mut Reader<'_>) -> Option<ExportSettings> {
 }
 
 /// Reads a namespace list in which wildcards are not allowed; `None` if it is unset.
-fn explicit_namespaces(reader: &mut Reader<'_>, key: &Key) -> Option<NamespaceMap> {
-    reader.configured(key).filter(|(value, _)| !value.is_empty())?;
+fn read_explicit_namespaces(reader: &mut Reader<'_>, key: &Key) -> Option<NamespaceMap> {
+    reader.valid_value(key).filter(|(value, _)| !value.is_empty())?;
     let only = |all: NamespaceMap| match all.has_wildcard() {
         true => Err("* is not supported here: list each namespace".to_owned()),
         false => Ok(all),
@@ -75,10 +76,10 @@ fn explicit_namespaces(reader: &mut Reader<'_>, key: &Key) -> Option<NamespaceMa
 fn namespaces<T>(
     reader: &mut Reader<'_>,
     key: &Key,
-    then: impl FnOnce(NamespaceMap) -> Result<T, String>,
+    validate: impl FnOnce(NamespaceMap) -> Result<T, String>,
 ) -> Option<T> {
     let (text, origin) = reader.text(key);
-    let read = NamespaceMap::parse(&text).map_err(|error| error.to_string()).and_then(then);
+    let read = NamespaceMap::parse(&text).map_err(|error| error.to_string()).and_then(validate);
     let reject = |reason| {
         let reason = format!("{reason}; allowed: {}", key.value_type.allowed());
         reader.reject(key, &text, origin, reason);
@@ -88,8 +89,12 @@ fn namespaces<T>(
 
 /// Loads API credentials from a kubeconfig or the pod. Errors in the pod's credentials are reported
 /// against `enabling_key`.
-fn read_api_access(reader: &mut Reader<'_>, sources: &Sources, switch: &Key) -> Option<ApiAccess> {
-    let file = reader.configured(&keys::KUBERNETES_FILE).filter(|(path, _)| !path.is_empty());
+fn read_api_access(
+    reader: &mut Reader<'_>,
+    sources: &Sources,
+    enabling_key: &Key,
+) -> Option<ApiAccess> {
+    let file = reader.valid_value(&keys::KUBERNETES_FILE).filter(|(path, _)| !path.is_empty());
     if let Some((path, origin)) = file {
         let access = ApiAccess::from_kubeconfig(Path::new(&path));
         return access
@@ -98,10 +103,10 @@ fn read_api_access(reader: &mut Reader<'_>, sources: &Sources, switch: &Key) -> 
             })
             .ok();
     }
-    let (value, origin) = reader.text(switch);
+    let (value, origin) = reader.text(enabling_key);
     let reject = |error| {
         let reason = format!("{error}; outside a pod, set {}", keys::KUBERNETES_FILE.name);
-        reader.reject(switch, &value, origin, reason);
+        reader.reject(enabling_key, &value, origin, reason);
     };
     ApiAccess::from_pod(&sources.environment).map_err(reject).ok()
 }

@@ -20,10 +20,10 @@ pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
         servers,
         referral_servers,
         start_tls,
-        trust: if uses_tls { auth::trust_roots(reader, &keys::LDAP_AUTHORITIES) } else { None },
+        trust: if uses_tls { auth::read_trust_roots(reader, &keys::LDAP_CA_FILE) } else { None },
         template: read_dn_template(reader),
         base: reader.text(&keys::LDAP_BASE).0,
-        bind_dn: reader.text(&keys::LDAP_READER).0,
+        bind_dn: reader.text(&keys::LDAP_BIND_DN).0,
         bind_password: Password(reader.text(&keys::LDAP_PASSWORD).0),
         attribute: read_login_attribute(reader),
         case_sensitive: reader.flag(&keys::LDAP_CASE),
@@ -57,13 +57,13 @@ fn read_login_attribute(reader: &mut Reader<'_>) -> String {
 /// Reads Nacos 2.0's DN template. Later versions search for the user but still ship the key, so the
 /// template applies only if no search is configured.
 fn read_dn_template(reader: &mut Reader<'_>) -> Option<String> {
-    let account = reader.configured(&keys::LDAP_READER);
+    let account = reader.valid_value(&keys::LDAP_BIND_DN);
     // An environment variable cannot distinguish `userdn` from `userDn`.
     if let Some((dn, _)) = account.as_ref().filter(|(dn, _)| dn.contains(NAME)) {
         return Some(dn.clone());
     }
-    let (template, _) = reader.configured(&keys::LDAP_TEMPLATE)?;
-    let has_search = account.is_some() || reader.configured(&keys::LDAP_BASE).is_some();
+    let (template, _) = reader.valid_value(&keys::LDAP_TEMPLATE)?;
+    let has_search = account.is_some() || reader.valid_value(&keys::LDAP_BASE).is_some();
     (!has_search && template.contains(NAME)).then_some(template)
 }
 
@@ -72,12 +72,12 @@ pub(super) fn ignored_template_warning(
     settings: &Settings,
 ) -> Option<String> {
     let is_unused = settings.auth.directory.as_ref()?.template.is_none();
-    reader.configured(&keys::LDAP_TEMPLATE).filter(|_| is_unused).map(|_| {
+    reader.valid_value(&keys::LDAP_TEMPLATE).filter(|_| is_unused).map(|_| {
         format!(
             "{} is ignored: a DN template must contain {NAME}, and applies only if neither {} nor \
              {} is set",
             keys::LDAP_TEMPLATE.name,
-            keys::LDAP_READER.name,
+            keys::LDAP_BIND_DN.name,
             keys::LDAP_BASE.name
         )
     })

@@ -1,6 +1,6 @@
 //! Reads and checks the settings of an OpenID provider (`auth.md` 17).
 
-use super::auth::trust_roots;
+use super::auth::read_trust_roots;
 use super::{Reader, Settings};
 use crate::settings::keys::{self, Key};
 use nacre_auth::oidc::{Algorithm, OidcSettings};
@@ -41,7 +41,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<OidcSettings> {
     let audiences =
         if audience.is_empty() { vec![client_id.clone()] } else { split_list(&audience) };
     let trust = match issuer.starts_with("https:") {
-        true => Some(trust_roots(reader, &keys::OIDC_AUTHORITIES)?),
+        true => Some(read_trust_roots(reader, &keys::OIDC_CA_FILE)?),
         false => None,
     };
     Some(OidcSettings {
@@ -70,11 +70,11 @@ fn split_list(text: &str) -> Vec<String> {
 fn read_url(
     reader: &mut Reader<'_>,
     key: &Key,
-    is_good: impl FnOnce(&str) -> bool,
+    is_valid: impl FnOnce(&str) -> bool,
 ) -> Option<String> {
     let (text, origin) = reader.text(key);
     let is_http = Endpoint::parse(&text).is_ok_and(|endpoint| endpoint.is_http());
-    if is_http && !text.contains(['?', '#', '@']) && is_good(&text) {
+    if is_http && !text.contains(['?', '#', '@']) && is_valid(&text) {
         return Some(text);
     }
     reader.reject(key, &text, origin, key.value_type.error_message());

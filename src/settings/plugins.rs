@@ -19,7 +19,7 @@ const BUILT_IN: &str = "nacos";
 
 /// Returns a warning if the control plugin is unknown. As in Nacos, rate limiting is then disabled.
 pub(super) fn unknown_control_plugin_warning(reader: &mut Reader<'_>) -> Option<String> {
-    let (name, _) = reader.configured(&keys::CONTROL)?;
+    let (name, _) = reader.valid_value(&keys::CONTROL)?;
     let is_known = name.is_empty() || name.eq_ignore_ascii_case(BUILT_IN);
     let key = keys::CONTROL.name;
     let reason = "unsupported plugin, so rate limiting is disabled";
@@ -32,7 +32,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> PluginSettin
         formats: reader.flag(&keys::FORMAT_CHECK),
         imported_types: imported_types(reader),
         webhook: if settings.serves(Module::Config) { read_webhook(reader) } else { None },
-        rules: rules_directory(reader, &settings.data),
+        rules: read_rules_directory(reader, &settings.data),
     }
 }
 
@@ -61,7 +61,7 @@ fn read_webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     }
     // The URL may contain a token, so errors omit it.
     let (url, origin) = reader.text(&keys::WEBHOOK_URL);
-    let trust = || super::auth::trust_roots(reader, &keys::WEBHOOK_AUTHORITIES);
+    let trust = || super::auth::read_trust_roots(reader, &keys::WEBHOOK_CA_FILE);
     let address = match WebhookAddress::parse(url.trim(), trust) {
         Ok(address) => address,
         Err(reason) => {
@@ -85,7 +85,7 @@ fn read_webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
 }
 
 /// The directory of the rate limit rules; `None` if they are disabled.
-fn rules_directory(reader: &mut Reader<'_>, data: &Path) -> Option<PathBuf> {
+fn read_rules_directory(reader: &mut Reader<'_>, data: &Path) -> Option<PathBuf> {
     if !reader.text(&keys::CONTROL).0.eq_ignore_ascii_case(BUILT_IN) {
         return None;
     }

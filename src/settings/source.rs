@@ -149,7 +149,7 @@ impl SettingLayers {
                 self.latin1_lines.extend(text.latin1_lines.iter().filter(own));
             }
             let origin = Origin::File { path: path.to_owned(), line: line.first_line };
-            self.add(FILE_LAYER, &line.key, line.value, origin);
+            self.add_assignment(FILE_LAYER, &line.key, line.value, origin);
         }
         Ok(())
     }
@@ -161,18 +161,19 @@ impl SettingLayers {
         let has_url = database.iter().any(|(_, key, _)| *key == keys::DB_URL.name);
         let mapped: Vec<_> = database.iter().map(|(name, ..)| name.clone()).collect();
         for (name, key, value) in database {
-            self.add(ENV_LAYER, key, value, Origin::Environment { name });
+            self.add_assignment(ENV_LAYER, key, value, Origin::Environment { name });
         }
         for (name, value) in variables {
             if is_image && name == image::MODE {
                 let origin = Origin::Environment { name: name.clone() };
                 let value = image::standalone_value(value).to_owned();
-                self.add(ENV_LAYER, keys::STANDALONE.name, value, origin);
+                self.add_assignment(ENV_LAYER, keys::STANDALONE.name, value, origin);
             }
             let is_dotted = name.starts_with("nacos.") || name.starts_with("nacre.");
             let origin = Origin::Environment { name: name.clone() };
-            if is_dotted || keys::lookup(name) != KeyLookup::Unknown || is_misspelt(name) {
-                self.add(ENV_LAYER, name, value.clone(), origin);
+            if is_dotted || keys::lookup(name) != KeyLookup::Unknown || is_intended_as_setting(name)
+            {
+                self.add_assignment(ENV_LAYER, name, value.clone(), origin);
             } else if !mapped.contains(name) && image::is_nacos_variable(name, value, has_url) {
                 let raw_value = RawValue { raw: value.clone(), origin, precedence: (ENV_LAYER, 0) };
                 let lookup = KeyLookup::Tolerated(None);
@@ -190,10 +191,10 @@ impl SettingLayers {
     /// Adds one flag. `text` is the flag as typed.
     pub fn add_flag(&mut self, name: &str, value: &str, text: &str) {
         let origin = Origin::Flag { text: text.to_owned() };
-        self.add(FLAG_LAYER, name, value.to_owned(), origin);
+        self.add_assignment(FLAG_LAYER, name, value.to_owned(), origin);
     }
 
-    fn add(&mut self, source: u8, name: &str, raw: String, origin: Origin) {
+    fn add_assignment(&mut self, source: u8, name: &str, raw: String, origin: Origin) {
         let mut value_set = RawValue { raw: raw.clone(), origin, precedence: (source, 0) };
         let lookup = keys::lookup(name);
         match lookup {
@@ -236,7 +237,7 @@ impl SettingLayers {
     fn referenced_names(&self) -> HashSet<String> {
         let referenced = RefCell::new(HashSet::new());
         let find = |name: &str| {
-            let (name, value) = self.find(name)?;
+            let (name, value) = self.find_placeholder_value(name)?;
             referenced.borrow_mut().insert(name.to_owned());
             Some(value.to_owned())
         };
@@ -319,14 +320,15 @@ impl SettingLayers {
     }
 
     pub(super) fn resolve(&self, raw: &str) -> Result<String, String> {
-        let find = |name: &str| self.find(name).map(|(_, value)| value.to_owned());
+        let find =
+            |name: &str| self.find_placeholder_value(name).map(|(_, value)| value.to_owned());
         let resolved = placeholder::resolve(raw, &find)?;
         let value = resolved.trim_matches(is_invisible);
         Ok(if value == "\"\"" { String::new() } else { value.to_owned() })
     }
 
     /// The name and value that a placeholder refers to, as written or as an environment variable.
-    fn find(&self, name: &str) -> Option<(&str, &str)> {
+    fn find_placeholder_value(&self, name: &str) -> Option<(&str, &str)> {
         let upper = || {
             let form: String = name
                 .chars()
@@ -368,7 +370,7 @@ const TEST_VARIABLES: [&str; 22] = [
 
 /// Whether an unknown environment variable was probably meant as a setting. Kubernetes itself sets
 /// `NACRE_PORT…` and `NACRE_SERVICE_…` for a service named nacre.
-fn is_misspelt(name: &str) -> bool {
+fn is_intended_as_setting(name: &str) -> bool {
     let is_ours = name.starts_with("NACRE_")
         && !name.starts_with("NACRE_PORT")
         && !name.starts_with("NACRE_SERVICE_")

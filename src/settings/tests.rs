@@ -445,7 +445,7 @@ fn parses_cpu_lists() {
 }
 
 #[test]
-fn push_delay_applies_only_when_configured() {
+fn push_delay_is_unset_by_default() {
     let delay = |file| read(file).unwrap().naming.push_delay_ms;
     assert_eq!(delay("nacos.naming.push.pushTaskDelay=500"), Some(500));
     assert_eq!(delay("nacos.naming.push.pushTaskDelay="), None);
@@ -527,10 +527,10 @@ fn parses_health_check_targets_as_networks() {
 fn xds_port_opens_only_if_both_istio_settings_are_enabled() {
     let on = "nacos.extension.naming.istio.enabled=true\nnacos.istio.mcp.server.enabled=true\n";
     let settings = read(on).unwrap();
-    assert_eq!(settings.grpc_ports().last().map(|at| at.port()), Some(18_848));
-    assert_eq!((settings.grpc_ports().len(), settings.grpc.len()), (2, 1));
+    assert_eq!(settings.grpc_addrs().last().map(|at| at.port()), Some(18_848));
+    assert_eq!((settings.grpc_addrs().len(), settings.grpc.len()), (2, 1));
     for one in on.lines() {
-        assert_eq!(read(one).unwrap().grpc_ports().len(), 1, "{one}");
+        assert_eq!(read(one).unwrap().grpc_addrs().len(), 1, "{one}");
     }
     let taken = only_error(&format!("{on}nacos.istio.mcp.server.port=9848"));
     assert!(taken.contains("another port"), "{taken}");
@@ -626,7 +626,7 @@ fn function_mode_disables_integrations_of_the_disabled_module() {
 
 #[test]
 #[cfg(feature = "dns")]
-fn nacos_dns_keys_default_to_loopback() {
+fn nacos_style_dns_listens_on_loopback_by_default() {
     let file = "server.address=0.0.0.0\nnacos.naming.dns.enabled=true";
     let settings = read(file).unwrap();
     assert_eq!(settings.dns_addresses(), [SocketAddr::from(([127, 0, 0, 1], 5353))]);

@@ -2,7 +2,7 @@
 
 use super::Reader;
 use crate::settings::certificates::{
-    Certificates, ClientAuthMode, IdentitySource, RedactedString, TrustSource,
+    CertificateSettings, ClientAuthMode, IdentitySource, RedactedString, TrustSource,
 };
 use crate::settings::keys::{self, Key};
 use crate::settings::source::NOT_SHOWN;
@@ -11,8 +11,8 @@ use std::path::PathBuf;
 /// The TLS settings of each port. `None` means plaintext.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsSettings {
-    pub grpc: Option<Certificates>,
-    pub http: Option<Certificates>,
+    pub grpc: Option<CertificateSettings>,
+    pub http: Option<CertificateSettings>,
 }
 
 /// Reads the settings and validates the files, so that an unusable certificate aborts startup.
@@ -20,7 +20,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> TlsSettings {
     TlsSettings { grpc: read_grpc(reader), http: read_http(reader) }
 }
 
-fn read_grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
+fn read_grpc(reader: &mut Reader<'_>) -> Option<CertificateSettings> {
     if !reader.flag(&keys::TLS) {
         return None;
     }
@@ -41,12 +41,12 @@ fn read_grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
     if clients != ClientAuthMode::Required {
         reader.layers.deactivate(&[&keys::TLS_TRUST]);
     }
-    let certificates = Certificates {
+    let certificates = CertificateSettings {
         alpn: "h2",
         local_identity: IdentitySource::Files {
             chain,
             key,
-            password: read_secret(reader, &keys::TLS_PASSWORD),
+            password: read_password(reader, &keys::TLS_PASSWORD),
         },
         trusted: trusted.filter(|_| clients == ClientAuthMode::Required),
         clients,
@@ -54,11 +54,11 @@ fn read_grpc(reader: &mut Reader<'_>) -> Option<Certificates> {
         ciphers: reader.text(&keys::TLS_CIPHERS).0,
         allows_plaintext: reader.flag(&keys::TLS_PLAIN),
     };
-    validate(reader, &keys::TLS_CHAIN, &keys::TLS_MUTUAL, certificates)
+    validate_certificates(reader, &keys::TLS_CHAIN, &keys::TLS_MUTUAL, certificates)
 }
 
-fn read_http(reader: &mut Reader<'_>) -> Option<Certificates> {
-    let enabled = reader.configured(&keys::HTTPS).and_then(|(value, _)| keys::parse_bool(&value));
+fn read_http(reader: &mut Reader<'_>) -> Option<CertificateSettings> {
+    let enabled = reader.valid_value(&keys::HTTPS).and_then(|(value, _)| keys::parse_bool(&value));
     if enabled == Some(false) {
         return None;
     }
@@ -72,7 +72,7 @@ fn read_http(reader: &mut Reader<'_>) -> Option<Certificates> {
             )
         }
         ([None, None], Some(path)) => {
-            let password = read_secret(reader, &keys::HTTPS_PASSWORD);
+            let password = read_password(reader, &keys::HTTPS_PASSWORD);
             let name = reader.text(&keys::HTTPS_NAME).0;
             (IdentitySource::Store { path, password, name }, &keys::HTTPS_STORE)
         }
@@ -96,7 +96,7 @@ fn read_http(reader: &mut Reader<'_>) -> Option<Certificates> {
         _ => ClientAuthMode::None,
     };
     let store = read_path(reader, &keys::HTTPS_TRUST_STORE);
-    let password = read_secret(reader, &keys::HTTPS_TRUST_PASSWORD);
+    let password = read_password(reader, &keys::HTTPS_TRUST_PASSWORD);
     let trusted = read_path(reader, &keys::HTTPS_TRUST)
         .map(TrustSource::File)
         .or_else(|| store.map(|path| TrustSource::Store { path, password }));
@@ -104,7 +104,7 @@ fn read_http(reader: &mut Reader<'_>) -> Option<Certificates> {
         let unused = [&keys::HTTPS_TRUST, &keys::HTTPS_TRUST_STORE, &keys::HTTPS_TRUST_PASSWORD];
         reader.layers.deactivate(&unused);
     }
-    let certificates = Certificates {
+    let certificates = CertificateSettings {
         alpn: "http/1.1",
         local_identity,
         trusted: trusted.filter(|_| clients != ClientAuthMode::None),
@@ -113,16 +113,16 @@ fn read_http(reader: &mut Reader<'_>) -> Option<Certificates> {
         ciphers: reader.text(&keys::HTTPS_CIPHERS).0,
         allows_plaintext: false,
     };
-    validate(reader, key, &keys::HTTPS_CLIENTS, certificates)
+    validate_certificates(reader, key, &keys::HTTPS_CLIENTS, certificates)
 }
 
 /// Rejects unusable files. `key` is the certificate's setting; `clients` enables mTLS.
-fn validate(
+fn validate_certificates(
     reader: &mut Reader<'_>,
     key: &Key,
     clients: &Key,
-    certificates: Certificates,
-) -> Option<Certificates> {
+    certificates: CertificateSettings,
+) -> Option<CertificateSettings> {
     if matches!(certificates.clients, ClientAuthMode::Required | ClientAuthMode::Optional)
         && certificates.trusted.is_none()
     {
@@ -131,7 +131,7 @@ fn validate(
         reject(reader, clients, &reason);
         return None;
     }
-    let loaded = certificates.read().and_then(|files| certificates.config(&files));
+    let loaded = certificates.read_files().and_then(|files| certificates.build_config(&files));
     if let Err(reason) = &loaded {
         reject(reader, key, reason);
     }
@@ -143,13 +143,13 @@ fn reject(reader: &mut Reader<'_>, key: &Key, reason: &str) {
     reader.reject(key, &value, origin, reason.to_owned());
 }
 
-fn read_secret(reader: &mut Reader<'_>, key: &Key) -> RedactedString {
+fn read_password(reader: &mut Reader<'_>, key: &Key) -> RedactedString {
     RedactedString(reader.text(key).0)
 }
 
 /// Reads a file path, with an optional `file:` prefix as in Spring; `None` if it is empty.
 fn read_path(reader: &mut Reader<'_>, key: &Key) -> Option<PathBuf> {
-    let (value, origin) = reader.configured(key)?;
+    let (value, origin) = reader.valid_value(key)?;
     if value.contains("-----BEGIN") {
         let reason = "inline PEM is not supported; save it to a file and set the path".to_owned();
         reader.reject(key, NOT_SHOWN, origin, reason);

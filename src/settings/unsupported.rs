@@ -60,7 +60,7 @@ fn reject_missing_features(reader: &mut Reader<'_>) {
     ];
     for (feature, _, switches) in features.into_iter().filter(|(_, is_built, _)| !is_built) {
         for key in switches {
-            let configured = reader.configured(key).filter(|(value, _)| !value.is_empty());
+            let configured = reader.valid_value(key).filter(|(value, _)| !value.is_empty());
             if let Some((value, origin)) =
                 configured.filter(|(it, _)| keys::parse_bool(it) != Some(false))
             {
@@ -72,7 +72,7 @@ fn reject_missing_features(reader: &mut Reader<'_>) {
 }
 
 fn reject_console_only(reader: &mut Reader<'_>) {
-    let configured = reader.configured(&keys::DEPLOYMENT);
+    let configured = reader.valid_value(&keys::DEPLOYMENT);
     if configured.as_ref().is_some_and(|(value, _)| value.eq_ignore_ascii_case("console")) {
         let reason = "a console-only deployment is not supported; allowed: merged, which serves the \
                    console on every node";
@@ -81,7 +81,7 @@ fn reject_console_only(reader: &mut Reader<'_>) {
 }
 
 fn reject_profile_sections(reader: &mut Reader<'_>) {
-    let configured = reader.configured(&keys::PROFILE);
+    let configured = reader.valid_value(&keys::PROFILE);
     if matches!(configured, Some((_, Origin::File { .. }))) {
         let reason = "profile-specific sections are not supported, all lines of the file would \
                    apply; allowed: a file without such sections";

@@ -111,7 +111,7 @@ fn client_addresses(settings: &Settings) -> Vec<String> {
     if !settings.grpc.iter().map(SocketAddr::ip).eq(settings.http.iter().map(SocketAddr::ip)) {
         lines.extend(settings.grpc.iter().map(|address| format!("gRPC on {}", describe(address))));
     }
-    if !settings.is_reachable() {
+    if !settings.is_externally_reachable() {
         lines.push("local clients only; for remote clients, start with --host 0.0.0.0".to_owned());
     }
     lines

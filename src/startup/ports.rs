@@ -125,7 +125,7 @@ fn required_addresses(settings: &Settings) -> Vec<(SocketAddr, PortRole)> {
         (&settings.grpc, GRPC),
         (settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen), PEER),
         (&settings.xds.addresses, XDS),
-        (settings.registry_addresses(), REGISTRY),
+        (settings.ai_registry_addresses(), REGISTRY),
         (settings.dns_addresses(), DNS),
         (console.map_or(&[], |console| &console.addresses), CONSOLE),
     ];

@@ -45,7 +45,7 @@ pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
     for warning in settings.warnings.iter().chain(&report.warnings) {
         tracing::warn!(target: "nacre::start", "{warning}");
     }
-    let ignored = settings.inventory.not_applicable();
+    let ignored = settings.inventory.nacos_only_names();
     if !ignored.is_empty() {
         tracing::info!(
             target: "nacre::start",

@@ -53,7 +53,7 @@ pub async fn run(node: Rc<Node>, group: Group<Replica>) {
             state => {
                 backoff = RedirectBackoff::default();
                 if state == ReadinessState::Up
-                    && node.settings.balances
+                    && node.settings.rebalances_clients
                     && !node.distro.awaits_clients()
                 {
                     rebalance(&node, cluster.peers().filter(is_eligible)).await;

@@ -1,7 +1,7 @@
 //! Runs a node: starts one thread for each core, waits, and stops them in order.
 
 use crate::settings::Settings;
-use crate::settings::certificates::Certificates;
+use crate::settings::certificates::CertificateSettings;
 use crate::startup::budget::{self, BudgetMetrics};
 use crate::startup::consistency::HaltSignal;
 use crate::startup::core;
@@ -78,7 +78,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let readiness = config.readiness.clone();
     let (metrics, core_links) = start_metrics(&settings, &tables, config)?;
     let saved_key = token_key::read_saved(&settings.data, &key.file_cipher());
-    let policy = Arc::new(settings.auth.policy(saved_key));
+    let policy = Arc::new(settings.auth.build_policy(saved_key));
     let shared = NodeContext {
         info: Arc::new(api_context(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
         settings: Arc::clone(&settings),
@@ -197,9 +197,9 @@ fn exit_result(ended: Result<(), String>, reason: StopReason) -> Result<(), Fata
 
 /// The TLS state of the gRPC port and of the HTTP ports; `None` for plaintext ports.
 fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], FatalError> {
-    let port = |name, certificates: &Option<Certificates>| {
+    let port = |name, certificates: &Option<CertificateSettings>| {
         let Some(certificates) = certificates else { return Ok(None) };
-        let config = certificates.read().and_then(|files| certificates.config(&files));
+        let config = certificates.read_files().and_then(|files| certificates.build_config(&files));
         let config = config.map_err(|reason| FatalError::new(exit::SETTINGS, reason))?;
         let plain_too = certificates.allows_plaintext;
         Ok(Some(Arc::new(tls::Port::new(config, plain_too, HandshakeStats::new(name)))))
@@ -282,7 +282,7 @@ fn api_context(
 ) -> NodeInfo {
     let port = |addresses: &[SocketAddr]| addresses.first().map_or(0, |at| at.port());
     let open = &settings.http_api;
-    let is_guarded = settings.auth.clients || settings.is_reachable();
+    let is_guarded = settings.auth.clients || settings.is_externally_reachable();
     NodeInfo {
         cores: settings.cores.len() as u16,
         context_path: settings.context_path.as_str().into(),

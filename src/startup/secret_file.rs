@@ -1,6 +1,6 @@
 //! Reloads the cluster secret file at runtime, so that the secret can be rotated without a restart.
 
-use crate::settings::read_secret;
+use crate::settings::read_secret_file;
 use nacre_node::cluster::{CurrentSecret, Secret};
 use nacre_runtime::executor::run_blocking;
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ impl SecretFile {
     /// Reloads the secret. Keeps the current one if the file has no valid secret.
     pub async fn reload(&mut self) {
         let Some(path) = self.path.clone() else { return };
-        let read = run_blocking(move || read_secret(&path)).await;
+        let read = run_blocking(move || read_secret_file(&path)).await;
         match read.and_then(|text| Secret::parse(&text).map_err(|error| error.to_string())) {
             Ok(secret) if secret == self.secret.get() => self.last_error = None,
             Ok(secret) => {

@@ -267,7 +267,7 @@ fn start_node_tasks(shared: &NodeContext, api: &Api) {
     let tls = &shared.settings.tls;
     for (certificates, port) in [(&tls.grpc, &shared.node.tls), (&tls.http, &shared.http_tls)] {
         if let (Some(certificates), Some(port)) = (certificates, port) {
-            executor::spawn(certificates.clone().watch(Arc::clone(port))).detach();
+            executor::spawn(certificates.clone().reload_on_change(Arc::clone(port))).detach();
         }
     }
 }
@@ -417,11 +417,11 @@ fn open_core_io(
         if !all_created {
             return Err("another core failed to start".to_owned());
         }
-        reactor.engine.bind(&shared.settings.grpc_ports()).map_err(|error| error.to_string())?;
+        reactor.engine.bind(&shared.settings.grpc_addrs()).map_err(|error| error.to_string())?;
         let listen = |address: &SocketAddr| {
             listen::open(*address).map_err(|error| format!("cannot listen on {address}: {error}"))
         };
-        let addresses = shared.settings.http.iter().chain(shared.settings.registry_addresses());
+        let addresses = shared.settings.http.iter().chain(shared.settings.ai_registry_addresses());
         let listeners = addresses.map(listen).collect::<Result<_, _>>()?;
         Ok((reactor, listeners, DnsSockets::open(&shared.settings)?))
     });

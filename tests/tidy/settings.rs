@@ -1,7 +1,7 @@
 //! Generates `docs/settings.md` from the key table and checks that the committed page is current.
 
 use super::root;
-use nacre::settings::keys::{Key, NEWER, USED};
+use nacre::settings::keys::{Key, NACOS_3_3_NAMES, USED};
 use std::fs;
 
 const UPDATE_COMMAND: &str = "NACRE_BLESS=1 cargo test --workspace --test tidy settings";
@@ -66,7 +66,8 @@ fn escape(text: &str) -> String {
 }
 
 fn render_row(key: &Key) -> String {
-    let newer = NEWER.iter().filter(|(_, newer)| newer.name == key.name).map(|(name, _)| name);
+    let newer =
+        NACOS_3_3_NAMES.iter().filter(|(_, newer)| newer.name == key.name).map(|(name, _)| name);
     let aliases: Vec<_> = key.aliases.iter().chain(newer).map(|name| format!("`{name}`")).collect();
     let mut description = escape(key.help);
     if !aliases.is_empty() {

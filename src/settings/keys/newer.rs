@@ -4,11 +4,11 @@ use crate::settings::keys::{self, Key};
 
 /// The Nacos 3.3 names and their keys. As in Nacos, they take precedence over older names in the
 /// same source. If a key has two, the first wins.
-pub const NEWER: &[(&str, &Key)] = &[
+pub const NACOS_3_3_NAMES: &[(&str, &Key)] = &[
     ("nacos.plugin.auth.type", &keys::AUTH_TYPE),
     ("nacos.plugin.auth.ldap.url", &keys::LDAP_URL),
     ("nacos.plugin.auth.ldap.base-dn", &keys::LDAP_BASE),
-    ("nacos.plugin.auth.ldap.user-dn", &keys::LDAP_READER),
+    ("nacos.plugin.auth.ldap.user-dn", &keys::LDAP_BIND_DN),
     ("nacos.plugin.auth.ldap.password", &keys::LDAP_PASSWORD),
     ("nacos.plugin.auth.ldap.filter-prefix", &keys::LDAP_ATTRIBUTE),
     ("nacos.plugin.auth.ldap.case-sensitive", &keys::LDAP_CASE),

@@ -1,7 +1,7 @@
 //! Finds the known key that an unknown name was probably meant to be.
 
 use super::reference::{TOLERATED, UNSUPPORTED};
-use super::{NEWER, USED, relaxed_name};
+use super::{NACOS_3_3_NAMES, USED, relaxed_name};
 
 const TYPO_EDITS_MAX: usize = 2;
 
@@ -14,7 +14,7 @@ pub fn nearest_key(name: &str) -> Option<&'static str> {
     closest_name(name, supported_names().chain(tolerated)).map(|(_, key)| key)
 }
 
-pub fn intended_key(name: &str) -> Option<&'static str> {
+pub fn correct_typo(name: &str) -> Option<&'static str> {
     let (edits, key) = closest_name(name, supported_names())?;
     let is_typo =
         edits <= TYPO_EDITS_MAX && relaxed_name(name).chars().count() >= TYPO_CHARACTERS_MIN;
@@ -26,7 +26,7 @@ fn supported_names() -> impl Iterator<Item = (&'static str, &'static str)> {
     let own = USED.iter().flat_map(|key| {
         std::iter::once(&key.name).chain(key.aliases).map(|name| (*name, key.name))
     });
-    own.chain(NEWER.iter().map(|(name, key)| (*name, key.name)))
+    own.chain(NACOS_3_3_NAMES.iter().map(|(name, key)| (*name, key.name)))
 }
 
 fn closest_name(
@@ -70,10 +70,10 @@ mod tests {
     #[test]
     fn detects_misspellings() {
         for name in ["nacos.core.auth.enable", "NACOS_AUTH_ENABLED", "nacos.sever.main.port"] {
-            assert!(intended_key(name).is_some(), "{name}");
+            assert!(correct_typo(name).is_some(), "{name}");
         }
         for name in ["nacos.core.auth.on", "nacos.config.cache.typ", "port", "db.url.0"] {
-            assert_eq!(intended_key(name), None, "{name}");
+            assert_eq!(correct_typo(name), None, "{name}");
         }
     }
 }

@@ -9,13 +9,13 @@ fn no_two_keys_share_a_relaxed_name() {
         .filter(|key| key.name != LDAP_TEMPLATE.name)
         .flat_map(|key| std::iter::once(&key.name).chain(key.aliases));
     let others = TOLERATED.iter().chain(UNSUPPORTED).map(|(name, _)| name);
-    for name in used.chain(NEWER.iter().map(|(name, _)| name)).chain(others) {
+    for name in used.chain(NACOS_3_3_NAMES.iter().map(|(name, _)| name)).chain(others) {
         assert!(seen.insert(relaxed_name(name)), "{name} is a duplicate");
     }
 }
 
 #[test]
-fn defaults_are_valid() {
+fn every_key_has_a_valid_default_and_help_text() {
     for key in USED {
         let unset = key.default.is_empty();
         assert!(unset || key.value_type.accepts(key.default), "{}", key.name);
@@ -155,7 +155,7 @@ const NACOS_SHIPPED_KEYS: &str = "
 ";
 
 #[test]
-fn unknown_auth_keys_are_recognized() {
+fn misspelt_auth_keys_are_detected() {
     for name in [
         "nacos.core.auth.enable",
         "NACOS_CORE_AUTH_ENABLE",

@@ -22,7 +22,7 @@ impl ValueType {
             ValueType::Integer { min, max, unit } => format!("whole {unit}, {min} to {max}"),
             ValueType::Ratio => "a number from 0 to 1".to_owned(),
             ValueType::OneOf(words) => {
-                let choices: Vec<_> = words.iter().map(|word| quote(word)).collect();
+                let choices: Vec<_> = words.iter().map(|word| quote_if_empty(word)).collect();
                 format!("one of {}", choices.join(", "))
             }
             ValueType::Text(what) => what.to_owned(),
@@ -48,7 +48,7 @@ impl ValueType {
     }
 }
 
-fn quote(word: &str) -> &str {
+fn quote_if_empty(word: &str) -> &str {
     if word.is_empty() { "\"\"" } else { word }
 }
 
