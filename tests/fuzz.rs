@@ -19,7 +19,7 @@ use nacre_shards::naming::fuzzy::{Pattern, parse_service_key};
 use nacre_shards::naming::host::{HeartbeatTimes, Host, Publication};
 use nacre_shards::naming::replicated::Checker;
 use nacre_shards::owner::forwarding;
-use nacre_sql::target::{Password, Platform, Target};
+use nacre_sql::target::{DatabaseTarget, Password, Platform};
 use nacre_storage::raft::encoding;
 use nacre_storage::raft::messages::{Request, Response};
 use nacre_storage::raft::network::PeerChannel;
@@ -182,7 +182,7 @@ fn fuzz_text_formats() {
             _ => {}
         }
         for platform in [Platform::MySql, Platform::PostgreSql] {
-            let _ = Target::parse(platform, text, "user", &Password(String::new()));
+            let _ = DatabaseTarget::parse(platform, text, "user", &Password(String::new()));
         }
     });
 }

@@ -3,7 +3,7 @@
 use super::Reader;
 use crate::settings::keys::{self, Key};
 use crate::settings::source::Origin;
-use nacre_sql::target::{Encryption, Password, Platform, Target};
+use nacre_sql::target::{DatabaseTarget, Encryption, Password, Platform};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseSettings {
     /// The database servers; never empty. One of them is the primary.
-    pub targets: Vec<Target>,
+    pub targets: Vec<DatabaseTarget>,
     /// Whether the default namespace's configs are stored under both names, `''` and `public`.
     pub both_names: bool,
     /// How long startup waits for an unreachable server.
@@ -76,7 +76,8 @@ pub(super) fn warnings(
         }
     }
     let targets = database.iter().flat_map(|database| &database.targets);
-    let is_unverified = |target: &Target| !matches!(target.encryption, Encryption::Verified(_));
+    let is_unverified =
+        |target: &DatabaseTarget| !matches!(target.encryption, Encryption::Verified(_));
     if targets.clone().any(|target| target.ca_file.is_some() && is_unverified(target)) {
         let warning = "the CA file in the JDBC URL is ignored: the server's certificate is not \
                        verified; set sslMode=VERIFY_IDENTITY, or sslmode=verify-full for PostgreSQL";
@@ -141,7 +142,7 @@ fn read_targets(
     reader: &mut Reader<'_>,
     platform: Platform,
     [url_key, user, password]: [&'static Key; 3],
-) -> Option<Vec<Target>> {
+) -> Option<Vec<DatabaseTarget>> {
     let (url, origin) = reader.valid_value(url_key).filter(|(url, _)| !url.is_empty())?;
     let mut or_first = |key: &'static Key, first: &'static Key| {
         let own = reader.valid_value(key).map(|(value, _)| value);
@@ -150,7 +151,7 @@ fn read_targets(
     let user = or_first(user, &keys::DB_USER);
     let password = Password(or_first(password, &keys::DB_PASSWORD));
     let targets =
-        Target::parse(platform, &url, &user, &password).map_err(|error| error.to_string());
+        DatabaseTarget::parse(platform, &url, &user, &password).map_err(|error| error.to_string());
     Some(targets.unwrap_or_else(|reason| {
         reader.reject(url_key, &url, origin, reason);
         Vec::new()

@@ -1,7 +1,7 @@
 //! The CAs that verify a database's certificate.
 
 use super::session::SqlError;
-use super::target::{Encryption, Target};
+use super::target::{DatabaseTarget, Encryption};
 use nacre_transport::{outbound, tls};
 use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
@@ -19,7 +19,7 @@ pub fn read_ca_file(path: &Path) -> Result<Vec<CertificateDer<'static>>, SqlErro
     })
 }
 
-pub fn client_config(target: &Target) -> Result<Arc<ClientConfig>, SqlError> {
+pub fn tls_client_config(target: &DatabaseTarget) -> Result<Arc<ClientConfig>, SqlError> {
     let setup = |error: tls::ConfigError| SqlError::Setup(error.to_string());
     let Encryption::Verified(verification) = target.encryption else {
         return tls::unverified_config().map_err(setup);

@@ -53,10 +53,10 @@ pub fn run(
     tenants: TenantMapping,
     command: &Command<'_>,
 ) -> Result<TransactionResult, WriteError> {
-    with_transaction(session, |session| execute_command(session, scratch, tenants, command))
+    retry_transaction(session, |session| execute_command(session, scratch, tenants, command))
 }
 
-fn with_transaction<T>(
+fn retry_transaction<T>(
     session: &mut dyn Session,
     mut body: impl FnMut(&mut dyn Session) -> Result<T, SqlError>,
 ) -> Result<T, WriteError> {
@@ -117,12 +117,12 @@ fn evaluate(
 
 pub fn read_namespaces(session: &mut dyn Session) -> Result<Vec<StoredRow>, SqlError> {
     let read = |mut row: Row| StoredRow::Namespace {
-        id: row.text().into(),
+        id: row.next_text().into(),
         namespace: Some(Namespace {
-            name: row.text().into(),
-            description: row.text().into(),
-            created_ms: row.number(),
-            modified_ms: row.number(),
+            name: row.next_text().into(),
+            description: row.next_text().into(),
+            created_ms: row.next_number(),
+            modified_ms: row.next_number(),
         }),
     };
     Ok(session.read(sql::NAMESPACES, &[])?.into_iter().map(read).collect())
@@ -166,16 +166,19 @@ pub fn read_capacities(
         [(Scope::Namespace, sql::TENANT_CAPACITIES), (Scope::Group, sql::GROUP_CAPACITIES)];
     for (scope, statement) in tables {
         for mut row in session.read(statement, &[])? {
-            let id = row.text();
-            let mut size = || u32::try_from(row.number()).unwrap_or(u32::MAX);
+            let id = row.next_text();
+            let mut size = || u32::try_from(row.next_number()).unwrap_or(u32::MAX);
             let sizes = CapacityLimits {
                 quota: size(),
                 content_bytes: size(),
                 aggregate_count: size(),
                 aggregate_bytes: size(),
             };
-            let capacity =
-                Capacity { limits: sizes, created_ms: row.number(), modified_ms: row.number() };
+            let capacity = Capacity {
+                limits: sizes,
+                created_ms: row.next_number(),
+                modified_ms: row.next_number(),
+            };
             let id = match scope {
                 Scope::Namespace => tenants.namespace(&id),
                 Scope::Group => Some(&*id),
@@ -219,7 +222,7 @@ fn set_capacity(
 /// Deletes up to `SWEPT_ROWS` history rows older than `before_ms`. True if there may be more.
 pub fn purge_history(session: &mut dyn Session, before_ms: u64) -> Result<bool, SqlError> {
     let rows = session.read(sql::OLDEST_HISTORY, &[SWEPT_ROWS.into()])?;
-    let read = |mut row: Row| (row.number(), row.number());
+    let read = |mut row: Row| (row.next_number(), row.next_number());
     let old: Vec<_> =
         rows.into_iter().map(read).take_while(|(_, at_ms)| *at_ms < before_ms).collect();
     if let Some((last, _)) = old.last() {

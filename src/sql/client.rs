@@ -3,7 +3,7 @@
 
 use super::limits::{JOB_BYTES_MAX, JOBS_MAX};
 use super::queue::Job;
-use super::thread::{DatabaseChannels, Health, Problems, Report};
+use super::thread::{DatabaseChannels, DatabaseProblems, Health, Report};
 use bytes::Bytes;
 use nacre_runtime::executor::WakerSet;
 use nacre_runtime::executor::{self, Pollable};
@@ -33,7 +33,7 @@ enum PendingJob {
 }
 
 #[derive(Debug, Default)]
-pub struct Counters {
+pub struct DatabaseCounters {
     pub commands: Cell<u64>,
     pub rejected_full: Cell<u64>,
     pub rejected_unavailable: Cell<u64>,
@@ -46,7 +46,7 @@ pub struct Counters {
 #[derive(Debug)]
 pub struct Status {
     health: Health,
-    problems: Problems,
+    problems: DatabaseProblems,
 }
 
 impl fmt::Display for Status {
@@ -71,10 +71,10 @@ pub struct Database {
     pending_bytes: Cell<usize>,
     is_loaded: Cell<bool>,
     is_stopping: Cell<bool>,
-    health: RefCell<Health>,
-    problems: RefCell<Problems>,
+    status: RefCell<Health>,
+    problems: RefCell<DatabaseProblems>,
     waiters: RefCell<WakerSet>,
-    pub counters: Counters,
+    pub counters: DatabaseCounters,
 }
 
 /// Why the initial load from the database failed. `reason` is the driver's or the server's message.
@@ -108,10 +108,10 @@ impl Database {
             pending_bytes: Cell::new(0),
             is_loaded: Cell::new(false),
             is_stopping: Cell::new(false),
-            health: RefCell::default(),
+            status: RefCell::default(),
             problems: RefCell::default(),
             waiters: RefCell::default(),
-            counters: Counters::default(),
+            counters: DatabaseCounters::default(),
         });
         executor::spawn(database.clone().process_reports()).detach();
         Ok(database)
@@ -153,12 +153,12 @@ impl Database {
                 Report::Changed { ticket, outcome } => replies.push((ticket, Ok(outcome))),
                 Report::QueryReply { ticket, reply } => replies.push((ticket, Err(reply))),
                 Report::Health(health) => self.set_health(health),
-                Report::Problems(problems) => self.set_problems(problems),
+                Report::DatabaseProblems(problems) => self.set_problems(problems),
             }
         }
         // Publish nothing until the initial load is complete.
         if is_changed && self.is_loaded.get() {
-            self.publish();
+            self.publish_state();
         }
         for (ticket, reply_result) in replies {
             self.complete(ticket, reply_result);
@@ -169,7 +169,7 @@ impl Database {
         count
     }
 
-    fn publish(&self) {
+    fn publish_state(&self) {
         let changes = self.state.borrow_mut().publish_tables();
         (self.on_changes)(changes);
     }
@@ -196,7 +196,7 @@ impl Database {
     fn set_health(&self, health: Health) {
         match &health {
             Health::Starting => {}
-            Health::Writable(server) if *self.health.borrow() == Health::Starting => {
+            Health::Writable(server) if *self.status.borrow() == Health::Starting => {
                 tracing::info!(
                     target: "nacre::external_store::client",
                     %server,
@@ -234,10 +234,10 @@ impl Database {
                 );
             }
         }
-        *self.health.borrow_mut() = health;
+        *self.status.borrow_mut() = health;
     }
 
-    fn set_problems(&self, problems: Problems) {
+    fn set_problems(&self, problems: DatabaseProblems) {
         let before = self.problems.replace(problems);
         for problem in self.problems.borrow().listed.iter().filter(|it| !before.listed.contains(it))
         {
@@ -263,7 +263,7 @@ impl Database {
             if self.is_stopping.get() {
                 return Poll::Ready(Ok(false));
             }
-            if let Health::Unusable(error) = &*self.health.borrow() {
+            if let Health::Unusable(error) = &*self.status.borrow() {
                 return Poll::Ready(Err(error.clone()));
             }
             self.waiters.borrow_mut().add(cx);
@@ -273,7 +273,7 @@ impl Database {
             Some(Ok(is_loaded)) => is_loaded,
             Some(Err(reason)) => return Err(ReadyError::Unusable { reason }),
             None => {
-                return Err(match &*self.health.borrow() {
+                return Err(match &*self.status.borrow() {
                     Health::Unavailable(reason) => {
                         ReadyError::Unreachable { timeout, reason: reason.clone() }
                     }
@@ -282,7 +282,7 @@ impl Database {
             }
         };
         if is_loaded {
-            self.publish();
+            self.publish_state();
         }
         Ok(is_loaded)
     }
@@ -293,22 +293,22 @@ impl Database {
         self.waiters.borrow_mut().wake_all();
     }
 
-    pub fn health(&self) -> Status {
-        Status { health: self.health.borrow().clone(), problems: self.problems.borrow().clone() }
+    pub fn status(&self) -> Status {
+        Status { health: self.status.borrow().clone(), problems: self.problems.borrow().clone() }
     }
 
     pub fn accepts_writes(&self) -> bool {
-        matches!(*self.health.borrow(), Health::Writable(_))
+        matches!(*self.status.borrow(), Health::Writable(_))
     }
 
     /// Executes a command. `then` is called once it is committed and visible, or with the error.
-    pub fn change(
+    pub fn execute_command(
         &self,
         command: Bytes,
         then: impl FnOnce(Result<CommandReply, CommitError>) + 'static,
     ) {
         let bytes = command.len();
-        let rejection = match &*self.health.borrow() {
+        let rejection = match &*self.status.borrow() {
             _ if self.pending_bytes.get() + bytes > JOB_BYTES_MAX => Some(CommitError::Full),
             Health::Starting => Some(CommitError::Starting),
             Health::Unavailable(_) | Health::Unusable(_) => Some(CommitError::Database),
@@ -365,7 +365,7 @@ impl Database {
 
     pub fn copy_signing_key(&self, from_log: &Identities) {
         self.state.borrow_mut().copy_signing_key(from_log);
-        self.publish();
+        self.publish_state();
     }
 }
 

@@ -3,7 +3,7 @@
 use super::isolated::{IsolatedSession, catch_client_panic};
 use super::legacy_schema;
 use super::session::{Session, SqlError};
-use super::target::Target;
+use super::target::DatabaseTarget;
 
 pub struct Connection {
     pub session: Box<dyn Session>,
@@ -17,7 +17,7 @@ pub struct Connection {
 
 /// Opens a session. Also returns the seconds by which the URL's time zone is ahead of the server's.
 #[cfg(feature = "drivers")]
-fn open_session(target: &Target) -> Result<(i32, Box<dyn Session>), SqlError> {
+fn open_session(target: &DatabaseTarget) -> Result<(i32, Box<dyn Session>), SqlError> {
     use super::target::Platform;
     Ok(match target.platform {
         Platform::MySql => {
@@ -29,11 +29,11 @@ fn open_session(target: &Target) -> Result<(i32, Box<dyn Session>), SqlError> {
 }
 
 #[cfg(not(feature = "drivers"))]
-fn open_session(_: &Target) -> Result<(i32, Box<dyn Session>), SqlError> {
+fn open_session(_: &DatabaseTarget) -> Result<(i32, Box<dyn Session>), SqlError> {
     Err(SqlError::Setup("this build lacks the Cargo feature 'sql'".to_owned()))
 }
 
-fn open(target: &Target) -> Result<Connection, SqlError> {
+fn open_connection(target: &DatabaseTarget) -> Result<Connection, SqlError> {
     let (zone_lead_s, mut session) = open_session(target)?;
     let is_writable = session.is_writable()?;
     let (session, unsupported) = legacy_schema::adapt_session(session)?;
@@ -43,11 +43,11 @@ fn open(target: &Target) -> Result<Connection, SqlError> {
 
 /// Connects to the first writable server, or else to the first reachable one. The error lists each
 /// server's failure, and is [`SqlError::Setup`] only if no retry can help.
-pub fn connect(targets: &[Target]) -> Result<Connection, SqlError> {
+pub fn connect(targets: &[DatabaseTarget]) -> Result<Connection, SqlError> {
     let mut readable = None;
     let (mut failures, mut is_setup) = (Vec::new(), true);
     for target in targets {
-        match catch_client_panic(|| open(target)) {
+        match catch_client_panic(|| open_connection(target)) {
             Ok(connection) if connection.is_writable => return Ok(connection),
             Ok(connection) => _ = readable.get_or_insert(connection),
             Err(failure) => {

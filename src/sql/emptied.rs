@@ -60,8 +60,8 @@ impl RestoreDetector {
     }
 
     /// Call this before reading the rows, and pass the result to
-    /// [`RestoreDetector::should_serve_old_rows`].
-    pub fn probe_incarnations(
+    /// [`RestoreDetector::keep_old_rows`].
+    pub fn read_incarnations_if_due(
         &self,
         session: &mut dyn Session,
         now: Instant,
@@ -72,7 +72,7 @@ impl RestoreDetector {
 
     /// Returns true if the old rows should still be served although the account tables are now in
     /// the state `current`. `may_restore` is true if there is other evidence of a restore.
-    pub fn keeps_rows(
+    pub fn keep_old_rows(
         &mut self,
         session: &mut dyn Session,
         (served, current): (AccountTableUsage, AccountTableUsage),
@@ -114,7 +114,7 @@ impl RestoreDetector {
 /// Reads the incarnations of the account tables; empty if the server rejects the query.
 fn read_table_incarnations(session: &mut dyn Session) -> Result<Vec<u64>, SqlError> {
     match session.read(sql::ACCOUNT_TABLES, &[]) {
-        Ok(mut rows) => Ok(rows.iter_mut().map(Row::number).collect()),
+        Ok(mut rows) => Ok(rows.iter_mut().map(Row::next_number).collect()),
         Err(SqlError::Rejected(_) | SqlError::Setup(_)) => Ok(Vec::new()),
         Err(failure) => Err(failure),
     }

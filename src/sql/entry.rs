@@ -56,14 +56,14 @@ pub fn batch_key_values(tenants: TenantMapping, keys: &[ConfigKey]) -> Vec<Value
 }
 
 /// The last changes of a config and its gray variants, newest first.
-fn last_changes(
+fn read_last_changes(
     session: &mut dyn Session,
     tenants: TenantMapping,
     key: &ConfigKey,
 ) -> Result<Vec<HistoryChange>, SqlError> {
     let read = |mut row: Row| {
         let (time_ms, [tenant, kind, gray, operation, user]) =
-            (row.number(), [(); 5].map(|()| row.text()));
+            (row.next_number(), [(); 5].map(|()| row.next_text()));
         let gray = (kind == "gray").then(|| gray.into());
         let (is_deletion, is_copy) = (operation.trim_end() == "D", user == NAMESPACE_COPY_AUTHOR);
         HistoryChange { time_ms, tenant, gray, is_deletion, is_copy }
@@ -100,7 +100,7 @@ impl ConfigRows {
         entry.formal_rows.retain(|row| row.mark.key.as_ref() == Some(key));
         entry.grays.retain(|row| row.mark.key.as_ref() == Some(key));
         if entry.needs_history() || entry.may_have_leftovers(tenants) {
-            let changes = last_changes(session, tenants, key)?;
+            let changes = read_last_changes(session, tenants, key)?;
             let is_leftover = |(slot, row): &(RowId, &Origin)| {
                 leftover::is_leftover(row, changes.iter().filter(|it| it.gray == slot.gray))
             };
@@ -197,23 +197,23 @@ impl ConfigRows {
         self.leftovers.iter().any(|slot| slot.gray.as_deref() == gray)
     }
 
-    pub fn row(&self) -> StoredRow {
+    pub fn to_stored_row(&self) -> StoredRow {
         let names: BTreeSet<&str> = self.grays.iter().map(|row| &*row.value.name).collect();
         let gray =
             |name: &str| choose_row(self.grays.iter().filter(|row| *row.value.name == *name), None);
         let served = names.into_iter().filter(|name| !self.is_leftover(Some(name)));
         let grays = served.filter_map(gray).map(|(row, _)| row.value.clone()).collect();
-        let formal = self.formal_row().map(|(row, _)| row.value.clone());
+        let formal = self.served_formal_row().map(|(row, _)| row.value.clone());
         StoredRow::Config { key: self.key.clone(), formal, grays: sorted_grays(grays) }
     }
 
-    fn formal_row(&self) -> Option<(&ConfigRow<Variant>, bool)> {
+    fn served_formal_row(&self) -> Option<(&ConfigRow<Variant>, bool)> {
         choose_row(self.formal_rows.iter(), self.last_tenant.as_deref())
             .filter(|_| !self.is_leftover(None))
     }
 
     /// Describes leftover, duplicate or conflicting rows, which a user has to resolve.
-    pub fn problem(&self) -> Option<String> {
+    pub fn describe_problem(&self) -> Option<String> {
         if let Some(RowId { gray, tenant, id }) = self.leftovers.first() {
             let config = describe_config(&self.key);
             return Some(match gray {
@@ -228,7 +228,7 @@ impl ConfigRows {
                 ),
             });
         }
-        let (served, is_conflict) = self.formal_row()?;
+        let (served, is_conflict) = self.served_formal_row()?;
         let (id, tenant) = (served.mark.id, &served.origin.tenant);
         let what = if self.formal_rows.iter().filter(|row| row.origin.tenant == *tenant).count() > 1
         {
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn copied_rows_without_a_baseline_are_served_only_if_edited() {
+    fn copy_without_a_baseline_is_served_only_if_edited() {
         let edited = Origin { md5: Md5::digest("b"), ..copy("a", 5_000) };
         assert_eq!(compare_rows(&row("a", 5_000), &edited, None), EMPTY_WINS);
         assert_eq!(compare_rows(&edited, &row("a", 5_000), None), PUBLIC_WINS);
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn history_decides_which_edit_wins() {
+    fn history_decides_between_two_differing_original_rows() {
         assert_eq!(compare_rows(&row("a", 9_000), &row("b", 1_000), Some("")), EMPTY_WINS);
         assert_eq!(compare_rows(&row("a", 1_000), &row("b", 9_000), Some("public")), PUBLIC_WINS);
         assert_eq!(compare_rows(&row("a", 9_000), &row("b", 8_000), None), EMPTY_WINS);

@@ -2,7 +2,7 @@
 
 use super::entry;
 use super::limits::HISTORY_SEARCHED_MAX;
-use super::rows::{NAMESPACE_COPY_AUTHOR, TenantMapping, read_comment, read_extras};
+use super::rows::{NAMESPACE_COPY_AUTHOR, TenantMapping, parse_comment, parse_ext_info};
 use super::session::{Row, Session, SqlError};
 use super::statements as sql;
 use nacre_runtime::heap;
@@ -22,7 +22,7 @@ pub fn execute(
             let mut values = named(key);
             values.push(NAMESPACE_COPY_AUTHOR.into());
             let mut count = session.read(sql::HISTORY_COUNT, &values)?;
-            let total = count.first_mut().map_or(0, |row| row.number() as usize);
+            let total = count.first_mut().map_or(0, |row| row.next_number() as usize);
             let skipped = number.saturating_sub(1).saturating_mul(*size);
             values.extend([(*size as u64).into(), (skipped as u64).into()]);
             let rows = session.read(sql::HISTORY_PAGE, &values)?;
@@ -30,7 +30,7 @@ pub fn execute(
         }
         StateQuery::Recent { namespace, deleted, before, size } => {
             let mut last = session.read(sql::LAST_HISTORY, &[])?;
-            let last = last.first_mut().map_or(0, Row::number);
+            let last = last.first_mut().map_or(0, Row::next_number);
             let [one, other] = tenants.tenant_ids(namespace);
             let values = [
                 last.saturating_sub(HISTORY_SEARCHED_MAX).into(),
@@ -89,17 +89,18 @@ fn parse_rows(rows: Vec<Row>, tenants: TenantMapping, with_content: bool) -> Vec
 }
 
 fn parse_row(mut row: Row, tenants: TenantMapping, with_content: bool) -> Option<HistoryRow> {
-    let (number, id) = (row.number(), row.number());
-    let [data_id, group, tenant] = [row.text(), row.text(), row.text()];
-    let operation = match row.text().trim_end() {
+    let (number, id) = (row.next_number(), row.next_number());
+    let [data_id, group, tenant] = [row.next_text(), row.next_text(), row.next_text()];
+    let operation = match row.next_text().trim_end() {
         "I" => Operation::Insert,
         "D" => Operation::Delete,
         _ => Operation::Update,
     };
-    let (at_ms, md5) = (row.number(), row.text());
+    let (at_ms, md5) = (row.next_number(), row.next_text());
     let [app_name, source_user, source_ip, data_key, publish_type, gray, extras] =
-        [(); 7].map(|()| row.text());
-    let ([config_type, tags, _, description, usage, effect, schema], rule) = read_extras(&extras);
+        [(); 7].map(|()| row.next_text());
+    let ([config_type, tags, _, description, usage, effect, schema], rule) =
+        parse_ext_info(&extras);
     let details = Details {
         config_type: details::config_type(Some(&config_type)),
         encrypted_data_key: &data_key,
@@ -129,8 +130,8 @@ fn parse_row(mut row: Row, tenants: TenantMapping, with_content: bool) -> Option
         details: PackedDetails::new(&details),
         source_user: source_user.into(),
         source_ip: source_ip.into(),
-        comment: read_comment(&extras).into(),
+        comment: parse_comment(&extras).into(),
         location: ContentLocation::Inline,
-        content: with_content.then(|| row.text()),
+        content: with_content.then(|| row.next_text()),
     })
 }

@@ -1,6 +1,6 @@
 //! The TLS options of a JDBC URL. Up to four parameters together determine the mode.
 
-use super::target::{Encryption, Platform, UrlError, unknown_value_error};
+use super::target::{Encryption, Platform, UrlError, invalid_value_error};
 use nacre_transport::tls::VerifyMode;
 use std::path::PathBuf;
 
@@ -23,7 +23,7 @@ impl JdbcOptions {
         let flag = || match &*value.to_ascii_lowercase() {
             "true" | "yes" => Ok(true),
             "false" | "no" => Ok(false),
-            _ => Err(unknown_value_error(name, value, "true or false")),
+            _ => Err(invalid_value_error(name, value, "true or false")),
         };
         match (platform, &*name.to_ascii_lowercase()) {
             (_, "sslmode") => {
@@ -36,7 +36,7 @@ impl JdbcOptions {
                             "disable, allow, prefer, require, verify-ca or verify-full"
                         }
                     };
-                    unknown_value_error(name, value, allowed)
+                    invalid_value_error(name, value, allowed)
                 })?;
                 self.mode = Some(parsed);
             }
@@ -61,7 +61,7 @@ impl JdbcOptions {
                     _ => {
                         let allowed = "one of org.postgresql.ssl: NonValidatingFactory, \
                                        DefaultJavaSSLFactory or LibPQFactory";
-                        return Err(unknown_value_error(name, value, allowed));
+                        return Err(invalid_value_error(name, value, allowed));
                     }
                 });
             }

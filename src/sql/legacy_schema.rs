@@ -4,7 +4,7 @@
 //! empty, and omitted if its value is empty. Data that the schema cannot store is rejected, never
 //! dropped. Gray releases are read from the two legacy tables.
 
-use super::rows::read_comment;
+use super::rows::parse_comment;
 use super::session::{Row, Session, SqlError, Value};
 use super::statements as sql;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -89,7 +89,7 @@ impl TableSchemas {
     pub fn read(session: &mut dyn Session) -> Result<Self, SqlError> {
         let mut tables = Self::default();
         for mut row in session.read(sql::COLUMNS, &[])? {
-            let (table, column) = (row.text().to_lowercase(), row.text().to_lowercase());
+            let (table, column) = (row.next_text().to_lowercase(), row.next_text().to_lowercase());
             tables.0.entry(table).or_default().insert(column);
         }
         Ok(tables)
@@ -199,7 +199,7 @@ impl Session for LegacySession {
                 return reject(feature);
             }
             // Dropping `ext_info` is allowed, unless it contains a comment.
-            if matches!(&value, Value::Text(text) if !read_comment(text).is_empty()) {
+            if matches!(&value, Value::Text(text) if !parse_comment(text).is_empty()) {
                 return reject(COMMENTS_FEATURE);
             }
         }

@@ -3,7 +3,7 @@
 use super::ca;
 use super::session::{Row, Session, SqlError, Value};
 use super::statements::{expand_tags, expand_time_columns};
-use super::target::{Encryption, Target};
+use super::target::{DatabaseTarget, Encryption};
 use super::zone::Zone;
 use mysql::consts::CapabilityFlags;
 use mysql::prelude::Queryable;
@@ -48,11 +48,11 @@ pub struct MySql {
 }
 
 impl MySql {
-    pub fn connect(target: &Target) -> Result<Self, SqlError> {
+    pub fn connect(target: &DatabaseTarget) -> Result<Self, SqlError> {
         let tls = tls_options(target)?;
-        let connected = match open(target, tls) {
+        let connected = match open_connection(target, tls) {
             Err(error) if target.encryption == Encryption::Preferred && is_tls_error(&error) => {
-                open(target, None)
+                open_connection(target, None)
             }
             connected => connected,
         };
@@ -63,7 +63,7 @@ impl MySql {
         let (zone, translations) = (target.zone, HashMap::new());
         let mut session = Self { conn, translations, packet_bytes: 0, zone, offset_s: None };
         session.packet_bytes =
-            session.query_one_row("SELECT @@max_allowed_packet")?.number() as usize;
+            session.query_one_row("SELECT @@max_allowed_packet")?.next_number() as usize;
         Ok(session)
     }
 
@@ -72,7 +72,7 @@ impl MySql {
     pub fn zone_lead_s(&mut self) -> Result<i32, SqlError> {
         let Some(zone) = self.zone else { return Ok(0) };
         let own =
-            self.query_one_row("SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())")?.text();
+            self.query_one_row("SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())")?.next_text();
         Ok(own.parse().map_or(0, |own: i32| zone.offset_s() - own))
     }
 
@@ -83,7 +83,7 @@ impl MySql {
 
     /// Keeps the session in the URL's time zone. It is set as an offset, because most servers have
     /// no time zone tables; the offset changes with daylight saving time.
-    fn apply_zone(&mut self) -> Result<(), SqlError> {
+    fn apply_time_zone(&mut self) -> Result<(), SqlError> {
         let offset_s = self.zone.map(Zone::offset_s);
         if let Some(seconds) = offset_s.filter(|_| offset_s != self.offset_s) {
             let (sign, minutes) = (if seconds < 0 { '-' } else { '+' }, seconds.abs() / 60);
@@ -99,7 +99,7 @@ impl MySql {
         statement: &str,
         values: &[Value],
     ) -> Result<(mysql::Statement, Params), SqlError> {
-        self.apply_zone()?;
+        self.apply_time_zone()?;
         if !self.translations.contains_key(statement) {
             self.translations.insert(statement.to_owned(), translate(statement));
         }
@@ -156,12 +156,12 @@ impl Session for MySql {
 
     fn is_writable(&mut self) -> Result<bool, SqlError> {
         // `read_only` is a number up to MariaDB 11, and `ON` or `OFF` from MariaDB 12.
-        let read_only = self.query_one_row("SELECT @@global.read_only")?.text();
+        let read_only = self.query_one_row("SELECT @@global.read_only")?.next_text();
         Ok(read_only == "0" || read_only.eq_ignore_ascii_case("OFF"))
     }
 }
 
-fn open(target: &Target, tls: Option<SslOpts>) -> Result<Conn, Error> {
+fn open_connection(target: &DatabaseTarget, tls: Option<SslOpts>) -> Result<Conn, Error> {
     let options = OptsBuilder::new()
         .ip_or_hostname(Some(target.host.clone()))
         .tcp_port(target.port)
@@ -201,7 +201,7 @@ fn is_unreachable(error: &Error) -> bool {
 }
 
 /// Builds the TLS options. The driver trusts public CAs in addition to those of the CA file.
-fn tls_options(target: &Target) -> Result<Option<SslOpts>, SqlError> {
+fn tls_options(target: &DatabaseTarget) -> Result<Option<SslOpts>, SqlError> {
     let any_host = SslOpts::default().with_danger_skip_domain_validation(true);
     let tls = match target.encryption {
         Encryption::None => return Ok(None),
@@ -221,11 +221,11 @@ fn tls_options(target: &Target) -> Result<Option<SslOpts>, SqlError> {
 fn is_tls_error(error: &Error) -> bool {
     match error {
         Error::TlsError(_) | Error::DriverError(DriverError::TlsNotSupported) => true,
-        _ => io_error(error).is_some_and(is_rustls_error),
+        _ => as_io_error(error).is_some_and(is_rustls_error),
     }
 }
 
-fn io_error(error: &Error) -> Option<&io::Error> {
+fn as_io_error(error: &Error) -> Option<&io::Error> {
     match error {
         Error::IoError(error) => Some(error),
         Error::CodecError(error) => error.source()?.downcast_ref(),
@@ -302,7 +302,7 @@ fn classify_error(error: Error) -> SqlError {
     if is_tls_error(&error) {
         return SqlError::Setup(format!("failed to establish TLS: {error}"));
     }
-    if io_error(&error).is_some_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+    if as_io_error(&error).is_some_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
         return SqlError::ConnectionLost("no response within socketTimeout".to_owned());
     }
     let Error::MySqlError(error) = error else {

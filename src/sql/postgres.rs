@@ -9,7 +9,7 @@ mod tls;
 use super::ca;
 use super::session::{Row, Session, SqlError, Value};
 use super::statements::{expand_tags, expand_time_columns};
-use super::target::{Encryption, Target};
+use super::target::{DatabaseTarget, Encryption};
 use bytes::BytesMut;
 use futures_lite::StreamExt;
 use futures_lite::future::poll_once;
@@ -25,20 +25,20 @@ use tokio_postgres::{Client, Config, RowStream};
 
 pub struct Postgres {
     client: Client,
-    driver: Driver,
+    driver: BlockingRuntime,
     /// The statements that begin a transaction and apply its settings.
     begin_sql: String,
     is_in_transaction: bool,
 }
 
 /// Drives the asynchronous client on the calling thread, with a deadline for each call.
-struct Driver {
+struct BlockingRuntime {
     /// `None` only during `drop`.
     runtime: Option<Runtime>,
     timeout: Duration,
 }
 
-impl Driver {
+impl BlockingRuntime {
     fn new(timeout: Duration) -> Result<Self, SqlError> {
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| SqlError::ConnectionLost(error.to_string()))?;
@@ -46,7 +46,7 @@ impl Driver {
     }
 
     /// Runs a call. A timeout leaves the connection in an unknown state, so it counts as lost.
-    fn with_timeout<T>(
+    fn block_on_with_timeout<T>(
         &self,
         timeout: Duration,
         call: impl Future<Output = T>,
@@ -56,29 +56,29 @@ impl Driver {
         result.map_err(|_| SqlError::ConnectionLost("no response within socketTimeout".to_owned()))
     }
 
-    fn call<T>(
+    fn block_on<T>(
         &self,
         call: impl Future<Output = Result<T, tokio_postgres::Error>>,
     ) -> Result<T, SqlError> {
-        self.with_timeout(self.timeout, call)?.map_err(|error| classify_error(&error))
+        self.block_on_with_timeout(self.timeout, call)?.map_err(|error| classify_error(&error))
     }
 
     /// Queues a request without waiting for its response. Requests are sent in this order.
-    fn send(&self, call: Pin<&mut impl Future>) -> Result<(), SqlError> {
-        match self.with_timeout(self.timeout, poll_once(call))? {
+    fn send_pipelined(&self, call: Pin<&mut impl Future>) -> Result<(), SqlError> {
+        match self.block_on_with_timeout(self.timeout, poll_once(call))? {
             None => Ok(()),
             Some(_) => Err(SqlError::ConnectionLost("connection closed".to_owned())),
         }
     }
 
     /// Passes each row to `take` as it arrives. Returns the number of rows that matched.
-    fn receive(
+    fn receive_rows(
         &self,
         query: impl Future<Output = Result<RowStream, tokio_postgres::Error>>,
         take: &mut dyn FnMut(Row),
     ) -> Result<u64, SqlError> {
-        let mut rows = pin!(self.call(query)?);
-        while let Some(row) = self.call(rows.try_next())? {
+        let mut rows = pin!(self.block_on(query)?);
+        while let Some(row) = self.block_on(rows.try_next())? {
             let columns: Result<_, _> = (0..row.len()).map(|at| row.try_get(at)).collect();
             take(Row::new(columns.map_err(|error| classify_error(&error))?));
         }
@@ -86,7 +86,7 @@ impl Driver {
     }
 }
 
-impl Drop for Driver {
+impl Drop for BlockingRuntime {
     /// Shuts down the runtime without waiting for a DNS lookup that has timed out.
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
@@ -96,7 +96,7 @@ impl Drop for Driver {
 }
 
 impl Postgres {
-    pub fn connect(target: &Target) -> Result<Self, SqlError> {
+    pub fn connect(target: &DatabaseTarget) -> Result<Self, SqlError> {
         let mut config = Config::new();
         config
             .host(&target.host)
@@ -113,8 +113,8 @@ impl Postgres {
             Encryption::Preferred => SslMode::Prefer,
             Encryption::Unverified | Encryption::Verified(_) => SslMode::Require,
         });
-        let tls = RustlsConnector(ca::client_config(target)?);
-        let driver = Driver::new(target.response_timeout)?;
+        let tls = RustlsConnector(ca::tls_client_config(target)?);
+        let driver = BlockingRuntime::new(target.response_timeout)?;
         let connect = async {
             let mut connected = config.connect(tls.clone()).await;
             let is_optional = target.encryption == Encryption::Preferred;
@@ -126,11 +126,11 @@ impl Postgres {
             tokio::spawn(connection);
             Ok(client)
         };
-        let client =
-            driver.with_timeout(target.connect_timeout + target.response_timeout, connect)??;
-        let mut zone = setup::zone_name();
-        match driver.call(client.batch_execute(&setup::setup_statements(target, &zone))) {
-            Err(SqlError::Rejected(_)) => zone = setup::zone_offset(),
+        let client = driver
+            .block_on_with_timeout(target.connect_timeout + target.response_timeout, connect)??;
+        let mut zone = setup::local_zone_name();
+        match driver.block_on(client.batch_execute(&setup::setup_statements(target, &zone))) {
+            Err(SqlError::Rejected(_)) => zone = setup::local_zone_offset(),
             accepted => accepted?,
         }
         let begin = format!("BEGIN; {}", setup::setup_statements(target, &zone));
@@ -151,25 +151,25 @@ impl Postgres {
         let values: Vec<_> = values.iter().map(|value| (value, Type::UNKNOWN)).collect();
         let mut query = pin!(client.query_typed_raw(&statement, values));
         if self.is_in_transaction {
-            return driver.receive(query, take);
+            return driver.receive_rows(query, take);
         }
         let mut begin = pin!(client.batch_execute(&self.begin_sql));
         // After an error, `COMMIT` rolls back.
         let mut commit = pin!(client.batch_execute("COMMIT"));
-        driver.send(begin.as_mut())?;
-        driver.send(query.as_mut())?;
-        driver.send(commit.as_mut())?;
-        driver.call(begin)?;
-        let result = driver.receive(query, take);
+        driver.send_pipelined(begin.as_mut())?;
+        driver.send_pipelined(query.as_mut())?;
+        driver.send_pipelined(commit.as_mut())?;
+        driver.block_on(begin)?;
+        let result = driver.receive_rows(query, take);
         if !matches!(result, Err(SqlError::ConnectionLost(_))) {
-            driver.call(commit)?;
+            driver.block_on(commit)?;
         }
         result
     }
 
     fn end_transaction(&mut self, statement: &str) -> Result<(), SqlError> {
         self.is_in_transaction = false;
-        self.driver.call(self.client.batch_execute(statement))
+        self.driver.block_on(self.client.batch_execute(statement))
     }
 }
 
@@ -185,13 +185,14 @@ impl Session for Postgres {
 
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError> {
         let mut id = None;
-        let matched = self.execute(statement, values, &mut |mut row| id = Some(row.number()))?;
+        let matched =
+            self.execute(statement, values, &mut |mut row| id = Some(row.next_number()))?;
         Ok(id.unwrap_or(matched))
     }
 
     fn begin(&mut self) -> Result<(), SqlError> {
         self.is_in_transaction = true;
-        self.driver.call(self.client.batch_execute(&self.begin_sql))
+        self.driver.block_on(self.client.batch_execute(&self.begin_sql))
     }
 
     fn commit(&mut self) -> Result<(), SqlError> {
@@ -205,7 +206,7 @@ impl Session for Postgres {
     fn is_writable(&mut self) -> Result<bool, SqlError> {
         // `transaction_read_only` is on in a standby, and with `default_transaction_read_only`.
         let mut rows = self.read("SELECT current_setting('transaction_read_only')", &[])?;
-        Ok(rows.first_mut().is_some_and(|row| row.text() == "off"))
+        Ok(rows.first_mut().is_some_and(|row| row.next_text() == "off"))
     }
 }
 

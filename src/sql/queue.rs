@@ -39,7 +39,7 @@ impl Job {
         }
     }
 
-    pub fn config(&self) -> Option<String> {
+    pub fn describe_changed_config(&self) -> Option<String> {
         let OrderingKey::Config(key) = self.ordering_key() else { return None };
         Some(describe_config(&key))
     }
@@ -53,13 +53,13 @@ pub struct QueuedJob {
 }
 
 #[derive(Debug, Default)]
-pub struct Queue {
+pub struct JobQueue {
     jobs: VecDeque<QueuedJob>,
     /// The retry time of each key whose job hit a lock.
     retry_at: HashMap<OrderingKey, Instant>,
 }
 
-impl Queue {
+impl JobQueue {
     pub fn push(&mut self, job: Job, now: Instant) {
         self.jobs.push_back(QueuedJob { key: job.ordering_key(), job, received: now });
     }
@@ -109,7 +109,7 @@ mod tests {
     #[test]
     #[allow(clippy::disallowed_methods)] // Any instant will do.
     fn deferred_jobs_keep_their_order_without_blocking_others() {
-        let (start, mut queue) = (Instant::now(), Queue::default());
+        let (start, mut queue) = (Instant::now(), JobQueue::default());
         let at = |seconds| start + Duration::from_secs(seconds);
         let timeout = Duration::from_secs(3);
         let change = |ticket| Job::Change { ticket, command: Bytes::new() };

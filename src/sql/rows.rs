@@ -80,8 +80,8 @@ impl RowFingerprint {
         columns.split_last().map(|(_content, others)| others).hash(&mut hasher);
         let has_name = columns.iter().skip(1).take(3).all(|name| matches!(name, Value::Text(_)));
         let is_lossy = columns.iter().any(|column| matches!(column, Value::Lossy(_)));
-        let (id, [data_id, group, tenant]) = (row.number(), [(); 3].map(|()| row.text()));
-        let (content_bytes, _digest) = (row.number(), row.text());
+        let (id, [data_id, group, tenant]) = (row.next_number(), [(); 3].map(|()| row.next_text()));
+        let (content_bytes, _digest) = (row.next_number(), row.next_text());
         let key = tenants.key(&data_id, &group, &tenant).filter(|_| has_name);
         let problem = match &key {
             None if has_name && tenants.namespace(&tenant).is_none() => None,
@@ -141,9 +141,10 @@ impl CommonColumns {
     /// Reads the common columns, and also returns the `N` columns specific to the table.
     fn read<const N: usize>(mut row: Row, tenants: TenantMapping) -> (Self, [String; N]) {
         let (mark, tenant) = RowFingerprint::read(&mut row, tenants);
-        let (stored_md5, created_ms, modified_ms) = (row.text(), row.number(), row.number());
-        let [app_name, user, mut ip, data_key] = [(); 4].map(|()| row.text());
-        let (own, content) = ([(); N].map(|()| row.text()), row.text());
+        let (stored_md5, created_ms, modified_ms) =
+            (row.next_text(), row.next_number(), row.next_number());
+        let [app_name, user, mut ip, data_key] = [(); 4].map(|()| row.next_text());
+        let (own, content) = ([(); N].map(|()| row.next_text()), row.next_text());
         let is_copy = user == NAMESPACE_COPY_AUTHOR;
         let has_baseline = is_copy && ip.starts_with(BASELINE_PREFIX);
         let origin = Origin {
@@ -157,7 +158,7 @@ impl CommonColumns {
         (Self { mark, origin, created_ms, content, app_name, user, ip, data_key }, own)
     }
 
-    fn draft<'a>(&'a self, details: Details<'a>) -> VariantParams<'a> {
+    fn to_variant_draft<'a>(&'a self, details: Details<'a>) -> VariantParams<'a> {
         VariantParams {
             content: &self.content,
             md5: self.origin.md5,
@@ -191,7 +192,7 @@ pub fn parse_config(row: Row, tenants: TenantMapping) -> ConfigRow<Variant> {
         schema: &schema,
         ..Details::default()
     };
-    let variant = Variant::new(&common.draft(details), None);
+    let variant = Variant::new(&common.to_variant_draft(details), None);
     common.into_row(variant)
 }
 
@@ -201,7 +202,7 @@ pub fn parse_config(row: Row, tenants: TenantMapping) -> ConfigRow<Variant> {
 /// If the rule is invalid or unsupported, returns the row's fingerprint with `problem` set.
 pub fn parse_gray(row: Row, tenants: TenantMapping) -> Result<ConfigRow<Gray>, RowFingerprint> {
     let (common, [name, rule]) = CommonColumns::read(row, tenants);
-    let rule = serde_json::from_str(&rule).ok().as_ref().and_then(read_rule);
+    let rule = serde_json::from_str(&rule).ok().as_ref().and_then(parse_rule);
     let Some((kind, expression, priority)) = rule else {
         let config = common.mark.key.as_ref().map(describe_config).unwrap_or_default();
         let problem = format!(
@@ -211,11 +212,11 @@ pub fn parse_gray(row: Row, tenants: TenantMapping) -> Result<ConfigRow<Gray>, R
     };
     let rule = Rule { kind, expression: &expression, priority };
     let details = Details { config_type: details::DEFAULT_TYPE, ..Details::default() };
-    let gray = Gray::new(&name, rule, &common.draft(details));
+    let gray = Gray::new(&name, rule, &common.to_variant_draft(details));
     Ok(common.into_row(gray))
 }
 
-fn read_rule(rule: &Json) -> Option<(RuleKind, String, i32)> {
+fn parse_rule(rule: &Json) -> Option<(RuleKind, String, i32)> {
     let kind = match rule["type"].as_str()? {
         "beta" => RuleKind::Beta,
         "tag" => RuleKind::Tag,
@@ -230,7 +231,7 @@ fn read_rule(rule: &Json) -> Option<(RuleKind, String, i32)> {
     Some((kind, expression, priority.unwrap_or(kind.default_priority())))
 }
 
-pub fn rule_text(rule: Rule<'_>) -> String {
+pub fn encode_rule(rule: Rule<'_>) -> String {
     let mut json = Map::new();
     json.insert("type".to_owned(), rule.kind.name().into());
     json.insert("version".to_owned(), rule.kind.version().into());
@@ -246,7 +247,7 @@ const EXTRAS: [&str; 7] =
 /// The JSON field of `ext_info` that holds a publish's comment. Nacos does not use it.
 const COMMENT: &str = "comment";
 
-pub fn encode_extras(
+pub fn encode_ext_info(
     details: &Details<'_>,
     gray: Option<(&str, Rule<'_>)>,
     comment: &str,
@@ -272,25 +273,25 @@ pub fn encode_extras(
                 json.insert("src_user".to_owned(), source_user.into());
             }
             // Nested JSON in a string, as in Nacos.
-            json.insert("gray_rule".to_owned(), rule_text(rule).into());
+            json.insert("gray_rule".to_owned(), encode_rule(rule).into());
         }
     }
     Json::Object(json).to_string()
 }
 
 /// Parses `ext_info` into the fields listed in [`EXTRAS`], and the rule of a gray variant.
-pub fn read_extras(text: &str) -> ([String; 7], Option<(RuleKind, String, i32)>) {
+pub fn parse_ext_info(text: &str) -> ([String; 7], Option<(RuleKind, String, i32)>) {
     let json: Json = serde_json::from_str(text).unwrap_or_default();
     let fields = EXTRAS.map(|name| json[name].as_str().unwrap_or_default().to_owned());
     let rule = match &json["gray_rule"] {
-        Json::String(text) => serde_json::from_str(text).ok().as_ref().and_then(read_rule),
-        rule => read_rule(rule),
+        Json::String(text) => serde_json::from_str(text).ok().as_ref().and_then(parse_rule),
+        rule => parse_rule(rule),
     };
     (fields, rule)
 }
 
 /// The comment in an `ext_info`; empty if there is none.
-pub fn read_comment(text: &str) -> String {
+pub fn parse_comment(text: &str) -> String {
     let json: Json = serde_json::from_str(text).unwrap_or_default();
     json[COMMENT].as_str().unwrap_or_default().to_owned()
 }
@@ -308,13 +309,13 @@ mod tests {
     fn gray_rules_and_ext_info_round_trip() {
         let rule = Rule { kind: RuleKind::Tag, expression: "a\"b", priority: 7 };
         let details = Details { tags: "x,y", source_user: "me", ..Details::default() };
-        let (texts, none) = read_extras(&encode_extras(&details, None, ""));
+        let (texts, none) = parse_ext_info(&encode_ext_info(&details, None, ""));
         assert_eq!((&*texts[1], &*texts[2], none), ("x,y", "me", None));
-        let (_, read) = read_extras(&encode_extras(&details, Some(("tag_a", rule)), ""));
+        let (_, read) = parse_ext_info(&encode_ext_info(&details, Some(("tag_a", rule)), ""));
         assert_eq!(read, Some((RuleKind::Tag, "a\"b".to_owned(), 7)));
-        assert_eq!(read_extras("not json").1, None);
+        assert_eq!(parse_ext_info("not json").1, None);
         let rule = Rule { kind: RuleKind::MultiLabel, expression: "a=1&&b=2", priority: -3 };
-        let (_, read) = read_extras(&encode_extras(&details, Some(("named", rule)), ""));
+        let (_, read) = parse_ext_info(&encode_ext_info(&details, Some(("named", rule)), ""));
         assert_eq!(read, Some((RuleKind::MultiLabel, "a=1&&b=2".to_owned(), -3)));
     }
 

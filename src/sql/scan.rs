@@ -97,7 +97,7 @@ impl TableScan {
         self.recorded.remove(&id)?.key
     }
 
-    fn page_rows(&self) -> u64 {
+    fn next_page_size(&self) -> u64 {
         let (mut rows, mut bytes) = (0, 0);
         for (_, row) in self.recorded.range((Excluded(self.cursor), Included(u64::MAX))) {
             (rows, bytes) = (rows + 1, bytes + row.content_bytes);
@@ -111,14 +111,14 @@ impl TableScan {
 
     /// Compares the next page, and adds the configs with new, changed or deleted rows to `changed`.
     /// `may_restore` is true if a table was missing recently.
-    pub fn compare(
+    pub fn scan_page(
         &mut self,
         session: &mut dyn Session,
         tenants: TenantMapping,
         (now, may_restore): (Instant, bool),
         changed: &mut HashSet<ConfigKey>,
     ) -> Result<(), SqlError> {
-        let limit = self.page_rows();
+        let limit = self.next_page_size();
         let rows = session.read(self.statement, &[self.cursor.into(), limit.into()])?;
         let is_last = (rows.len() as u64) < limit;
         let (mut present, mut end) = (HashSet::new(), self.cursor);
@@ -166,7 +166,7 @@ mod tests {
             };
             let mut session = FakeSession((1..=rows as u64).map(row).collect());
             let (tenants, mut changed) = (TenantMapping { both: true }, HashSet::new());
-            scan.compare(&mut session, tenants, (start + elapsed, false), &mut changed).unwrap();
+            scan.scan_page(&mut session, tenants, (start + elapsed, false), &mut changed).unwrap();
             (changed.len(), scan.awaits_restore())
         };
         assert_eq!(changed_at(Duration::ZERO, MASS_DELETION_ROWS), (MASS_DELETION_ROWS, false));

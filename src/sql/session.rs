@@ -45,7 +45,7 @@ impl Row {
     }
 
     /// The next column as text; empty if it is NULL.
-    pub fn text(&mut self) -> String {
+    pub fn next_text(&mut self) -> String {
         match self.0.next() {
             Some(Value::Text(text) | Value::Lossy(text)) => text,
             Some(Value::Number(number)) => number.to_string(),
@@ -54,7 +54,7 @@ impl Row {
     }
 
     /// The next column as a number; 0 if it is NULL or negative.
-    pub fn number(&mut self) -> u64 {
+    pub fn next_number(&mut self) -> u64 {
         match self.0.next() {
             Some(Value::Number(number)) => u64::try_from(number).unwrap_or(0),
             Some(Value::Text(text) | Value::Lossy(text)) => text.parse().unwrap_or(0),

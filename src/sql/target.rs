@@ -52,7 +52,7 @@ pub enum Encryption {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Target {
+pub struct DatabaseTarget {
     pub platform: Platform,
     pub host: String,
     pub port: u16,
@@ -134,7 +134,7 @@ fn affects_security(name: &str, value: &str) -> bool {
     }
 }
 
-impl fmt::Display for Target {
+impl fmt::Display for DatabaseTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { platform, host, port, database, .. } = self;
         let address = nacre_transport::outbound::authority(host, Some(*port));
@@ -165,7 +165,7 @@ pub enum UrlError {
     Utf8,
 }
 
-impl Target {
+impl DatabaseTarget {
     /// Parses a JDBC URL into one target per host.
     pub fn parse(
         platform: Platform,
@@ -224,7 +224,7 @@ impl Target {
         target.encryption = options.encryption(platform);
         target.ca_file = options.ca_file;
         let with_host = |host: &str| {
-            let (host, port) = host_and_port(host)
+            let (host, port) = parse_host_and_port(host)
                 .ok_or_else(|| UrlError::Host { host: host.to_owned(), example })?;
             Ok(Self { host, port: port.unwrap_or(platform.default_port()), ..target.clone() })
         };
@@ -247,14 +247,14 @@ impl Target {
                     "" | "SERVER" => None,
                     _ => Some(
                         Zone::parse(value)
-                            .ok_or_else(|| unknown_value_error(name, value, allowed))?,
+                            .ok_or_else(|| invalid_value_error(name, value, allowed))?,
                     ),
                 };
             }
             Platform::PostgreSql if is("currentSchema") => {
                 let plain = |c: char| c.is_alphanumeric() || matches!(c, '_' | ',' | '$');
                 if value.is_empty() || !value.chars().all(plain) {
-                    return Err(unknown_value_error(name, value, "the name of a schema"));
+                    return Err(invalid_value_error(name, value, "the name of a schema"));
                 }
                 self.schema = Some(value.to_owned());
             }
@@ -272,7 +272,7 @@ impl Target {
     }
 }
 
-pub(super) fn unknown_value_error(name: &str, value: &str, expected: &'static str) -> UrlError {
+pub(super) fn invalid_value_error(name: &str, value: &str, expected: &'static str) -> UrlError {
     UrlError::Value { name: name.to_owned(), value: value.to_owned(), expected }
 }
 
@@ -285,7 +285,7 @@ fn set_timeout(
 ) -> Result<(), UrlError> {
     let number = value
         .parse::<u32>()
-        .map_err(|_| unknown_value_error(name, value, "a non-negative integer"))?;
+        .map_err(|_| invalid_value_error(name, value, "a non-negative integer"))?;
     if number > 0 {
         *time = match platform {
             Platform::MySql => Duration::from_millis(number.into()),
@@ -320,7 +320,7 @@ fn host_properties_to_authority(properties: &str) -> Option<String> {
     Some(nacre_transport::outbound::authority(host?, port))
 }
 
-fn host_and_port(text: &str) -> Option<(String, Option<u16>)> {
+fn parse_host_and_port(text: &str) -> Option<(String, Option<u16>)> {
     let properties = text.strip_prefix("address=").unwrap_or(text);
     let text = match properties.starts_with('(') {
         true => &host_properties_to_authority(properties)?,
@@ -352,8 +352,8 @@ fn percent_decode(text: &str) -> Result<String, UrlError> {
 mod tests {
     use super::*;
 
-    fn parse(platform: Platform, url: &str) -> Result<Vec<Target>, String> {
-        Target::parse(platform, url, "nacos", &Password("secret".to_owned()))
+    fn parse(platform: Platform, url: &str) -> Result<Vec<DatabaseTarget>, String> {
+        DatabaseTarget::parse(platform, url, "nacos", &Password("secret".to_owned()))
             .map_err(|error| error.to_string())
     }
 

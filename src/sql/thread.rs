@@ -10,11 +10,11 @@ use super::limits::{
     POLL_PAUSE_MAX, POLL_PAUSE_MIN, PROBLEMS_LISTED_MAX, QUEUE_TIMEOUT, RECONNECT_INTERVAL,
     REPORTS_MAX, SWEEPS_MAX,
 };
-use super::queue::{Job, Queue, QueuedJob};
+use super::queue::{Job, JobQueue, QueuedJob};
 use super::rows::TenantMapping;
 use super::session::{Row, SqlError};
 use super::statements as sql;
-use super::target::Target;
+use super::target::DatabaseTarget;
 use super::watcher::{TableWatcher, Verification};
 use nacre_proto::code::Code;
 use nacre_runtime::channels::CoreWaker;
@@ -45,12 +45,12 @@ pub enum Report {
         reply: StateReply,
     },
     Health(Health),
-    Problems(Problems),
+    DatabaseProblems(DatabaseProblems),
 }
 
 /// Invalid rows and other problems that need an operator, while the database is in use.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Problems {
+pub struct DatabaseProblems {
     pub count: usize,
     /// The first [`PROBLEMS_LISTED_MAX`] problems.
     pub listed: Vec<String>,
@@ -93,15 +93,15 @@ pub struct DatabaseChannels {
 /// Starts the thread. Call it on the main thread before the cores start: a thread inherits the CPU
 /// affinity of its creator. It ends when the core drops its channels.
 pub fn start(
-    targets: Vec<Target>,
+    targets: Vec<DatabaseTarget>,
     tenants: TenantMapping,
     reads_configs: bool,
 ) -> io::Result<DatabaseChannels> {
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd()?));
     let (jobs, inbox) = sync_channel(JOBS_MAX);
     let (sender, reports) = sync_channel(REPORTS_MAX);
-    let outlet = ReportSender { sender, core_waker: core_waker.clone(), is_closed: false };
-    let worker = Worker::new(targets, tenants, reads_configs, outlet);
+    let report_sender = ReportSender { sender, core_waker: core_waker.clone(), is_closed: false };
+    let worker = Worker::new(targets, tenants, reads_configs, report_sender);
     thread::Builder::new().name("database".to_owned()).spawn(move || worker.run(&inbox))?;
     Ok(DatabaseChannels { jobs, reports, core_waker })
 }
@@ -129,16 +129,16 @@ impl ReportSender {
 struct LockError(String);
 
 struct Worker {
-    targets: Vec<Target>,
+    targets: Vec<DatabaseTarget>,
     tenants: TenantMapping,
     connection: Option<Connection>,
     is_loaded: bool,
     /// [`Connection::unsupported`] and [`Connection::zone_lead_s`], as last logged.
     logged_warnings: (Option<String>, i32),
-    queue: Queue,
+    queue: JobQueue,
     /// How long a write is retried while its rows are locked: the URL's `socketTimeout`.
     lock_timeout: Duration,
-    problems: Problems,
+    problems: DatabaseProblems,
     clock_problem: Option<String>,
     /// When consecutive polls began to fail with lock timeouts.
     locked_since: Option<Instant>,
@@ -156,10 +156,10 @@ struct Worker {
 
 impl Worker {
     fn new(
-        targets: Vec<Target>,
+        targets: Vec<DatabaseTarget>,
         tenants: TenantMapping,
         reads_configs: bool,
-        outlet: ReportSender,
+        report_sender: ReportSender,
     ) -> Self {
         Self {
             lock_timeout: targets
@@ -172,15 +172,15 @@ impl Worker {
             connection: None,
             is_loaded: false,
             logged_warnings: (None, 0),
-            queue: Queue::default(),
-            problems: Problems::default(),
+            queue: JobQueue::default(),
+            problems: DatabaseProblems::default(),
             clock_problem: None,
             locked_since: None,
             poll_time: Duration::ZERO,
             check_at: now(),
             watcher: TableWatcher::new(tenants, reads_configs),
             scratch: ScratchState::default(),
-            reports: outlet,
+            reports: report_sender,
             health: Health::Starting,
             connect_at: now(),
             poll_at: now(),
@@ -207,13 +207,13 @@ impl Worker {
             }
             if self.connection.is_some() && now() >= self.poll_at {
                 self.run_poll();
-                self.verify(0);
+                self.advance_verifications(0);
             }
         }
     }
 
     /// Continues the verifications in `syncs[index..]`, and replies to those that are complete.
-    fn verify(&mut self, mut index: usize) {
+    fn advance_verifications(&mut self, mut index: usize) {
         while let Some((ticket, verification)) = self.syncs.get_mut(index)
             && let Some(connection) = self.connection.as_mut().filter(|_| self.is_loaded)
         {
@@ -308,7 +308,7 @@ impl Worker {
             self.connect();
         }
         let started_at = now();
-        let polled = self.check_clock_and_schema().and_then(|()| self.poll());
+        let polled = self.check_clock_and_schema().and_then(|()| self.load_or_poll());
         let Some(connection) = &self.connection else { return };
         let (server, is_writable) = (connection.target.clone(), connection.is_writable);
         // Use the shorter of the last two poll times, so that one stall does not lengthen the
@@ -348,15 +348,15 @@ impl Worker {
         }
     }
 
-    fn poll(&mut self) -> Result<(), SqlError> {
+    fn load_or_poll(&mut self) -> Result<(), SqlError> {
         let Some(connection) = &mut self.connection else { return Ok(()) };
         if !self.is_loaded {
             self.reports.send(Report::Begin);
         }
-        let (session, outlet) = (&mut *connection.session, &mut self.reports);
+        let (session, report_sender) = (&mut *connection.session, &mut self.reports);
         let mut sink = |rows: Vec<StoredRow>| {
             if !rows.is_empty() {
-                outlet.send(Report::Rows(rows));
+                report_sender.send(Report::Rows(rows));
             }
         };
         if self.is_loaded {
@@ -379,7 +379,8 @@ impl Worker {
         self.check_at = now() + CHECK_INTERVAL;
         let unix_s = || UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs());
         let before_s = unix_s();
-        let server_s = connection.session.read(sql::CLOCK, &[])?.first_mut().map_or(0, Row::number);
+        let server_s =
+            connection.session.read(sql::CLOCK, &[])?.first_mut().map_or(0, Row::next_number);
         let (behind_s, ahead_s) =
             (before_s.saturating_sub(server_s), server_s.saturating_sub(unix_s()));
         self.clock_problem = (behind_s.max(ahead_s) > CLOCK_SKEW_MAX_S).then(|| {
@@ -405,10 +406,10 @@ impl Worker {
         let own = self.clock_problem.iter().chain(&locked).map(String::as_str);
         let all: Vec<&str> = own.chain(self.watcher.problems()).collect();
         let listed = all.iter().take(PROBLEMS_LISTED_MAX).map(|it| (*it).to_owned()).collect();
-        let problems = Problems { count: all.len(), listed };
+        let problems = DatabaseProblems { count: all.len(), listed };
         if problems != self.problems {
             self.problems = problems.clone();
-            self.reports.send(Report::Problems(problems));
+            self.reports.send(Report::DatabaseProblems(problems));
         }
     }
 
@@ -421,7 +422,7 @@ impl Worker {
             Job::Change { ticket, command } => (*ticket, command),
             Job::Query { ticket, query: StateQuery::SyncConfigs(keys) } => {
                 self.syncs.push((*ticket, self.watcher.begin_verification(keys.clone())));
-                return self.verify(self.syncs.len() - 1);
+                return self.advance_verifications(self.syncs.len() - 1);
             }
             Job::Query { ticket, query: state_query } => {
                 let reply = self.run_query(state_query);
@@ -448,7 +449,7 @@ impl Worker {
     fn reject_timed_out(&mut self, job: &Job, reason: &str) {
         tracing::warn!(
             target: "nacre::external_store::thread",
-            config = job.config(),
+            config = job.describe_changed_config(),
             reason,
             "a database request timed out"
         );
@@ -560,8 +561,8 @@ mod tests {
     fn expired_queued_write_is_rejected_without_running() {
         let (sender, reports) = sync_channel(1);
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
-        let outlet = ReportSender { sender, core_waker, is_closed: false };
-        let mut worker = Worker::new(Vec::new(), TenantMapping { both: true }, true, outlet);
+        let report_sender = ReportSender { sender, core_waker, is_closed: false };
+        let mut worker = Worker::new(Vec::new(), TenantMapping { both: true }, true, report_sender);
         // A write that does run fails with `Database`, because there is no connection.
         for (waited_s, expected) in [(0, CommitError::Database), (16, CommitError::Full)] {
             let job = Job::Change { ticket: 1, command: Command::CheckState.encode() };

@@ -46,13 +46,13 @@ pub struct TableWatcher {
     grays: TableScan,
     tail: HistoryTail,
     /// The ids of the rows from which each config is currently served.
-    slots: HashMap<ConfigKey, Vec<RowId>>,
+    row_ids: HashMap<ConfigKey, Vec<RowId>>,
     /// Changed configs that have not been read yet. The set survives a lost connection.
     changed: HashSet<ConfigKey>,
     /// Changed configs whose read failed. They are read last, so that they do not block the others.
     retries: HashSet<ConfigKey>,
     small_table_rows: SmallTableRows,
-    emptied: RestoreDetector,
+    restore_detector: RestoreDetector,
     config_problems: BTreeMap<ConfigKey, String>,
     account_problems: Vec<String>,
     /// The time until which empty tables are attributed to a restore.
@@ -69,11 +69,11 @@ impl TableWatcher {
             configs: TableScan::new("config_info", sql::CONFIG_FINGERPRINTS),
             grays: TableScan::new("config_info_gray", sql::GRAY_FINGERPRINTS),
             tail: HistoryTail::default(),
-            slots: HashMap::new(),
+            row_ids: HashMap::new(),
             changed: HashSet::new(),
             retries: HashSet::new(),
             small_table_rows: BTreeMap::new(),
-            emptied: RestoreDetector::default(),
+            restore_detector: RestoreDetector::default(),
             config_problems: BTreeMap::new(),
             account_problems: Vec::new(),
             restore_until: None,
@@ -90,17 +90,17 @@ impl TableWatcher {
         if !self.reads_configs {
             return self.compare_small_tables(session, (now, false), sink);
         }
-        let last = last_history_id(session)?;
+        let last = read_last_history_id(session)?;
         self.tail = HistoryTail { last, seen: BTreeSet::new() };
         // Configs that need more than their `config_info` rows are read individually.
         let mut separate = HashSet::new();
         self.grays.restart();
         while self.grays.is_urgent() {
-            self.grays.compare(session, self.tenants, (now, false), &mut separate)?;
+            self.grays.scan_page(session, self.tenants, (now, false), &mut separate)?;
         }
         self.load_configs(session, &mut separate, sink)?;
         for key in separate {
-            self.refresh(session, &key, sink)?;
+            self.refresh_config(session, &key, sink)?;
         }
         self.compare_small_tables(session, (now, false), sink)
     }
@@ -131,33 +131,33 @@ impl TableWatcher {
                 let mut entry =
                     unpaired.remove(&key).unwrap_or_else(|| ConfigRows::new(key.clone()));
                 entry.formal_rows.push(config);
-                if entry.needs_history() || self.slots.contains_key(&key) {
+                if entry.needs_history() || self.row_ids.contains_key(&key) {
                     separate.insert(key);
                 } else if entry.formal_rows.len() == 1
                     && self.tenants.is_stored_under_both_names(&key)
                 {
                     unpaired.insert(key, entry);
                 } else {
-                    ready.push(self.record_entry(&entry));
+                    ready.push(self.record_config_rows(&entry));
                 }
             })?;
             sink(ready);
         }
         let tenants = self.tenants;
         if unpaired.values().any(|entry| entry.may_have_leftovers(tenants)) {
-            let deleted = self.deleted_by_nacos_2(session)?;
+            let deleted = self.read_nacos_2_deletions(session)?;
             let needs_history = |key: &ConfigKey, entry: &mut ConfigRows| {
                 let is_copy = entry.formal_rows.iter().any(|row| row.origin.is_copy);
                 entry.may_have_leftovers(tenants) && (is_copy || deleted.contains(key))
             };
             separate.extend(unpaired.extract_if(needs_history).map(|(key, _)| key));
         }
-        sink(unpaired.values().map(|entry| self.record_entry(entry)).collect());
+        sink(unpaired.values().map(|entry| self.record_config_rows(entry)).collect());
         Ok(())
     }
 
     /// The configs with a deletion under `''` in the last [`DELETION_SEARCH_ROWS`] rows of history.
-    fn deleted_by_nacos_2(
+    fn read_nacos_2_deletions(
         &self,
         session: &mut dyn Session,
     ) -> Result<HashSet<ConfigKey>, SqlError> {
@@ -165,7 +165,7 @@ impl TableWatcher {
         for after in (last.saturating_sub(DELETION_SEARCH_ROWS)..last).step_by(REMOVALS_PER_PAGE) {
             let range = [after.into(), (after + REMOVALS_PER_PAGE as u64).into()];
             for mut row in session.read(sql::DELETIONS, &range)? {
-                deleted.extend(self.tenants.key(&row.text(), &row.text(), ""));
+                deleted.extend(self.tenants.key(&row.next_text(), &row.next_text(), ""));
             }
         }
         Ok(deleted)
@@ -191,7 +191,7 @@ impl TableWatcher {
     pub fn problems(&self) -> impl Iterator<Item = &str> {
         let awaits_restore = self.configs.awaits_restore()
             || self.grays.awaits_restore()
-            || self.emptied.awaits_restore();
+            || self.restore_detector.awaits_restore();
         let others = self.config_problems.values().chain(&self.account_problems);
         let rows = self.configs.problems().chain(self.grays.problems());
         awaits_restore
@@ -212,7 +212,7 @@ impl TableWatcher {
         sink: RowSink<'_>,
     ) -> Result<(), SqlError> {
         let mut lock = None;
-        let mut despite_lock = |result| match result {
+        let mut defer_locked = |result| match result {
             Err(failure @ SqlError::Locked(_)) => {
                 lock = Some(failure);
                 Ok(())
@@ -223,24 +223,24 @@ impl TableWatcher {
         if !self.reads_configs {
             return self.compare_small_tables(session, (now, may_restore), sink);
         }
-        despite_lock(self.read_history(session))?;
+        defer_locked(self.read_history(session))?;
         // Read the deletions in history first, or the scan would mistake them for a restore.
-        despite_lock(self.read_changed(session, now, sink))?;
+        defer_locked(self.read_changed_configs(session, now, sink))?;
         if self.changed.is_empty() {
             let (tenants, changed) = (self.tenants, &mut self.changed);
-            despite_lock(self.configs.compare(session, tenants, (now, may_restore), changed))?;
-            despite_lock(self.grays.compare(session, tenants, (now, may_restore), changed))?;
+            defer_locked(self.configs.scan_page(session, tenants, (now, may_restore), changed))?;
+            defer_locked(self.grays.scan_page(session, tenants, (now, may_restore), changed))?;
             if !self.changed.is_empty() {
-                despite_lock(self.read_changed(session, now, sink))?;
+                defer_locked(self.read_changed_configs(session, now, sink))?;
             }
         }
         let may_restore = may_restore || self.configs.awaits_restore();
-        despite_lock(self.compare_small_tables(session, (now, may_restore), sink))?;
+        defer_locked(self.compare_small_tables(session, (now, may_restore), sink))?;
         lock.map_or(Ok(()), Err)
     }
 
     /// Reads changed configs until none is left, or for [`READ_TIME_PER_POLL`].
-    fn read_changed(
+    fn read_changed_configs(
         &mut self,
         session: &mut dyn Session,
         poll_start: Instant,
@@ -260,7 +260,7 @@ impl TableWatcher {
             for key in singles {
                 self.changed.remove(&key);
                 self.retries.remove(&key);
-                if let Err(failure) = self.refresh(session, &key, sink) {
+                if let Err(failure) = self.refresh_config(session, &key, sink) {
                     self.retries.insert(key);
                     return Err(failure);
                 }
@@ -286,13 +286,13 @@ impl TableWatcher {
         let (mut rows, mut singles) = (Vec::new(), Vec::new());
         for entry in entries {
             let has_problem = self.config_problems.contains_key(&entry.key);
-            let has_same_rows = self.slots.get(&entry.key) == Some(&entry.row_ids());
+            let has_same_rows = self.row_ids.get(&entry.key) == Some(&entry.row_ids());
             let may_have_leftovers = !has_same_rows && entry.may_have_leftovers(self.tenants);
             if has_problem || entry.needs_history() || may_have_leftovers {
                 singles.push(entry.key);
             } else {
                 self.changed.remove(&entry.key);
-                rows.push(self.record_entry(&entry));
+                rows.push(self.record_config_rows(&entry));
             }
         }
         sink(rows);
@@ -300,7 +300,7 @@ impl TableWatcher {
     }
 
     /// Reads one config into `sink`. If the database rejects the read, records a problem instead.
-    fn refresh(
+    fn refresh_config(
         &mut self,
         session: &mut dyn Session,
         key: &ConfigKey,
@@ -314,14 +314,14 @@ impl TableWatcher {
             }
             entry => entry?,
         };
-        sink(vec![self.record_entry(&entry)]);
+        sink(vec![self.record_config_rows(&entry)]);
         Ok(())
     }
 
     /// Records the rows of a config, and returns the row to serve.
-    fn record_entry(&mut self, entry: &ConfigRows) -> StoredRow {
+    fn record_config_rows(&mut self, entry: &ConfigRows) -> StoredRow {
         let key = &entry.key;
-        for slot in self.slots.remove(key).unwrap_or_default() {
+        for slot in self.row_ids.remove(key).unwrap_or_default() {
             let table = if slot.gray.is_some() { &mut self.grays } else { &mut self.configs };
             table.remove_row(slot.id, key);
         }
@@ -333,13 +333,13 @@ impl TableWatcher {
         }
         let slots = entry.row_ids();
         if !slots.is_empty() {
-            self.slots.insert(key.clone(), slots);
+            self.row_ids.insert(key.clone(), slots);
         }
-        match entry.problem() {
+        match entry.describe_problem() {
             Some(problem) => self.config_problems.insert(key.clone(), problem),
             None => self.config_problems.remove(key),
         };
-        entry.row()
+        entry.to_stored_row()
     }
 
     /// Records the result of our own transaction, and returns the rows to serve.
@@ -357,12 +357,12 @@ impl TableWatcher {
                 None => {}
             }
         }
-        rows.extend(entries.iter().map(|entry| self.record_entry(entry)));
+        rows.extend(entries.iter().map(|entry| self.record_config_rows(entry)));
         rows
     }
 
     fn read_history(&mut self, session: &mut dyn Session) -> Result<(), SqlError> {
-        let last = last_history_id(session)?;
+        let last = read_last_history_id(session)?;
         if last < self.tail.last || last - self.tail.last > HISTORY_BACKLOG_MAX {
             // Skip to the end of history: it was restored or emptied, or a full scan is cheaper.
             self.tail = HistoryTail { last, seen: BTreeSet::new() };
@@ -374,9 +374,13 @@ impl TableWatcher {
                 session.read(sql::HISTORY_SINCE, &[after.into(), FINGERPRINTS_PER_PAGE.into()])?;
             let is_last = (page.len() as u64) < FINGERPRINTS_PER_PAGE;
             for mut row in page {
-                after = row.number();
+                after = row.next_number();
                 if self.tail.seen.insert(after) {
-                    self.changed.extend(self.tenants.key(&row.text(), &row.text(), &row.text()));
+                    self.changed.extend(self.tenants.key(
+                        &row.next_text(),
+                        &row.next_text(),
+                        &row.next_text(),
+                    ));
                 }
             }
             if is_last {
@@ -395,11 +399,11 @@ impl TableWatcher {
         (poll_start, may_restore): (Instant, bool),
         sink: RowSink<'_>,
     ) -> Result<(), SqlError> {
-        let probed = self.emptied.probe_incarnations(session, poll_start)?;
+        let probed = self.restore_detector.read_incarnations_if_due(session, poll_start)?;
         let mut rows = change::read_namespaces(session)?;
         rows.extend(change::read_capacities(session, self.tenants)?);
         let accounts = change::read_accounts(session)?;
-        rows.extend(accounts.rows());
+        rows.extend(accounts.to_rows());
         self.account_problems = accounts.problems;
         let current: SmallTableRows =
             rows.into_iter().filter_map(|row| Some((small_row_key(&row)?, row))).collect();
@@ -407,7 +411,12 @@ impl TableWatcher {
             AccountTableUsage::new(self.small_table_rows.values()),
             AccountTableUsage::new(current.values()),
         );
-        if self.emptied.keeps_rows(session, occupancy, probed, (poll_start, may_restore))? {
+        if self.restore_detector.keep_old_rows(
+            session,
+            occupancy,
+            probed,
+            (poll_start, may_restore),
+        )? {
             return Ok(());
         }
         let is_new = |(key, row): &(&(u8, Box<str>), &StoredRow)| {
@@ -423,8 +432,8 @@ impl TableWatcher {
     }
 }
 
-fn last_history_id(session: &mut dyn Session) -> Result<u64, SqlError> {
-    Ok(session.read(sql::LAST_HISTORY, &[])?.first_mut().map_or(0, Row::number))
+fn read_last_history_id(session: &mut dyn Session) -> Result<u64, SqlError> {
+    Ok(session.read(sql::LAST_HISTORY, &[])?.first_mut().map_or(0, Row::next_number))
 }
 
 fn small_row_key(row: &StoredRow) -> Option<(u8, Box<str>)> {

@@ -91,7 +91,7 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
         "cores": (0..).zip(&cores).map(|(core, counts)| core_json(core, counts.as_ref()))
             .collect::<Vec<_>>(),
         "store": store,
-        "database": database.map(|database| database.health().to_string()),
+        "database": database.map(|database| database.status().to_string()),
         "members": context.members.snapshot().iter().map(member_json).collect::<Vec<_>>(),
         "limits": limits,
     })

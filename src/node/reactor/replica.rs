@@ -315,7 +315,7 @@ impl ReplicaHandle {
             return outcome.await.unwrap_or(Err(SubmitError::Group(ProposeError::Stopped)));
         };
         let (done, outcome) = raft::runtime::oneshot_channel();
-        database.change(command, move |result| {
+        database.execute_command(command, move |result| {
             // The caller may have stopped waiting.
             let _ = done.put(result);
         });
@@ -379,7 +379,7 @@ impl ReplicaHandle {
                 let (code, text) = (Code::ApiFunctionDisabled, CHANGES_UNSUPPORTED.into());
                 return respond(Ok(Decision::Rejected(answer::CommandRejection { code, text })));
             }
-            return database.change(command, respond);
+            return database.execute_command(command, respond);
         }
         self.propose_to_group(command, move |outcome| {
             respond(outcome.map_err(|error| match error {

@@ -24,11 +24,11 @@ pub struct Accounts {
 pub fn read(session: &mut dyn Session) -> Result<Accounts, SqlError> {
     let mut accounts = Accounts::default();
     for mut row in session.read(sql::USERS, &[])? {
-        let (name, hash) = (row.text(), row.text());
+        let (name, hash) = (row.next_text(), row.next_text());
         accounts.users.insert(name.into(), User { hash: hash.into(), roles: Vec::new() });
     }
     for mut row in session.read(sql::ROLES, &[])? {
-        let (name, role) = (row.text(), row.text());
+        let (name, role) = (row.next_text(), row.next_text());
         if let Some(user) = accounts.users.get_mut(&*name) {
             user.roles.push(Arc::from(role));
         }
@@ -38,7 +38,7 @@ pub fn read(session: &mut dyn Session) -> Result<Accounts, SqlError> {
         user.roles.dedup();
     }
     for mut row in session.read(sql::PERMISSIONS, &[])? {
-        let (role, resource, action) = (row.text(), row.text(), row.text());
+        let (role, resource, action) = (row.next_text(), row.next_text(), row.next_text());
         match parse_permission(&resource, &action) {
             Some(valid) => accounts.permissions.entry(role.into()).or_default().push(valid),
             None => accounts.problems.push(format!(
@@ -55,7 +55,7 @@ pub fn read(session: &mut dyn Session) -> Result<Accounts, SqlError> {
 }
 
 impl Accounts {
-    pub fn rows(&self) -> Vec<StoredRow> {
+    pub fn to_rows(&self) -> Vec<StoredRow> {
         let mut rows = Vec::with_capacity(self.users.len() + self.permissions.len());
         for (name, user) in &self.users {
             rows.push(StoredRow::User { name: name.clone(), user: Some(user.clone()) });
@@ -113,7 +113,7 @@ fn apply(
 ) -> Result<TransactionResult, SqlError> {
     let existing = read(session)?;
     let evaluation =
-        evaluate(scratch, &Command::Identity(change), existing.rows(), QuotaUsage::default())?;
+        evaluate(scratch, &Command::Identity(change), existing.to_rows(), QuotaUsage::default())?;
     for row in &evaluation.rows {
         match row {
             StoredRow::User { name, user } => {

@@ -24,7 +24,7 @@ pub fn execute_batch(
     keys.sort();
     let entries = keys.iter().map(|key| ConfigRows::read(session, tenants, key, true));
     let entries = entries.collect::<Result<Vec<_>, _>>()?;
-    let mut rows: Vec<_> = entries.iter().map(ConfigRows::row).collect();
+    let mut rows: Vec<_> = entries.iter().map(ConfigRows::to_stored_row).collect();
     let mut usage = QuotaUsage::default();
     let has_quotas = |it| matches!(it, Command::Publish(it) if it.limits.quotas.is_some());
     if batch.commands().any(has_quotas) {

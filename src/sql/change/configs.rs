@@ -2,8 +2,8 @@ use super::{TransactionResult, evaluate, legacy_grays};
 use crate::entry::ConfigRows;
 use crate::legacy_schema::TableSchemas;
 use crate::rows::{
-    ConfigRow, NAMESPACE_COPY_AUTHOR, TenantMapping, encode_baseline, encode_extras, null_if_empty,
-    rule_text, stored_author,
+    ConfigRow, NAMESPACE_COPY_AUTHOR, TenantMapping, encode_baseline, encode_ext_info, encode_rule,
+    null_if_empty, stored_author,
 };
 use crate::session::{Session, SqlError, Value};
 use crate::statements as sql;
@@ -33,7 +33,7 @@ pub fn change_config(
     };
     let key = ConfigKey::new(name).map_err(|error| SqlError::Rejected(error.to_string()))?;
     let mut existing = ConfigRows::read(session, tenants, &key, true)?;
-    let mut stored = vec![existing.row()];
+    let mut stored = vec![existing.to_stored_row()];
     let mut usage = QuotaUsage::default();
     if quotas.is_some() {
         stored.extend(super::read_capacities(session, tenants)?);
@@ -43,7 +43,7 @@ pub fn change_config(
     let is_accepted = !matches!(evaluation.reply, CommandReply::Rejected(_));
     let mut writer = ConfigWriter { session, tenants, name, history: Vec::new(), tables: None };
     if is_accepted && !existing.leftovers.is_empty() {
-        writer.drop_leftovers(&existing)?;
+        writer.delete_leftovers(&existing)?;
         existing = ConfigRows::read(writer.session, tenants, &key, true)?;
     }
     if let Command::Remove(remove) = command
@@ -52,7 +52,7 @@ pub fn change_config(
         && !remove.gray.is_empty()
     {
         // As in Nacos, stopping a gray release also deletes a row that only the legacy tables have.
-        writer.drop_legacy_gray(remove.gray)?;
+        writer.delete_legacy_gray(remove.gray)?;
     }
     let mut done = TransactionResult::new(evaluation.reply, Vec::new());
     let Some(StoredRow::Config { formal, grays, .. }) = evaluation.rows.first() else {
@@ -67,19 +67,19 @@ pub fn change_config(
     writer.write_history(&evaluation.history, &existing)?;
     match command {
         Command::Publish(_) if gray.is_none() => {
-            formal.iter().try_for_each(|formal| writer.put_config(formal, &existing))?;
+            formal.iter().try_for_each(|formal| writer.upsert_config(formal, &existing))?;
         }
         Command::Remove(_) if formal.is_none() => {
-            existing.formal_rows.iter().try_for_each(|row| writer.drop_config(row.mark.id))?;
+            existing.formal_rows.iter().try_for_each(|row| writer.delete_config(row.mark.id))?;
         }
         _ => {}
     }
     for gray in grays.iter().filter(|stored| gray == Some(&*stored.name)) {
-        writer.put_gray(gray, &existing)?;
+        writer.upsert_gray(gray, &existing)?;
     }
     let is_removed = |row: &&ConfigRow<Gray>| !grays.iter().any(|gray| gray.name == row.value.name);
     for row in existing.grays.iter().filter(is_removed) {
-        writer.drop_gray(row.mark.id, &row.value.name)?;
+        writer.delete_gray(row.mark.id, &row.value.name)?;
     }
     done.history = writer.history;
     // Read the rows back, so that readers see the IDs and times that the database assigned.
@@ -96,7 +96,8 @@ pub fn quota_usage(
 ) -> Result<QuotaUsage, SqlError> {
     let mut rows = session.read(sql::CONFIG_COUNTS, &[namespace.into()])?;
     let Some(row) = rows.first_mut() else { return Ok(QuotaUsage::default()) };
-    let [all, own, empty] = [row.number(), row.number(), row.number()].map(|n| n as usize);
+    let [all, own, empty] =
+        [row.next_number(), row.next_number(), row.next_number()].map(|n| n as usize);
     // If the default namespace is stored under both `''` and `public`, most configs have two rows.
     let total = if tenants.both { all - empty.min(all) } else { all };
     Ok(QuotaUsage { total, in_namespace: own })
@@ -113,14 +114,14 @@ struct ConfigWriter<'a> {
 impl<'a> ConfigWriter<'a> {
     /// Returns the session and the current schema, which is read once per transaction. Only gray
     /// releases need it, because their legacy tables may be dropped at any time.
-    fn with_tables(&mut self) -> Result<(&mut dyn Session, &TableSchemas), SqlError> {
+    fn session_and_schema(&mut self) -> Result<(&mut dyn Session, &TableSchemas), SqlError> {
         let tables = self.tables.take().map_or_else(|| TableSchemas::read(self.session), Ok)?;
         Ok((self.session, self.tables.insert(tables)))
     }
 
     /// Each `tenant_id` under which the namespace is stored, with the `src_ip` and `src_user` of
     /// its row.
-    fn tenant_rows(&self, variant: &Variant) -> Vec<(&'a str, [Value; 2])> {
+    fn tenants_and_authors(&self, variant: &Variant) -> Vec<(&'a str, [Value; 2])> {
         let [one, other] = self.tenants.tenant_ids(self.name.namespace);
         let Details { source_ip, source_user, .. } = variant.details();
         let mut all = vec![(one, [source_ip.into(), stored_author(source_user).into()])];
@@ -133,7 +134,7 @@ impl<'a> ConfigWriter<'a> {
         all
     }
 
-    fn put_config(&mut self, formal: &Variant, existing: &ConfigRows) -> Result<(), SqlError> {
+    fn upsert_config(&mut self, formal: &Variant, existing: &ConfigRows) -> Result<(), SqlError> {
         let details = formal.details();
         let content_values: [Value; 3] = [
             details.app_name.into(),
@@ -148,26 +149,26 @@ impl<'a> ConfigWriter<'a> {
             null_if_empty(details.schema),
             details.encrypted_data_key.into(),
         ];
-        for (tenant, author_values) in self.tenant_rows(formal) {
+        for (tenant, author_values) in self.tenants_and_authors(formal) {
             let old: Vec<_> =
                 existing.formal_rows.iter().filter(|row| row.origin.tenant == tenant).collect();
             if old.is_empty() {
                 let name = [self.name.data_id.into(), self.name.group.into(), tenant.into()];
                 let values = [&name[..], &content_values, &author_values, &rest].concat();
                 let id = self.session.write(sql::ADD_CONFIG, &values)?;
-                self.put_tags(id, ("", details.tags), tenant)?;
+                self.replace_tags(id, ("", details.tags), tenant)?;
             }
             for row in old {
                 let values =
                     [&content_values[..], &author_values, &rest, &[row.mark.id.into()]].concat();
                 self.session.write_if_unchanged(sql::SET_CONFIG, &values)?;
-                self.put_tags(row.mark.id, (row.value.details().tags, details.tags), tenant)?;
+                self.replace_tags(row.mark.id, (row.value.details().tags, details.tags), tenant)?;
             }
         }
         Ok(())
     }
 
-    fn put_tags(
+    fn replace_tags(
         &mut self,
         id: u64,
         (old, tags): (&str, &str),
@@ -191,52 +192,52 @@ impl<'a> ConfigWriter<'a> {
         Ok(())
     }
 
-    fn drop_config(&mut self, id: u64) -> Result<(), SqlError> {
+    fn delete_config(&mut self, id: u64) -> Result<(), SqlError> {
         self.session.write_if_unchanged(sql::DROP_CONFIG, &[id.into()])?;
         self.session.write(sql::DROP_TAGS, &[id.into()]).map(drop)
     }
 
     /// Archives and deletes the rows that remain after another server deleted the config.
-    fn drop_leftovers(&mut self, existing: &ConfigRows) -> Result<(), SqlError> {
+    fn delete_leftovers(&mut self, existing: &ConfigRows) -> Result<(), SqlError> {
         for (slot, old, gray) in
             existing.variants().filter(|(it, ..)| existing.leftovers.contains(it))
         {
             self.archive_row(&slot.tenant, old, gray, Operation::Delete, "")?;
             match gray {
-                None => self.drop_config(slot.id)?,
-                Some(gray) => self.drop_gray(slot.id, &gray.name)?,
+                None => self.delete_config(slot.id)?,
+                Some(gray) => self.delete_gray(slot.id, &gray.name)?,
             }
         }
         Ok(())
     }
 
-    fn drop_gray(&mut self, id: u64, gray: &str) -> Result<(), SqlError> {
-        self.drop_legacy_gray(gray)?;
-        let (session, tables) = self.with_tables()?;
+    fn delete_gray(&mut self, id: u64, gray: &str) -> Result<(), SqlError> {
+        self.delete_legacy_gray(gray)?;
+        let (session, tables) = self.session_and_schema()?;
         if tables.has("config_info_gray", "") {
             session.write_if_unchanged(sql::DROP_GRAY, &[id.into()])?;
         }
         Ok(())
     }
 
-    fn drop_legacy_gray(&mut self, gray: &str) -> Result<(), SqlError> {
+    fn delete_legacy_gray(&mut self, gray: &str) -> Result<(), SqlError> {
         let (name, tenants) = (self.name, self.tenants.tenant_ids(self.name.namespace));
-        let (session, tables) = self.with_tables()?;
+        let (session, tables) = self.session_and_schema()?;
         tenants.into_iter().try_for_each(|namespace| {
             legacy_grays::remove(session, tables, ConfigName { namespace, ..name }, gray)
         })
     }
 
-    fn put_gray(&mut self, gray: &Gray, existing: &ConfigRows) -> Result<(), SqlError> {
+    fn upsert_gray(&mut self, gray: &Gray, existing: &ConfigRows) -> Result<(), SqlError> {
         let variant = &gray.variant;
         let details = variant.details();
-        for (tenant, author_values) in self.tenant_rows(variant) {
+        for (tenant, author_values) in self.tenants_and_authors(variant) {
             let name = ConfigName { namespace: tenant, ..self.name };
-            let (session, tables) = self.with_tables()?;
-            legacy_grays::put(session, tables, name, gray, &author_values)?;
+            let (session, tables) = self.session_and_schema()?;
+            legacy_grays::upsert(session, tables, name, gray, &author_values)?;
             let [ip, user] = author_values;
             let gray_values: [Value; 7] = [
-                rule_text(gray.rule()).as_str().into(),
+                encode_rule(gray.rule()).as_str().into(),
                 details.app_name.into(),
                 (&*variant.content()).into(),
                 variant.md5.to_hex().as_str().into(),
@@ -347,7 +348,7 @@ impl<'a> ConfigWriter<'a> {
         } = *revision;
         // Nacos before 2.5 keeps no history of gray releases, and would mistake the row for a
         // change of the formal config.
-        if gray.is_some() && !self.with_tables()?.1.has("his_config_info", "publish_type") {
+        if gray.is_some() && !self.session_and_schema()?.1.has("his_config_info", "publish_type") {
             return Ok(());
         }
         let values = [
@@ -363,7 +364,7 @@ impl<'a> ConfigWriter<'a> {
             operation.letter().into(),
             if gray.is_some() { "gray" } else { "formal" }.into(),
             gray.map_or("", |(name, _)| name).into(),
-            encode_extras(&details, gray, comment).as_str().into(),
+            encode_ext_info(&details, gray, comment).as_str().into(),
             details.encrypted_data_key.into(),
         ];
         self.history.push(self.session.write(sql::ADD_HISTORY, &values)?);

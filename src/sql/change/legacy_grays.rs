@@ -26,7 +26,7 @@ impl<'a> LegacyRow<'a> {
         tables.has(table, "").then_some(row)
     }
 
-    fn key(&self, name: ConfigName<'_>) -> Vec<Value> {
+    fn key_values(&self, name: ConfigName<'_>) -> Vec<Value> {
         let mut key = vec![name.data_id.into(), name.group.into(), name.namespace.into()];
         if let Self::Tag(tag) = *self {
             key.push(tag.into());
@@ -37,7 +37,7 @@ impl<'a> LegacyRow<'a> {
 
 /// Writes a gray variant under the tenant `name.namespace`; `source` is `src_ip` and `src_user`.
 /// Call it before writing `config_info_gray`, whose row must not be older.
-pub fn put(
+pub fn upsert(
     session: &mut dyn Session,
     tables: &TableSchemas,
     name: ConfigName<'_>,
@@ -64,7 +64,7 @@ pub fn put(
         // The variant's rule cannot be expressed in the legacy tables, so remove any old row.
         _ => return remove(session, tables, name, &gray.name),
     };
-    values.extend(row.key(name));
+    values.extend(row.key_values(name));
     if session.write(update, &values)? == 0 {
         session.write(insert, &values)?;
     }
@@ -83,5 +83,5 @@ pub fn remove(
         LegacyRow::Beta => sql::DROP_LEGACY_BETA,
         LegacyRow::Tag(_) => sql::DROP_LEGACY_TAG,
     };
-    session.write(statement, &row.key(name)).map(drop)
+    session.write(statement, &row.key_values(name)).map(drop)
 }

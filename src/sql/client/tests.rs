@@ -30,13 +30,13 @@ impl MockDatabase {
         Self { database, tables, inbox, sender, core_waker }
     }
 
-    fn report(&self, reports: Vec<Report>) {
+    fn send_reports(&self, reports: Vec<Report>) {
         reports.into_iter().for_each(|report| self.sender.send(report).unwrap());
         self.core_waker.wake_if_asleep();
     }
 
     async fn make_ready(&self) {
-        self.report(vec![Report::Health(Health::Writable("h".to_owned())), Report::Loaded]);
+        self.send_reports(vec![Report::Health(Health::Writable("h".to_owned())), Report::Loaded]);
         assert_eq!(self.database.wait_until_loaded(TIMEOUT).await, Ok(true));
     }
 }
@@ -56,12 +56,15 @@ fn rows_are_visible_before_the_writer_gets_its_reply() {
         mock.make_ready().await;
         let (done, replied) = nacre_storage::raft::runtime::oneshot_channel();
         let tables = mock.tables.clone();
-        mock.database.change(Bytes::from_static(b"x"), move |outcome| {
+        mock.database.execute_command(Bytes::from_static(b"x"), move |outcome| {
             let _ = done.put((outcome, tables.get(NAME).is_some()));
         });
         let Ok(Job::Change { ticket, .. }) = mock.inbox.try_recv() else { panic!("a job") };
         let outcome = Ok(CommandReply::Done { revision: 1 });
-        mock.report(vec![Report::Rows(vec![sample_row()]), Report::Changed { ticket, outcome }]);
+        mock.send_reports(vec![
+            Report::Rows(vec![sample_row()]),
+            Report::Changed { ticket, outcome },
+        ]);
         assert_eq!(replied.await, Ok((Ok(CommandReply::Done { revision: 1 }), true)));
     })
     .unwrap();
@@ -77,7 +80,7 @@ fn queue_overflow_is_rejected_immediately_and_counted() {
             let note = move |outcome: Result<CommandReply, CommitError>| {
                 outcomes.borrow_mut().push(outcome.unwrap_err());
             };
-            mock.database.change(vec![0; bytes].into(), note);
+            mock.database.execute_command(vec![0; bytes].into(), note);
         };
         change(1);
         mock.make_ready().await;
@@ -95,7 +98,7 @@ fn initial_load_wait_ends_on_timeout_error_or_stop() {
     executor::run(async {
         let mock = MockDatabase::new(1);
         let reason = || "no such table".to_owned();
-        mock.report(vec![Report::Health(Health::Unavailable(reason()))]);
+        mock.send_reports(vec![Report::Health(Health::Unavailable(reason()))]);
         let late = mock
             .database
             .wait_until_loaded(Duration::from_millis(1))
@@ -103,7 +106,7 @@ fn initial_load_wait_ends_on_timeout_error_or_stop() {
             .unwrap_err()
             .to_string();
         assert!(late.contains("within 0 s"), "{late}");
-        mock.report(vec![Report::Health(Health::Unusable(reason()))]);
+        mock.send_reports(vec![Report::Health(Health::Unusable(reason()))]);
         let unusable = mock.database.wait_until_loaded(TIMEOUT).await.unwrap_err().to_string();
         assert!(unusable.contains("is unusable: no such table"), "{unusable}");
         let stopped = MockDatabase::new(1);

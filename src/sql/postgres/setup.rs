@@ -1,9 +1,9 @@
 //! The settings that a PostgreSQL session needs beyond the server's defaults.
 
-use crate::target::Target;
+use crate::target::DatabaseTarget;
 use crate::zone::Zone;
 
-pub fn setup_statements(target: &Target, zone: &str) -> String {
+pub fn setup_statements(target: &DatabaseTarget, zone: &str) -> String {
     let set = |name: &str, value: &str| {
         let value = value.replace('\\', "\\\\").replace('\'', "''");
         format!("set_config('{name}', E'{value}', true)")
@@ -26,7 +26,7 @@ pub fn setup_statements(target: &Target, zone: &str) -> String {
 }
 
 /// The time zone of this host, from `TZ` or `/etc/localtime`. The server may not know the name.
-pub fn zone_name() -> String {
+pub fn local_zone_name() -> String {
     let variable = std::env::var("TZ").unwrap_or_else(|_| "/etc/localtime".to_owned());
     let zone = variable.trim_start_matches(':');
     if !zone.starts_with('/') {
@@ -34,11 +34,11 @@ pub fn zone_name() -> String {
     }
     let link = std::fs::read_link(zone).unwrap_or_else(|_| zone.into());
     let name = link.to_str().and_then(|path| path.split_once("zoneinfo/"));
-    name.map_or_else(zone_offset, |(_, name)| name.to_owned())
+    name.map_or_else(local_zone_offset, |(_, name)| name.to_owned())
 }
 
 /// The current offset of this host as a POSIX time zone, whose sign is positive west of UTC.
-pub fn zone_offset() -> String {
+pub fn local_zone_offset() -> String {
     let minutes = Zone::Local.offset_s() / 60;
     let sign = if minutes > 0 { '-' } else { '+' };
     format!("LOCAL{sign}{:02}:{:02}", minutes.abs() / 60, minutes.abs() % 60)

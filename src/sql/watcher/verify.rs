@@ -84,14 +84,14 @@ impl TableWatcher {
                 || formal_rows.iter().filter(is_own).any(|mark| !self.configs.is_unchanged(mark))
                 || grays.iter().filter(is_own).any(|mark| !self.grays.is_unchanged(mark));
             if is_changed {
-                self.refresh(session, key, sink)?;
+                self.refresh_config(session, key, sink)?;
                 continue;
             }
             let is_missing = |slot: &RowId| {
                 let marks = if slot.gray.is_some() { &grays } else { &formal_rows };
                 !marks.iter().filter(is_own).any(|mark| mark.id == slot.id)
             };
-            if self.slots.get(key).is_some_and(|slots| slots.iter().any(is_missing)) {
+            if self.row_ids.get(key).is_some_and(|slots| slots.iter().any(is_missing)) {
                 self.configs.set_urgent();
                 self.grays.set_urgent();
                 undecided.push(key.clone());
