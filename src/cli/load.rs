@@ -60,8 +60,12 @@ fn read_sources_and_settings(
     command: &Command,
     environment: Vec<(String, String)>,
 ) -> Result<(Sources, Settings), FatalError> {
-    let mut sources =
-        Sources { flags: command.flags(), environment, cpus: host::cpus(), ..Sources::default() };
+    let mut sources = Sources {
+        flags: command.flags(),
+        environment,
+        cpus: host::allowed_cpus(),
+        ..Sources::default()
+    };
     sources.cpu_limit = nacre_runtime::process::cores::cpu_limit();
     let data = Settings::data_directory(&sources).map_err(settings_error)?;
     let mut directories = vec![data.join("conf")];
@@ -113,8 +117,12 @@ pub fn data_directory(
     command: &Command,
     environment: Vec<(String, String)>,
 ) -> Result<PathBuf, FatalError> {
-    let sources =
-        Sources { flags: command.flags(), environment, cpus: host::cpus(), ..Sources::default() };
+    let sources = Sources {
+        flags: command.flags(),
+        environment,
+        cpus: host::allowed_cpus(),
+        ..Sources::default()
+    };
     Settings::data_directory(&sources).map_err(settings_error)
 }
 

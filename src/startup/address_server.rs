@@ -58,21 +58,21 @@ pub fn fetch_members(server: &AddressServer, data: &Path) -> Result<(String, boo
     }
 }
 
-pub fn save(list: &str, data: &Path) -> io::Result<()> {
+pub fn save_to_cache(list: &str, data: &Path) -> io::Result<()> {
     nacre_runtime::file::write_atomic(&data.join(CACHE_FILE), list.as_bytes())
 }
 
 fn fetch(server: &AddressServer) -> Result<String, FetchError> {
     let request =
         http::single_use_agent(None, TIMEOUT, TIMEOUT).get(Endpoint::parse(&server.url())?.url());
-    let explain = |error| RequestError::new(error, TIMEOUT, TIMEOUT);
+    let to_request_error = |error| RequestError::new(error, TIMEOUT, TIMEOUT);
     let response = request.header("accept", "text/plain").header("connection", "close").call();
-    let response = response.map_err(explain).map_err(FetchError::Request)?;
+    let response = response.map_err(to_request_error).map_err(FetchError::Request)?;
     if response.status() != 200 {
         return Err(FetchError::Status(response.status().as_u16()));
     }
     let body = http::read_body(response, RESPONSE_BYTES_MAX);
-    let body = body.map_err(explain).map_err(FetchError::Body)?;
+    let body = body.map_err(to_request_error).map_err(FetchError::Body)?;
     let list = text::decode(&body).map_err(|error| FetchError::Encoding(error.to_string()))?.text;
     if list.trim().is_empty() { Err(FetchError::Empty) } else { Ok(list) }
 }
@@ -147,7 +147,7 @@ mod tests {
         let (list, is_cached) = fetch_members(&server, &data).unwrap();
         assert_eq!((list.as_str(), is_cached), ("10.0.0.1\n10.0.0.2\n", false));
         assert!(fetch_members(&server, &data).is_err(), "nothing is cached yet");
-        save(&list, &data).unwrap();
+        save_to_cache(&list, &data).unwrap();
         assert_eq!(fetch_members(&server, &data).unwrap(), (list, true));
         fs::remove_dir_all(&data).unwrap();
     }

@@ -12,7 +12,7 @@ use tracing::Level;
 
 /// Logs that the node is ready, and prints the summary to standard output. `data` is the absolute
 /// path of the data directory. `has_console_port` is true if the console's own port is open.
-pub(super) fn announce(shared: &NodeContext, data: &Path, has_console_port: bool) {
+pub(super) fn announce_ready(shared: &NodeContext, data: &Path, has_console_port: bool) {
     let settings = &shared.settings;
     let console_urls = console_urls(settings, has_console_port);
     log_ready(settings, has_console_port, console_urls.first());

@@ -24,7 +24,7 @@ const ALERT: &str = "the memory budget is exhausted and requests that add state 
                      nacre.memory.limit";
 
 /// Creates the memory budget. Call it before any state is loaded.
-pub fn create(settings: &Settings) -> Arc<Budget> {
+pub fn create_budget(settings: &Settings) -> Arc<Budget> {
     let detected = MemoryLimit::detect();
     let configured = settings.memory.limit;
     if let (Some(configured), Some(MemoryLimit { bytes, source })) = (configured, detected)
@@ -49,7 +49,7 @@ pub fn create(settings: &Settings) -> Arc<Budget> {
     Arc::new(budget)
 }
 
-pub async fn monitor(budget: Arc<Budget>, node: Arc<NodeState>, members: Members) {
+pub async fn monitor_budget(budget: Arc<Budget>, node: Arc<NodeState>, members: Members) {
     let (mut rejections, mut exhausted_at) = (0, None);
     let (detected, mut overheads) = (MemoryLimit::detect(), [0; OVERHEAD_SAMPLES]);
     loop {

@@ -36,7 +36,7 @@ const WRITE_EVERY_MS: u64 = 10_000;
 const DRIFT_MS_MAX: u64 = 10;
 
 /// The error margin of the uptime: its resolution plus [`DRIFT_MS_MAX`].
-const UPTIME_STEP_MS: u64 = 20;
+const UPTIME_ERROR_MS: u64 = 20;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct ClockRecord {
@@ -59,9 +59,9 @@ impl ClockRecord {
     /// The highest time and revision that the last run may have served. If the machine has not
     /// rebooted since, its uptime gives the age of the file.
     fn bounds_of_earlier_runs(&self, now: &Uptime) -> EarlierRuns {
-        let is_same = !now.boot_id.is_empty() && now.boot_id == self.machine_start;
-        let passed_ms = now.ms.checked_sub(self.uptime_ms).filter(|_| is_same);
-        let passed_ms = passed_ms.map(|passed_ms| passed_ms + UPTIME_STEP_MS);
+        let is_same_boot = !now.boot_id.is_empty() && now.boot_id == self.machine_start;
+        let passed_ms = now.ms.checked_sub(self.uptime_ms).filter(|_| is_same_boot);
+        let passed_ms = passed_ms.map(|passed_ms| passed_ms + UPTIME_ERROR_MS);
         let ran_ms =
             passed_ms.or(self.valid_ms).map_or(REVISION_MARGIN, |ms| ms.min(REVISION_MARGIN));
         let unix_ms = self.unix_ms.saturating_add(passed_ms.unwrap_or(0));
@@ -88,7 +88,7 @@ impl Uptime {
     }
 }
 
-fn read(path: &Path) -> Result<Option<ClockRecord>, String> {
+fn read_record(path: &Path) -> Result<Option<ClockRecord>, String> {
     let read = || {
         let mut text = String::new();
         File::open(path)?.take(FILE_BYTES as u64 + 1).read_to_string(&mut text)?;
@@ -121,7 +121,7 @@ impl Drop for ClockThread {
 /// are only logged. If the thread cannot be created, later system clock changes are ignored.
 pub fn start(data: &Path) -> ClockThread {
     let path = data.join(FILE);
-    let record = read(&path).unwrap_or_else(|reason| {
+    let record = read_record(&path).unwrap_or_else(|reason| {
         let shown_path = path.display();
         tracing::warn!(
             target: "nacre::clock",
@@ -201,10 +201,10 @@ impl ClockFile {
     /// Writes the file if it is old, or if `unix_ms` or the revision has jumped ahead of it.
     fn write_if_due(&mut self, unix_ms: u64) {
         let age_ms = self.elapsed_ms() - self.written_ms;
-        let leaps = |value: u64, written: u64| value > written + age_ms + DRIFT_MS_MAX;
+        let has_jumped = |value: u64, written: u64| value > written + age_ms + DRIFT_MS_MAX;
         if age_ms >= WRITE_EVERY_MS
-            || leaps(unix_ms, self.record.unix_ms)
-            || leaps(self.epoch.revision(), self.record.revision())
+            || has_jumped(unix_ms, self.record.unix_ms)
+            || has_jumped(self.epoch.revision(), self.record.revision())
         {
             self.write(unix_ms);
         }
@@ -257,7 +257,7 @@ mod tests {
     use nacre_testkit::server::Directory;
 
     fn saved_record(data: &Directory) -> ClockRecord {
-        read(&data.path().join(FILE)).unwrap().unwrap()
+        read_record(&data.path().join(FILE)).unwrap().unwrap()
     }
 
     #[test]
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn revision_floor_covers_what_the_previous_run_could_have_issued() {
+    fn revision_floor_exceeds_all_revisions_of_the_previous_run() {
         // A record written by releases 0.1.0b and 0.1.0c.
         let text =
             r#"{"unix_ms":1000000,"revisions_to":1740000,"machine_start":"one","uptime_ms":500}"#;

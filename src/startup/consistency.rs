@@ -36,7 +36,7 @@ impl HaltSignal {
         self.0.get_or_init(|| reason);
     }
 
-    pub fn failure(&self) -> Option<FatalError> {
+    pub fn fatal_error(&self) -> Option<FatalError> {
         self.0.get().map(|reason| FatalError::new(exit::DATA, reason))
     }
 }

@@ -86,7 +86,7 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
         let is_linearizable = settings.consistency.linearizable_reads;
         ReadBarrier::new(shard_client.clone(), metrics.clone(), readiness, is_linearizable)
     });
-    let held = DeferredCalls::new(Arc::clone(&core_waker), read_barrier);
+    let deferred = DeferredCalls::new(Arc::clone(&core_waker), read_barrier);
     let prober = Prober::new(Arc::clone(&core_waker));
     let task_calls = TaskCalls::new(Arc::clone(&core_waker));
     let replica = (core + 1 == usize::from(node.cores))
@@ -101,12 +101,12 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
     let clock = Clock::new(epoch);
     let codec = grpc::Codec::new(grpc_limits(settings));
     let capacity = vec![0; usize::from(node.cores)];
-    let lanes = QueueLimits::for_cores(usize::from(node.cores));
+    let queue_limits = QueueLimits::for_cores(usize::from(node.cores));
     let mut core_state = CoreState::new(
         Home(core),
         shard,
         codec,
-        CoreHandles { shard_client, authenticator, deferred: held, prober, task_calls },
+        CoreHandles { shard_client, authenticator, deferred, prober, task_calls },
         clock,
         metrics,
         node,
@@ -120,7 +120,7 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
         engine,
         core_state,
         port,
-        queue_limits: lanes,
+        queue_limits,
         parker,
         stop,
         drain_ms,
@@ -193,9 +193,9 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
 
 /// Health checks may probe loopback if the server listens there, since clients are then local.
 pub fn probe_policy(settings: &Settings) -> health::Policy {
-    let mut listened = settings.http.iter().chain(&settings.grpc);
+    let mut listen_addresses = settings.http.iter().chain(&settings.grpc);
     health::Policy {
-        loopback: listened.any(|address| address.ip().is_loopback()),
+        loopback: listen_addresses.any(|address| address.ip().is_loopback()),
         targets: settings.naming.probe_targets.clone().into(),
     }
 }

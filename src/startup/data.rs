@@ -91,14 +91,14 @@ impl DataDirectory {
             .mode(0o600)
             .open(path.join(LOCK_FILE))
             .map_err(|error| unusable("cannot be written", error))?;
-        match take_lock(&lock) {
+        match try_lock_exclusive(&lock) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 return Err(DataDirError(in_use_message(&path, &lock)));
             }
             Err(error) => return Err(unusable("cannot be locked", error)),
         }
-        let was_killed = holder_pid(&lock).is_some();
+        let was_killed = read_holder_pid(&lock).is_some();
         write_holder_pid(&lock, &std::process::id().to_string())
             .map_err(|error| unusable("cannot be written", error))?;
         Ok(DataDirectory { path, lock, was_killed })
@@ -137,7 +137,7 @@ impl Drop for DataDirectory {
     }
 }
 
-fn take_lock(file: &File) -> io::Result<()> {
+fn try_lock_exclusive(file: &File) -> io::Result<()> {
     // SAFETY: flock only looks at the descriptor, which `file` keeps open for the whole call.
     let done = unsafe { libc::flock(file.as_raw_fd(), libc::LOCK_EX | libc::LOCK_NB) };
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
@@ -155,14 +155,14 @@ fn write_holder_pid(lock: &File, name: &str) -> io::Result<()> {
     if is_longer { lock.set_len(holder.len() as u64) } else { Ok(()) }
 }
 
-fn holder_pid(lock: &File) -> Option<u32> {
+fn read_holder_pid(lock: &File) -> Option<u32> {
     let mut name = String::new();
     lock.take(HOLDER_BYTES_MAX).read_to_string(&mut name).ok()?;
     name.trim().parse().ok()
 }
 
 fn in_use_message(path: &Path, lock: &File) -> String {
-    let holder = match holder_pid(lock) {
+    let holder = match read_holder_pid(lock) {
         Some(pid) => format!("process {pid}"),
         None => "another process".to_owned(),
     };

@@ -59,11 +59,11 @@ pub struct DataKey(Option<(DataKeyStore, SyncSender<()>, Arc<KeyCheckMetrics>)>)
 
 impl DataKey {
     pub fn key_store(&self) -> Option<&DataKeyStore> {
-        self.0.as_ref().map(|(vault, ..)| vault)
+        self.0.as_ref().map(|(key_store, ..)| key_store)
     }
 
     pub fn file_cipher(&self) -> SmallFileCipher {
-        SmallFileCipher::new(self.key_store().map(|vault| vault.key.clone()))
+        SmallFileCipher::new(self.key_store().map(|key_store| key_store.key.clone()))
     }
 
     pub fn add_metrics(&self, config: MetricsConfig) -> MetricsConfig {
@@ -106,7 +106,7 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
         encrypt_file(&settings.data, name, &cipher).map_err(failed)?;
     }
     saved_instances::encrypt(&settings.data, &cipher).map_err(failed)?;
-    let (running, checks) = watch(&key_store, &dir).map_err(failed)?;
+    let (running, checks) = spawn_key_watcher(&key_store, &dir).map_err(failed)?;
     Ok(DataKey(Some((key_store, running, checks))))
 }
 
@@ -159,7 +159,7 @@ fn encrypt_file(data: &Path, name: &str, cipher: &SmallFileCipher) -> io::Result
 }
 
 /// Polls the key service for key rotation until the returned sender is dropped.
-fn watch(
+fn spawn_key_watcher(
     key_store: &DataKeyStore,
     dir: &Path,
 ) -> io::Result<(SyncSender<()>, Arc<KeyCheckMetrics>)> {
@@ -174,7 +174,7 @@ fn watch(
     };
     let body = move || {
         loop {
-            watcher.check();
+            watcher.check_rotation();
             if ended.recv_timeout(CHECK_INTERVAL) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
@@ -194,7 +194,7 @@ struct KeyWatcher {
 }
 
 impl KeyWatcher {
-    fn check(&mut self) {
+    fn check_rotation(&mut self) {
         match self.rewrap_if_rotated() {
             Ok(is_new) => {
                 if self.last_error.take().is_some() {

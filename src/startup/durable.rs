@@ -46,7 +46,7 @@ const NO_PEERS_LISTED: &str = "the data directory belongs to a cluster, but no o
 /// The delay before a rejected proposal of the token signing key is retried.
 const KEY_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-pub struct Stores {
+pub struct StoreThreads {
     disk: StorageThreads,
     database: Option<nacre_sql::DatabaseChannels>,
     pub cipher: SmallFileCipher,
@@ -54,7 +54,7 @@ pub struct Stores {
 
 /// Fails if a restore or a reset was interrupted. Call it before anything is written to the data
 /// directory, so that the restore can be repeated.
-pub fn check_restore(settings: &Settings) -> Result<(), FatalError> {
+pub fn check_no_interrupted_restore(settings: &Settings) -> Result<(), FatalError> {
     let data = settings.data.display();
     if reset::is_interrupted(&settings.data) {
         let message = format!("a reset of {data} was interrupted; run `nacre cluster reset` again");
@@ -71,24 +71,24 @@ pub fn check_restore(settings: &Settings) -> Result<(), FatalError> {
 }
 
 /// Call this on the main thread, because threads inherit their creator's CPU affinity.
-pub fn start(settings: &Settings, key: &DataKey) -> io::Result<Stores> {
+pub fn start_store_threads(settings: &Settings, key: &DataKey) -> io::Result<StoreThreads> {
     let dir = settings.data.join(raft::DIR);
     raft::files::ballast::adjust(&dir)?;
     let disk = StorageThreads::start(files(Directory::new(&dir)?, key.key_store()))?;
     let database_ref =
         settings.database.as_ref().and_then(|database_ref| database_ref.targets.first());
     database_marker::write(&settings.data, database_ref.map(ToString::to_string).as_deref())?;
-    let start = |database_ref: &DatabaseSettings| {
+    let start_database = |database_ref: &DatabaseSettings| {
         let tenants = nacre_sql::TenantMapping { both: database_ref.both_names };
         nacre_sql::start(database_ref.targets.clone(), tenants, database_ref.reads_configs)
     };
-    let database = settings.database.as_ref().map(start).transpose()?;
-    Ok(Stores { disk, database, cipher: key.file_cipher() })
+    let database = settings.database.as_ref().map(start_database).transpose()?;
+    Ok(StoreThreads { disk, database, cipher: key.file_cipher() })
 }
 
 /// Opens the group on the Raft core and replays its log. Readers see the state when this returns.
-pub async fn open(
-    Stores { disk, database, cipher: file_cipher }: Stores,
+pub async fn open_raft_group(
+    StoreThreads { disk, database, cipher: file_cipher }: StoreThreads,
     settings: &Settings,
     policy: &Arc<AuthPolicy>,
     replica: &Rc<ReplicaHandle>,
@@ -132,7 +132,7 @@ pub async fn open(
     let loaded = run_unless_stopped(stop, async {
         let mut has_restored = saved.load().await;
         if let Some(node) = &cluster
-            && join::join(node, &group, has_restored).await? == InstanceSync::Complete
+            && join::join_cluster(node, &group, has_restored).await? == InstanceSync::Complete
             && has_restored
         {
             saved.purge_all().await;
@@ -174,19 +174,19 @@ fn check_database_compatibility(replica: &Replica) -> Result<(), StoreError> {
 /// If tokens are required and no signing key is configured, stores a random one in the replicated
 /// state, so that clients can log in as soon as the node is ready. Retries while writes fail.
 async fn ensure_signing_key(replica: &Rc<ReplicaHandle>, policy: &Arc<AuthPolicy>) {
-    if try_store_key(replica, policy).await {
+    if try_store_signing_key(replica, policy).await {
         return;
     }
     let (replica, policy) = (replica.clone(), policy.clone());
     executor::spawn(async move {
-        while !try_store_key(&replica, &policy).await {
+        while !try_store_signing_key(&replica, &policy).await {
             executor::sleep(KEY_RETRY_INTERVAL).await;
         }
     })
     .detach();
 }
 
-async fn try_store_key(replica: &ReplicaHandle, policy: &AuthPolicy) -> bool {
+async fn try_store_signing_key(replica: &ReplicaHandle, policy: &AuthPolicy) -> bool {
     let is_available = || {
         let all = replica.tables.identities().load();
         !policy.is_enabled() || policy.keys.is_configured() || all.signing_key().is_some()

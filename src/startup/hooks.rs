@@ -18,9 +18,9 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The event queue and the delivery thread; `None` if no webhook is configured.
 #[derive(Debug)]
-pub struct Webhook(Option<(Arc<Queue>, JoinHandle<()>)>);
+pub struct WebhookThread(Option<(Arc<Queue>, JoinHandle<()>)>);
 
-impl Webhook {
+impl WebhookThread {
     pub fn start(settings: &Settings, epoch: Epoch, cipher: SmallFileCipher) -> io::Result<Self> {
         let Some(config) = &settings.plugins.webhook else { return Ok(Self(None)) };
         let queue = Queue::new(config.clone());
@@ -54,7 +54,7 @@ impl Webhook {
 }
 
 /// Loads the rule files, if enabled, and keeps reloading them. Call it on a core before readiness.
-pub fn watch_rules(settings: &Settings, limits: &Arc<RateLimits>) {
+pub fn watch_rate_limit_rules(settings: &Settings, limits: &Arc<RateLimits>) {
     let Some(directory) = &settings.plugins.rules else { return };
     let mut files = RuleFiles::new(directory, Arc::clone(limits));
     files.reload();

@@ -27,19 +27,19 @@ impl Host {
     /// Queries the kernel. Also raises the soft limits for open files and locked memory to the hard
     /// ones, which needs no privileges; lower limits would only cause rejected connections.
     pub fn detect() -> Host {
-        raise_limit(Resource::Nofile);
-        raise_limit(Resource::Memlock);
+        raise_soft_limit(Resource::Nofile);
+        raise_soft_limit(Resource::Memlock);
         let status = fs::read_to_string("/proc/thread-self/status").unwrap_or_default();
         Host {
-            kernel: first_line("/proc/sys/kernel/osrelease"),
+            kernel: read_trimmed("/proc/sys/kernel/osrelease"),
             ring: probe_ring(),
-            io_uring_disabled: first_line("/proc/sys/kernel/io_uring_disabled").parse().ok(),
+            io_uring_disabled: read_trimmed("/proc/sys/kernel/io_uring_disabled").parse().ok(),
             seccomp: status_field(&status, "Seccomp:").is_some_and(|mode| mode != "0"),
-            memlock_bytes: get_limits(Resource::Memlock).0,
+            memlock_bytes: get_rlimit(Resource::Memlock).0,
             ipc_lock: status_field(&status, "CapEff:")
                 .and_then(|bits| u64::from_str_radix(bits, 16).ok())
                 .is_some_and(|bits| bits & (1 << CAP_IPC_LOCK) != 0),
-            nofile: get_limits(Resource::Nofile).0,
+            nofile: get_rlimit(Resource::Nofile).0,
         }
     }
 }
@@ -48,7 +48,7 @@ impl Host {
 const CAP_IPC_LOCK: u32 = 14;
 
 /// The CPUs this process may run on, ascending: in a container, its cpuset.
-pub fn cpus() -> Vec<u16> {
+pub fn allowed_cpus() -> Vec<u16> {
     // SAFETY: a cpu_set_t is plain bits; all zero is the empty set.
     let mut set: libc::cpu_set_t = unsafe { std::mem::zeroed() };
     let bytes = size_of::<libc::cpu_set_t>();
@@ -101,18 +101,18 @@ fn probe_ring() -> Result<(), i32> {
 }
 
 /// Returns the soft and the hard limit; `u64::MAX` means unlimited.
-fn get_limits(resource: Resource) -> (u64, u64) {
+fn get_rlimit(resource: Resource) -> (u64, u64) {
     let limit = getrlimit(resource);
     (limit.current.unwrap_or(u64::MAX), limit.maximum.unwrap_or(u64::MAX))
 }
 
-fn raise_limit(resource: Resource) {
+fn raise_soft_limit(resource: Resource) {
     let maximum = getrlimit(resource).maximum;
     // If the kernel refuses, the old limit stays and the host check reports it.
     let _ = setrlimit(resource, Rlimit { current: maximum, maximum });
 }
 
-fn first_line(path: &str) -> String {
+fn read_trimmed(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_default().trim().to_owned()
 }
 
@@ -132,7 +132,7 @@ mod tests {
         let host = Host::detect();
         assert!(host.kernel.starts_with(|first: char| first.is_ascii_digit()), "{host:?}");
         assert!(host.nofile > 0 && host.memlock_bytes > 0, "{host:?}");
-        let (soft, hard) = get_limits(Resource::Nofile);
+        let (soft, hard) = get_rlimit(Resource::Nofile);
         assert_eq!(soft, hard);
     }
 
@@ -177,8 +177,8 @@ mod tests {
     }
 
     #[test]
-    fn cpus_are_sorted_and_cover_parallelism() {
-        let cpus = cpus();
+    fn allowed_cpus_are_sorted_and_cover_available_parallelism() {
+        let cpus = allowed_cpus();
         assert!(!cpus.is_empty());
         assert!(cpus.windows(2).all(|pair| pair[0] < pair[1]));
         let threads = std::thread::available_parallelism().unwrap().get();

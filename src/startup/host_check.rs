@@ -1,6 +1,6 @@
 //! Checks whether this host can run the server, and suggests fixes if not.
 //!
-//! Makes no system calls, only reads [`HostCapabilities`], so every case is testable.
+//! Makes no system calls, only reads [`Host`], so every case is testable.
 
 use crate::settings::EngineSettings;
 use crate::startup::host::Host;
@@ -97,8 +97,8 @@ fn epoll_fallback_reason(host: &Host, cores: usize) -> Option<String> {
 }
 
 fn socket_leak_warning(host: &Host) -> Option<String> {
-    let is_late = kernel_version(&host.kernel)? < KERNEL_SOCKET_RELEASE_FIX;
-    is_late.then(|| {
+    let is_affected = kernel_version(&host.kernel)? < KERNEL_SOCKET_RELEASE_FIX;
+    is_affected.then(|| {
         let (kernel, (major, minor)) = (&host.kernel, KERNEL_SOCKET_RELEASE_FIX);
         format!(
             "io_uring on Linux {kernel} does not release closed client sockets promptly (fixed \
@@ -223,7 +223,7 @@ mod tests {
         }
     }
 
-    fn problems_with(change: impl FnOnce(&mut Host)) -> Vec<HostProblem> {
+    fn problems_of_modified_host(change: impl FnOnce(&mut Host)) -> Vec<HostProblem> {
         let mut host = supported_host();
         change(&mut host);
         let mut engine = engine_settings(Some(Kind::IoUring));
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn checks_kernel_version() {
+    fn kernel_before_6_1_is_rejected_for_io_uring() {
         for (release, enough) in [
             ("6.1.0", true),
             ("6.1", true),
@@ -280,14 +280,14 @@ mod tests {
             ("4.18.0-553.el8", false),
             ("unreadable", true),
         ] {
-            let problems = problems_with(|host| host.kernel = release.to_owned());
+            let problems = problems_of_modified_host(|host| host.kernel = release.to_owned());
             assert_eq!(problems.is_empty(), enough, "{release}: {problems:?}");
         }
     }
 
     #[test]
-    fn old_kernel_is_reported_once() {
-        let problems = problems_with(|host| {
+    fn old_kernel_is_reported_without_the_resulting_ring_error() {
+        let problems = problems_of_modified_host(|host| {
             host.kernel = "5.10.0".to_owned();
             host.ring = Err(libc::EINVAL);
         });
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn explains_each_ring_error() {
+    fn each_io_uring_setup_error_has_a_description_and_remedy() {
         for (errno, disabled, seccomp, description, remedy) in [
             (libc::EPERM, Some(2), false, "io_uring_disabled = 2", "sysctl -w"),
             (libc::EPERM, Some(1), true, "io_uring_disabled = 1", "sysctl -w"),
@@ -309,7 +309,7 @@ mod tests {
             (libc::EMFILE, Some(0), false, "file descriptor", "LimitNOFILE"),
             (libc::EIO, Some(0), false, "io_uring_setup failed", "dmesg"),
         ] {
-            let problems = problems_with(|host| {
+            let problems = problems_of_modified_host(|host| {
                 host.ring = Err(errno);
                 host.io_uring_disabled = disabled;
                 host.seccomp = seccomp;
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn checks_locked_memory_limit() {
+    fn insufficient_locked_memory_limit_is_reported() {
         let four = 4 * MEMLOCK_BYTES_PER_CORE;
         for (bytes, cores, ipc_lock, enough) in [
             (four, 4, false, true),
@@ -338,10 +338,10 @@ mod tests {
     }
 
     #[test]
-    fn checks_open_files_limit() {
-        let problems = problems_with(|host| host.nofile = NOFILE_MIN - 1);
+    fn low_open_files_limit_is_an_error_or_a_warning() {
+        let problems = problems_of_modified_host(|host| host.nofile = NOFILE_MIN - 1);
         assert!(problems[0].description.contains("limit is 255"), "{}", problems[0]);
-        assert!(problems_with(|host| host.nofile = NOFILE_MIN).is_empty());
+        assert!(problems_of_modified_host(|host| host.nofile = NOFILE_MIN).is_empty());
         let mut host = supported_host();
         host.nofile = NOFILE_RECOMMENDED - 1;
         assert_eq!(check(&host, 2, &mut engine_settings(None)).warnings.len(), 1);

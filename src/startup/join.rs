@@ -2,7 +2,7 @@
 //! the ephemeral instances before it is ready.
 
 use crate::startup::cluster::Node;
-use crate::startup::monitor::Monitor;
+use crate::startup::monitor::ClusterMonitor;
 use crate::startup::saved_instances::REDO_WINDOW;
 use futures_lite::future;
 use nacre_node::cluster::bootstrap::{BootstrapCandidate, Decision};
@@ -54,7 +54,7 @@ impl<'a> StartupProgress<'a> {
         Self { node, warn_at: now() + FIRST_WARNING_DELAY }
     }
 
-    async fn wait(&mut self, reason: impl Display) {
+    async fn report_and_sleep(&mut self, reason: impl Display) {
         if now() >= self.warn_at {
             self.warn_at = now() + WARN_INTERVAL;
             tracing::warn!(target: "nacre::cluster::founding", %reason, "not ready yet");
@@ -112,11 +112,11 @@ pub async fn discover_cluster(node: &Node, dir: &Path) -> io::Result<InitMode> {
                     tracing::info!(target: "nacre::start", "bootstrapping a new cluster");
                     return Ok(InitMode::Forming(generate_identity()?));
                 }
-                progress.wait("waiting for the remaining listed nodes").await;
+                progress.report_and_sleep("waiting for the remaining listed nodes").await;
             }
             Decision::Wait(reason) => {
                 nominated_since = None;
-                progress.wait(reason).await;
+                progress.report_and_sleep(reason).await;
             }
         }
     }
@@ -126,7 +126,7 @@ pub async fn discover_cluster(node: &Node, dir: &Path) -> io::Result<InitMode> {
 /// true if the node has loaded the instances of its previous run.
 ///
 /// Fails if the cluster rejects this node, or its data directory cannot be written.
-pub async fn join(
+pub async fn join_cluster(
     node: &Rc<Node>,
     group: &Group<Replica>,
     has_last_run: bool,
@@ -134,9 +134,9 @@ pub async fn join(
     node.awaits_clients.set(has_last_run);
     node.local_node.identity.set(Some(group.identity()));
     node.links.reconnect_all();
-    check_history(node, group).await?;
+    check_history_conflict(node, group).await?;
     node.serve_raft(group);
-    spawn(Monitor::new(node.clone(), group.clone()).run());
+    spawn(ClusterMonitor::new(node.clone(), group.clone()).run());
     spawn(maintain_membership(node.clone(), group.clone()));
     spawn(step_down_on_shutdown(node.clone(), group.clone()));
     catch_up(node, group).await?;
@@ -174,7 +174,7 @@ async fn step_down_on_shutdown(node: Rc<Node>, group: Group<Replica>) {
 
 /// Fails if a listed node has a newer cluster history. A single voter elects itself, so it must
 /// pass this check before it exchanges Raft messages.
-async fn check_history(node: &Node, group: &Group<Replica>) -> Result<(), StoreError> {
+async fn check_history_conflict(node: &Node, group: &Group<Replica>) -> Result<(), StoreError> {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
         if let Some(conflict) = node.survey(&status, &observations).history_conflict() {
@@ -241,7 +241,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
         if let Some(error @ (JoinError::Removed | JoinError::Duplicate(_))) = &join_error {
             return Err(StoreError::Rejected(error.to_string()));
         }
-        let obstacle = if group.is_forming() {
+        let wait_reason = if group.is_forming() {
             let required = node.settings.bootstrap.initial_voters(node.settings.members.len());
             Some(format!(
                 "a new, restored or recovered cluster needs {required} of the listed nodes; start \
@@ -257,8 +257,8 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
             }
             not_ready_reason(node, &cluster, target, now() - started_at)
         };
-        match obstacle {
-            Some(reason) => progress.wait(reason).await,
+        match wait_reason {
+            Some(reason) => progress.report_and_sleep(reason).await,
             None => return Ok(()),
         }
     }
@@ -317,7 +317,7 @@ async fn await_instances(node: &Node) -> InstanceSync {
         {
             break instances;
         }
-        progress.wait("waiting for the ephemeral instances of the other members").await;
+        progress.report_and_sleep("waiting for the ephemeral instances of the other members").await;
     };
     if instances == InstanceSync::Partial
         && now() >= started_at + Duration::from_millis(INITIAL_SYNC_WAIT_MS)

@@ -16,7 +16,7 @@ const BACKLOG: i32 = 1_024;
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Opens a listener on a reserved address. Call it once for each core that accepts.
-pub fn open(address: SocketAddr) -> io::Result<TcpListener> {
+pub fn open_listener(address: SocketAddr) -> io::Result<TcpListener> {
     let listener = bind_shared(address)?;
     rustix::net::listen(&listener, BACKLOG)?;
     Ok(listener.into())
@@ -98,7 +98,7 @@ mod tests {
             let reservation = reserve(address).unwrap();
             assert_eq!(reserve(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);
             assert!(TcpStream::connect(address).is_err());
-            let cores = [open(address).unwrap(), open(address).unwrap()];
+            let cores = [open_listener(address).unwrap(), open_listener(address).unwrap()];
             drop(reservation);
             assert_eq!(reserve(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);
             drop(cores);
@@ -124,13 +124,13 @@ mod tests {
     #[test]
     fn connections_in_time_wait_do_not_block_a_restart() {
         let (address, _holder) = free_address("127.0.0.1");
-        let node = (reserve(address).unwrap(), open(address).unwrap());
+        let node = (reserve(address).unwrap(), open_listener(address).unwrap());
         let mut peer = TcpStream::connect(address).unwrap();
         node.1.set_nonblocking(false).unwrap();
         // The side that closes first keeps the connection in TIME_WAIT.
         drop(node.1.accept().unwrap());
         assert_eq!(peer.read(&mut [0]).unwrap(), 0);
         drop((node, peer));
-        let _restarted = (reserve(address).unwrap(), open(address).unwrap());
+        let _restarted = (reserve(address).unwrap(), open_listener(address).unwrap());
     }
 }

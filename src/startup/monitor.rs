@@ -40,7 +40,7 @@ const LINKS_DOWN_ALERT: &str = "replication links keep failing from these member
 const INCOMPLETE_ALERT: &str = "instance lists are incomplete, because the instances of these running \
                           members do not arrive";
 
-pub struct Monitor {
+pub struct ClusterMonitor {
     node: Rc<Node>,
     group: Group<Replica>,
     lag: LagDetector,
@@ -55,7 +55,7 @@ pub struct Monitor {
     memory_limits: BTreeMap<u64, u64>,
 }
 
-impl Monitor {
+impl ClusterMonitor {
     pub fn new(node: Rc<Node>, group: Group<Replica>) -> Self {
         Self {
             node,
@@ -70,7 +70,7 @@ impl Monitor {
     }
 
     pub async fn run(mut self) {
-        spawn(redirect::run(self.node.clone(), self.group.clone()));
+        spawn(redirect::run_redirect_loop(self.node.clone(), self.group.clone()));
         loop {
             self.update();
             sleep(UPDATE_INTERVAL).await;
@@ -99,7 +99,7 @@ impl Monitor {
         let assessment = self.assess(&cluster);
         self.update_readiness(&cluster, &assessment);
         self.update_leadership(&cluster, &assessment);
-        self.update_budget(&cluster);
+        self.update_peer_memory_limit(&cluster);
         // Skip peers that are still starting: they have not reported their function mode yet.
         let serving = cluster.peers().filter(|hello| hello.is_serving);
         node.shared.tables.modules().set_peer_modes(serving.map(|hello| hello.view.function_mode));
@@ -173,12 +173,12 @@ impl Monitor {
         }
         let mode = self.node.shared.tables.modules().local();
         let complete = assessment.replacements.iter().filter_map(|node| cluster.peer(*node));
-        let complete = least_loaded(complete, mode);
+        let complete = least_loaded_peer(complete, mode);
         readiness.set_impairment(Impairment::IncompleteView, complete.is_some());
         // A stale store also affects instance lists (persistent instances, overrides). Redirect
         // only to a ready member, so that at least one node always keeps serving lists.
         let ready = cluster.peers().filter(|hello| readiness.has_stale_store() && hello.is_ready());
-        readiness.set_replacement(complete.or_else(|| least_loaded(ready, mode)));
+        readiness.set_replacement(complete.or_else(|| least_loaded_peer(ready, mode)));
         self.group.set_ineligible(match self.node.shared.stop.phase() {
             StopPhase::Running => {
                 (readiness.state() == ReadinessState::Impaired).then_some("the node is not ready")
@@ -187,7 +187,7 @@ impl Monitor {
         });
     }
 
-    fn update_budget(&mut self, cluster: &ClusterSurvey<'_>) {
+    fn update_peer_memory_limit(&mut self, cluster: &ClusterSurvey<'_>) {
         let reported = cluster.peers().filter(|hello| hello.view.memory_limit > 0);
         let limits =
             reported.filter_map(|peer| Some((peer.identity?.node, peer.view.memory_limit)));
@@ -224,7 +224,7 @@ impl Monitor {
         ] {
             self.set_alert(name, is_raised.then(|| message.to_owned()));
         }
-        let missing = addresses_of(cluster, &assessment.missing);
+        let missing = format_member_addresses(cluster, &assessment.missing);
         let message = || format!("{INCOMPLETE_ALERT}: {missing}");
         self.set_alert("incomplete-view", (!missing.is_empty()).then(message));
         let failing = self.node.distro.links_down();
@@ -315,13 +315,13 @@ impl Monitor {
         if node.is_member.get() {
             node.distro.set_peers(&node.peer_addresses(status));
         }
-        self.log_changes(&members);
+        self.log_reachability_changes(&members);
         node.shared.members.set(members);
         node.shared.members.set_rejected_connections(node.port.rejected_count());
         node.shared.members.set_losses(node.distro.sudden_losses(), node.distro.deferred_losses());
     }
 
-    fn log_changes(&mut self, members: &[Member]) {
+    fn log_reachability_changes(&mut self, members: &[Member]) {
         let before = self.node.shared.members.snapshot();
         for Member { address, node, status, .. } in members {
             let was_up =
@@ -346,7 +346,7 @@ impl Monitor {
 
 /// The peer with the fewest clients among those that can take over the naming clients of a node
 /// in this `mode`.
-fn least_loaded<'a>(
+fn least_loaded_peer<'a>(
     peers: impl Iterator<Item = &'a Hello>,
     mode: FunctionMode,
 ) -> Option<ServerAddr> {
@@ -355,7 +355,7 @@ fn least_loaded<'a>(
     ServerAddr::from_member(&eligible.min_by_key(|hello| hello.clients)?.address)
 }
 
-fn addresses_of(cluster: &ClusterSurvey<'_>, nodes: &[u64]) -> String {
+fn format_member_addresses(cluster: &ClusterSurvey<'_>, nodes: &[u64]) -> String {
     nodes.iter().filter_map(|node| cluster.address(*node)).collect::<Vec<_>>().join(", ")
 }
 
@@ -365,7 +365,7 @@ fn log_visibility(cluster: &ClusterSurvey<'_>, previous: &Assessment, assessment
     } else if previous.visibility == Visibility::Complete {
         tracing::info!(
             target: "nacre::cluster::distro",
-            members = addresses_of(cluster, &assessment.unreachable),
+            members = format_member_addresses(cluster, &assessment.unreachable),
             "members are unreachable; retaining their instances"
         );
     }

@@ -1,6 +1,6 @@
 //! Starts the authentication threads. They start before the cores and exit after them.
 
-use crate::startup::token_key::{CHECK_INTERVAL, KeyFiles};
+use crate::startup::token_key::{CHECK_INTERVAL, TokenKeyFiles};
 use nacre_auth::known_passwords::KnownPasswordChecker;
 use nacre_auth::ldap::LdapDirectory;
 use nacre_auth::oidc::client::OidcClient;
@@ -21,7 +21,7 @@ const READY_POLL: Duration = Duration::from_millis(50);
 
 /// Starts the threads, unpinned. They exit when all [`JobSender`]s and the policy are dropped.
 pub fn start(
-    mut files: KeyFiles,
+    mut files: TokenKeyFiles,
     policy: &Arc<AuthPolicy>,
     tables: &Arc<Tables>,
     epoch: Epoch,
@@ -31,16 +31,18 @@ pub fn start(
     if let Some(oidc) = &policy.oidc {
         let client = OidcClient::new(oidc.clone(), policy.keys.clone(), epoch);
         let (inbox, throttle) = (sender.add_oidc_queue(), throttle.clone());
-        spawn("oidc", move || worker::run_oidc_worker(inbox, &throttle, client, CHECK_INTERVAL))?;
+        spawn_thread("oidc", move || {
+            worker::run_oidc_worker(inbox, &throttle, client, CHECK_INTERVAL)
+        })?;
     }
     let directory = policy.directory.clone().map(|ldap| Arc::new(LdapDirectory::new(ldap, epoch)));
-    spawn("passwords", move || {
+    spawn_thread("passwords", move || {
         worker::run_password_worker(inbox, &throttle, directory.as_ref(), CHECK_INTERVAL, || {
             files.poll()
         });
     })?;
     let (policy, tables) = (Arc::downgrade(policy), tables.clone());
-    spawn("known-passwords", move || {
+    spawn_thread("known-passwords", move || {
         let mut checker = KnownPasswordChecker::default();
         while let Some(policy) = policy.upgrade() {
             checker.check(&tables.identities().load_full(), &policy);
@@ -51,7 +53,7 @@ pub fn start(
 }
 
 /// Maintains the credential baselines if authentication is on. Only the Raft core has `replica`.
-pub fn maintain_baselines(authenticator: &Authenticator, replica: Option<&Rc<ReplicaHandle>>) {
+pub fn spawn_baseline_task(authenticator: &Authenticator, replica: Option<&Rc<ReplicaHandle>>) {
     let Some(replica) = replica.filter(|_| authenticator.policy().is_enabled()) else { return };
     let (authenticator, replica) = (authenticator.clone(), replica.clone());
     executor::spawn(async move {
@@ -64,6 +66,6 @@ pub fn maintain_baselines(authenticator: &Authenticator, replica: Option<&Rc<Rep
     .detach();
 }
 
-fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+fn spawn_thread(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     thread::Builder::new().name(name.to_owned()).spawn(work).map(drop)
 }

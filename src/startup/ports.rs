@@ -40,9 +40,10 @@ const CONSOLE: PortRole = PortRole {
 
 impl PortRole {
     /// Opens one listener on each of these reserved addresses.
-    pub fn open(self, addresses: &[SocketAddr]) -> Result<Vec<TcpListener>, FatalError> {
-        let open =
-            |&address| listen::open(address).map_err(|error| self.listen_error(address, &error));
+    pub fn open_listeners(self, addresses: &[SocketAddr]) -> Result<Vec<TcpListener>, FatalError> {
+        let open = |&address| {
+            listen::open_listener(address).map_err(|error| self.listen_error(address, &error))
+        };
         addresses.iter().map(open).collect()
     }
 
@@ -83,11 +84,11 @@ impl ReservedPorts {
             reservations.push(reservation.map_err(|error| role.listen_error(address, &error))?);
         }
         let console = match &settings.console {
-            Some(console) if console.is_explicit => CONSOLE.open(&console.addresses)?,
+            Some(console) if console.is_explicit => CONSOLE.open_listeners(&console.addresses)?,
             Some(console) => match reserve_default_console(&console.addresses) {
                 Some(more) => {
                     reservations.extend(more);
-                    CONSOLE.open(&console.addresses)?
+                    CONSOLE.open_listeners(&console.addresses)?
                 }
                 None => Vec::new(),
             },

@@ -31,7 +31,7 @@ pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
     let data = DataDirectory::open_to_serve(&settings.data)
         .map_err(|unusable| FatalError::new(exit::DATA, unusable.0))?;
     if let Some(list) = &settings.address_server_list {
-        address_server::save(list, &settings.data).map_err(|error| {
+        address_server::save_to_cache(list, &settings.data).map_err(|error| {
             FatalError::new(exit::DATA, format!("failed to save the member list: {error}"))
         })?;
     }

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 const ROUND_SECONDS: u64 = 2;
 
-pub async fn run(node: Rc<Node>, group: Group<Replica>) {
+pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
     let mut backoff = RedirectBackoff::default();
     loop {
         sleep(Duration::from_secs(ROUND_SECONDS)).await;
@@ -78,9 +78,13 @@ async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
 }
 
 /// Asks clients of each core to reconnect, to the member at `to` or to a server of their choice.
-async fn redirect(node: &Node, scope: impl Fn(u16) -> RedirectScope, to: Option<ServerAddr>) {
+async fn redirect(
+    node: &Node,
+    scope_for_core: impl Fn(u16) -> RedirectScope,
+    to: Option<ServerAddr>,
+) {
     for core in 0..node.shared.cores {
-        let reset = Box::new(Redirect { clients: scope(core), to: to.clone() });
+        let reset = Box::new(Redirect { clients: scope_for_core(core), to: to.clone() });
         // A busy core keeps its clients until the next round.
         let _ = node.shared.shard_client.call(Call::Reset { core: Core(core), reset }).await;
     }

@@ -7,13 +7,13 @@ use crate::startup::consistency::HaltSignal;
 use crate::startup::core;
 use crate::startup::data_key::{self, DataKey};
 use crate::startup::durable;
-use crate::startup::hooks::Webhook;
+use crate::startup::hooks::WebhookThread;
 use crate::startup::kubernetes::Kubernetes;
 use crate::startup::prepare::PreparedNode;
 use crate::startup::saved_instances::REDO_WINDOW;
-use crate::startup::serve::{CoreResources, serve};
+use crate::startup::serve::{CoreResources, run_core};
 use crate::startup::shared::{NodeContext, StartupBarrier};
-use crate::startup::token_key::{self, KeyFiles};
+use crate::startup::token_key::{self, TokenKeyFiles};
 use crate::startup::{ai, backups, banner, clock_file, passwords, ports};
 use nacre_api::http_api::{self, NodeInfo, Ports, Switches, consul, ops};
 use nacre_api::local_admin::socket;
@@ -62,7 +62,7 @@ pub fn run(prepared: PreparedNode) -> Result<(), FatalError> {
 
 fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let PreparedNode { settings, data, signals, ports: mut reserved } = prepared;
-    durable::check_restore(&settings)?;
+    durable::check_no_interrupted_restore(&settings)?;
     let (settings, has_console) = (Arc::new(settings), !reserved.console.is_empty());
     let count = settings.cores.len();
     let ((stop, ports), tls) = (create_channels(count)?, tls_ports(&settings)?);
@@ -77,10 +77,10 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let config = kubernetes.add_metrics(webhook.add_metrics(config));
     let readiness = config.readiness.clone();
     let (metrics, core_links) = start_metrics(&settings, &tables, config)?;
-    let saved_key = token_key::read_saved(&settings.data, &key.file_cipher());
+    let saved_key = token_key::read_saved_key(&settings.data, &key.file_cipher());
     let policy = Arc::new(settings.auth.build_policy(saved_key));
     let shared = NodeContext {
-        info: Arc::new(api_context(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
+        info: Arc::new(new_node_info(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
         settings: Arc::clone(&settings),
         stop: stop.clone(),
         readiness,
@@ -99,7 +99,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         halt: HaltSignal::default(),
         core_links,
     };
-    let disk = durable::start(&settings, &key).map_err(store_error)?;
+    let disk = durable::start_store_threads(&settings, &key).map_err(store_error)?;
     let (mut disk, mut peers) = (Some(disk), open_peer_listeners(&settings)?);
     let (mut socket, (started, starts)) = (open_admin_socket(&settings.data), sync_channel(count));
     let threads = ports.into_iter().enumerate().map(|(core, port)| {
@@ -118,7 +118,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let (up, start_error) = wait_for_cores(&starts, &signals, &stop);
     if up == count && stop.phase() == StopPhase::Running {
         shared.set_ready();
-        banner::announce(&shared, data.path(), has_console);
+        banner::announce_ready(&shared, data.path(), has_console);
         memory::release_program_pages();
     } else {
         stop.request(StopPhase::Now);
@@ -129,7 +129,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     webhook.stop();
     socket::remove_socket_file(&settings.data);
     drop((time, key, reserved, data));
-    shared.halt.failure().or(start_error).map_or_else(|| exit_result(ended, reason), Err)
+    shared.halt.fatal_error().or(start_error).map_or_else(|| exit_result(ended, reason), Err)
 }
 
 fn create_channels(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), FatalError> {
@@ -139,7 +139,7 @@ fn create_channels(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), Fatal
 
 fn new_tables(settings: &Settings) -> Tables {
     let controlled = settings.auth.ext_authz.as_ref().map_or(&[][..], |it| &it.namespaces);
-    Tables::new(budget::create(settings))
+    Tables::new(budget::create_budget(settings))
         .with_function_mode(settings.function_mode)
         .with_controlled_namespaces(controlled)
 }
@@ -178,11 +178,11 @@ fn start_integrations(
     tables: &Arc<Tables>,
     (redo, epoch): (&ReregistrationPeriod, Epoch),
     key: &DataKey,
-) -> Result<(Webhook, Kubernetes), FatalError> {
+) -> Result<(WebhookThread, Kubernetes), FatalError> {
     let failed = |error: io::Error| {
         FatalError::new(exit::FAILED, format!("failed to start a thread: {error}"))
     };
-    let webhook = Webhook::start(settings, epoch, key.file_cipher()).map_err(failed)?;
+    let webhook = WebhookThread::start(settings, epoch, key.file_cipher()).map_err(failed)?;
     let kubernetes = Kubernetes::start(settings, tables, redo, epoch).map_err(failed)?;
     Ok((webhook, kubernetes))
 }
@@ -201,14 +201,14 @@ fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], FatalEr
         let Some(certificates) = certificates else { return Ok(None) };
         let config = certificates.read_files().and_then(|files| certificates.build_config(&files));
         let config = config.map_err(|reason| FatalError::new(exit::SETTINGS, reason))?;
-        let plain_too = certificates.allows_plaintext;
-        Ok(Some(Arc::new(tls::Port::new(config, plain_too, HandshakeStats::new(name)))))
+        let allows_plaintext = certificates.allows_plaintext;
+        Ok(Some(Arc::new(tls::Port::new(config, allows_plaintext, HandshakeStats::new(name)))))
     };
     Ok([port("grpc", &settings.tls.grpc)?, port("http", &settings.tls.http)?])
 }
 
 fn open_peer_listeners(settings: &Settings) -> Result<Vec<TcpListener>, FatalError> {
-    ports::PEER.open(settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen))
+    ports::PEER.open_listeners(settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen))
 }
 
 fn new_node(settings: &Settings) -> NodeState {
@@ -249,7 +249,7 @@ fn start_auth_threads(
     tables: &Arc<Tables>,
     (epoch, cipher): (Epoch, SmallFileCipher),
 ) -> io::Result<worker::JobSender> {
-    let files = KeyFiles::new(settings, &policy.keys, tables, epoch, cipher);
+    let files = TokenKeyFiles::new(settings, &policy.keys, tables, epoch, cipher);
     passwords::start(files, policy, tables, epoch)
 }
 
@@ -274,33 +274,33 @@ fn wait_for_cores(
     }
 }
 
-fn api_context(
+fn new_node_info(
     settings: &Settings,
     readiness: Readiness,
     metrics: Arc<Metrics>,
     limits: &Arc<RateLimits>,
 ) -> NodeInfo {
     let port = |addresses: &[SocketAddr]| addresses.first().map_or(0, |at| at.port());
-    let open = &settings.http_api;
+    let api = &settings.http_api;
     let is_guarded = settings.auth.clients || settings.is_externally_reachable();
     NodeInfo {
         cores: settings.cores.len() as u16,
         context_path: settings.context_path.as_str().into(),
         ports: Ports { http: port(&settings.http), grpc: port(&settings.grpc) },
-        switches: Switches { client: open.client, admin: open.admin, console: open.console },
-        trusted_proxies: open.trusted_proxies.clone(),
+        switches: Switches { client: api.client, admin: api.admin, console: api.console },
+        trusted_proxies: api.trusted_proxies.clone(),
         bootstrap_token: BootstrapToken::load_or_generate(&settings.data),
         readiness,
         members: metrics.config().members.clone(),
         transfers: TransferSlot::default(),
         metrics,
-        discovery: open.discovery,
-        consul: open.consul.then(|| consul::ConsulSettings {
-            remove_after_ms: open.consul_remove_after_s * 1_000,
+        discovery: api.discovery,
+        consul: api.consul.then(|| consul::ConsulSettings {
+            remove_after_ms: api.consul_remove_after_s * 1_000,
             probes: core::probe_policy(settings),
         }),
-        console_enabled: open.pages,
-        hosts: (!is_guarded).then(|| open.hosts.clone()),
+        console_enabled: api.pages,
+        hosts: (!is_guarded).then(|| api.hosts.clone()),
         problems: http_api::ProblemCache::default(),
         push_baseline: ops::PushBaseline::default(),
         config: core::config_rules(settings),
@@ -323,7 +323,7 @@ fn spawn_core(
     placement.spawn(resources.core, move || async move {
         // The guard is dropped last, or with the closure if the executor cannot be created.
         let _running = running;
-        serve(resources, shared, started).await
+        run_core(resources, shared, started).await
     })
 }
 

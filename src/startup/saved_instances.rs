@@ -119,7 +119,7 @@ impl SavedInstances {
     }
 
     /// Removes the restored instances once their clients have had time to register again.
-    async fn expire(self) {
+    async fn expire_restored(self) {
         let (started_at, mut departure) = (now(), Departure::LAST_RUN);
         // Sweep immediately, to count the instances before most of their clients can reconnect.
         let mut delay = Duration::ZERO;
@@ -171,14 +171,14 @@ impl SavedInstances {
     /// instances, independently of how long the writes take.
     pub async fn run(self, has_restored: bool, stop: Stop) {
         if has_restored {
-            spawn(self.clone().expire()).detach();
+            spawn(self.clone().expire_restored()).detach();
         }
-        self.save(&stop).await;
+        self.run_save_loop(&stop).await;
     }
 
     /// Appends the changes every [`WRITE_INTERVAL`] and on a stop request. Writes a snapshot
     /// instead when the appended changes outgrow the last one, or some are missing from the file.
-    async fn save(&self, stop: &Stop) {
+    async fn run_save_loop(&self, stop: &Stop) {
         let (mut hold, mut is_stopping) = (Some(stop.delay_shutdown()), false);
         let mut stop_requested = pin!(stop.wait(usize::from(self.map.cores) - 1));
         // Bytes that may be appended before the next snapshot.
@@ -186,12 +186,12 @@ impl SavedInstances {
         let mut snapshot_at = now();
         loop {
             if capacity > 0 {
-                let appended = self.record_error(self.append(capacity).await).flatten();
+                let appended = self.record_error(self.append_changes(capacity).await).flatten();
                 capacity = appended.map_or(0, |bytes| capacity.saturating_sub(bytes));
             }
             if capacity == 0 && now() >= snapshot_at {
                 let started_at = now();
-                let written = self.record_error(self.snapshot().await);
+                let written = self.record_error(self.replace_with_snapshot().await);
                 capacity = written.map_or(0, |bytes| bytes.max(APPENDED_BYTES_MIN));
                 snapshot_at = now() + (now() - started_at) * SNAPSHOT_PAUSE_FACTOR;
             }
@@ -220,7 +220,7 @@ impl SavedInstances {
     /// Appends one chunk per core with changes, so that a torn write never splits the changes of a
     /// service. Returns the bytes written, or `None` if a core has dropped changes or they exceed
     /// `capacity`. After `None` or an error, the next write must be a snapshot.
-    async fn append(&self, capacity: u64) -> io::Result<Option<u64>> {
+    async fn append_changes(&self, capacity: u64) -> io::Result<Option<u64>> {
         let mut written = 0;
         for core in (0..self.map.cores).map(Core) {
             let (mut changes, mut bytes) = (Items::new(), written);
@@ -246,7 +246,7 @@ impl SavedInstances {
 
     /// Replaces the file with all current publications, including those of other nodes, because all
     /// nodes may restart together. Returns the file size.
-    async fn snapshot(&self) -> io::Result<u64> {
+    async fn replace_with_snapshot(&self) -> io::Result<u64> {
         let (path, part) = (self.path.clone(), self.path.with_extension("part"));
         let written = self.write_snapshot(&part).await;
         let replaced = run_blocking(move || {

@@ -5,7 +5,7 @@ use crate::startup::cluster::{self, ConsoleHandler};
 use crate::startup::consistency;
 use crate::startup::core::{self, ChannelPort};
 use crate::startup::dns::DnsSockets;
-use crate::startup::durable::{self, Stores};
+use crate::startup::durable::{self, StoreThreads};
 use crate::startup::hooks;
 use crate::startup::kubernetes::Kubernetes;
 use crate::startup::saved_instances::SavedInstances;
@@ -49,7 +49,7 @@ pub(super) struct CoreResources {
     pub core: usize,
     pub port: ChannelPort,
     /// The storage threads, only for the Raft core.
-    pub disk: Option<Stores>,
+    pub disk: Option<StoreThreads>,
     /// The admin socket, only for the Raft core.
     pub socket: Option<UnixListener>,
     /// Listeners of the console's own port, only for the first core.
@@ -60,7 +60,7 @@ pub(super) struct CoreResources {
     pub kubernetes: Kubernetes,
 }
 
-pub(super) async fn serve(
+pub(super) async fn run_core(
     resources: CoreResources,
     shared: NodeContext,
     started: StartupSender,
@@ -83,7 +83,7 @@ pub(super) async fn serve(
     ai::serve_grpc(&reactor_state, &api);
     #[cfg(feature = "xds")]
     register_xds(&reactor_state, &shared, core);
-    passwords::maintain_baselines(&state.authenticator, reactor_state.replica.as_ref());
+    passwords::spawn_baseline_task(&state.authenticator, reactor_state.replica.as_ref());
     dns_sockets.serve(&reactor_state, &shared);
     shared.core_links.start(core, shard_client.clone());
     if let Some(datagrams) = &reactor_state.core_state.datagrams {
@@ -94,7 +94,7 @@ pub(super) async fn serve(
     if let (Some(socket), Some(raft_core)) = (socket, raft_core) {
         serve_admin_socket(socket, &shared, core, shard_client, raft_core, &kubernetes);
     }
-    monitor_locks(&reactor_state, &shared);
+    spawn_lock_monitor(&reactor_state, &shared);
     let server = Server::with_limit(shared.settings.http_api.connections_max as usize)
         .with_tls(shared.http_tls.clone());
     if core == 0 {
@@ -132,7 +132,7 @@ pub(super) async fn serve(
 }
 
 /// On the Raft core: advances or stops staged rollouts while this node is the leader.
-fn drive_rollouts(api: &Api, replica: Rc<ReplicaHandle>) {
+fn spawn_rollout_driver(api: &Api, replica: Rc<ReplicaHandle>) {
     let leader_term = move || {
         let status = replica.group()?.status();
         (status.role == Role::Leader && replica.tables.is_ready()).then_some(status.term)
@@ -141,7 +141,7 @@ fn drive_rollouts(api: &Api, replica: Rc<ReplicaHandle>) {
 }
 
 /// On the Raft core: reports locks that are blocked after a restore.
-fn monitor_locks(reactor: &Reactor, shared: &NodeContext) {
+fn spawn_lock_monitor(reactor: &Reactor, shared: &NodeContext) {
     if let Some(locks) = reactor.locks.clone() {
         executor::spawn(locks.monitor_blocked(shared.info.members.clone())).detach();
     }
@@ -258,12 +258,12 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
 fn start_node_tasks(shared: &NodeContext, api: &Api) {
     executor::spawn(consul::remove_dead_instances(api.clone())).detach();
     let (budget, members) = (shared.tables.budget().clone(), shared.info.members.clone());
-    executor::spawn(budget::monitor(budget, shared.node.clone(), members)).detach();
+    executor::spawn(budget::monitor_budget(budget, shared.node.clone(), members)).detach();
     let members = shared.info.members.clone();
-    executor::spawn(shortages::monitor(shared.metrics.core(0), members)).detach();
+    executor::spawn(shortages::monitor_shortages(shared.metrics.core(0), members)).detach();
     executor::spawn(history::sample_periodically(Arc::clone(&shared.metrics), shared.epoch))
         .detach();
-    hooks::watch_rules(&shared.settings, &shared.info.limits);
+    hooks::watch_rate_limit_rules(&shared.settings, &shared.info.limits);
     let tls = &shared.settings.tls;
     for (certificates, port) in [(&tls.grpc, &shared.node.tls), (&tls.http, &shared.http_tls)] {
         if let (Some(certificates), Some(port)) = (certificates, port) {
@@ -322,7 +322,7 @@ fn serve_admin_socket(
 
 /// Replays the log while the cores report "starting", then starts the store's maintenance tasks.
 async fn open_store(
-    disk: Stores,
+    disk: StoreThreads,
     (peers, shard_client, api): (Vec<TcpListener>, ShardClient, Api),
     shared: &NodeContext,
     replica: &Rc<ReplicaHandle>,
@@ -345,7 +345,7 @@ async fn open_store(
         cores,
         core_links: shared.core_links.clone(),
     };
-    drive_rollouts(&api, replica.clone());
+    spawn_rollout_driver(&api, replica.clone());
     let console: ConsoleHandler = Rc::new(move |request| api.handle_node_query(request));
     let cluster = it.map(|it| cluster::Node::new(it, node, peers, console)).transpose();
     let cluster = cluster.map_err(|error| FatalError::new(exit::MACHINE, error.to_string()))?;
@@ -363,7 +363,8 @@ async fn open_store(
     })
     .detach();
     executor::spawn(shared.halt.clone().watch(replica.clone(), shared.stop.clone())).detach();
-    let opened = durable::open(disk, &shared.settings, &shared.policy, replica, others).await;
+    let opened =
+        durable::open_raft_group(disk, &shared.settings, &shared.policy, replica, others).await;
     opened.map_err(|store_error| FatalError::new(exit::DATA, store_error.message()))?;
     if !shared.tables.is_ready() {
         // The node was stopped before it found the other members.
@@ -419,7 +420,8 @@ fn open_core_io(
         }
         reactor.engine.bind(&shared.settings.grpc_addrs()).map_err(|error| error.to_string())?;
         let listen = |address: &SocketAddr| {
-            listen::open(*address).map_err(|error| format!("cannot listen on {address}: {error}"))
+            listen::open_listener(*address)
+                .map_err(|error| format!("cannot listen on {address}: {error}"))
         };
         let addresses = shared.settings.http.iter().chain(shared.settings.ai_registry_addresses());
         let listeners = addresses.map(listen).collect::<Result<_, _>>()?;

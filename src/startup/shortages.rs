@@ -18,7 +18,7 @@ const MESSAGE: &str = "the limit of open files is reached and new client connect
                        raise it (ulimit -n, or LimitNOFILE in systemd)";
 
 /// Updates the open-files alert and the rejection counters. Runs on one core until that core stops.
-pub async fn monitor(metrics: CoreMetricsHandle, members: Members) {
+pub async fn monitor_shortages(metrics: CoreMetricsHandle, members: Members) {
     let (mut rejections, mut reached_at) = (0, None);
     loop {
         sleep(UPDATE_INTERVAL).await;

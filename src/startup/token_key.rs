@@ -34,13 +34,13 @@ fn file_stamp(path: &Path) -> Option<FileStamp> {
 }
 
 /// Reads this node's copy of the replicated key; `None` if it is missing or too short.
-pub fn read_saved(data: &Path, cipher: &SmallFileCipher) -> Option<Vec<u8>> {
+pub fn read_saved_key(data: &Path, cipher: &SmallFileCipher) -> Option<Vec<u8>> {
     let text = cipher.open(FILE, fs::read(data.join(FILE)).ok()?).ok()?;
     let text = String::from_utf8(text).ok()?;
     STANDARD.decode(text.trim()).ok().filter(|key| key.len() >= nacre_auth::limits::KEY_BYTES_MIN)
 }
 
-pub struct KeyFiles {
+pub struct TokenKeyFiles {
     keys: Arc<TokenKeys>,
     tables: Arc<Tables>,
     /// The properties file, if the key is configured there, and its stamp at the last read.
@@ -53,7 +53,7 @@ pub struct KeyFiles {
     next_ms: u64,
 }
 
-impl KeyFiles {
+impl TokenKeyFiles {
     pub fn new(
         settings: &Settings,
         keys: &Arc<TokenKeys>,
@@ -67,7 +67,7 @@ impl KeyFiles {
             let stamp = file_stamp(&path);
             (path, stamp)
         });
-        let written = read_saved(&settings.data, &cipher).map(|key| SigningKey(key.into()));
+        let written = read_saved_key(&settings.data, &cipher).map(|key| SigningKey(key.into()));
         let copy_path = settings.data.join(FILE);
         let clock = Clock::new(epoch);
         Self { keys, tables, properties, copy_path, cipher, written, clock, next_ms: 0 }
@@ -148,7 +148,7 @@ mod tests {
         let dir = std::env::temp_dir().join(format!("nacre-token-key-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
         let cipher = SmallFileCipher::default();
-        let saved = |dir: &Path| super::read_saved(dir, &cipher);
+        let saved = |dir: &Path| super::read_saved_key(dir, &cipher);
         assert_eq!(saved(&dir), None);
         for key in [[7; 64], [8; 64]] {
             write_atomic(&dir.join(FILE), STANDARD.encode(key).as_bytes()).unwrap();
