@@ -64,7 +64,7 @@ fn peer_messages() -> Vec<Vec<u8>> {
         packed,
         forwarding::encode_call(&CheckedCall::Heartbeat { service, address, register }),
         hello.encode(PeerChannel::Bulk).to_vec(),
-        Request::Propose(encoding::pack(&[put.clone(), put])).encode().to_vec(),
+        Request::Propose(encoding::pack_batch(&[put.clone(), put])).encode().to_vec(),
         Request::Join { address: "a:1".to_owned(), was_member: true }.encode().to_vec(),
         Response::Failed("reason".to_owned()).encode().to_vec(),
     ];
@@ -80,9 +80,9 @@ fn fuzz_peer_messages() {
         let _ = (item::decode(input), item::unpack(&mut bytes()), Control::decode(&bytes()));
         let _ = (message::decode(bytes()), SyncResponse::decode(bytes()), Hello::decode(bytes()));
         let _ = (forwarding::decode(input), forwarding::decode_result(input));
-        let _ = (Response::decode(bytes()), encoding::take_chunk(bytes()));
+        let _ = (Response::decode(bytes()), encoding::decode_chunk(bytes()));
         if let Ok(Request::Propose(batch)) = Request::decode(bytes()) {
-            let _ = encoding::unpack(&batch);
+            let _ = encoding::unpack_batch(&batch);
         }
     });
 }

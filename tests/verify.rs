@@ -30,7 +30,7 @@ impl Machine for CommandList {
         self.0.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), MachineError> {
+    fn load_record(&mut self, record: Record) -> Result<(), MachineError> {
         self.0.push(record.value.ok_or("a removed record")?);
         Ok(())
     }

@@ -11,7 +11,7 @@ use nacre_proto::services::key_management::{
 use nacre_runtime::executor::{self, Pollable, with_timeout};
 use nacre_runtime::panic;
 use nacre_storage::at_rest::{Base64Bytes, DataKey, DataKeyStore, Envelope};
-use nacre_storage::raft::files::{Directory, Files, sealed};
+use nacre_storage::raft::files::{Directory, StoreFiles, sealed};
 use nacre_transport::outbound::Socket;
 use nacre_transport::outbound::grpc::{CallError, Options, call_once};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
@@ -94,7 +94,7 @@ impl Kms {
             annotations: annotations.collect(),
         };
         let response: DecryptResponse = self.call(DECRYPT, &request)?;
-        DataKey::parse(&response.plaintext)
+        DataKey::from_slice(&response.plaintext)
             .ok_or_else(|| self.io_error("the decrypted data key has the wrong length"))
     }
 
@@ -154,7 +154,7 @@ impl Kms {
 }
 
 /// Opens an existing data directory. If it is encrypted, its key envelope names the KMS to use.
-pub fn open_files(directory: Directory) -> io::Result<Arc<dyn Files>> {
+pub fn open_files(directory: Directory) -> io::Result<Arc<dyn StoreFiles>> {
     let open = |envelope: Envelope| Kms::new(envelope.kms.clone()).unwrap_key(envelope);
     let key = Envelope::read(directory.path())?.map(open).transpose()?;
     Ok(sealed::files(directory, key.as_ref()))

@@ -28,7 +28,7 @@ use nacre_shards::key::CoreMap;
 use nacre_storage::raft::files::random;
 use nacre_storage::raft::group::JoinError;
 use nacre_storage::raft::runtime::spawn;
-use nacre_storage::raft::{Group, ProposeError, Status, messages};
+use nacre_storage::raft::{Group, GroupStatus, ProposeError, messages};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::io;
@@ -192,13 +192,13 @@ impl Node {
 
     pub fn survey<'a>(
         &'a self,
-        status: &'a Status,
+        status: &'a GroupStatus,
         observations: &'a Observations,
     ) -> ClusterSurvey<'a> {
         ClusterSurvey { status, observations, listed: &self.settings.members }
     }
 
-    pub fn peer_addresses(&self, status: &Status) -> Vec<String> {
+    pub fn peer_addresses(&self, status: &GroupStatus) -> Vec<String> {
         let addresses: BTreeSet<&String> = status.members.iter().map(|(_, at, _)| at).collect();
         addresses
             .into_iter()

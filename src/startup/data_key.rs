@@ -10,7 +10,7 @@ use nacre_runtime::executor::now;
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::signals::Signals;
 use nacre_storage::at_rest::{DataKeyStore, Envelope, SmallFileCipher};
-use nacre_storage::raft::files::sealed::{encrypt, remove_staging};
+use nacre_storage::raft::files::sealed::{encrypt_directory, remove_staging};
 use nacre_storage::raft::{self, store};
 use std::fs;
 use std::io;
@@ -136,13 +136,13 @@ fn retry_while_unreachable(
 }
 
 fn enable_encryption(dir: &Path, key_store: &DataKeyStore) -> io::Result<()> {
-    if !raft::is_new(dir) {
+    if !raft::is_new_store(dir) {
         tracing::info!(
             target: "nacre::start",
             path = %dir.display(),
             "encrypting the data directory"
         );
-        return encrypt(dir, &store::FILES, key_store);
+        return encrypt_directory(dir, &store::FILES, key_store);
     }
     raft::Directory::new(dir)?;
     key_store.envelope.write(dir)

@@ -73,7 +73,7 @@ pub fn check_no_interrupted_restore(settings: &Settings) -> Result<(), FatalErro
 /// Call this on the main thread, because threads inherit their creator's CPU affinity.
 pub fn start_store_threads(settings: &Settings, key: &DataKey) -> io::Result<StoreThreads> {
     let dir = settings.data.join(raft::DIR);
-    raft::files::ballast::adjust(&dir)?;
+    raft::files::ballast::create_or_release(&dir)?;
     let disk = StorageThreads::start(files(Directory::new(&dir)?, key.key_store()))?;
     let database_ref =
         settings.database.as_ref().and_then(|database_ref| database_ref.targets.first());
@@ -111,7 +111,7 @@ pub async fn open_raft_group(
         (store.transport, store.timing) = (node.links.clone(), config.timing);
         store.initial_voters = config.bootstrap.initial_voters(config.members.len());
         store.init_mode = InitMode::Existing;
-        let is_new = raft::is_new(&dir);
+        let is_new = raft::is_new_store(&dir);
         node.listen(!is_new);
         if is_new {
             let discovered = run_unless_stopped(stop, join::discover_cluster(node, &dir)).await;
@@ -251,7 +251,7 @@ pub async fn limit_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::C
         let Some(group) = durable.group() else { continue };
         let limit = durable.tables.budget().history_limit();
         let excess = |replica: &mut Replica| replica.state().history().sweep_cutoff_ms(limit);
-        let is_leader = |status: raft::Status| status.leader == Some(status.node);
+        let is_leader = |status: raft::GroupStatus| status.leader == Some(status.node);
         let mut sweeps = 0;
         while let Some(before_ms) = group.try_with_machine(excess).flatten()
             && is_leader(group.status())

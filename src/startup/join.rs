@@ -201,7 +201,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
         });
         let error = match cluster.duplicate_node_address(&node.local_node) {
             Some(address) => Some(JoinError::Duplicate(address.to_owned())),
-            None => group.join(&others.collect::<Vec<_>>()).await.err(),
+            None => group.request_join(&others.collect::<Vec<_>>()).await.err(),
         };
         node.join_error.replace(error.clone());
         // During startup, `catch_up` returns these errors.

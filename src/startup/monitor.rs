@@ -268,7 +268,7 @@ impl ClusterMonitor {
             is_quorum_lost: status.role == Role::Leader && leader.is_none(),
             is_ready: node.shared.readiness.state() == ReadinessState::Up,
             applied: status.applied.unwrap_or(0),
-            voters: status.voters() as u16,
+            voters: status.voter_count() as u16,
             membership_index: status.membership_index.unwrap_or(0),
             awaits_clients: node.awaits_clients.get(),
             memory_limit: node.shared.tables.budget().advertised_limit(),

@@ -24,15 +24,15 @@ pub mod types;
 /// Directory of the Raft files, inside the data directory.
 pub const DIR: &str = "raft";
 
-pub fn is_new(dir: &std::path::Path) -> bool {
+pub fn is_new_store(dir: &std::path::Path) -> bool {
     store::FILES.iter().all(|name| !dir.join(name).exists())
 }
 
 pub use counters::{CounterSnapshot, Counters};
 pub use decode_error::DecodeError;
 pub use error::StoreError;
-pub use files::{Directory, Files};
-pub use group::{Group, ProposeError, Role, Settings, State, Status};
+pub use files::{Directory, StoreFiles};
+pub use group::{Group, GroupStatus, ProposeError, Role, Settings, State};
 pub use machine::{Machine, MachineError};
 pub use store::StorageThreads;
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use nacre_node::cluster::hello::VERSION;
 use nacre_shards::durable::Table;
 use nacre_shards::durable::version::SUPPORTED;
-use nacre_storage::raft::encoding::{StoredEntry, pack};
+use nacre_storage::raft::encoding::{StoredEntry, pack_batch};
 use nacre_storage::raft::store::redb_file::Identity;
 use nacre_storage::raft::store::{LogFile, StateFile, StoreContext};
 use nacre_storage::raft::types::{Payload, log_id};
@@ -134,7 +134,7 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
             .entries
             .last()
             .map(|it| it.index);
-        let batch = Payload::Normal(pack(&[Bytes::from_static(b"\x01\x7f")]));
+        let batch = Payload::Normal(pack_batch(&[Bytes::from_static(b"\x01\x7f")]));
         let entry = StoredEntry::new(&log_id(term, last.expect("an entry") + 1), &batch);
         file.save_vote(&nacre_storage::raft::types::Vote::new(term, 1)).expect("save the term");
         file.append(&[entry]).expect("append");
@@ -158,13 +158,13 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
 fn alter_config(node: &Server, from: &str, to: &str) {
     let mut file = StateFile::new(&raft_files(node));
     let (_, head) = file.open(UNUSED_IDENTITY, false, None).expect("open the state");
-    let (mut records, ..) = file.load(None, Default::default()).expect("read the state");
+    let (mut records, ..) = file.load_batch(None, Default::default()).expect("read the state");
     records.retain(|record| record.table == Table::Config);
     let [record] = &mut records[..] else { panic!("one config") };
     let value = record.value.take().expect("a value");
     let details = value.strip_suffix(from.as_bytes()).expect("the content comes last");
     record.value = Some([details, to.as_bytes()].concat().into());
-    file.checkpoint(&mut records, head.applied, head.membership).expect("write the state");
+    file.write_checkpoint(&mut records, head.applied, head.membership).expect("write the state");
     file.close().expect("close");
 }
 

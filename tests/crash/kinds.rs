@@ -58,7 +58,7 @@ impl Node {
     }
 
     async fn backup(&self) -> (RestoreMeta, Vec<Bytes>) {
-        let mut copy = self.group.copy().await.unwrap();
+        let mut copy = self.group.copy_state().await.unwrap();
         let mut chunks = Vec::new();
         while let Some(chunk) = copy.chunks.next().await.unwrap() {
             chunks.push(chunk);
@@ -104,7 +104,7 @@ async fn check_recovery(kind: &KindDescriptor, root: &Path) {
     node.group.stop().await;
 
     let restored = root.join("restored");
-    from_backup::create(directory(&restored), meta.clone(), chunks.iter().cloned().map(Ok))
+    from_backup::create_store(directory(&restored), meta.clone(), chunks.iter().cloned().map(Ok))
         .unwrap();
     let node = Node::open(&restored).await;
     assert_eq!(node.dump(), expected, "{name} after a restore");

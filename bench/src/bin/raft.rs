@@ -64,7 +64,7 @@ impl Machine for MockMachine {
         self.contents.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), MachineError> {
+    fn load_record(&mut self, record: Record) -> Result<(), MachineError> {
         if record.table == Table::Config {
             let number = record.key.as_ref().try_into().map_err(|_| "a key of other length")?;
             self.contents.insert(u64::from_be_bytes(number), record.value.unwrap_or_default());

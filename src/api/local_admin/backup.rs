@@ -100,7 +100,7 @@ impl Manifest {
         for (number, table) in &self.families {
             let digest = u64::from_str_radix(&table.digest, 16);
             let digest = digest.map_err(|_| ManifestError::Digest(table.name.clone()))?;
-            let total = encoding::Total { count: table.records, digest };
+            let total = encoding::TableTotal { count: table.records, digest };
             totals.0.insert(*number, total);
         }
         Ok(totals)
@@ -169,7 +169,7 @@ pub async fn send_backup(
 ) -> CommandResult {
     let failed = |error: StoreError| CommandError::rejected(format!("backup failed: {error}"));
     let status = group.status();
-    let mut checkpoint = group.copy().await.map_err(failed)?;
+    let mut checkpoint = group.copy_state().await.map_err(failed)?;
     let tables = checkpoint.totals.0.iter().map(|(number, total)| {
         let name =
             encoding::table(*number).map_or("unknown".to_owned(), |table| format!("{table:?}"));

@@ -196,7 +196,7 @@ async fn change_members(group: &Group<Replica>, change: &MemberChange) -> Comman
             )
         }
         MemberChange::Remove { address } => {
-            group.remove(address).await.map_err(failed)?;
+            group.remove_member(address).await.map_err(failed)?;
             format!("{address} was removed; it exits if it is running")
         }
         MemberChange::TransferLeader { address } => {

@@ -12,7 +12,9 @@ use nacre_runtime::process::cores;
 use nacre_storage::raft::check::{self, CheckDepth};
 use nacre_storage::raft::files::ReadOnlyDirectory;
 use nacre_storage::raft::store::LogFile;
-use nacre_storage::raft::{DIR, Directory, Files, Group, Settings, StorageThreads, StoreError};
+use nacre_storage::raft::{
+    DIR, Directory, Group, Settings, StorageThreads, StoreError, StoreFiles,
+};
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
@@ -90,7 +92,7 @@ fn open_error(error: io::Error) -> CommandError {
 
 fn with_store(
     data: &Path,
-    store: Arc<dyn Files>,
+    store: Arc<dyn StoreFiles>,
     is_read_only: bool,
     work: impl AsyncFnOnce(&Group<Replica>) -> CommandResult,
 ) -> CommandResult {

@@ -7,9 +7,9 @@ use super::wire::{CHUNK_BYTES_MAX, CommandError};
 use bytes::Bytes;
 use nacre_node::kms::Kms;
 use nacre_storage::at_rest::{DataKey, DataKeyStore, SEAL_BYTES};
-use nacre_storage::raft::encoding::{Totals, record_checksum, take_chunk};
+use nacre_storage::raft::encoding::{Totals, decode_chunk, record_checksum};
 use nacre_storage::raft::files::sealed::files;
-use nacre_storage::raft::from_backup::{RestoreMeta, create};
+use nacre_storage::raft::from_backup::{RestoreMeta, create_store};
 use nacre_storage::raft::marker::Marker;
 use nacre_storage::raft::{DIR, Directory};
 use serde_json::Value;
@@ -31,7 +31,7 @@ pub(super) const STAGING_DIR: &str = "raft.new";
 
 /// Whether a restore into this data directory was interrupted. A node started there would be empty.
 pub fn is_interrupted(data: &Path) -> bool {
-    data.join(STAGING_DIR).exists() && nacre_storage::raft::is_new(&data.join(DIR))
+    data.join(STAGING_DIR).exists() && nacre_storage::raft::is_new_store(&data.join(DIR))
 }
 
 /// Checks a whole backup against its checksums. Returns its manifest.
@@ -54,7 +54,7 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey),
     let mut chunks = chunks.map_err(|error| corrupt(format!("{STATE}: {error}")))?;
     for chunk in chunks.by_ref() {
         let chunk = chunk.map_err(|error| corrupt(format!("{STATE}: {error}")))?;
-        for record in take_chunk(chunk).map_err(|reason| corrupt(format!("{STATE}: {reason}")))? {
+        for record in decode_chunk(chunk).map_err(|reason| corrupt(format!("{STATE}: {reason}")))? {
             let value = record.value.unwrap_or_default();
             let checksum = record_checksum(record.table, &record.key, &value);
             actual.add(record.table as u8, checksum, value.len());
@@ -201,7 +201,7 @@ pub(super) fn stage_store(
         key_store.envelope.write(&staged).map_err(write_error)?;
     }
     let chunks = ChunkReader::open(backup, key).map_err(write_error)?;
-    create(store, seed, chunks)
+    create_store(store, seed, chunks)
         .map_err(|store_error| CommandError::cannot_run(store_error.message()))?;
     Marker::Forming.set(&staged).map_err(write_error)?;
     Ok(staged)

@@ -132,7 +132,7 @@ fn core_json(core: usize, counts: Option<&ShardMetrics>) -> Value {
     })
 }
 
-pub fn store_json(status: &raft::Status) -> Value {
+pub fn store_json(status: &raft::GroupStatus) -> Value {
     let (state, reason) = match &status.state {
         raft::State::Starting => ("starting", None),
         raft::State::Ok => ("ok", None),
@@ -176,7 +176,7 @@ fn limits_json(
     handler: &AdminHandler,
     cores: &[Option<ShardMetrics>],
     process: &ProcessStats,
-    group: Option<&raft::Status>,
+    group: Option<&raft::GroupStatus>,
 ) -> Vec<Value> {
     let (context, settings) = (&handler.context, &handler.context.settings);
     let fullest =

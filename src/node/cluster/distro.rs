@@ -224,7 +224,7 @@ impl Distro {
                 PeerAction::Respond { number, response } => {
                     let sender = self.pending_replies.borrow_mut().remove(&number);
                     // The connection may have ended.
-                    let _ = sender.map(|sender| sender.put(response));
+                    let _ = sender.map(|sender| sender.try_send(response));
                 }
                 PeerAction::Returning { node, outstanding } => {
                     tracing::info!(

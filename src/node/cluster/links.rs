@@ -201,7 +201,7 @@ impl Link {
                 false => CallError::NoResponse(reason.to_owned()),
             };
             // The caller may have stopped waiting.
-            let _ = done.put(Err(error));
+            let _ = done.try_send(Err(error));
         }
     }
 
@@ -211,7 +211,7 @@ impl Link {
                 Ok((number, response)) => {
                     let call = self.calls.borrow_mut().remove(&number);
                     // The call may have timed out already.
-                    call.map(|done| done.put(Ok(response)));
+                    call.map(|done| done.try_send(Ok(response)));
                 }
                 Err(error) => return error,
             }

@@ -7,7 +7,7 @@
 use super::hello::Hello;
 use super::limits::MOVE_TIMEOUT;
 use super::probe::{Observations, PeerProbeOutcome, ProbeObservation};
-use nacre_storage::raft::network::Routes;
+use nacre_storage::raft::network::MemberRoutes;
 use nacre_storage::raft::store::redb_file::Identity;
 
 /// Resolves the current address of each member. `members` yields their IDs and recorded addresses.
@@ -15,8 +15,8 @@ pub fn resolve_routes<'a>(
     (own, own_address): (Identity, &str),
     members: impl Iterator<Item = (u64, &'a str)>,
     observations: &Observations,
-) -> Routes {
-    let mut routes = Routes::default();
+) -> MemberRoutes {
+    let mut routes = MemberRoutes::default();
     for (node, recorded) in members {
         let identity = Some(Identity { node, cluster: own.cluster });
         let is_member = |hello: &&Hello| hello.identity == identity;

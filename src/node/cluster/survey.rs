@@ -5,13 +5,13 @@ use super::hello::{Hello, LocalNode};
 use super::limits::STARTUP_GRACE;
 use super::probe::{Observations, PeerProbeOutcome};
 use nacre_shards::distro::assessment::{Inbound, ProbeResponse, Voter};
-use nacre_storage::raft::Status;
+use nacre_storage::raft::GroupStatus;
 use std::fmt;
 use std::time::Instant;
 
 /// This node's Raft status together with the latest probe results of the other nodes.
 pub struct ClusterSurvey<'a> {
-    pub status: &'a Status,
+    pub status: &'a GroupStatus,
     pub observations: &'a Observations,
     /// The configured member list.
     pub listed: &'a [String],
@@ -73,7 +73,7 @@ impl<'a> ClusterSurvey<'a> {
         let status = self.status;
         let is_expected = |address: &String| {
             status.members.iter().any(|(_, at, _)| at == address)
-                || (status.voters() == 1 && self.listed.contains(address))
+                || (status.voter_count() == 1 && self.listed.contains(address))
         };
         let expected = self.observations.iter().filter(|(address, _)| is_expected(address));
         let hellos = expected.filter_map(|(_, seen)| seen.hello());
@@ -173,7 +173,7 @@ impl<'a> ClusterSurvey<'a> {
     /// member list may be using it. `None` means unknown: keep the previous result.
     pub fn is_superseded(&self) -> Option<bool> {
         let foreign = self.foreign_nodes();
-        if self.status.voters() == 1 {
+        if self.status.voter_count() == 1 {
             return Some(!foreign.is_empty());
         }
         match self.leader().is_some() {
@@ -214,7 +214,7 @@ mod tests {
     /// Returns the conflict of `node`, whose log ends with voter 1 and learner 2, when another node
     /// reports a later membership with two voters.
     fn conflict_seen_by(node: u64) -> Option<HistoryConflict> {
-        let status = Status {
+        let status = GroupStatus {
             state: State::Ok,
             role: Role::None,
             node,

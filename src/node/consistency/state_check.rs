@@ -95,7 +95,7 @@ impl StateChecker {
                 peer_digests: BTreeMap::new(),
             });
             self.collect_digests(round, &mut mismatched).await;
-            let roster = self.group.roster();
+            let roster = self.group.member_list();
             mismatched.retain(|node| roster.peers.contains_key(node));
             self.report_mismatches(&mismatched, &roster);
             if !is_diverged && round.quorum_disagrees(&roster) {
@@ -110,7 +110,7 @@ impl StateChecker {
 
     /// Queries the members whose digests are still missing from this check.
     async fn collect_digests(&self, round: &mut DigestComparison, mismatched: &mut BTreeSet<u64>) {
-        let mut missing = self.group.roster().peers;
+        let mut missing = self.group.member_list().peers;
         missing.retain(|node, _| !round.peer_digests.contains_key(node));
         for (node, digest) in self.group.query_digests(&missing, round.index).await {
             if round.peer_digests.is_empty() {

@@ -31,13 +31,13 @@ pub async fn raise_version(replica: Rc<ReplicaHandle>, group: Group<Replica>) {
 
 /// Returns the addresses of the members that prevent a higher version.
 async fn try_raise_version(group: &Group<Replica>, current: u16) -> Vec<String> {
-    let roster = group.roster();
+    let roster = group.member_list();
     let versions = group.query_max_versions(&roster.peers).await;
     let is_blocking = |node| versions.get(node).is_none_or(|version| *version <= current);
     let blocking = roster.peers.iter().filter(|(node, _)| is_blocking(*node));
     let blocking: Vec<String> = blocking.map(|(_, address)| address.clone()).collect();
     // Require an unchanged roster: a member added during the query has not reported its version.
-    if blocking.is_empty() && !roster.voters.is_empty() && group.roster() == roster {
+    if blocking.is_empty() && !roster.voters.is_empty() && group.member_list() == roster {
         let version = versions.into_values().fold(group.max_version(), u16::min);
         if let Err(error) = group.propose_and_wait(Command::RaiseVersion { version }.encode()).await
         {

@@ -317,7 +317,7 @@ impl LockService {
         let (sender, receiver) = oneshot_channel();
         self.propose_then(operation, move |result| {
             // Ignore the error: the waiting task may have ended.
-            let _ = sender.put(result);
+            let _ = sender.try_send(result);
         });
         async { receiver.await.unwrap_or(Err(LockError::Uncommitted(CommitError::Stopping))) }
     }

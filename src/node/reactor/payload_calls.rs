@@ -121,7 +121,7 @@ impl PayloadCalls {
         let sender = self.0.pending.borrow_mut().remove(&stream);
         if let Some(sender) = sender {
             // Ignore the error: the waiting task may have timed out.
-            _ = sender.put(body);
+            _ = sender.try_send(body);
         }
     }
 }

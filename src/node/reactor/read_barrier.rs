@@ -151,7 +151,7 @@ impl BarrierInner {
             }
             for read in reads {
                 // The client may have disconnected.
-                let _ = read.put(is_confirmed);
+                let _ = read.try_send(is_confirmed);
             }
         }
         self.is_running.set(false);

@@ -126,7 +126,7 @@ impl Replica {
 impl Machine for Replica {
     type Output = Decision;
 
-    fn check(&self, command: &[u8]) -> Result<(), MachineError> {
+    fn check_supported(&self, command: &[u8]) -> Result<(), MachineError> {
         Ok(version::check_supported(command)?)
     }
 
@@ -156,7 +156,7 @@ impl Machine for Replica {
         self.state.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), MachineError> {
+    fn load_record(&mut self, record: Record) -> Result<(), MachineError> {
         Ok(self.state.load(record)?)
     }
 
@@ -310,14 +310,14 @@ impl ReplicaHandle {
             let (done, outcome) = raft::runtime::oneshot_channel();
             self.propose_to_group(command, move |result| {
                 // The caller may have stopped waiting.
-                let _ = done.put(result);
+                let _ = done.try_send(result);
             });
             return outcome.await.unwrap_or(Err(SubmitError::Group(ProposeError::Stopped)));
         };
         let (done, outcome) = raft::runtime::oneshot_channel();
         database.execute_command(command, move |result| {
             // The caller may have stopped waiting.
-            let _ = done.put(result);
+            let _ = done.try_send(result);
         });
         let outcome = outcome.await.unwrap_or(Err(CommitError::Stopping));
         outcome.map_err(SubmitError::Uncommitted)
@@ -403,7 +403,7 @@ impl ReplicaHandle {
             // A command without history is valid in every cluster version. A sole member still
             // raises the version now, so that omitting history takes effect immediately.
             Ok(command) => {
-                let (roster, target) = (group.roster(), version::NO_HISTORY);
+                let (roster, target) = (group.member_list(), version::NO_HISTORY);
                 let is_alone = !roster.voters.is_empty() && roster.peers.is_empty();
                 if is_alone && target <= group.max_version() {
                     target
@@ -520,7 +520,7 @@ impl ReplicaHandle {
 
 /// Whether this node is the only member, and may raise the cluster version to `version`.
 fn can_raise_version(group: &Group<Replica>, version: u16) -> bool {
-    let roster = group.roster();
+    let roster = group.member_list();
     version <= group.max_version() && !roster.voters.is_empty() && roster.peers.is_empty()
 }
 

@@ -8,7 +8,7 @@ use crate::telemetry::metrics;
 use nacre_runtime::engine::SendQueues;
 use nacre_runtime::process::memory;
 use nacre_shards::durable::version;
-use nacre_storage::raft::Status;
+use nacre_storage::raft::GroupStatus;
 use nacre_transport::http2::Reason;
 
 /// Schedules one core's metric updates and accumulates values between them.
@@ -151,7 +151,7 @@ fn copy_component_counters(metrics: &metrics::CoreMetricsHandle, sources: Source
     );
 }
 
-fn update_raft_gauges(metrics: &metrics::CoreMetricsHandle, status: &Status) {
+fn update_raft_gauges(metrics: &metrics::CoreMetricsHandle, status: &GroupStatus) {
     let behind = |ahead: Option<u64>, index: Option<u64>| {
         ahead.map_or(0, |ahead| ahead.saturating_sub(index.unwrap_or(0)))
     };

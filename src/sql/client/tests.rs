@@ -57,7 +57,7 @@ fn rows_are_visible_before_the_writer_gets_its_reply() {
         let (done, replied) = nacre_storage::raft::runtime::oneshot_channel();
         let tables = mock.tables.clone();
         mock.database.execute_command(Bytes::from_static(b"x"), move |outcome| {
-            let _ = done.put((outcome, tables.get(NAME).is_some()));
+            let _ = done.try_send((outcome, tables.get(NAME).is_some()));
         });
         let Ok(Job::Change { ticket, .. }) = mock.inbox.try_recv() else { panic!("a job") };
         let outcome = Ok(CommandReply::Done { revision: 1 });

@@ -44,7 +44,7 @@ impl DataKey {
     }
 
     /// Builds a key from raw bytes; `None` if the length is wrong.
-    pub fn parse(bytes: &[u8]) -> Option<Self> {
+    pub fn from_slice(bytes: &[u8]) -> Option<Self> {
         Some(Self::from_bytes(bytes.try_into().ok()?))
     }
 
@@ -115,8 +115,8 @@ mod tests {
 
     /// Guards the format of existing files. The test vector comes from another implementation.
     #[test]
-    fn opens_existing_ciphertext() {
-        let key = DataKey::parse(&(0..64).collect::<Vec<u8>>()).unwrap();
+    fn decrypts_known_ciphertext_test_vector() {
+        let key = DataKey::from_slice(&(0..64).collect::<Vec<u8>>()).unwrap();
         let sealed =
             from_hex("070707070707070707070707296bd81772e9dc713168a8343b0b10694ca0fde96b81");
         assert_eq!(key.open(b"a", &sealed).as_deref(), Some(&b"secret"[..]));
@@ -130,7 +130,7 @@ mod tests {
             "2718281828459045235360287471352662497757247093699959574966967627",
             "3141592653589793238462643383279502884197169399375105820974944592",
         ));
-        let key = DataKey::parse(&key).unwrap();
+        let key = DataKey::from_slice(&key).unwrap();
         let plain: Vec<u8> = (0..SECTOR_BYTES).map(|at| at as u8).collect();
         let mut sector = plain.clone();
         key.encrypt_sectors(0xff, &mut sector);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn open_requires_same_key_and_aad() {
+    fn decryption_requires_same_key_and_aad() {
         let key = DataKey::random().unwrap();
         let sealed = key.seal(b"a", b"secret").unwrap();
         assert!(!sealed.windows(6).any(|part| part == b"secret"));

@@ -1,12 +1,12 @@
 //! Reports the contents and any corruption of a stopped node's files, without modifying them.
 
 use super::DecodeError;
-use super::encoding::{StoredEntry, Totals, put_log_id, put_stored_membership, unpack};
-use super::files::{Files, Overlay, sync_and_drop_cache};
+use super::encoding::{StoredEntry, Totals, encode_log_id, encode_stored_membership, unpack_batch};
+use super::files::{Overlay, StoreFiles, sync_and_drop_cache};
 use super::limits::STORE_CACHE_BYTES;
 use super::store::log_file::{self, legacy, replay};
 use super::store::redb_file::{EMPTY_FILE_ERROR, FileError, Identity, META, read_identity};
-use super::store::state_file::{self, RECORDS, check_record, check_totals};
+use super::store::state_file::{self, RECORDS, check_totals, verify_record};
 use super::types::{LogId, Membership, Payload, Vote, term_of};
 use openraft::LogIdOptionExt;
 use redb::{Builder, Database, ReadableDatabase, ReadableTable, StorageBackend};
@@ -28,13 +28,13 @@ pub fn current_file() -> Option<&'static str> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
+pub struct CheckFinding {
     pub file: String,
     /// The problem, as a sentence.
     pub what: String,
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for CheckFinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.file, self.what)
     }
@@ -70,7 +70,7 @@ pub struct StateReport {
 pub struct CheckReport {
     pub log: Option<LogReport>,
     pub state: Option<StateReport>,
-    pub findings: Vec<Finding>,
+    pub findings: Vec<CheckFinding>,
     /// A checksum over all contents, in order: equal digests mean equal contents.
     pub digest: u64,
 }
@@ -84,8 +84,8 @@ pub enum CheckDepth {
 }
 
 /// Checks the log and the checkpoint. Nothing is written, not even redb's repairs.
-pub fn check_files(files: &dyn Files, thoroughness: CheckDepth) -> std::io::Result<CheckReport> {
-    let mut look = CheckReport::default();
+pub fn check_files(files: &dyn StoreFiles, depth: CheckDepth) -> std::io::Result<CheckReport> {
+    let mut report = CheckReport::default();
     let mut digest = Digest::default();
     let names = [log_file::NAME, state_file::NAME];
     let exists = [files.exists(names[0])?, files.exists(names[1])?];
@@ -110,30 +110,30 @@ pub fn check_files(files: &dyn Files, thoroughness: CheckDepth) -> std::io::Resu
         ));
     }
     if exists[0] {
-        let file = open(files, names[0])?;
+        let file = open_uncached(files, names[0])?;
         let mut log = LogReport { bytes: file.len()?, ..LogReport::default() };
-        check_file(files, names[0], &mut look.findings, |found| {
+        check_file(files, names[0], &mut report.findings, |found| {
             scan_log(&*file, &mut log, found, &mut digest)
         });
-        look.log = Some(log);
+        report.log = Some(log);
     }
     if exists[1] {
-        let file = open(files, names[1])?;
+        let file = open_uncached(files, names[1])?;
         let mut state = StateReport { bytes: file.len()?, ..StateReport::default() };
         let overlay = Overlay::new(file)?;
-        check_file(files, names[1], &mut look.findings, |found| {
-            let open = open_state(overlay, state.bytes, thoroughness)?;
-            scan_state(&open, &mut state, thoroughness, found, &mut digest)
+        check_file(files, names[1], &mut report.findings, |found| {
+            let database = open_state(overlay, state.bytes, depth)?;
+            scan_state(&database, &mut state, depth, found, &mut digest)
         });
-        look.state = Some(state);
+        report.state = Some(state);
     }
-    check_log_against_state(files, &mut look);
-    look.digest = digest.0.finish();
-    Ok(look)
+    check_log_against_state(files, &mut report);
+    report.digest = digest.0.finish();
+    Ok(report)
 }
 
 /// Opens a file and drops its cached pages, so that the check sees what would survive a power cut.
-fn open(files: &dyn Files, name: &str) -> std::io::Result<Box<dyn StorageBackend>> {
+fn open_uncached(files: &dyn StoreFiles, name: &str) -> std::io::Result<Box<dyn StorageBackend>> {
     let file = files.open(name)?;
     match sync_and_drop_cache(files, name, &*file) {
         // A file system turns read-only after a disk error, when this check is needed most.
@@ -144,9 +144,9 @@ fn open(files: &dyn Files, name: &str) -> std::io::Result<Box<dyn StorageBackend
 
 /// Runs `scan` on one file, and records its problems, its error or its panic as findings.
 fn check_file(
-    files: &dyn Files,
+    files: &dyn StoreFiles,
     name: &'static str,
-    findings: &mut Vec<Finding>,
+    findings: &mut Vec<CheckFinding>,
     scan: impl FnOnce(&mut Vec<String>) -> Result<(), FileError>,
 ) {
     let mut problems = Vec::new();
@@ -162,21 +162,17 @@ fn check_file(
         Err(_) => problems.push("the file's pages are corrupt".to_owned()),
     }
     let file = files.display_path(name);
-    findings.extend(problems.into_iter().map(|what| Finding { file: file.clone(), what }));
+    findings.extend(problems.into_iter().map(|what| CheckFinding { file: file.clone(), what }));
 }
 
-fn open_state(
-    overlay: Overlay,
-    bytes: u64,
-    thoroughness: CheckDepth,
-) -> Result<Database, FileError> {
+fn open_state(overlay: Overlay, bytes: u64, depth: CheckDepth) -> Result<Database, FileError> {
     if bytes == 0 {
         // redb would create a new database in an empty file.
         return Err(FileError::Invalid(EMPTY_FILE_ERROR.to_owned()));
     }
     let mut builder = Builder::new();
     builder.set_cache_size(STORE_CACHE_BYTES);
-    builder.set_check_integrity_on_open(thoroughness == CheckDepth::Thorough);
+    builder.set_check_integrity_on_open(depth == CheckDepth::Thorough);
     Ok(builder.create_with_backend(overlay)?)
 }
 
@@ -194,29 +190,29 @@ fn scan_log(
     problems: &mut Vec<String>,
     digest: &mut Digest,
 ) -> Result<(), FileError> {
-    let head = replay::read_head(file)?;
+    let head = replay::read_file_header(file)?;
     log.identity = Some(head.identity);
-    let read = replay::read(file, &head, &mut |problem| add_finding(problems, problem))?;
+    let read = replay::replay_log(file, &head, &mut |problem| add_finding(problems, problem))?;
     (log.vote, log.purged) = (read.vote, read.purged);
-    digest.identity(head.identity);
-    digest.text(&format!("{:?}", read.vote));
-    digest.id(read.purged);
+    digest.add_identity(head.identity);
+    digest.add_str(&format!("{:?}", read.vote));
+    digest.add_log_id(read.purged);
     for entry in &read.entries {
-        entry.write(|key, bytes, fill| {
+        entry.write_rows(|key, bytes, fill| {
             let mut row = vec![0; bytes];
             fill(&mut row);
-            digest.number(key);
-            digest.bytes(&row);
+            digest.add_u64(key);
+            digest.add_bytes(&row);
             Ok::<_, FileError>(())
         })?;
-        if let Err(problem) = add_to_report(log, entry) {
+        if let Err(problem) = add_entry_to_report(log, entry) {
             add_finding(problems, problem.to_string())?;
         }
     }
     Ok(())
 }
 
-fn add_to_report(log: &mut LogReport, entry: &StoredEntry) -> Result<(), DecodeError> {
+fn add_entry_to_report(log: &mut LogReport, entry: &StoredEntry) -> Result<(), DecodeError> {
     log.first.get_or_insert(entry.id());
     log.last = Some(entry.id());
     log.entries += 1;
@@ -224,7 +220,7 @@ fn add_to_report(log: &mut LogReport, entry: &StoredEntry) -> Result<(), DecodeE
     log.terms.push((entry.index, entry.term));
     match entry.payload()? {
         Payload::Blank => {}
-        Payload::Normal(batch) => log.commands += unpack(&batch)?.len() as u64,
+        Payload::Normal(batch) => log.commands += unpack_batch(&batch)?.len() as u64,
         Payload::Membership(membership) => log.membership = Some((entry.id(), membership)),
     }
     Ok(())
@@ -233,7 +229,7 @@ fn add_to_report(log: &mut LogReport, entry: &StoredEntry) -> Result<(), DecodeE
 fn scan_state(
     database: &Database,
     state: &mut StateReport,
-    thoroughness: CheckDepth,
+    depth: CheckDepth,
     problems: &mut Vec<String>,
     digest: &mut Digest,
 ) -> Result<(), FileError> {
@@ -241,21 +237,21 @@ fn scan_state(
     let meta = txn.open_table(META)?;
     let identity = read_identity(&meta)?;
     state.identity = Some(identity);
-    state.head = state_file::read_head(&meta)?;
-    digest.identity(identity);
-    digest.id(state.head.applied);
-    digest.bytes(&put_stored_membership(&state.head.membership));
-    digest.bytes(&state.head.totals.encode());
+    state.head = state_file::read_checkpoint_meta(&meta)?;
+    digest.add_identity(identity);
+    digest.add_log_id(state.head.applied);
+    digest.add_bytes(&encode_stored_membership(&state.head.membership));
+    digest.add_bytes(&state.head.totals.encode());
     let records = txn.open_table(RECORDS)?;
-    if thoroughness == CheckDepth::Quick {
+    if depth == CheckDepth::Quick {
         state.found = state.head.totals.clone();
         return Ok(());
     }
     for row in records.iter()? {
         let (key, stored) = row?;
-        digest.bytes(key.value());
-        digest.bytes(stored.value());
-        match check_record(key.value(), stored.value()) {
+        digest.add_bytes(key.value());
+        digest.add_bytes(stored.value());
+        match verify_record(key.value(), stored.value()) {
             Ok(row) => state.found.add(row.table as u8, row.checksum, row.value.len()),
             Err(problem) => add_finding(problems, problem.to_string())?,
         }
@@ -266,8 +262,8 @@ fn scan_state(
     Ok(())
 }
 
-fn check_log_against_state(files: &dyn Files, report: &mut CheckReport) {
-    let finding = |what: String| Finding { file: files.display_path(state_file::NAME), what };
+fn check_log_against_state(files: &dyn StoreFiles, report: &mut CheckReport) {
+    let finding = |what: String| CheckFinding { file: files.display_path(state_file::NAME), what };
     let (Some(log), Some(state)) = (&report.log, &report.state) else {
         let alone = match &report.log {
             Some(log) if log.purged.is_none() => return,
@@ -307,28 +303,28 @@ fn check_log_against_state(files: &dyn Files, report: &mut CheckReport) {
 struct Digest(Fnv);
 
 impl Digest {
-    fn number(&mut self, number: u64) {
+    fn add_u64(&mut self, number: u64) {
         self.0.write(&number.to_le_bytes());
     }
 
-    fn bytes(&mut self, bytes: &[u8]) {
-        self.number(bytes.len() as u64);
+    fn add_bytes(&mut self, bytes: &[u8]) {
+        self.add_u64(bytes.len() as u64);
         // Hashing the bytes' CRC is eight times as fast, and still detects any changed bit.
-        self.number(u64::from(crc32c::crc32c(bytes)));
+        self.add_u64(u64::from(crc32c::crc32c(bytes)));
     }
 
-    fn text(&mut self, text: &str) {
-        self.bytes(text.as_bytes());
+    fn add_str(&mut self, text: &str) {
+        self.add_bytes(text.as_bytes());
     }
 
-    fn id(&mut self, id: Option<LogId>) {
+    fn add_log_id(&mut self, id: Option<LogId>) {
         let mut bytes = Vec::new();
-        put_log_id(&mut bytes, id.as_ref());
-        self.bytes(&bytes);
+        encode_log_id(&mut bytes, id.as_ref());
+        self.add_bytes(&bytes);
     }
 
-    fn identity(&mut self, identity: Identity) {
-        self.number(identity.node);
+    fn add_identity(&mut self, identity: Identity) {
+        self.add_u64(identity.node);
         self.0.write(&identity.cluster.to_le_bytes());
     }
 }

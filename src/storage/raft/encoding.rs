@@ -26,7 +26,7 @@ const BATCH_HEAD_BYTES: usize = 5;
 const COMMAND_HEAD_BYTES: usize = 4;
 
 /// Packs at most [`BATCH_COMMANDS_MAX`] commands into the batch of one log entry.
-pub fn pack(commands: &[Bytes]) -> Batch {
+pub fn pack_batch(commands: &[Bytes]) -> Batch {
     debug_assert!(commands.len() <= BATCH_COMMANDS_MAX);
     let bytes: usize = commands.iter().map(|command| COMMAND_HEAD_BYTES + command.len()).sum();
     let mut packed = BytesMut::with_capacity(BATCH_HEAD_BYTES + bytes);
@@ -41,7 +41,7 @@ pub fn pack(commands: &[Bytes]) -> Batch {
 }
 
 /// Splits a batch into its commands, without copying them.
-pub fn unpack(batch: &Batch) -> Result<Vec<Bytes>, DecodeError> {
+pub fn unpack_batch(batch: &Batch) -> Result<Vec<Bytes>, DecodeError> {
     let mut rest = batch.0.clone();
     if rest.len() < BATCH_HEAD_BYTES {
         return Err(DecodeError::Truncated("batch"));
@@ -56,7 +56,7 @@ pub fn unpack(batch: &Batch) -> Result<Vec<Bytes>, DecodeError> {
     }
     let mut commands = Vec::with_capacity(count);
     for _ in 0..count {
-        let bytes = take_length(&mut rest)?;
+        let bytes = decode_length_prefix(&mut rest)?;
         commands.push(rest.split_to(bytes));
     }
     expect_end(&rest)?;
@@ -64,7 +64,7 @@ pub fn unpack(batch: &Batch) -> Result<Vec<Bytes>, DecodeError> {
 }
 
 /// Reads a length, and checks that this many bytes follow.
-fn take_length(rest: &mut Bytes) -> Result<usize, DecodeError> {
+fn decode_length_prefix(rest: &mut Bytes) -> Result<usize, DecodeError> {
     let length =
         rest.try_get_u32_le().map_err(|_| DecodeError::Truncated("length prefix"))? as usize;
     if length > rest.len() {
@@ -114,7 +114,7 @@ const _: () = assert!(
 );
 
 /// Key of an entry's first row. All of its rows sort before those of the next entry.
-pub fn first_key(index: u64) -> u64 {
+pub fn first_row_key(index: u64) -> u64 {
     index << PART_BITS
 }
 
@@ -131,7 +131,7 @@ impl StoredEntry {
                 (Kind::Barrier, batch.0.clone())
             }
             Payload::Normal(batch) => (Kind::Batch, batch.0.clone()),
-            Payload::Membership(membership) => (Kind::Membership, put_membership(membership)),
+            Payload::Membership(membership) => (Kind::Membership, encode_membership(membership)),
         };
         Self { index: id.index(), term: term_of(id), kind: kind as u8, body }
     }
@@ -140,7 +140,7 @@ impl StoredEntry {
         ENTRY_HEAD_BYTES + self.body.len()
     }
 
-    pub fn rows(&self) -> usize {
+    pub fn row_count(&self) -> usize {
         self.len().div_ceil(PART_BYTES)
     }
 
@@ -161,12 +161,12 @@ impl StoredEntry {
 
     /// Writes the entry as rows. For each row, calls `row` with its key, its length, and a function
     /// that fills the buffer `row` provides.
-    pub fn write<E>(
+    pub fn write_rows<E>(
         &self,
         mut row: impl FnMut(u64, usize, &mut dyn FnMut(&mut [u8])) -> Result<(), E>,
     ) -> Result<(), E> {
         let head = self.encode_header();
-        let mut key = first_key(self.index);
+        let mut key = first_row_key(self.index);
         let first = self.body.len().min(PART_BYTES - ENTRY_HEAD_BYTES);
         let (start, rest) = self.body.split_at(first);
         row(key, ENTRY_HEAD_BYTES + start.len(), &mut |mut buffer| {
@@ -180,7 +180,7 @@ impl StoredEntry {
         Ok(())
     }
 
-    fn read(index: u64, bytes: Vec<u8>) -> Result<Self, DecodeError> {
+    fn decode(index: u64, bytes: Vec<u8>) -> Result<Self, DecodeError> {
         let mut body = Bytes::from(bytes);
         if body.len() < ENTRY_HEAD_BYTES {
             return Err(DecodeError::EntryIncomplete(index));
@@ -198,20 +198,20 @@ impl StoredEntry {
     }
 
     /// Appends the wire form of the entry: its index, then the stored form.
-    pub fn put_wire(&self, into: &mut Vec<u8>) {
+    pub fn encode_wire(&self, into: &mut Vec<u8>) {
         into.put_u64_le(self.index);
         into.put_slice(&self.encode_header());
         into.put_slice(&self.body);
     }
 
     /// Decodes an entry from another member without copying its body, and verifies its checksum.
-    pub fn take_wire(bytes: &mut Bytes) -> Result<Self, DecodeError> {
+    pub fn decode_wire(bytes: &mut Bytes) -> Result<Self, DecodeError> {
         let truncated = |_| DecodeError::Truncated("log entry");
         let index = bytes.try_get_u64_le().map_err(truncated)?;
         let checksum = bytes.try_get_u32_le().map_err(truncated)?;
         let term = bytes.try_get_u64_le().map_err(truncated)?;
         let kind = bytes.try_get_u8().map_err(truncated)?;
-        let length = take_length(bytes)?;
+        let length = decode_length_prefix(bytes)?;
         let stored = Self { index, term, kind, body: bytes.split_to(length) };
         if stored.checksum() == checksum {
             Ok(stored)
@@ -241,7 +241,7 @@ impl StoredEntry {
                 Ok(Payload::Normal(Batch(self.body.clone())))
             }
             kind if kind == Kind::Membership as u8 => {
-                Ok(Payload::Membership(take_membership(&mut self.body.clone())?))
+                Ok(Payload::Membership(decode_membership(&mut self.body.clone())?))
             }
             kind => Err(DecodeError::EntryKind { index: self.index, kind }),
         }
@@ -261,10 +261,10 @@ impl EntryAssembler {
     pub fn push_row(&mut self, key: u64, part: &[u8]) -> Result<Option<StoredEntry>, DecodeError> {
         let index = entry_index(key);
         let begins = self.bytes.is_empty();
-        if key != if begins { first_key(index) } else { self.next_key } {
+        if key != if begins { first_row_key(index) } else { self.next_key } {
             let incomplete = if begins { index } else { entry_index(self.next_key) };
             self.bytes.clear();
-            if !begins && key == first_key(index) {
+            if !begins && key == first_row_key(index) {
                 // The error refers to the previous entry; this row begins the next one.
                 self.bytes.extend_from_slice(part);
                 self.next_key = key + 1;
@@ -278,7 +278,7 @@ impl EntryAssembler {
         match length {
             Some(length) if self.bytes.len() < ENTRY_HEAD_BYTES + length as usize => Ok(None),
             Some(length) if self.bytes.len() == ENTRY_HEAD_BYTES + length as usize => {
-                StoredEntry::read(index, std::mem::take(&mut self.bytes)).map(Some)
+                StoredEntry::decode(index, std::mem::take(&mut self.bytes)).map(Some)
             }
             _ => {
                 self.bytes.clear();
@@ -287,13 +287,13 @@ impl EntryAssembler {
         }
     }
 
-    pub fn pending(&self) -> Option<u64> {
+    pub fn incomplete_index(&self) -> Option<u64> {
         (!self.bytes.is_empty()).then(|| entry_index(self.next_key))
     }
 
     /// Checks that no entry is incomplete.
     pub fn finish(&self) -> Result<(), DecodeError> {
-        match self.pending() {
+        match self.incomplete_index() {
             None => Ok(()),
             Some(index) => Err(DecodeError::EntryIncomplete(index)),
         }
@@ -323,7 +323,7 @@ fn value_checksum(key: &str, value: &[u8]) -> u32 {
 }
 
 /// Encodes a vote: term, candidate, and whether a quorum granted it.
-pub fn put_vote(vote: &Vote) -> Vec<u8> {
+pub fn encode_vote(vote: &Vote) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(17);
     bytes.put_u64_le(vote.leader_id().term);
     bytes.put_u64_le(vote.leader_id().voted_for);
@@ -331,7 +331,7 @@ pub fn put_vote(vote: &Vote) -> Vec<u8> {
     bytes
 }
 
-pub fn take_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
+pub fn decode_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
     let truncated = |_| DecodeError::Truncated("vote");
     let term = bytes.try_get_u64_le().map_err(truncated)?;
     let node = bytes.try_get_u64_le().map_err(truncated)?;
@@ -340,7 +340,7 @@ pub fn take_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
     Ok(Vote::from_leader_id(leader_id_std::LeaderId { term, voted_for: node }, committed))
 }
 
-pub fn put_log_id(into: &mut Vec<u8>, id: Option<&LogId>) {
+pub fn encode_log_id(into: &mut Vec<u8>, id: Option<&LogId>) {
     into.put_u8(u8::from(id.is_some()));
     if let Some(id) = id {
         into.put_u64_le(term_of(id));
@@ -348,7 +348,7 @@ pub fn put_log_id(into: &mut Vec<u8>, id: Option<&LogId>) {
     }
 }
 
-pub fn take_log_id(bytes: &mut Bytes) -> Result<Option<LogId>, DecodeError> {
+pub fn decode_log_id(bytes: &mut Bytes) -> Result<Option<LogId>, DecodeError> {
     let truncated = |_| DecodeError::Truncated("log id");
     if bytes.try_get_u8().map_err(truncated)? == 0 {
         return Ok(None);
@@ -358,7 +358,7 @@ pub fn take_log_id(bytes: &mut Bytes) -> Result<Option<LogId>, DecodeError> {
 }
 
 /// Encodes the members: the voters of each configuration, then the addresses of all members.
-pub fn put_membership(membership: &Membership) -> Bytes {
+pub fn encode_membership(membership: &Membership) -> Bytes {
     let mut bytes = BytesMut::new();
     let configs = membership.get_joint_config();
     bytes.put_u32_le(configs.len() as u32);
@@ -378,7 +378,7 @@ pub fn put_membership(membership: &Membership) -> Bytes {
     bytes.freeze()
 }
 
-pub fn take_membership(bytes: &mut Bytes) -> Result<Membership, DecodeError> {
+pub fn decode_membership(bytes: &mut Bytes) -> Result<Membership, DecodeError> {
     let truncated = |_| DecodeError::Truncated("membership");
     let mut configs = Vec::new();
     for _ in 0..bytes.try_get_u32_le().map_err(truncated)? {
@@ -391,7 +391,7 @@ pub fn take_membership(bytes: &mut Bytes) -> Result<Membership, DecodeError> {
     let mut nodes = BTreeMap::new();
     for _ in 0..bytes.try_get_u32_le().map_err(truncated)? {
         let id = bytes.try_get_u64_le().map_err(truncated)?;
-        let length = take_length(bytes)?;
+        let length = decode_length_prefix(bytes)?;
         if length > ADDRESS_BYTES_MAX {
             return Err(DecodeError::OutOfRange { field: "address length", value: length });
         }
@@ -407,16 +407,16 @@ pub fn take_membership(bytes: &mut Bytes) -> Result<Membership, DecodeError> {
 }
 
 /// Encodes the members and the log entry that set them.
-pub fn put_stored_membership(membership: &StoredMembership) -> Vec<u8> {
+pub fn encode_stored_membership(membership: &StoredMembership) -> Vec<u8> {
     let mut bytes = Vec::new();
-    put_log_id(&mut bytes, membership.log_id().as_ref());
-    bytes.put_slice(&put_membership(membership.membership()));
+    encode_log_id(&mut bytes, membership.log_id().as_ref());
+    bytes.put_slice(&encode_membership(membership.membership()));
     bytes
 }
 
-pub fn take_stored_membership(mut bytes: Bytes) -> Result<StoredMembership, DecodeError> {
-    let id = take_log_id(&mut bytes)?;
-    Ok(StoredMembership::new(id, take_membership(&mut bytes)?))
+pub fn decode_stored_membership(mut bytes: Bytes) -> Result<StoredMembership, DecodeError> {
+    let id = decode_log_id(&mut bytes)?;
+    Ok(StoredMembership::new(id, decode_membership(&mut bytes)?))
 }
 
 /// The checksum of a record, over its table, key length, key and value.
@@ -436,10 +436,10 @@ pub fn table(byte: u8) -> Option<Table> {
 /// The number of records in each table, and an order-independent checksum over them. The totals
 /// stored with a checkpoint are compared with those of the records that are read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Totals(pub BTreeMap<u8, Total>);
+pub struct Totals(pub BTreeMap<u8, TableTotal>);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Total {
+pub struct TableTotal {
     pub count: u64,
     pub digest: u64,
 }
@@ -448,19 +448,19 @@ impl Totals {
     pub fn add(&mut self, table: u8, checksum: u32, value_bytes: usize) {
         let total = self.0.entry(table).or_default();
         total.count += 1;
-        total.digest = total.digest.wrapping_add(mix(checksum, value_bytes));
+        total.digest = total.digest.wrapping_add(record_digest(checksum, value_bytes));
     }
 
     pub fn remove(&mut self, table: u8, checksum: u32, value_bytes: usize) {
         let total = self.0.entry(table).or_default();
         total.count = total.count.wrapping_sub(1);
-        total.digest = total.digest.wrapping_sub(mix(checksum, value_bytes));
-        if *total == Total::default() {
+        total.digest = total.digest.wrapping_sub(record_digest(checksum, value_bytes));
+        if *total == TableTotal::default() {
             self.0.remove(&table);
         }
     }
 
-    pub fn loaded(&self) -> Self {
+    pub fn without_disk_only(&self) -> Self {
         let mut loaded = self.clone();
         loaded.0.remove(&(Table::DISK_ONLY as u8));
         loaded
@@ -487,14 +487,14 @@ impl Totals {
             let table = bytes.try_get_u8().map_err(truncated)?;
             let count = bytes.try_get_u64_le().map_err(truncated)?;
             let digest = bytes.try_get_u64_le().map_err(truncated)?;
-            totals.insert(table, Total { count, digest });
+            totals.insert(table, TableTotal { count, digest });
         }
         Ok(Self(totals))
     }
 }
 
 /// Mixes a checksum and a length with the SplitMix64 finalizer, so that sums rarely collide.
-fn mix(checksum: u32, value_bytes: usize) -> u64 {
+fn record_digest(checksum: u32, value_bytes: usize) -> u64 {
     let mut mixed = (u64::from(checksum) << 32) ^ value_bytes as u64;
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -502,7 +502,7 @@ fn mix(checksum: u32, value_bytes: usize) -> u64 {
 }
 
 /// Encodes one snapshot chunk: a checksum, then records with their lengths.
-pub fn put_chunk<'a>(records: impl Iterator<Item = (u8, &'a [u8], &'a [u8])>) -> Bytes {
+pub fn encode_chunk<'a>(records: impl Iterator<Item = (u8, &'a [u8], &'a [u8])>) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_u32_le(0);
     for (table, key, value) in records {
@@ -518,7 +518,7 @@ pub fn put_chunk<'a>(records: impl Iterator<Item = (u8, &'a [u8], &'a [u8])>) ->
 }
 
 /// Verifies a snapshot chunk and decodes its records, without copying them.
-pub fn take_chunk(mut bytes: Bytes) -> Result<Vec<Record>, DecodeError> {
+pub fn decode_chunk(mut bytes: Bytes) -> Result<Vec<Record>, DecodeError> {
     let truncated = |_| DecodeError::Truncated("snapshot chunk");
     let checksum = bytes.try_get_u32_le().map_err(truncated)?;
     if checksum != crc32c::crc32c(&bytes) {

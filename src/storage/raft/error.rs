@@ -47,6 +47,6 @@ impl From<StoreError> for io::Error {
 }
 
 /// Whether an error means that the file system or the user's quota is full.
-pub fn is_full(error: &io::Error) -> bool {
+pub fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

@@ -32,7 +32,7 @@ pub fn random<const BYTES: usize>() -> io::Result<[u8; BYTES]> {
 /// no later fsync writes them. Data that depends on them would be lost with the next power cut.
 /// `O_DIRECT` would not help: btrfs still reads from the page cache.
 pub fn sync_and_drop_cache(
-    files: &dyn Files,
+    files: &dyn StoreFiles,
     name: &str,
     file: &dyn StorageBackend,
 ) -> io::Result<()> {
@@ -41,7 +41,7 @@ pub fn sync_and_drop_cache(
 }
 
 /// The directory of one node's files. Used only on the storage threads, where calls may block.
-pub trait Files: fmt::Debug + Send + Sync {
+pub trait StoreFiles: fmt::Debug + Send + Sync {
     fn exists(&self, name: &str) -> io::Result<bool>;
 
     fn open(&self, name: &str) -> io::Result<Box<dyn StorageBackend>>;
@@ -53,7 +53,7 @@ pub trait Files: fmt::Debug + Send + Sync {
     fn create(&self, name: &str) -> io::Result<Box<dyn StorageBackend>>;
 
     /// Renames a file atomically, and syncs the directory.
-    fn publish(&self, from: &str, to: &str) -> io::Result<()>;
+    fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
     fn remove(&self, name: &str) -> io::Result<()>;
 
@@ -93,7 +93,7 @@ impl Directory {
     }
 }
 
-impl Files for Directory {
+impl StoreFiles for Directory {
     fn exists(&self, name: &str) -> io::Result<bool> {
         self.path.join(name).try_exists()
     }
@@ -115,7 +115,7 @@ impl Files for Directory {
         Ok(Box::new(PlainFile(options.open(self.path.join(name))?)))
     }
 
-    fn publish(&self, from: &str, to: &str) -> io::Result<()> {
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         fs::rename(self.path.join(from), self.path.join(to))?;
         File::open(&self.path)?.sync_all()
     }
@@ -137,15 +137,15 @@ impl Files for Directory {
 
 /// A directory whose files are never changed: writes stay in memory and are dropped.
 #[derive(Debug)]
-pub struct ReadOnlyDirectory(Arc<dyn Files>);
+pub struct ReadOnlyDirectory(Arc<dyn StoreFiles>);
 
 impl ReadOnlyDirectory {
-    pub fn new(files: Arc<dyn Files>) -> Self {
+    pub fn new(files: Arc<dyn StoreFiles>) -> Self {
         Self(files)
     }
 }
 
-impl Files for ReadOnlyDirectory {
+impl StoreFiles for ReadOnlyDirectory {
     fn exists(&self, name: &str) -> io::Result<bool> {
         self.0.exists(name)
     }
@@ -163,7 +163,7 @@ impl Files for ReadOnlyDirectory {
         Ok(Box::new(redb::backends::InMemoryBackend::new()))
     }
 
-    fn publish(&self, _: &str, _: &str) -> io::Result<()> {
+    fn rename(&self, _: &str, _: &str) -> io::Result<()> {
         Ok(())
     }
 

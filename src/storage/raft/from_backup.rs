@@ -7,7 +7,7 @@
 use super::counters::Counters;
 use super::encoding::Totals;
 use super::error::StoreError;
-use super::files::Files;
+use super::files::StoreFiles;
 use super::group::generate_identity;
 use super::store::redb_file::Identity;
 use super::store::{LogFile, StateFile, StoreContext};
@@ -33,8 +33,8 @@ pub struct RestoreMeta {
 /// Creates the log and the checkpoint in an empty directory. Blocks, so never call it on a core.
 /// Fails on a disk error, an unreadable or incomplete chunk, or contents that differ from `totals`,
 /// and may then leave unfinished files in the directory.
-pub fn create(
-    files: Arc<dyn Files>,
+pub fn create_store(
+    files: Arc<dyn StoreFiles>,
     meta: RestoreMeta,
     chunks: impl Iterator<Item = std::io::Result<Bytes>>,
 ) -> Result<Identity, StoreError> {
@@ -47,7 +47,7 @@ pub fn create(
     let mut log = LogFile::new(&shared);
     log.open(identity, false)?;
     log.save_vote(&Vote::from_leader_id(leader, false))?;
-    log.purge_now(last)?;
+    log.purge_and_sync(last)?;
     log.close()?;
     let me = BTreeMap::from([(identity.node, BasicNode { addr: meta.address })]);
     let membership = Membership::new(vec![BTreeSet::from([identity.node])], me)
@@ -59,7 +59,7 @@ pub fn create(
     for chunk in chunks {
         state.install_chunk(chunk.map_err(rejected)?)?;
     }
-    state.end_install(Some(last), membership, Some(meta.totals))?;
+    state.commit_install(Some(last), membership, Some(meta.totals))?;
     state.close()?;
     Ok(identity)
 }

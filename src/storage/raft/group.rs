@@ -19,16 +19,16 @@ mod status;
 pub use consistency::MemberList;
 pub use join::{AdminError, JoinError, JoinStatus};
 pub use queue::ProposeError;
-pub use status::{Role, State, Status};
+pub use status::{GroupStatus, Role, State};
 
 use super::counters::Counters;
 use super::error::StoreError;
 use super::files::random;
 use super::limits::{MEMBER_BACKOFF, RAFT_CHANNEL_ITEMS, RESERVE_BYTES, SNAPSHOT_STEP_MS};
-use super::log::Log;
+use super::log::RaftLog;
 use super::machine::{self, AppliedState, Applier, Machine};
 use super::marker::Marker;
-use super::network::{Peers, StandaloneTransport, Transport};
+use super::network::{PeerClients, StandaloneTransport, Transport};
 use super::runtime::{TaskHandle, spawn};
 use super::snapshot::{SnapshotStream, StateCopy};
 use super::store::redb_file::Identity;
@@ -44,7 +44,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::impls::BasicNode;
 use openraft::storage::RaftStateMachine;
 use openraft::{Config, LogIdOptionExt, Raft, ServerState, SnapshotPolicy};
-use queue::Queue;
+use queue::ProposalQueue;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -117,12 +117,12 @@ type OpenRaft<M> = Raft<Types, Applier<M>>;
 
 struct Inner<M: Machine> {
     store: Rc<Store>,
-    log: Log,
+    log: RaftLog,
     applied: Rc<AppliedState<M>>,
     identity: Identity,
     settings: Settings,
     raft: RefCell<Option<OpenRaft<M>>>,
-    queue: Queue<M>,
+    queue: ProposalQueue<M>,
     leaderless: NoLeaderTracker,
     state: RefCell<State>,
     /// A write failed because the disk was full; the files must be reopened.
@@ -132,7 +132,7 @@ struct Inner<M: Machine> {
     reported_checkpoint: Cell<Option<LogId>>,
     is_trimming: Cell<bool>,
     incoming: members::IncomingSnapshot,
-    peers: Peers,
+    peers: PeerClients,
     leader_contact: Cell<Option<majority::LeaderContact>>,
     leadership: leadership::Leadership,
     admission: admission::Admission,
@@ -177,7 +177,7 @@ impl<M: Machine> Group<M> {
         let opened = store.run_log_job(move |file| file.open(fresh, has_state)).await?;
         let identity = opened.identity;
         let may_create = opened.purged.is_none();
-        let state = machine::open(store, &mut machine, identity, may_create).await?;
+        let state = machine::open_and_preload(store, &mut machine, identity, may_create).await?;
         let machine::OpenedStateFile { identity: owner, head, is_loaded } = state;
         if owner != identity {
             return Err(StoreError::Corrupt(format!(
@@ -188,11 +188,11 @@ impl<M: Machine> Group<M> {
         }
         check_continuity(&opened, head.applied)?;
         if is_loaded {
-            machine::finish(&mut machine);
+            machine::finish_load(&mut machine);
         } else {
-            machine::load(store, &mut machine).await?;
+            machine::load_checkpoint(store, &mut machine).await?;
         }
-        let log = Log::new(store.clone(), opened, head.applied)?;
+        let log = RaftLog::new(store.clone(), opened, head.applied)?;
         let applied =
             AppliedState::new(store.clone(), log.clone(), machine, head.applied, head.membership);
         let applied = applied.map_err(open_error)?;
@@ -202,12 +202,12 @@ impl<M: Machine> Group<M> {
             log,
             applied,
             identity,
-            peers: Peers::new(settings.transport.clone()),
+            peers: PeerClients::new(settings.transport.clone()),
             is_joining: Cell::new(Marker::Joining.is_set(&settings.dir)),
             has_forming_marker: Cell::new(Marker::Forming.is_set(&settings.dir)),
             settings,
             raft: RefCell::default(),
-            queue: Queue::default(),
+            queue: ProposalQueue::default(),
             leaderless: NoLeaderTracker::default(),
             state: RefCell::new(State::Starting),
             must_reopen: Cell::new(false),
@@ -224,11 +224,11 @@ impl<M: Machine> Group<M> {
     }
 
     async fn start(inner: Rc<Inner<M>>) -> Result<Self, StoreError> {
-        let alone = inner.replay_as_sole_voter().await?;
+        let is_sole_member = inner.replay_as_sole_voter().await?;
         match inner.start_raft().await {
             Ok(()) => inner.set_state(State::Ok),
             // With a full disk no term can be saved, so there is no leader. Still serve reads.
-            Err(StoreError::Full(_)) if alone => {}
+            Err(StoreError::Full(_)) if is_sole_member => {}
             Err(error) => return Err(error),
         }
         inner.update_state();
@@ -260,7 +260,7 @@ impl<M: Machine> Group<M> {
         let (done, outcome) = super::runtime::oneshot_channel();
         self.propose(command, move |result| {
             // The caller may have stopped waiting.
-            let _ = done.put(result);
+            let _ = done.try_send(result);
         });
         outcome.await.unwrap_or(Err(ProposeError::Stopped))
     }
@@ -278,7 +278,7 @@ impl<M: Machine> Group<M> {
         keys: Vec<Bytes>,
         read: impl Fn(usize, Option<&[u8]>) -> Result<T, E> + Send + 'static,
     ) -> Result<Vec<T>, StoreError> {
-        self.0.applied.records(table, keys, read).await
+        self.0.applied.read_records(table, keys, read).await
     }
 
     pub fn identity(&self) -> Identity {
@@ -291,7 +291,7 @@ impl<M: Machine> Group<M> {
         Ok(!self.0.is_sole_voter_after(&entries))
     }
 
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> GroupStatus {
         self.0.status()
     }
 
@@ -308,7 +308,7 @@ impl<M: Machine> Group<M> {
     /// Copies the state, including everything applied before this call. Writes a checkpoint if the
     /// last one is older, then returns a reader of its chunks; later checkpoints do not change the
     /// copy. Fails if the checkpoint cannot be written, or too many copies are being read.
-    pub async fn copy(&self) -> Result<StateCopy, StoreError> {
+    pub async fn copy_state(&self) -> Result<StateCopy, StoreError> {
         if self.0.applied.has_unsaved_entries() {
             self.checkpoint().await?;
         }
@@ -384,10 +384,10 @@ fn check_continuity(
             applied_index.map_or("none".to_owned(), |index| index.to_string()),
         )));
     }
-    let same = |id: &LogId| {
+    let term_in_log = |id: &LogId| {
         opened.entries.iter().find(|entry| entry.index == id.index()).map(|entry| entry.term)
     };
-    match applied.as_ref().and_then(|id| Some((term_of(id), same(id)?))) {
+    match applied.as_ref().and_then(|id| Some((term_of(id), term_in_log(id)?))) {
         Some((expected, found)) if expected != found => Err(StoreError::Corrupt(format!(
             "the last entry of the checkpoint in state.redb has term {expected}, but term {found} in \
              log.wal: the files have different histories; restore both from the same backup"
@@ -398,11 +398,11 @@ fn check_continuity(
 
 impl<M: Machine> Inner<M> {
     /// Returns the last membership in the log, committed or not.
-    fn membership(raft: &OpenRaft<M>) -> Arc<StoredMembership> {
+    fn effective_membership(raft: &OpenRaft<M>) -> Arc<StoredMembership> {
         raft.metrics().borrow_watched().membership_config.clone()
     }
 
-    fn config(&self) -> Arc<Config> {
+    fn raft_config(&self) -> Arc<Config> {
         let timing = self.settings.timing;
         let election_min = timing.election_min().as_millis() as u64;
         Arc::new(Config {
@@ -432,14 +432,14 @@ impl<M: Machine> Inner<M> {
     /// on a sole voter's disk is committed, so nothing has to be written first.
     async fn replay_as_sole_voter(&self) -> Result<bool, StoreError> {
         let entries = self.log.entries_after(self.applied.last_applied()).await?;
-        let alone = self.is_sole_voter_after(&entries);
-        if alone || self.settings.applies_whole_log {
-            let mut applier = self.applied.applier().await;
+        let is_sole_member = self.is_sole_voter_after(&entries);
+        if is_sole_member || self.settings.applies_whole_log {
+            let mut applier = self.applied.new_applier().await;
             let entries = entries.into_iter().map(|entry| Ok((entry, None)));
             let applied = applier.apply(futures_lite::stream::iter(entries)).await;
             applied.map_err(|error| self.root_cause(&error))?;
         }
-        Ok(alone)
+        Ok(is_sole_member)
     }
 
     /// Whether this node is the only voter, given the entries that follow the applied ones.
@@ -456,13 +456,14 @@ impl<M: Machine> Inner<M> {
     /// and has applied everything.
     async fn start_raft(&self) -> Result<(), StoreError> {
         // Read the membership from the log, because openraft's metrics do not contain it yet.
-        let alone =
+        let is_sole_member =
             self.is_sole_voter_after(&self.log.entries_after(self.applied.last_applied()).await?);
         let (last, _, vote) = self.log.bounds_and_vote();
         let is_pristine = last.is_none() && vote.is_none() && self.applied.last_applied().is_none();
         let node = self.identity.node;
-        let applier = self.applied.applier().await;
-        let raft = Raft::new(node, self.config(), self.peers.clone(), self.log.clone(), applier);
+        let applier = self.applied.new_applier().await;
+        let raft =
+            Raft::new(node, self.raft_config(), self.peers.clone(), self.log.clone(), applier);
         let raft = raft.await;
         let raft: OpenRaft<M> = raft.map_err(|fatal| self.root_cause(&fatal))?;
         *self.raft.borrow_mut() = Some(raft.clone());
@@ -478,7 +479,7 @@ impl<M: Machine> Inner<M> {
             let nodes = BTreeMap::from([(node, BasicNode { addr: self.settings.address.clone() })]);
             raft.initialize(nodes).await.map_err(|error| self.root_cause(&error))?;
         } else {
-            if !alone {
+            if !is_sole_member {
                 return Ok(());
             }
             raft.trigger().elect(false).await.map_err(|fatal| self.root_cause(&fatal))?;

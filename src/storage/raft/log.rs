@@ -22,23 +22,23 @@ use std::time::{Duration, Instant};
 
 /// A handle to this node's Raft log. Clones share their state. Used only on the Raft core.
 #[derive(Clone)]
-pub struct Log(Rc<Inner>);
+pub struct RaftLog(Rc<LogInner>);
 
-struct Inner {
+struct LogInner {
     store: Rc<Store>,
-    state: RefCell<State>,
-    progress: Rc<Progress>,
+    state: RefCell<LogCache>,
+    progress: Rc<WriteProgress>,
 }
 
 /// Tracks the log thread's pending writes, and when it last finished one or became busy.
 #[derive(Debug, Default)]
-struct Progress {
+struct WriteProgress {
     pending: Cell<usize>,
     last_progress_at: Cell<Option<Instant>>,
 }
 
 /// A guard that counts one write as pending until it is dropped.
-struct PendingWrite(Rc<Progress>);
+struct PendingWrite(Rc<WriteProgress>);
 
 impl Drop for PendingWrite {
     fn drop(&mut self) {
@@ -49,7 +49,7 @@ impl Drop for PendingWrite {
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct LogCache {
     vote: Option<Vote>,
     purged: Option<LogId>,
     last: Option<LogId>,
@@ -62,8 +62,8 @@ struct State {
     applied: u64,
 }
 
-impl State {
-    fn size_of(&self, index: u64) -> usize {
+impl LogCache {
+    fn entry_size(&self, index: u64) -> usize {
         let at = index.checked_sub(self.first).map(|at| at as usize);
         at.and_then(|at| self.sizes.get(at)).map_or(0, |bytes| *bytes as usize)
     }
@@ -84,7 +84,7 @@ impl State {
         while self.recent_bytes > LOG_CACHE_BYTES {
             match self.recent.front().map(|entry| entry.log_id.index()) {
                 Some(index) if index <= self.applied => {
-                    self.recent_bytes -= self.size_of(index);
+                    self.recent_bytes -= self.entry_size(index);
                     self.recent.pop_front();
                 }
                 _ => return,
@@ -93,7 +93,7 @@ impl State {
     }
 }
 
-impl Log {
+impl RaftLog {
     /// Creates the log from the opened file, keeping entries after `applied` in memory. Fails if
     /// an entry was written by a newer version.
     pub fn new(
@@ -102,7 +102,7 @@ impl Log {
         applied: Option<LogId>,
     ) -> Result<Self, StoreError> {
         let log =
-            Self(Rc::new(Inner { store, state: RefCell::default(), progress: Rc::default() }));
+            Self(Rc::new(LogInner { store, state: RefCell::default(), progress: Rc::default() }));
         log.reload(opened, applied)?;
         Ok(log)
     }
@@ -113,13 +113,13 @@ impl Log {
         opened: log_file::OpenedLog,
         applied: Option<LogId>,
     ) -> Result<(), StoreError> {
-        let mut state = State {
+        let mut state = LogCache {
             vote: opened.vote,
             purged: opened.purged,
             last: opened.purged,
             first: opened.purged.next_index(),
             applied: applied.index().unwrap_or(0),
-            ..State::default()
+            ..LogCache::default()
         };
         for stored in &opened.entries {
             state.last = Some(stored.id());
@@ -186,12 +186,12 @@ impl Log {
     }
 }
 
-impl RaftLogReader<Types> for Log {
+impl RaftLogReader<Types> for RaftLog {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
-        let (from, to) = self.clamp(&range);
+        let (from, to) = self.clamp_range(&range);
         let mut entries = Vec::new();
         let mut at = from;
         // Older entries are read from the disk, in bounded parts.
@@ -207,7 +207,7 @@ impl RaftLogReader<Types> for Log {
                 entries.extend(state.recent.iter().skip(skip).take(take).cloned());
                 break;
             }
-            let read = self.read_disk(at, to.min(recent_from)).await?;
+            let read = self.read_from_disk(at, to.min(recent_from)).await?;
             let Some(last) = read.last() else { break };
             at = last.log_id.index() + 1;
             entries.extend(read);
@@ -223,7 +223,7 @@ impl RaftLogReader<Types> for Log {
             let state = self.0.state.borrow();
             let mut bytes = 0;
             let fits = |index: &u64| {
-                bytes += state.size_of(*index);
+                bytes += state.entry_size(*index);
                 *index == start || bytes <= super::limits::LOG_READ_BYTES_MAX
             };
             start + (start..end).take_while(fits).count() as u64
@@ -241,8 +241,8 @@ impl RaftLogReader<Types> for Log {
     }
 }
 
-impl Log {
-    fn clamp(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
+impl RaftLog {
+    fn clamp_range(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
         let state = self.0.state.borrow();
         let from = match range.start_bound() {
             Bound::Included(index) => *index,
@@ -257,8 +257,8 @@ impl Log {
         (from.max(state.first), to.min(state.last.next_index()))
     }
 
-    async fn read_disk(&self, from: u64, to: u64) -> Result<Vec<Entry>, io::Error> {
-        let stored = self.0.store.run_log_job(move |file| file.read(from, to)).await?;
+    async fn read_from_disk(&self, from: u64, to: u64) -> Result<Vec<Entry>, io::Error> {
+        let stored = self.0.store.run_log_job(move |file| file.read_entries(from, to)).await?;
         let entry = |stored: &StoredEntry| {
             let payload = stored.payload().map_err(io::Error::other)?;
             Ok(Entry { log_id: stored.id(), payload })
@@ -267,8 +267,8 @@ impl Log {
     }
 }
 
-impl RaftLogStorage<Types> for Log {
-    type LogReader = Log;
+impl RaftLogStorage<Types> for RaftLog {
+    type LogReader = RaftLog;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
         let state = self.0.state.borrow();
@@ -316,7 +316,7 @@ impl RaftLogStorage<Types> for Log {
             let mut state = self.0.state.borrow_mut();
             while state.recent.back().is_some_and(|entry| entry.log_id.index() >= from) {
                 let index = state.recent.pop_back().map_or(0, |entry| entry.log_id.index());
-                state.recent_bytes -= state.size_of(index);
+                state.recent_bytes -= state.entry_size(index);
             }
             let kept = from.saturating_sub(state.first) as usize;
             state.sizes.truncate(kept);
@@ -333,7 +333,7 @@ impl RaftLogStorage<Types> for Log {
             }
             while state.recent.front().is_some_and(|e| e.log_id.index() <= upto.index()) {
                 let index = state.recent.pop_front().map_or(0, |entry| entry.log_id.index());
-                state.recent_bytes -= state.size_of(index);
+                state.recent_bytes -= state.entry_size(index);
             }
             let purged_count = (upto.index() + 1).saturating_sub(state.first) as usize;
             let purged_count = purged_count.min(state.sizes.len());
@@ -345,7 +345,7 @@ impl RaftLogStorage<Types> for Log {
             beyond
         };
         if leaves_a_hole {
-            return Ok(self.0.store.run_log_job(move |file| file.purge_now(upto)).await?);
+            return Ok(self.0.store.run_log_job(move |file| file.purge_and_sync(upto)).await?);
         }
         let purge = move |file: &mut log_file::LogFile| {
             file.purge(upto);

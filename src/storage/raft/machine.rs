@@ -6,22 +6,22 @@ mod digests;
 mod loader;
 mod outputs;
 
-pub use loader::{OpenedStateFile, finish, load, open};
+pub use loader::{OpenedStateFile, finish_load, load_checkpoint, open_and_preload};
 pub use outputs::OutputGuard;
 
-use super::encoding::unpack;
+use super::encoding::unpack_batch;
 use super::error::StoreError;
 use super::limits::{
     APPLY_SLICE_COMMANDS, CHECKPOINT_WAITING_BYTES_MAX, POSITION_BITS, PUBLISH_COMMANDS_MAX,
 };
-use super::log::Log;
+use super::log::RaftLog;
 use super::runtime::{LocalGuard, LocalMutex, WakerSet};
 use super::snapshot::SnapshotStream;
 use super::store::{StateFile, Store};
 use super::types::{Entry, LogId, Payload, Reply, SnapshotMeta, StoredMembership, Types};
 use bytes::Bytes;
 use checkpoint::PendingRecords;
-use digests::Digests;
+use digests::StateDigests;
 use futures_lite::{Stream, StreamExt};
 use nacre_runtime::executor;
 use nacre_shards::durable::command::Command;
@@ -47,7 +47,7 @@ pub trait Machine: 'static {
 
     /// Called for all commands of a committed entry before the first is applied. Fails if the
     /// command needs a newer binary; the node then halts before the entry.
-    fn check(&self, _command: &[u8]) -> Result<(), MachineError> {
+    fn check_supported(&self, _command: &[u8]) -> Result<(), MachineError> {
         Ok(())
     }
 
@@ -76,19 +76,19 @@ pub trait Machine: 'static {
 
     /// Loads one record of a checkpoint or snapshot. Its bytes are a slice of a larger buffer, so
     /// copy what is kept. If the record is invalid, the node does not start.
-    fn load(&mut self, record: Record) -> Result<(), MachineError>;
+    fn load_record(&mut self, record: Record) -> Result<(), MachineError>;
 
     fn finish_load(&mut self);
 }
 
-pub fn position(index: u64, offset: usize) -> u64 {
+pub fn command_position(index: u64, offset: usize) -> u64 {
     (index << POSITION_BITS) | offset as u64
 }
 
 /// The state machine and its checkpoint progress. Used only on the Raft core.
 pub struct AppliedState<M: Machine> {
     store: Rc<Store>,
-    log: Log,
+    log: RaftLog,
     machine: RefCell<M>,
     last: Cell<Option<LogId>>,
     membership: RefCell<StoredMembership>,
@@ -97,7 +97,7 @@ pub struct AppliedState<M: Machine> {
     /// Records of the entry that is being applied. A checkpoint must not contain them: it ends at
     /// the previous entry, so this one is applied again after a restart or a snapshot.
     current_records: RefCell<Vec<Record>>,
-    pub(super) digests: Digests,
+    pub(super) digests: StateDigests,
     pub(super) max_version: Cell<u16>,
     outputs: Rc<RecentOutputs<M::Output>>,
     /// The last entry that the durable checkpoint contains.
@@ -115,7 +115,7 @@ impl<M: Machine> AppliedState<M> {
     /// Wraps a machine that was loaded from the checkpoint ending at `checkpointed`.
     pub fn new(
         store: Rc<Store>,
-        log: Log,
+        log: RaftLog,
         machine: M,
         checkpointed: Option<LogId>,
         membership: StoredMembership,
@@ -131,7 +131,7 @@ impl<M: Machine> AppliedState<M> {
             pending: RefCell::default(),
             pending_bytes_max: Cell::new(CHECKPOINT_WAITING_BYTES_MAX),
             current_records: RefCell::default(),
-            digests: Digests::default(),
+            digests: StateDigests::default(),
             max_version: Cell::new(version::INITIAL),
             outputs: awaited,
             checkpointed: Cell::new(checkpointed),
@@ -144,7 +144,7 @@ impl<M: Machine> AppliedState<M> {
 
     /// Creates the applier for a new openraft instance. Waits for the previous applier's current
     /// call to finish; all its later calls fail.
-    pub async fn applier(self: &Rc<Self>) -> Applier<M> {
+    pub async fn new_applier(self: &Rc<Self>) -> Applier<M> {
         let mut generation = self.apply_lock.lock().await;
         *generation += 1;
         Applier { applied: self.clone(), generation: *generation }
@@ -193,7 +193,7 @@ impl<M: Machine> AppliedState<M> {
 
     /// Reads the current records of one table, in the order of `keys`: from those pending for the
     /// next checkpoint, else from the file. `read` runs on this core or on the storage thread.
-    pub async fn records<T: Send + 'static, E: Display>(
+    pub async fn read_records<T: Send + 'static, E: Display>(
         &self,
         table: Table,
         keys: Vec<Bytes>,
@@ -218,7 +218,7 @@ impl<M: Machine> AppliedState<M> {
                     }
                     None => {
                         let key = &keys[at..=at];
-                        all.extend(file.records(table, key, |_, value| read(at, value))?);
+                        all.extend(file.read_records(table, key, |_, value| read(at, value))?);
                     }
                 }
             }
@@ -230,9 +230,9 @@ impl<M: Machine> AppliedState<M> {
     /// The commands of an entry. If one is unsupported, the node halts before the entry.
     fn supported_commands(&self, entry: &Entry) -> Result<Vec<Bytes>, StoreError> {
         let Payload::Normal(batch) = &entry.payload else { return Ok(Vec::new()) };
-        let checked = unpack(batch).map_err(MachineError::from).and_then(|commands| {
+        let checked = unpack_batch(batch).map_err(MachineError::from).and_then(|commands| {
             let machine = self.machine.borrow();
-            commands.iter().try_for_each(|command| machine.check(command))?;
+            commands.iter().try_for_each(|command| machine.check_supported(command))?;
             Ok(commands)
         });
         checked.map_err(|reason| {
@@ -259,7 +259,7 @@ impl<M: Machine> AppliedState<M> {
                 (self.machine.borrow_mut(), self.current_records.borrow_mut());
             for (at, command) in slice.iter().enumerate() {
                 let offset = slice_at * APPLY_SLICE_COMMANDS + at;
-                let output = machine.apply(position(index, offset), command, &mut records);
+                let output = machine.apply(command_position(index, offset), command, &mut records);
                 if let Some(outputs) = outputs {
                     outputs.push(output);
                 }
@@ -336,9 +336,9 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
     where
         Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
-        let _turn = self.lock().await?;
+        let _guard = self.lock().await?;
         let mut replies = Vec::new();
-        let mut unsettled = 0;
+        let mut unpublished = 0;
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let commands = self.applied.supported_commands(&entry);
@@ -348,7 +348,7 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
             if let Some(responder) = responder {
                 replies.push((responder, reply));
             }
-            unsettled += commands.len();
+            unpublished += commands.len();
             if commands.iter().any(|command| Command::is_raise_version(command)) {
                 // Checkpoint the new version, because only that makes an older binary exit at
                 // startup. On failure the store keeps the error; the records stay pending.
@@ -358,14 +358,14 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
                 self.applied.publish_and_reply(&mut replies);
                 AppliedState::start_digest(&self.applied, entry.log_id.index()).await;
             }
-            if unsettled >= PUBLISH_COMMANDS_MAX {
+            if unpublished >= PUBLISH_COMMANDS_MAX {
                 self.applied.publish_and_reply(&mut replies);
-                unsettled = 0;
+                unpublished = 0;
                 executor::yield_now().await;
             }
             if self.applied.is_checkpoint_due() {
                 self.applied.publish_and_reply(&mut replies);
-                unsettled = 0;
+                unpublished = 0;
                 AppliedState::checkpoint_or_wait(&self.applied).await;
             }
         }
@@ -388,8 +388,8 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
         meta: &SnapshotMeta,
         snapshot: SnapshotStream,
     ) -> Result<(), io::Error> {
-        let _turn = self.lock().await?;
-        Ok(self.applied.install(meta, snapshot).await?)
+        let _guard = self.lock().await?;
+        Ok(self.applied.install_snapshot(meta, snapshot).await?)
     }
 
     async fn get_current_snapshot(

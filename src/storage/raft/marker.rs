@@ -15,7 +15,7 @@ pub enum Marker {
 }
 
 impl Marker {
-    fn name(self) -> &'static str {
+    fn file_name(self) -> &'static str {
         match self {
             Self::Joining => "joining",
             Self::Forming => "forming",
@@ -23,19 +23,19 @@ impl Marker {
     }
 
     pub fn is_set(self, dir: &Path) -> bool {
-        dir.join(self.name()).exists()
+        dir.join(self.file_name()).exists()
     }
 
     /// Creates the file. It is durable when this returns.
     pub fn set(self, dir: &Path) -> io::Result<()> {
-        File::create(dir.join(self.name()))?.sync_all()?;
+        File::create(dir.join(self.file_name()))?.sync_all()?;
         File::open(dir)?.sync_all()
     }
 
     /// Removes the file if it exists. The removal is durable when this returns.
     pub fn clear(self, dir: &Path) -> io::Result<()> {
         if self.is_set(dir) {
-            fs::remove_file(dir.join(self.name()))?;
+            fs::remove_file(dir.join(self.file_name()))?;
             File::open(dir)?.sync_all()?;
         }
         Ok(())

@@ -3,8 +3,8 @@
 
 use super::DecodeError;
 use super::encoding::{
-    StoredEntry, Totals, put_log_id, put_stored_membership, put_vote, take_log_id,
-    take_stored_membership, take_vote,
+    StoredEntry, Totals, decode_log_id, decode_stored_membership, decode_vote, encode_log_id,
+    encode_stored_membership, encode_vote,
 };
 use super::group::ProposeError;
 use super::types::{Batch, Entry, LogId, SnapshotMeta, Types, Vote};
@@ -101,15 +101,15 @@ impl Request {
         match self {
             Self::Append(request) => {
                 bytes.put_u8(1);
-                put_append(&mut bytes, request);
+                encode_append_entries(&mut bytes, request);
             }
             Self::Vote(request) => {
                 bytes.put_u8(2);
-                put_candidate(&mut bytes, request);
+                encode_vote_request(&mut bytes, request);
             }
             Self::PreVote(request) => {
                 bytes.put_u8(3);
-                put_candidate(&mut bytes, request);
+                encode_vote_request(&mut bytes, request);
             }
             Self::SnapshotBegin { vote, meta, totals } => {
                 bytes.put_u8(4);
@@ -137,7 +137,7 @@ impl Request {
             }
             Self::Invite { address, replaces } => {
                 bytes.put_u8(9);
-                put_block(&mut bytes, replaces.as_deref().unwrap_or_default().as_bytes());
+                encode_block(&mut bytes, replaces.as_deref().unwrap_or_default().as_bytes());
                 bytes.put_slice(address.as_bytes());
             }
             Self::Remove { address } => {
@@ -148,7 +148,7 @@ impl Request {
             Self::CanLead => bytes.put_u8(11),
             Self::TransferLeader(request) => {
                 bytes.put_u8(12);
-                put_transfer(&mut bytes, request);
+                encode_transfer_leader(&mut bytes, request);
             }
             Self::MoveLeader { to } => {
                 bytes.put_u8(13);
@@ -161,15 +161,15 @@ impl Request {
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let kind = bytes.try_get_u8().map_err(truncated_error)?;
         Ok(match kind {
-            1 => Self::Append(take_append(bytes)?),
-            2 => Self::Vote(take_candidate(bytes)?),
-            3 => Self::PreVote(take_candidate(bytes)?),
+            1 => Self::Append(decode_append_entries(bytes)?),
+            2 => Self::Vote(decode_vote_request(bytes)?),
+            3 => Self::PreVote(decode_vote_request(bytes)?),
             4 => {
-                let vote = decode_vote(&mut bytes)?;
-                let last_log_id = take_log_id(&mut bytes)?;
+                let vote = decode_leading_vote(&mut bytes)?;
+                let last_log_id = decode_log_id(&mut bytes)?;
                 let has_totals = bytes.try_get_u8().map_err(truncated_error)? != 0;
-                let totals = Totals::decode(take_block(&mut bytes)?)?;
-                let last_membership = take_stored_membership(bytes)?;
+                let totals = Totals::decode(decode_block(&mut bytes)?)?;
+                let last_membership = decode_stored_membership(bytes)?;
                 let meta = SnapshotMeta { last_log_id, last_membership };
                 Self::SnapshotBegin { vote, meta, totals: has_totals.then_some(totals) }
             }
@@ -184,14 +184,14 @@ impl Request {
                 Self::Join { address: decode_text(&bytes)?, was_member }
             }
             9 => {
-                let replaces = Some(decode_text(&take_block(&mut bytes)?)?)
+                let replaces = Some(decode_text(&decode_block(&mut bytes)?)?)
                     .filter(|address| !address.is_empty());
                 Self::Invite { address: decode_text(&bytes)?, replaces }
             }
             10 => Self::Remove { address: decode_text(&bytes)? },
             14 => Self::Revoke { address: decode_text(&bytes)? },
             11 => Self::CanLead,
-            12 => Self::TransferLeader(take_transfer(bytes)?),
+            12 => Self::TransferLeader(decode_transfer_leader(bytes)?),
             13 => Self::MoveLeader { to: bytes.try_get_u64_le().map_err(truncated_error)? },
             kind => return Err(DecodeError::UnknownRequest(kind)),
         })
@@ -208,24 +208,24 @@ impl Response {
                     AppendEntriesResponse::Success => bytes.put_u8(0),
                     AppendEntriesResponse::PartialSuccess(id) => {
                         bytes.put_u8(1);
-                        put_log_id(&mut bytes, id.as_ref());
+                        encode_log_id(&mut bytes, id.as_ref());
                     }
                     AppendEntriesResponse::Conflict => bytes.put_u8(2),
                     AppendEntriesResponse::HigherVote(vote) => {
                         bytes.put_u8(3);
-                        bytes.put_slice(&put_vote(vote));
+                        bytes.put_slice(&encode_vote(vote));
                     }
                 }
             }
             Self::Voted(response) => {
                 bytes.put_u8(2);
-                bytes.put_slice(&put_vote(&response.vote));
+                bytes.put_slice(&encode_vote(&response.vote));
                 bytes.put_u8(u8::from(response.vote_granted));
-                put_log_id(&mut bytes, response.last_log_id.as_ref());
+                encode_log_id(&mut bytes, response.last_log_id.as_ref());
             }
             Self::Snapshot(vote) => {
                 bytes.put_u8(3);
-                bytes.put_slice(&put_vote(vote));
+                bytes.put_slice(&encode_vote(vote));
             }
             Self::MaxVersion(version) => {
                 bytes.put_u8(20);
@@ -243,7 +243,7 @@ impl Response {
             Self::Done => bytes.put_u8(4),
             Self::Written(id) => {
                 bytes.put_u8(5);
-                put_log_id(&mut bytes, Some(id));
+                encode_log_id(&mut bytes, Some(id));
             }
             Self::NotLeader(leader) => {
                 bytes.put_u8(6);
@@ -251,7 +251,7 @@ impl Response {
             }
             Self::Rejected(reason) => {
                 bytes.put_u8(7);
-                put_propose_error(&mut bytes, reason);
+                encode_propose_error(&mut bytes, reason);
             }
             Self::Failed(reason) => {
                 bytes.put_u8(8);
@@ -259,7 +259,7 @@ impl Response {
             }
             Self::Removed(membership) => {
                 bytes.put_u8(9);
-                put_log_id(&mut bytes, membership.as_ref());
+                encode_log_id(&mut bytes, membership.as_ref());
             }
             Self::Duplicate(address) => {
                 bytes.put_u8(10);
@@ -274,35 +274,35 @@ impl Response {
         Ok(match kind {
             1 => Self::Appended(match bytes.try_get_u8().map_err(truncated_error)? {
                 0 => AppendEntriesResponse::Success,
-                1 => AppendEntriesResponse::PartialSuccess(take_log_id(&mut bytes)?),
+                1 => AppendEntriesResponse::PartialSuccess(decode_log_id(&mut bytes)?),
                 2 => AppendEntriesResponse::Conflict,
-                3 => AppendEntriesResponse::HigherVote(decode_vote(&mut bytes)?),
+                3 => AppendEntriesResponse::HigherVote(decode_leading_vote(&mut bytes)?),
                 other => {
                     return Err(DecodeError::UnknownKind { what: "append response", kind: other });
                 }
             }),
             2 => {
-                let vote = decode_vote(&mut bytes)?;
+                let vote = decode_leading_vote(&mut bytes)?;
                 let is_granted = bytes.try_get_u8().map_err(truncated_error)? != 0;
-                Self::Voted(VoteResponse::new(vote, take_log_id(&mut bytes)?, is_granted))
+                Self::Voted(VoteResponse::new(vote, decode_log_id(&mut bytes)?, is_granted))
             }
-            3 => Self::Snapshot(decode_vote(&mut bytes)?),
+            3 => Self::Snapshot(decode_leading_vote(&mut bytes)?),
             20 => Self::MaxVersion(bytes.try_get_u16_le().map_err(truncated_error)?),
             21 => Self::StateDigest(None),
             23 => Self::ReadIndex(bytes.try_get_u64_le().map_err(truncated_error)?),
             22 => Self::StateDigest(Some(Totals::decode(bytes)?)),
             4 => Self::Done,
-            5 => {
-                Self::Written(take_log_id(&mut bytes)?.ok_or(DecodeError::Invalid("empty log id"))?)
-            }
+            5 => Self::Written(
+                decode_log_id(&mut bytes)?.ok_or(DecodeError::Invalid("empty log id"))?,
+            ),
             6 => {
                 let leader = bytes.try_get_u64_le().map_err(truncated_error)?;
                 Self::NotLeader((leader != 0).then_some(leader))
             }
-            7 => Self::Rejected(take_propose_error(&mut bytes)?),
+            7 => Self::Rejected(decode_propose_error(&mut bytes)?),
             8 => Self::Failed(decode_text(&bytes)?),
             9 if bytes.is_empty() => Self::Removed(None),
-            9 => Self::Removed(take_log_id(&mut bytes)?),
+            9 => Self::Removed(decode_log_id(&mut bytes)?),
             10 => Self::Duplicate(decode_text(&bytes)?),
             kind => return Err(DecodeError::UnknownKind { what: "response", kind }),
         })
@@ -317,12 +317,12 @@ fn decode_text(bytes: &Bytes) -> Result<String, DecodeError> {
     String::from_utf8(bytes.to_vec()).map_err(|_| DecodeError::Invalid("UTF-8 in a message"))
 }
 
-fn put_block(into: &mut Vec<u8>, block: &[u8]) {
+fn encode_block(into: &mut Vec<u8>, block: &[u8]) {
     into.put_u32_le(block.len() as u32);
     into.put_slice(block);
 }
 
-fn take_block(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
+fn decode_block(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
     let length = bytes.try_get_u32_le().map_err(truncated_error)? as usize;
     if length > bytes.len() {
         return Err(DecodeError::Truncated("message"));
@@ -330,68 +330,68 @@ fn take_block(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
     Ok(bytes.split_to(length))
 }
 
-fn decode_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
+fn decode_leading_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
     if bytes.len() < VOTE_BYTES {
         return Err(DecodeError::Truncated("vote"));
     }
-    take_vote(&mut bytes.split_to(VOTE_BYTES))
+    decode_vote(&mut bytes.split_to(VOTE_BYTES))
 }
 
-fn put_append(into: &mut Vec<u8>, request: &AppendEntriesRequest<Types>) {
-    into.put_slice(&put_vote(&request.vote));
-    put_log_id(into, request.prev_log_id.as_ref());
-    put_log_id(into, request.leader_commit.as_ref());
+fn encode_append_entries(into: &mut Vec<u8>, request: &AppendEntriesRequest<Types>) {
+    into.put_slice(&encode_vote(&request.vote));
+    encode_log_id(into, request.prev_log_id.as_ref());
+    encode_log_id(into, request.leader_commit.as_ref());
     for entry in &request.entries {
-        StoredEntry::new(&entry.log_id, &entry.payload).put_wire(into);
+        StoredEntry::new(&entry.log_id, &entry.payload).encode_wire(into);
     }
 }
 
-fn take_append(mut bytes: Bytes) -> Result<AppendEntriesRequest<Types>, DecodeError> {
-    let vote = decode_vote(&mut bytes)?;
-    let prev_log_id = take_log_id(&mut bytes)?;
-    let leader_commit = take_log_id(&mut bytes)?;
+fn decode_append_entries(mut bytes: Bytes) -> Result<AppendEntriesRequest<Types>, DecodeError> {
+    let vote = decode_leading_vote(&mut bytes)?;
+    let prev_log_id = decode_log_id(&mut bytes)?;
+    let leader_commit = decode_log_id(&mut bytes)?;
     let mut entries = Vec::new();
     while !bytes.is_empty() {
-        let stored = StoredEntry::take_wire(&mut bytes)?;
+        let stored = StoredEntry::decode_wire(&mut bytes)?;
         entries.push(Entry { log_id: stored.id(), payload: stored.payload()? });
     }
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 
 fn put_snapshot(into: &mut Vec<u8>, vote: &Vote, meta: &SnapshotMeta, totals: Option<&Totals>) {
-    into.put_slice(&put_vote(vote));
-    put_log_id(into, meta.last_log_id.as_ref());
+    into.put_slice(&encode_vote(vote));
+    encode_log_id(into, meta.last_log_id.as_ref());
     into.put_u8(u8::from(totals.is_some()));
-    put_block(into, &totals.map(Totals::encode).unwrap_or_default());
-    into.put_slice(&put_stored_membership(&meta.last_membership));
+    encode_block(into, &totals.map(Totals::encode).unwrap_or_default());
+    into.put_slice(&encode_stored_membership(&meta.last_membership));
 }
 
-fn put_transfer(into: &mut Vec<u8>, request: &TransferLeaderRequest<Types>) {
-    into.put_slice(&put_vote(request.from_leader()));
+fn encode_transfer_leader(into: &mut Vec<u8>, request: &TransferLeaderRequest<Types>) {
+    into.put_slice(&encode_vote(request.from_leader()));
     into.put_u64_le(*request.to_node_id());
-    put_log_id(into, request.last_log_id());
+    encode_log_id(into, request.last_log_id());
 }
 
-fn take_transfer(mut bytes: Bytes) -> Result<TransferLeaderRequest<Types>, DecodeError> {
-    let from = decode_vote(&mut bytes)?;
+fn decode_transfer_leader(mut bytes: Bytes) -> Result<TransferLeaderRequest<Types>, DecodeError> {
+    let from = decode_leading_vote(&mut bytes)?;
     let to = bytes.try_get_u64_le().map_err(truncated_error)?;
-    Ok(TransferLeaderRequest::new(from, to, take_log_id(&mut bytes)?))
+    Ok(TransferLeaderRequest::new(from, to, decode_log_id(&mut bytes)?))
 }
 
-fn put_candidate(into: &mut Vec<u8>, request: &VoteRequest<Types>) {
-    into.put_slice(&put_vote(&request.vote));
+fn encode_vote_request(into: &mut Vec<u8>, request: &VoteRequest<Types>) {
+    into.put_slice(&encode_vote(&request.vote));
     into.put_u8(u8::from(request.leadership_transfer));
-    put_log_id(into, request.last_log_id.as_ref());
+    encode_log_id(into, request.last_log_id.as_ref());
 }
 
-fn take_candidate(mut bytes: Bytes) -> Result<VoteRequest<Types>, DecodeError> {
-    let vote = decode_vote(&mut bytes)?;
+fn decode_vote_request(mut bytes: Bytes) -> Result<VoteRequest<Types>, DecodeError> {
+    let vote = decode_leading_vote(&mut bytes)?;
     let leadership_transfer = bytes.try_get_u8().map_err(truncated_error)? != 0;
-    let last_log_id = take_log_id(&mut bytes)?;
+    let last_log_id = decode_log_id(&mut bytes)?;
     Ok(VoteRequest { vote, last_log_id, leadership_transfer })
 }
 
-fn put_propose_error(into: &mut Vec<u8>, cause: &ProposeError) {
+fn encode_propose_error(into: &mut Vec<u8>, cause: &ProposeError) {
     let (kind, text) = match cause {
         ProposeError::Full => (1, ""),
         ProposeError::TooLarge(bytes) => {
@@ -409,7 +409,7 @@ fn put_propose_error(into: &mut Vec<u8>, cause: &ProposeError) {
     into.put_slice(text.as_bytes());
 }
 
-fn take_propose_error(bytes: &mut Bytes) -> Result<ProposeError, DecodeError> {
+fn decode_propose_error(bytes: &mut Bytes) -> Result<ProposeError, DecodeError> {
     let kind = bytes.try_get_u8().map_err(truncated_error)?;
     Ok(match kind {
         1 => ProposeError::Full,

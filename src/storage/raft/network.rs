@@ -79,7 +79,7 @@ impl Transport for StandaloneTransport {
 /// The current addresses of members. A member may have moved since its address was recorded, and
 /// openraft keeps using the address that a replication stream was created with.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Routes {
+pub struct MemberRoutes {
     pub addresses: BTreeMap<u64, String>,
     /// Nodes that use the id of a member which is running at another address.
     pub duplicates: BTreeSet<(u64, String)>,
@@ -87,46 +87,46 @@ pub struct Routes {
 
 /// Creates a [`PeerClient`] for each member. Clones share their state.
 #[derive(Clone)]
-pub struct Peers(Rc<NetworkState>);
+pub struct PeerClients(Rc<NetworkState>);
 
 struct NetworkState {
     transport: Rc<dyn Transport>,
-    routes: RefCell<Routes>,
+    routes: RefCell<MemberRoutes>,
     /// When each member last accepted this node as its leader or candidate.
     last_responses: RefCell<BTreeMap<u64, Instant>>,
 }
 
 #[derive(Clone)]
-pub struct Peer {
+pub struct PeerClient {
     node: u64,
     address: String,
-    peers: Peers,
+    peers: PeerClients,
 }
 
-impl RaftNetworkFactory<Types> for Peers {
-    type Network = Peer;
+impl RaftNetworkFactory<Types> for PeerClients {
+    type Network = PeerClient;
 
-    async fn new_client(&mut self, target: u64, node: &BasicNode) -> Peer {
-        self.member(target, &node.addr)
+    async fn new_client(&mut self, target: u64, node: &BasicNode) -> PeerClient {
+        self.client(target, &node.addr)
     }
 }
 
-impl Peers {
+impl PeerClients {
     pub fn new(transport: Rc<dyn Transport>) -> Self {
         let (routes, responses) = Default::default();
         Self(Rc::new(NetworkState { transport, routes, last_responses: responses }))
     }
 
-    pub fn member(&self, node: u64, address: &str) -> Peer {
-        Peer { node, address: address.to_owned(), peers: self.clone() }
+    pub fn client(&self, node: u64, address: &str) -> PeerClient {
+        PeerClient { node, address: address.to_owned(), peers: self.clone() }
     }
 
-    pub fn set_routes(&self, routes: Routes) {
+    pub fn set_routes(&self, routes: MemberRoutes) {
         self.0.routes.replace(routes);
     }
 
     /// A member's discovered address, or its address in the membership if none was discovered.
-    pub fn address(&self, node: u64, recorded: &str) -> String {
+    pub fn resolve_address(&self, node: u64, recorded: &str) -> String {
         self.0.routes.borrow().addresses.get(&node).map_or(recorded, String::as_str).to_owned()
     }
 
@@ -134,12 +134,12 @@ impl Peers {
         self.0.routes.borrow().duplicates.contains(&(node, address.to_owned()))
     }
 
-    pub fn last_response(&self, node: u64) -> Option<Instant> {
+    pub fn last_response_at(&self, node: u64) -> Option<Instant> {
         self.0.last_responses.borrow().get(&node).copied()
     }
 }
 
-impl Peer {
+impl PeerClient {
     pub fn address(&self) -> &str {
         &self.address
     }
@@ -151,16 +151,16 @@ impl Peer {
         request: &Request,
         timeout: Duration,
     ) -> Result<Response, CallError> {
-        self.send(channel, request.encode(), timeout).await
+        self.call_encoded(channel, request.encode(), timeout).await
     }
 
-    async fn send(
+    async fn call_encoded(
         &self,
         channel: PeerChannel,
         request: Bytes,
         timeout: Duration,
     ) -> Result<Response, CallError> {
-        let (node, address) = (self.node, self.peers.address(self.node, &self.address));
+        let (node, address) = (self.node, self.peers.resolve_address(self.node, &self.address));
         let channel = if request.len() > CONTROL_BYTES_MAX { PeerChannel::Bulk } else { channel };
         let response =
             self.peers.0.transport.call(node, &address, channel, request, timeout).await?;
@@ -187,7 +187,7 @@ impl Peer {
         let is_heartbeat = request.entries.is_empty();
         let (peer, request) = (self.clone(), Request::Append(request).encode());
         let timeout = rpc_timeout(request.len());
-        let call = async move { peer.send(PeerChannel::Control, request, timeout).await };
+        let call = async move { peer.call_encoded(PeerChannel::Control, request, timeout).await };
         match is_heartbeat {
             true => spawn(call).await.map_err(|error| CallError::NoResponse(error.to_string()))?,
             false => call.await,
@@ -256,7 +256,7 @@ fn to_rpc_error(error: &CallError) -> RPCError<Types> {
     }
 }
 
-impl RaftNetworkV2<Types> for Peer {
+impl RaftNetworkV2<Types> for PeerClient {
     type SnapshotData = SnapshotStream;
 
     async fn append_entries(

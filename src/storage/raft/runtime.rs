@@ -41,7 +41,7 @@ where
     let (done, outcome) = oneshot_channel();
     executor::spawn(async move {
         // The handle may have been dropped.
-        let _ = done.put(future.await);
+        let _ = done.try_send(future.await);
     })
     .detach();
     TaskHandle(outcome)
@@ -175,7 +175,7 @@ mod tests {
             let (done, outcome) = oneshot_channel();
             drop(spawn(async move {
                 CoreRuntime::sleep(Duration::from_millis(1)).await;
-                done.put(7).expect("the receiver is alive");
+                done.try_send(7).expect("the receiver is alive");
             }));
             assert_eq!(outcome.await, Ok(7));
         });

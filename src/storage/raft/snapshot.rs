@@ -4,7 +4,7 @@
 use super::encoding::Totals;
 use super::error::StoreError;
 use super::store::Store;
-use super::store::state_file::Cursor;
+use super::store::state_file::RecordCursor;
 use bytes::Bytes;
 use std::fmt;
 use std::future::Future;
@@ -44,7 +44,7 @@ pub struct StateCopy {
 pub struct CheckpointReader {
     store: Rc<Store>,
     reader: u64,
-    cursor: Option<Cursor>,
+    cursor: Option<RecordCursor>,
     ended: bool,
 }
 
@@ -76,6 +76,6 @@ impl ChunkSource for CheckpointReader {
 impl Drop for CheckpointReader {
     fn drop(&mut self) {
         let reader = self.reader;
-        self.store.submit_state_job(move |file| file.close_reader(reader));
+        self.store.spawn_state_job(move |file| file.close_reader(reader));
     }
 }

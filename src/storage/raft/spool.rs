@@ -18,17 +18,17 @@ const CIPHER_LABEL: &str = "incoming.snapshot";
 /// Temporary file for the chunks of an incoming snapshot. The file is anonymous, so two transfers
 /// never share it and a crash leaves nothing behind.
 #[derive(Debug)]
-pub struct Spool {
+pub struct SnapshotSpool {
     cipher: SmallFileCipher,
     file: Option<File>,
 }
 
-impl Spool {
+impl SnapshotSpool {
     pub fn new(dir: &Path, cipher: SmallFileCipher) -> io::Result<Self> {
         Ok(Self { cipher, file: Some(tempfile::tempfile_in(dir)?) })
     }
 
-    pub async fn add(&mut self, chunk: Bytes) -> io::Result<()> {
+    pub async fn append_chunk(&mut self, chunk: Bytes) -> io::Result<()> {
         let mut file = self.take_file()?;
         let cipher = self.cipher.clone();
         let written = run_blocking(move || {
@@ -41,7 +41,7 @@ impl Spool {
         Ok(())
     }
 
-    pub fn read(mut self) -> io::Result<SpoolReader> {
+    pub fn into_reader(mut self) -> io::Result<SpoolReader> {
         let mut file = self.take_file()?;
         file.rewind()?;
         Ok(SpoolReader { file: Some(BufReader::new(file)), cipher: self.cipher })
@@ -96,12 +96,13 @@ mod tests {
     #[test]
     fn dropping_abandoned_spool_does_not_affect_new_spool() {
         CoreRuntime::new(1).block_on(async {
-            let new = || Spool::new(&std::env::temp_dir(), SmallFileCipher::default()).unwrap();
+            let new =
+                || SnapshotSpool::new(&std::env::temp_dir(), SmallFileCipher::default()).unwrap();
             let (mut abandoned, mut spool) = (new(), new());
-            spool.add(Bytes::from_static(b"new")).await.unwrap();
-            abandoned.add(Bytes::from_static(b"old")).await.unwrap();
+            spool.append_chunk(Bytes::from_static(b"new")).await.unwrap();
+            abandoned.append_chunk(Bytes::from_static(b"old")).await.unwrap();
             drop(abandoned);
-            let mut chunks = spool.read().unwrap();
+            let mut chunks = spool.into_reader().unwrap();
             assert_eq!(chunks.next().await.unwrap().unwrap(), "new");
             assert_eq!(chunks.next().await.unwrap(), None);
         });

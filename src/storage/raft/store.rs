@@ -18,7 +18,7 @@ pub use state_file::StateFile;
 
 use super::counters::Counters;
 use super::error::StoreError;
-use super::files::{DiskHealth, Files};
+use super::files::{DiskHealth, StoreFiles};
 use super::limits::STORAGE_JOBS_MAX;
 use super::runtime::{LocalOneshotReceiver, oneshot_channel};
 use nacre_runtime::channels::CoreWaker;
@@ -33,7 +33,7 @@ use std::os::fd::OwnedFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
-use worker::{Job, Message, ResultSender, Thread, Worker, WorkerState};
+use worker::{Job, JobResult, ResultSender, StorageThread, WorkerHandle, WorkerState};
 
 /// Names of all store files, including those of earlier versions.
 pub const FILES: [&str; 3] = [log_file::NAME, log_file::LEGACY_NAME, state_file::NAME];
@@ -41,7 +41,7 @@ pub const FILES: [&str; 3] = [log_file::NAME, log_file::LEGACY_NAME, state_file:
 /// State shared by the storage threads and the Raft core.
 #[derive(Debug, Clone)]
 pub struct StoreContext {
-    pub files: Arc<dyn Files>,
+    pub files: Arc<dyn StoreFiles>,
     pub health: Arc<DiskHealth>,
     pub counters: Arc<Counters>,
 }
@@ -51,24 +51,25 @@ pub struct StoreContext {
 #[derive(Debug)]
 pub struct StorageThreads {
     shared: StoreContext,
-    log: Thread<LogFile>,
-    state: Thread<StateFile>,
+    log: StorageThread<LogFile>,
+    state: StorageThread<StateFile>,
     /// The thread that reads the checkpoint while it is being opened, if there is a checkpoint.
-    early_reader: Option<Thread<EarlyReader>>,
-    results: Receiver<Message>,
+    early_reader: Option<StorageThread<EarlyReader>>,
+    results: Receiver<JobResult>,
     core_waker: Arc<CoreWaker>,
 }
 
 impl StorageThreads {
-    pub fn start(files: Arc<dyn Files>) -> io::Result<Self> {
+    pub fn start(files: Arc<dyn StoreFiles>) -> io::Result<Self> {
         let core_waker = Arc::new(CoreWaker::new(event_fd()?));
         // Sending a result never blocks: the queue holds one for every unfinished job.
         let (sender, results) = sync_channel(2 * STORAGE_JOBS_MAX);
         let shared =
             StoreContext { files, health: Arc::default(), counters: Arc::new(Counters::default()) };
         let result_sender = ResultSender { sender, core_waker: core_waker.clone() };
-        let log = Thread::start("raft-log", LogFile::new(&shared), result_sender.clone())?;
-        let state = Thread::start("raft-state", StateFile::new(&shared), result_sender.clone())?;
+        let log = StorageThread::start("raft-log", LogFile::new(&shared), result_sender.clone())?;
+        let state =
+            StorageThread::start("raft-state", StateFile::new(&shared), result_sender.clone())?;
         // If this check fails, opening the file will report the error.
         let has_state = shared.files.exists(state_file::NAME).unwrap_or(false);
         // A simulation has no real threads, so the early reader and the state thread could not wait
@@ -76,7 +77,7 @@ impl StorageThreads {
         #[cfg(test)]
         let has_state = has_state && !executor::simulated::is_active();
         let early_reader = has_state
-            .then(|| Thread::start("raft-early", EarlyReader::new(&shared), result_sender));
+            .then(|| StorageThread::start("raft-early", EarlyReader::new(&shared), result_sender));
         Ok(Self {
             shared,
             log,
@@ -97,10 +98,10 @@ type Completion = Box<dyn FnOnce(Result<Box<dyn Any + Send>, StoreError>)>;
 
 pub struct Store {
     pub shared: StoreContext,
-    log: Worker<LogFile>,
-    state: Worker<StateFile>,
-    early_reader: RefCell<Option<Rc<Worker<EarlyReader>>>>,
-    results: Receiver<Message>,
+    log: WorkerHandle<LogFile>,
+    state: WorkerHandle<StateFile>,
+    early_reader: RefCell<Option<Rc<WorkerHandle<EarlyReader>>>>,
+    results: Receiver<JobResult>,
     core_waker: Arc<CoreWaker>,
     wake_fd: Pollable<OwnedFd>,
     in_flight: RefCell<HashMap<u64, Completion>>,
@@ -117,10 +118,10 @@ impl Store {
         let woken = Pollable::new(core_waker.duplicate_fd()?)?;
         let store = Rc::new(Self {
             shared,
-            log: Worker::new(log),
-            state: Worker::new(state),
+            log: WorkerHandle::new(log),
+            state: WorkerHandle::new(state),
             early_reader: RefCell::new(
-                early_reader.map(|early_reader| Rc::new(Worker::new(early_reader))),
+                early_reader.map(|early_reader| Rc::new(WorkerHandle::new(early_reader))),
             ),
             results,
             core_waker,
@@ -137,16 +138,16 @@ impl Store {
     /// Delivers job results until the store is closed and all jobs have finished.
     async fn deliver_results(self: Rc<Self>) {
         while !(self.closed.get() && self.in_flight.borrow().is_empty()) {
-            if self.drain() > 0 {
+            if self.drain_results() > 0 {
                 continue;
             }
-            if !self.core_waker.park(|| self.drain() == 0, self.wake_fd.readable()).await {
+            if !self.core_waker.park(|| self.drain_results() == 0, self.wake_fd.readable()).await {
                 return;
             }
         }
     }
 
-    fn drain(&self) -> usize {
+    fn drain_results(&self) -> usize {
         let mut delivered = 0;
         while let Ok((ticket, result)) = self.results.try_recv() {
             let completion = self.in_flight.borrow_mut().remove(&ticket);
@@ -184,42 +185,42 @@ impl Store {
     pub async fn submit_log_job<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut LogFile) -> Result<T, StoreError> + Send + 'static,
-        then: impl FnOnce(Result<T, StoreError>) + 'static,
+        on_done: impl FnOnce(Result<T, StoreError>) + 'static,
     ) {
-        self.submit(&self.log, work, then).await;
+        self.submit_job(&self.log, work, on_done).await;
     }
 
     pub async fn run_log_job<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut LogFile) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
-        self.call(&self.log, work).await
+        self.run_job(&self.log, work).await
     }
 
     pub async fn run_state_job<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut StateFile) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
-        self.call(&self.state, work).await
+        self.run_job(&self.state, work).await
     }
 
     pub fn has_early_reader(&self) -> bool {
         self.early_reader.borrow().is_some()
     }
 
-    pub async fn run_early_open_job<T: Send + 'static>(
+    pub async fn run_early_reader_job<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut EarlyReader) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let early_reader = self.early_reader.borrow().clone();
         let early_reader = early_reader
             .ok_or_else(|| StoreError::Rejected("the startup reader is closed".to_owned()))?;
-        self.call(&early_reader, work).await
+        self.run_job(&early_reader, work).await
     }
 
     /// Closes the [`EarlyReader`] file and ends its thread. Must precede any write to the file.
     pub async fn close_early_reader(&self) {
-        let closed = self.run_early_open_job(|file| {
+        let closed = self.run_early_reader_job(|file| {
             file.close();
             Ok(())
         });
@@ -229,7 +230,7 @@ impl Store {
     }
 
     /// Runs a job on the state file's thread without waiting for it.
-    pub fn submit_state_job(self: &Rc<Self>, work: impl FnOnce(&mut StateFile) + Send + 'static) {
+    pub fn spawn_state_job(self: &Rc<Self>, work: impl FnOnce(&mut StateFile) + Send + 'static) {
         let store = self.clone();
         executor::spawn(async move {
             let work = move |file: &mut StateFile| {
@@ -241,42 +242,42 @@ impl Store {
         .detach();
     }
 
-    async fn call<F: WorkerState, T: Send + 'static>(
+    async fn run_job<F: WorkerState, T: Send + 'static>(
         &self,
-        worker: &Worker<F>,
+        worker: &WorkerHandle<F>,
         work: impl FnOnce(&mut F) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let (done, outcome): (_, LocalOneshotReceiver<Result<T, StoreError>>) = oneshot_channel();
-        let then = move |result| {
+        let on_done = move |result| {
             // The caller may have stopped waiting.
-            let _ = done.put(result);
+            let _ = done.try_send(result);
         };
-        self.submit(worker, work, then).await;
-        outcome.await.unwrap_or_else(|_| Err(thread_exited()))
+        self.submit_job(worker, work, on_done).await;
+        outcome.await.unwrap_or_else(|_| Err(thread_exited_error()))
     }
 
-    async fn submit<F: WorkerState, T: Send + 'static>(
+    async fn submit_job<F: WorkerState, T: Send + 'static>(
         &self,
-        worker: &Worker<F>,
+        worker: &WorkerHandle<F>,
         work: impl FnOnce(&mut F) -> Result<T, StoreError> + Send + 'static,
-        then: impl FnOnce(Result<T, StoreError>) + 'static,
+        on_done: impl FnOnce(Result<T, StoreError>) + 'static,
     ) {
         let permit = worker.acquire().await;
         let ticket = self.next_ticket.get();
         self.next_ticket.set(ticket + 1);
         let job: Job<F> =
             Box::new(move |file| work(file).map(|done| Box::new(done) as Box<dyn Any + Send>));
-        let then: Completion = Box::new(move |result| {
+        let on_done: Completion = Box::new(move |result| {
             drop(permit);
             let typed = |done: Box<dyn Any + Send>| {
                 *done.downcast().expect("a job answers with its own type")
             };
-            then(result.map(typed));
+            on_done(result.map(typed));
         });
-        self.in_flight.borrow_mut().insert(ticket, then);
+        self.in_flight.borrow_mut().insert(ticket, on_done);
         if !worker.send(ticket, job) {
-            let then = self.in_flight.borrow_mut().remove(&ticket);
-            then.expect("put there above")(Err(thread_exited()));
+            let on_done = self.in_flight.borrow_mut().remove(&ticket);
+            on_done.expect("put there above")(Err(thread_exited_error()));
         }
     }
 
@@ -290,6 +291,6 @@ impl Store {
     }
 }
 
-fn thread_exited() -> StoreError {
+fn thread_exited_error() -> StoreError {
     StoreError::Latched("the storage thread has exited; restart nacre".to_owned())
 }

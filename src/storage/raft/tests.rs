@@ -14,7 +14,7 @@ mod versions;
 
 use crate::raft::files::sim::SimFiles;
 use crate::raft::runtime::CoreRuntime;
-use crate::raft::{Files, Group, ProposeError, Settings, StorageThreads, StoreError};
+use crate::raft::{Group, ProposeError, Settings, StorageThreads, StoreError, StoreFiles};
 use bytes::Bytes;
 use openraft::AsyncRuntime;
 use std::cell::Cell;
@@ -53,16 +53,19 @@ async fn with_timeout<T>(work: impl Future<Output = T>) -> T {
     CoreRuntime::timeout(TIMEOUT, work).await.expect("in time")
 }
 
-fn start_disk(files: &SimFiles) -> StorageThreads {
-    StorageThreads::start(Arc::new(files.clone()) as Arc<dyn Files>).unwrap()
+fn start_storage(files: &SimFiles) -> StorageThreads {
+    StorageThreads::start(Arc::new(files.clone()) as Arc<dyn StoreFiles>).unwrap()
 }
 
 async fn open(files: &SimFiles) -> Result<Group<TestMachine>, StoreError> {
-    open_with(files, Settings { reserve_bytes: 0, ..Settings::default() }).await
+    open_group_with(files, Settings { reserve_bytes: 0, ..Settings::default() }).await
 }
 
-async fn open_with(files: &SimFiles, settings: Settings) -> Result<Group<TestMachine>, StoreError> {
-    with_timeout(Group::open(start_disk(files), settings, TestMachine::default())).await
+async fn open_group_with(
+    files: &SimFiles,
+    settings: Settings,
+) -> Result<Group<TestMachine>, StoreError> {
+    with_timeout(Group::open(start_storage(files), settings, TestMachine::default())).await
 }
 
 async fn put(group: &Group<TestMachine>, pairs: &[(&str, &str)]) -> Result<u64, ProposeError> {
@@ -77,7 +80,7 @@ fn get(group: &Group<TestMachine>, key: &str) -> Option<String> {
 /// Returns the files as the next process would find them after a kill: all writes, synced or not.
 /// They are copied because the killed node's threads still run in this process.
 fn files_after_kill(files: &SimFiles) -> SimFiles {
-    files.copy()
+    files.deep_clone()
 }
 
 async fn wait_until(mut condition: impl FnMut() -> bool) {

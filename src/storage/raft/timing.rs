@@ -58,7 +58,7 @@ pub fn write_timeout(bytes: usize) -> Duration {
 
 /// Extra time that a write of `bytes` bytes waits for an unresponsive quorum or leader. Hashing and
 /// syncing a large entry delays the heartbeats of the members that handle it.
-pub fn processing_time(bytes: usize) -> Duration {
+pub fn processing_allowance(bytes: usize) -> Duration {
     Duration::from_micros(bytes as u64)
 }
 

@@ -73,7 +73,7 @@ impl LockSessions {
     pub fn deliver_grant(&mut self, session: Session, outcome: LockOutcome) {
         if let Some(sender) = self.grants.remove(&session) {
             // Ignore the error: the call may have stopped waiting.
-            let _ = sender.put(outcome);
+            let _ = sender.try_send(outcome);
         }
     }
 }

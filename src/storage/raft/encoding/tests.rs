@@ -1,7 +1,7 @@
 use super::*;
 use proptest::prelude::*;
 
-fn members() -> Membership {
+fn joint_membership() -> Membership {
     let nodes = [(1, "a:1"), (2, "b:2"), (3, "c:3"), (4, "learner")];
     let nodes: BTreeMap<_, _> =
         nodes.into_iter().map(|(id, addr)| (id, BasicNode { addr: addr.to_owned() })).collect();
@@ -11,14 +11,14 @@ fn members() -> Membership {
 
 fn rows(entry: &StoredEntry) -> Vec<(u64, Vec<u8>)> {
     let mut rows = Vec::new();
-    let written = entry.write(|key, bytes, fill| {
+    let written = entry.write_rows(|key, bytes, fill| {
         let mut buffer = vec![0; bytes];
         fill(&mut buffer);
         rows.push((key, buffer));
         Ok::<_, ()>(())
     });
     written.unwrap();
-    assert_eq!(rows.len(), entry.rows());
+    assert_eq!(rows.len(), entry.row_count());
     rows
 }
 
@@ -32,7 +32,7 @@ fn read_rows(rows: &[(u64, Vec<u8>)]) -> Result<StoredEntry, DecodeError> {
     read.ok_or(DecodeError::EntryIncomplete(0))
 }
 
-fn read_back(entry: &StoredEntry) -> Result<StoredEntry, DecodeError> {
+fn round_trip(entry: &StoredEntry) -> Result<StoredEntry, DecodeError> {
     read_rows(&rows(entry))
 }
 
@@ -59,29 +59,31 @@ fn multi_part_entries_round_trip() {
 
 #[test]
 fn stored_values_round_trip() {
-    let batch = pack(&[Bytes::from_static(b"one"), Bytes::new(), Bytes::from_static(b"three")]);
-    for payload in [Payload::Blank, Payload::Normal(batch), Payload::Membership(members())] {
+    let batch =
+        pack_batch(&[Bytes::from_static(b"one"), Bytes::new(), Bytes::from_static(b"three")]);
+    for payload in [Payload::Blank, Payload::Normal(batch), Payload::Membership(joint_membership())]
+    {
         let entry = StoredEntry::new(&log_id(7, 9), &payload);
-        let back = read_back(&entry).unwrap();
+        let back = round_trip(&entry).unwrap();
         assert_eq!(back, entry);
         assert_eq!(back.id(), log_id(7, 9));
         assert_eq!(back.payload().unwrap(), payload);
     }
-    let stored = StoredMembership::new(Some(log_id(1, 2)), members());
-    assert_eq!(take_stored_membership(put_stored_membership(&stored).into()).unwrap(), stored);
+    let stored = StoredMembership::new(Some(log_id(1, 2)), joint_membership());
+    assert_eq!(decode_stored_membership(encode_stored_membership(&stored).into()).unwrap(), stored);
     let none = StoredMembership::default();
-    assert_eq!(take_stored_membership(put_stored_membership(&none).into()).unwrap(), none);
+    assert_eq!(decode_stored_membership(encode_stored_membership(&none).into()).unwrap(), none);
     for committed in [false, true] {
         let leader = leader_id_std::LeaderId { term: 3, voted_for: u64::MAX };
         let vote = Vote::from_leader_id(leader, committed);
-        assert_eq!(take_vote(&mut put_vote(&vote).into()).unwrap(), vote);
+        assert_eq!(decode_vote(&mut encode_vote(&vote).into()).unwrap(), vote);
     }
 }
 
 #[test]
 fn detects_any_flipped_bit_in_entry() {
     let entry =
-        StoredEntry::new(&log_id(7, 9), &Payload::Normal(pack(&[Bytes::from_static(b"x")])));
+        StoredEntry::new(&log_id(7, 9), &Payload::Normal(pack_batch(&[Bytes::from_static(b"x")])));
     let mut stored = rows(&entry);
     for bit in 0..entry.len() * 8 {
         stored[0].1[bit / 8] ^= 1 << (bit % 8);
@@ -89,31 +91,31 @@ fn detects_any_flipped_bit_in_entry() {
         stored[0].1[bit / 8] ^= 1 << (bit % 8);
     }
     assert_eq!(read_rows(&stored).unwrap(), entry);
-    stored[0].0 = first_key(10);
+    stored[0].0 = first_row_key(10);
     assert!(read_rows(&stored).is_err(), "stored under another index");
 }
 
 #[test]
 fn rejects_newer_batch_version() {
-    let mut bytes = pack(&[]).0.to_vec();
+    let mut bytes = pack_batch(&[]).0.to_vec();
     bytes[0] = 3;
-    assert!(unpack(&Batch(bytes.into())).unwrap_err().to_string().contains("version 3"));
+    assert!(unpack_batch(&Batch(bytes.into())).unwrap_err().to_string().contains("version 3"));
 }
 
 #[test]
 fn cluster_version_raise_is_encoded_as_a_barrier_entry() {
-    let form = |commands: &[Bytes]| {
-        let stored = StoredEntry::new(&log_id(1, 1), &Payload::Normal(pack(commands)));
+    let header = |commands: &[Bytes]| {
+        let stored = StoredEntry::new(&log_id(1, 1), &Payload::Normal(pack_batch(commands)));
         assert!(matches!(stored.payload(), Ok(Payload::Normal(_))));
         (stored.kind, stored.body[0])
     };
     let other = Command::CheckState.encode();
-    assert_eq!(form(&[other.clone(), Command::RaiseVersion { version: 2 }.encode()]), (3, 2));
-    assert_eq!(form(&[other]), (1, 1));
+    assert_eq!(header(&[other.clone(), Command::RaiseVersion { version: 2 }.encode()]), (3, 2));
+    assert_eq!(header(&[other]), (1, 1));
 }
 
 #[test]
-fn totals_remove_undoes_add() {
+fn removing_a_record_from_totals_undoes_adding_it() {
     let mut totals = Totals::default();
     totals.add(1, 5, 10);
     let one = totals.clone();
@@ -135,29 +137,29 @@ proptest! {
     #[test]
     fn batches_round_trip(commands in prop::collection::vec(bytes(50), 0..20)) {
         let commands: Vec<Bytes> = commands.into_iter().map(Bytes::from).collect();
-        prop_assert_eq!(unpack(&pack(&commands)).unwrap(), commands);
+        prop_assert_eq!(unpack_batch(&pack_batch(&commands)).unwrap(), commands);
     }
 
     #[test]
     fn decoding_never_panics(bytes in bytes(200)) {
         let bytes = Bytes::from(bytes);
-        let _ = unpack(&Batch(bytes.clone()));
-        let _ = EntryAssembler::default().push_row(first_key(1), &bytes);
-        let _ = take_vote(&mut bytes.clone());
-        let _ = take_membership(&mut bytes.clone());
-        let _ = take_stored_membership(bytes.clone());
+        let _ = unpack_batch(&Batch(bytes.clone()));
+        let _ = EntryAssembler::default().push_row(first_row_key(1), &bytes);
+        let _ = decode_vote(&mut bytes.clone());
+        let _ = decode_membership(&mut bytes.clone());
+        let _ = decode_stored_membership(bytes.clone());
         let _ = Totals::decode(bytes.clone());
-        let _ = take_chunk(bytes.clone());
+        let _ = decode_chunk(bytes.clone());
         // Repeat with a valid checksum, so that the records are parsed.
         let mut chunk = crc32c::crc32c(&bytes).to_le_bytes().to_vec();
         chunk.extend_from_slice(&bytes);
-        let _ = take_chunk(chunk.into());
+        let _ = decode_chunk(chunk.into());
     }
 
     #[test]
     fn chunks_round_trip(records in prop::collection::vec((1_u8..10, bytes(9), bytes(9)), 0..9)) {
-        let chunk = put_chunk(records.iter().map(|(t, k, v)| (*t, k.as_slice(), v.as_slice())));
-        let back = take_chunk(chunk).unwrap();
+        let chunk = encode_chunk(records.iter().map(|(t, k, v)| (*t, k.as_slice(), v.as_slice())));
+        let back = decode_chunk(chunk).unwrap();
         prop_assert_eq!(back.len(), records.len());
         for (record, (table, key, value)) in back.iter().zip(&records) {
             prop_assert_eq!(record.table as u8, *table);

@@ -29,7 +29,7 @@ pub struct GuardedFile {
     inner: Box<dyn StorageBackend>,
     health: Arc<DiskHealth>,
     counters: Arc<Counters>,
-    length: fn(&Counters) -> &Count,
+    length_gauge: fn(&Counters) -> &Count,
 }
 
 impl GuardedFile {
@@ -37,12 +37,12 @@ impl GuardedFile {
         inner: Box<dyn StorageBackend>,
         health: Arc<DiskHealth>,
         counters: Arc<Counters>,
-        length: fn(&Counters) -> &Count,
+        length_gauge: fn(&Counters) -> &Count,
     ) -> Self {
         if let Ok(bytes) = inner.len() {
-            length(&counters).set(bytes);
+            length_gauge(&counters).set(bytes);
         }
-        Self { inner, health, counters, length }
+        Self { inner, health, counters, length_gauge }
     }
 
     fn check_writable(&self) -> io::Result<()> {
@@ -67,7 +67,7 @@ impl StorageBackend for GuardedFile {
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.check_writable()?;
         self.inner.set_len(len)?;
-        (self.length)(&self.counters).set(len);
+        (self.length_gauge)(&self.counters).set(len);
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! Files that are transparently encrypted on disk.
 
-use super::{DIRECTORY_MODE, Directory, Files};
+use super::{DIRECTORY_MODE, Directory, StoreFiles};
 use crate::at_rest::{DataKey, DataKeyStore, SECTOR_BYTES};
 use redb::StorageBackend;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -24,18 +24,18 @@ impl EncryptedDirectory {
         Self { dir, key }
     }
 
-    fn sealed(&self, file: Box<dyn StorageBackend>) -> Box<dyn StorageBackend> {
+    fn wrap_file(&self, file: Box<dyn StorageBackend>) -> Box<dyn StorageBackend> {
         Box::new(EncryptedFile { file, key: self.key.clone() })
     }
 }
 
-impl Files for EncryptedDirectory {
+impl StoreFiles for EncryptedDirectory {
     fn exists(&self, name: &str) -> io::Result<bool> {
         self.dir.exists(name)
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(self.sealed(self.dir.open(name)?))
+        Ok(self.wrap_file(self.dir.open(name)?))
     }
 
     fn drop_cache(&self, name: &str) -> io::Result<()> {
@@ -43,11 +43,11 @@ impl Files for EncryptedDirectory {
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(self.sealed(self.dir.create(name)?))
+        Ok(self.wrap_file(self.dir.create(name)?))
     }
 
-    fn publish(&self, from: &str, to: &str) -> io::Result<()> {
-        self.dir.publish(from, to)
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.dir.rename(from, to)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -154,7 +154,7 @@ impl StorageBackend for EncryptedFile {
 }
 
 /// The files of a directory, encrypted if there is a data key.
-pub fn files(dir: Directory, key_store: Option<&DataKeyStore>) -> Arc<dyn Files> {
+pub fn files(dir: Directory, key_store: Option<&DataKeyStore>) -> Arc<dyn StoreFiles> {
     match key_store {
         Some(key_store) => Arc::new(EncryptedDirectory::new(dir, key_store.key.clone())),
         None => Arc::new(dir),
@@ -164,7 +164,7 @@ pub fn files(dir: Directory, key_store: Option<&DataKeyStore>) -> Arc<dyn Files>
 /// Encrypts the files of a plaintext directory. They are copied to a sibling directory, and the two
 /// are swapped atomically. After a crash either the old or the new one is in place, and
 /// [`remove_staging`] removes the other. A disk error leaves the directory unchanged.
-pub fn encrypt(dir: &Path, names: &[&str], key_store: &DataKeyStore) -> io::Result<()> {
+pub fn encrypt_directory(dir: &Path, names: &[&str], key_store: &DataKeyStore) -> io::Result<()> {
     let staging = staging_path(dir);
     remove_staging(dir)?;
     DirBuilder::new().mode(DIRECTORY_MODE).create(&staging)?;
@@ -172,7 +172,7 @@ pub fn encrypt(dir: &Path, names: &[&str], key_store: &DataKeyStore) -> io::Resu
     let to = EncryptedDirectory::new(to, key_store.key.clone());
     for name in names {
         if from.exists(name)? {
-            copy(&*from.open(name)?, &*to.create(name)?)?;
+            copy_file(&*from.open(name)?, &*to.create(name)?)?;
         }
     }
     // The marker files are empty, so recreate them instead of copying.
@@ -206,7 +206,7 @@ pub fn remove_staging(dir: &Path) -> io::Result<()> {
     }
 }
 
-fn copy(from: &dyn StorageBackend, to: &dyn StorageBackend) -> io::Result<()> {
+fn copy_file(from: &dyn StorageBackend, to: &dyn StorageBackend) -> io::Result<()> {
     let (mut at, bytes) = (0, from.len()?);
     to.set_len(bytes.next_multiple_of(SECTOR))?;
     let mut buffer = vec![0; COPY_BYTES];
@@ -232,7 +232,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn sealed_file_reads_back_writes_like_a_plain_file(
+        fn encrypted_file_reads_back_writes_like_a_plain_file(
             writes in prop::collection::vec((0_usize..5_000, 1_usize..2_000, any::<u8>()), 1..20),
             reads in prop::collection::vec((0_usize..7_000, 0_usize..2_000), 1..20),
         ) {

@@ -6,7 +6,7 @@
 // The simulated disk needs a mutex, because the storage threads share it.
 #![allow(clippy::disallowed_types)]
 
-use super::Files;
+use super::StoreFiles;
 use redb::StorageBackend;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -24,11 +24,11 @@ pub struct SimFiles(Arc<Mutex<SimDisk>>);
 #[derive(Debug, Default)]
 struct SimDisk {
     files: BTreeMap<String, Arc<Mutex<SimFile>>>,
-    faults: Faults,
+    faults: DiskFaults,
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Faults {
+pub struct DiskFaults {
     /// The number of mutating calls before a power cut; `None`: no power cut.
     pub calls_left: Option<u64>,
     /// Writes that make a file longer than this many bytes fail with a full disk.
@@ -49,7 +49,7 @@ pub struct Faults {
 }
 
 #[derive(Debug, Clone)]
-enum Op {
+enum PendingOp {
     Write(usize, Vec<u8>),
     SetLen(usize),
 }
@@ -58,7 +58,7 @@ enum Op {
 struct SimFile {
     durable: Vec<u8>,
     current: Vec<u8>,
-    pending: Vec<Op>,
+    pending: Vec<PendingOp>,
     /// Pages whose fsync failed: possibly newer in memory than on disk, and never written back.
     unwritten: BTreeSet<usize>,
 }
@@ -82,13 +82,13 @@ impl SimFile {
     fn fail_sync(&mut self, seed: &mut SeededRng) {
         for op in std::mem::take(&mut self.pending) {
             match &op {
-                Op::SetLen(_) => apply_torn_write(&mut self.durable, &op, 100, seed),
-                Op::Write(offset, data) => {
+                PendingOp::SetLen(_) => apply_torn_write(&mut self.durable, &op, 100, seed),
+                PendingOp::Write(offset, data) => {
                     let end = offset + data.len();
                     let bytes = self.durable.len().max(end);
                     self.durable.resize(bytes, 0);
                     apply_torn_write(&mut self.durable, &op, 50, seed);
-                    self.unwritten.extend(pages(*offset, end));
+                    self.unwritten.extend(page_range(*offset, end));
                 }
             }
         }
@@ -96,11 +96,11 @@ impl SimFile {
 
     /// Marks a write's pages as dirty again, including data that a failed fsync did not write.
     fn mark_dirty(&mut self, offset: usize, end: usize) {
-        for page in pages(offset, end) {
+        for page in page_range(offset, end) {
             if self.unwritten.remove(&page) {
                 let begin = page * PAGE_BYTES;
                 let end = (begin + PAGE_BYTES).min(self.current.len());
-                self.pending.push(Op::Write(begin, self.current[begin..end].to_vec()));
+                self.pending.push(PendingOp::Write(begin, self.current[begin..end].to_vec()));
             }
         }
     }
@@ -117,7 +117,7 @@ impl SimFile {
     }
 }
 
-fn pages(offset: usize, end: usize) -> std::ops::Range<usize> {
+fn page_range(offset: usize, end: usize) -> std::ops::Range<usize> {
     offset / PAGE_BYTES..end.div_ceil(PAGE_BYTES)
 }
 
@@ -132,7 +132,7 @@ struct SimFileHandle {
 pub struct SeededRng(pub u64);
 
 impl SeededRng {
-    pub fn number(&mut self) -> u64 {
+    pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -141,22 +141,22 @@ impl SeededRng {
     }
 
     pub fn below(&mut self, bound: u64) -> u64 {
-        self.number() % bound.max(1)
+        self.next_u64() % bound.max(1)
     }
 }
 
 impl SimFiles {
-    pub fn faults<T>(&self, change: impl FnOnce(&mut Faults) -> T) -> T {
+    pub fn with_faults<T>(&self, change: impl FnOnce(&mut DiskFaults) -> T) -> T {
         change(&mut self.0.lock().unwrap().faults)
     }
 
     pub fn is_powered_off(&self) -> bool {
-        self.faults(|faults| faults.calls_left == Some(0))
+        self.with_faults(|faults| faults.calls_left == Some(0))
     }
 
     /// Counts one mutating call; fails if the power is off.
     fn count_call(&self) -> io::Result<()> {
-        self.faults(|faults| {
+        self.with_faults(|faults| {
             match &mut faults.calls_left {
                 Some(0) => return Err(io::Error::other("the power is off")),
                 Some(left) => *left -= 1,
@@ -171,20 +171,20 @@ impl SimFiles {
     pub fn after_power_cut(&self, seed: &mut SeededRng) -> SimFiles {
         let sim = self.0.lock().unwrap();
         // The percentage of unsynced sectors that survive varies between power cuts.
-        let odds = [0, 5, 50, 95, 100][seed.below(5) as usize];
+        let percent = [0, 5, 50, 95, 100][seed.below(5) as usize];
         let mut files = BTreeMap::new();
         for (name, file) in &sim.files {
             let file = file.lock().unwrap();
             let mut bytes = file.durable.clone();
             for op in &file.pending {
-                apply_torn_write(&mut bytes, op, odds, seed);
+                apply_torn_write(&mut bytes, op, percent, seed);
             }
             files.insert(name.clone(), Arc::new(Mutex::new(SimFile::from_bytes(bytes))));
         }
-        SimFiles(Arc::new(Mutex::new(SimDisk { files, faults: Faults::default() })))
+        SimFiles(Arc::new(Mutex::new(SimDisk { files, faults: DiskFaults::default() })))
     }
 
-    pub fn files(&self) -> Vec<(String, usize)> {
+    pub fn file_sizes(&self) -> Vec<(String, usize)> {
         let sim = self.0.lock().unwrap();
         let entry = |(name, file): (&String, &Arc<Mutex<SimFile>>)| {
             (name.clone(), file.lock().unwrap().current.len())
@@ -201,7 +201,7 @@ impl SimFiles {
     }
 
     /// Sets one byte of a file, bypassing the store.
-    pub fn set(&self, name: &str, at: usize, to: u8) {
+    pub fn set_byte(&self, name: &str, at: usize, to: u8) {
         let file = self.file(name).expect("a file of that name");
         let mut file = file.lock().unwrap();
         file.current[at] = to;
@@ -214,13 +214,13 @@ impl SimFiles {
     }
 
     /// A copy of this disk, cached pages included.
-    pub fn copy(&self) -> SimFiles {
+    pub fn deep_clone(&self) -> SimFiles {
         let sim = self.0.lock().unwrap();
         let copied = |(name, file): (&String, &Arc<Mutex<SimFile>>)| {
             (name.clone(), Arc::new(Mutex::new(file.lock().unwrap().clone())))
         };
         let files = sim.files.iter().map(copied).collect();
-        SimFiles(Arc::new(Mutex::new(SimDisk { files, faults: Faults::default() })))
+        SimFiles(Arc::new(Mutex::new(SimDisk { files, faults: DiskFaults::default() })))
     }
 
     /// Removes a file, bypassing the store.
@@ -234,19 +234,19 @@ impl SimFiles {
     }
 }
 
-fn apply_torn_write(bytes: &mut Vec<u8>, op: &Op, odds: u64, seed: &mut SeededRng) {
+fn apply_torn_write(bytes: &mut Vec<u8>, op: &PendingOp, percent: u64, seed: &mut SeededRng) {
     match op {
-        Op::SetLen(len) => {
-            if seed.below(100) < odds {
+        PendingOp::SetLen(len) => {
+            if seed.below(100) < percent {
                 bytes.resize(*len, 0);
             }
         }
-        Op::Write(offset, data) => {
+        PendingOp::Write(offset, data) => {
             let mut at = 0;
             while at < data.len() {
                 let sector_end = (offset + at) / SECTOR_BYTES * SECTOR_BYTES + SECTOR_BYTES;
                 let part = (sector_end - offset - at).min(data.len() - at);
-                if seed.below(100) < odds {
+                if seed.below(100) < percent {
                     let end = offset + at + part;
                     if bytes.len() < end {
                         bytes.resize(end, 0);
@@ -259,7 +259,7 @@ fn apply_torn_write(bytes: &mut Vec<u8>, op: &Op, odds: u64, seed: &mut SeededRn
     }
 }
 
-impl Files for SimFiles {
+impl StoreFiles for SimFiles {
     fn exists(&self, name: &str) -> io::Result<bool> {
         Ok(self.file(name).is_ok())
     }
@@ -275,7 +275,7 @@ impl Files for SimFiles {
         Ok(Box::new(SimFileHandle { files: self.clone(), file }))
     }
 
-    fn publish(&self, from: &str, to: &str) -> io::Result<()> {
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.count_call()?;
         let mut sim = self.0.lock().unwrap();
         let file = sim.files.remove(from).ok_or(io::ErrorKind::NotFound)?;
@@ -295,7 +295,7 @@ impl Files for SimFiles {
     }
 
     fn free_bytes(&self) -> io::Result<u64> {
-        Ok(self.faults(|faults| faults.free_bytes).unwrap_or(1 << 40))
+        Ok(self.with_faults(|faults| faults.free_bytes).unwrap_or(1 << 40))
     }
 
     fn display_path(&self, name: &str) -> String {
@@ -306,12 +306,12 @@ impl Files for SimFiles {
 impl SimFileHandle {
     fn check_write(&self, end: u64) -> io::Result<()> {
         self.files.count_call()?;
-        let faults = self.files.faults(|faults| faults.clone());
+        let faults = self.files.with_faults(|faults| faults.clone());
         if let Some(kind) = faults.write {
             return Err(kind.into());
         }
         let length = self.len()?;
-        self.files.faults(|faults| match &mut faults.writes_left {
+        self.files.with_faults(|faults| match &mut faults.writes_left {
             Some(0) => Err(io::ErrorKind::StorageFull),
             Some(left) => {
                 *left -= 1;
@@ -344,13 +344,13 @@ impl StorageBackend for SimFileHandle {
         self.check_write(if grows { len } else { 0 })?;
         let mut file = self.file.lock().unwrap();
         file.current.resize(len as usize, 0);
-        file.pending.push(Op::SetLen(len as usize));
+        file.pending.push(PendingOp::SetLen(len as usize));
         Ok(())
     }
 
     fn sync_data(&self) -> io::Result<()> {
         self.files.count_call()?;
-        let faults = self.files.faults(|faults| {
+        let faults = self.files.with_faults(|faults| {
             let current = faults.clone();
             faults.syncs_left = faults.syncs_left.and_then(|left| left.checked_sub(1));
             current
@@ -379,7 +379,7 @@ impl StorageBackend for SimFileHandle {
             file.current.resize(end as usize, 0);
         }
         file.current[offset as usize..end as usize].copy_from_slice(data);
-        file.pending.push(Op::Write(offset as usize, data.to_vec()));
+        file.pending.push(PendingOp::Write(offset as usize, data.to_vec()));
         file.mark_dirty(offset as usize, end as usize);
         Ok(())
     }

@@ -49,7 +49,7 @@ impl<M: Machine> Inner<M> {
         address: String,
         replaces: Option<&str>,
     ) -> Outcome {
-        let stored = Self::membership(raft);
+        let stored = Self::effective_membership(raft);
         let members = stored.membership();
         let mut invited = self.admission.invited.borrow_mut();
         if invited.len() >= NODES_MAX && !invited.contains_key(&address) {
@@ -59,21 +59,21 @@ impl<M: Machine> Inner<M> {
         Ok(Response::Done)
     }
 
-    pub(super) fn revoke(&self, address: &str) -> Response {
+    pub(super) fn revoke_invitation(&self, address: &str) -> Response {
         match self.admission.invited.borrow_mut().remove(address) {
             Some(_) => Response::Done,
             None => Response::Failed(format!("{address} is not invited")),
         }
     }
 
-    pub(super) async fn admit(
+    pub(super) async fn handle_join_request(
         &self,
         raft: &OpenRaft<M>,
         node: u64,
         address: String,
         was_member: bool,
     ) -> Outcome {
-        let stored = Self::membership(raft);
+        let stored = Self::effective_membership(raft);
         let members = stored.membership();
         let Some(recorded) = members.get_node(&node) else {
             return match was_member {
@@ -92,7 +92,7 @@ impl<M: Machine> Inner<M> {
         replaced.retain(|other| *other != node && members.get_node(other).is_some());
         // Replace other members at this address: unless they moved, they lost their data.
         let is_lost =
-            |other: &u64| *other != node && self.peers.address(*other, &address) == address;
+            |other: &u64| *other != node && self.peers.resolve_address(*other, &address) == address;
         replaced.extend(nodes_at(members, &address).into_iter().filter(is_lost));
         if replaced.is_empty() {
             replaced.extend(self.find_member_with_reused_address(members));
@@ -105,9 +105,10 @@ impl<M: Machine> Inner<M> {
     fn find_member_with_reused_address(&self, members: &Membership) -> Option<u64> {
         let seen = |node: u64| match node == self.identity.node {
             true => Some(now()),
-            false => self.peers.last_response(node),
+            false => self.peers.last_response_at(node),
         };
-        let located = || members.nodes().map(|(id, at)| (*id, self.peers.address(*id, &at.addr)));
+        let located =
+            || members.nodes().map(|(id, at)| (*id, self.peers.resolve_address(*id, &at.addr)));
         let is_displaced = |(node, address): &(u64, String)| {
             located()
                 .any(|(other, at)| other != *node && at == *address && seen(other) > seen(*node))
@@ -136,7 +137,7 @@ impl<M: Machine> Inner<M> {
         if self.peers.is_duplicate(node, &address) {
             return Ok(Response::Duplicate(recorded.to_owned()));
         }
-        if node != self.identity.node && self.peers.address(node, recorded) != address {
+        if node != self.identity.node && self.peers.resolve_address(node, recorded) != address {
             return Err(format!(
                 "waiting until the leader reaches this member at {address} and no longer at \
                  {recorded}"
@@ -150,7 +151,7 @@ impl<M: Machine> Inner<M> {
             "changing an address"
         );
         let at = BTreeMap::from([(node, BasicNode { addr: address })]);
-        self.change(raft, Change::SetNodes(at)).await
+        self.change_membership(raft, Change::SetNodes(at)).await
     }
 
     async fn add_learner(
@@ -176,7 +177,8 @@ impl<M: Machine> Inner<M> {
             return Err(format!("the cluster has the maximum of {NODES_MAX} members"));
         }
         let added = Change::AddNodes(BTreeMap::from([(node, BasicNode { addr: address.clone() })]));
-        self.change(raft, Change::Batch(vec![Change::RemoveNodes(abandoned), added])).await?;
+        self.change_membership(raft, Change::Batch(vec![Change::RemoveNodes(abandoned), added]))
+            .await?;
         tracing::info!(
             target: "nacre::raft::group::members",
             member = %hex_id(node),
@@ -197,7 +199,7 @@ impl<M: Machine> Inner<M> {
             return self.change_voters(raft, BTreeSet::from([node]), replaced, Vec::new()).await;
         }
         // All initial voters are promoted in one change, so no node serves a smaller cluster.
-        let stored = Self::membership(raft);
+        let stored = Self::effective_membership(raft);
         let members = stored.membership();
         let ready: BTreeSet<u64> = members.learner_ids().filter(|node| has_data(*node)).collect();
         let (count, required) = (ready.len() + 1, self.settings.initial_voters);
@@ -217,8 +219,8 @@ impl<M: Machine> Inner<M> {
             .collect()
     }
 
-    pub(super) async fn remove(&self, raft: &OpenRaft<M>, member: &str) -> Outcome {
-        let stored = Self::membership(raft);
+    pub(super) async fn remove_member(&self, raft: &OpenRaft<M>, member: &str) -> Outcome {
+        let stored = Self::effective_membership(raft);
         let members = stored.membership();
         let mut removed = nodes_at(members, member);
         removed
@@ -245,7 +247,8 @@ impl<M: Machine> Inner<M> {
         removed: BTreeSet<u64>,
         mut changes: Vec<Change>,
     ) -> Outcome {
-        let current: BTreeSet<u64> = Self::membership(raft).membership().voter_ids().collect();
+        let current: BTreeSet<u64> =
+            Self::effective_membership(raft).membership().voter_ids().collect();
         let voters = &(&current | &promoted) - &removed;
         if voters.is_empty() {
             return Err("the last voter cannot be removed".to_owned());
@@ -266,10 +269,10 @@ impl<M: Machine> Inner<M> {
         changes.push(Change::RemoveNodes(&removed - &current));
         changes.push(Change::AddVoterIds(promoted.clone()));
         changes.push(Change::RemoveVoters(removed.clone()));
-        if !Self::membership(raft).membership().voter_ids().eq(current) {
+        if !Self::effective_membership(raft).membership().voter_ids().eq(current) {
             return Err(CHANGE_IN_PROGRESS.to_owned());
         }
-        self.change(raft, Change::Batch(changes)).await?;
+        self.change_membership(raft, Change::Batch(changes)).await?;
         let ids =
             |nodes: BTreeSet<u64>| nodes.into_iter().map(hex_id).collect::<Vec<_>>().join(",");
         tracing::info!(
@@ -281,7 +284,7 @@ impl<M: Machine> Inner<M> {
         Ok(Response::Done)
     }
 
-    async fn change(&self, raft: &OpenRaft<M>, change: Change) -> Outcome {
+    async fn change_membership(&self, raft: &OpenRaft<M>, change: Change) -> Outcome {
         if self.leadership.is_paused() || self.admission.is_changing.replace(true) {
             return Err(CHANGE_IN_PROGRESS.to_owned());
         }
@@ -304,14 +307,14 @@ impl<M: Machine> Inner<M> {
 
     /// Whether a change was interrupted in joint consensus, which openraft never leaves by itself.
     pub(super) fn has_unfinished_change(&self, raft: &OpenRaft<M>) -> bool {
-        let effective = Self::membership(raft);
+        let effective = Self::effective_membership(raft);
         !self.admission.is_changing.get()
             && effective.membership().get_joint_config().len() > 1
             && effective.log_id() == self.applied.membership().log_id()
     }
 
-    pub(super) async fn finish_change(&self, raft: &OpenRaft<M>) {
-        match self.change(raft, Change::AddVoterIds(BTreeSet::new())).await {
+    pub(super) async fn finish_joint_consensus(&self, raft: &OpenRaft<M>) {
+        match self.change_membership(raft, Change::AddVoterIds(BTreeSet::new())).await {
             Ok(_) => {
                 tracing::info!(
                     target: "nacre::raft::group::members",

@@ -41,7 +41,7 @@ impl<M: Machine> Group<M> {
     }
 
     /// Returns the current members; empty while the Raft instance is not running.
-    pub fn roster(&self) -> MemberList {
+    pub fn member_list(&self) -> MemberList {
         let Some(raft) = &*self.0.raft.borrow() else { return MemberList::default() };
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -62,7 +62,7 @@ impl<M: Machine> Group<M> {
     }
 
     pub async fn query_max_versions(&self, peers: &BTreeMap<u64, String>) -> BTreeMap<u64, u16> {
-        let responses = self.query(peers, || Request::MaxVersion).await.into_iter();
+        let responses = self.query_peers(peers, || Request::MaxVersion).await.into_iter();
         let version = |(node, response)| match response {
             Response::MaxVersion(version) => Some((node, version)),
             // Releases at the initial version reject this request as unknown.
@@ -82,7 +82,8 @@ impl<M: Machine> Group<M> {
         peers: &BTreeMap<u64, String>,
         index: u64,
     ) -> BTreeMap<u64, Totals> {
-        let responses = self.query(peers, || Request::StateDigest { index }).await.into_iter();
+        let responses =
+            self.query_peers(peers, || Request::StateDigest { index }).await.into_iter();
         let digest = |(node, response)| match response {
             Response::StateDigest(digest) => Some((node, digest?)),
             _ => None,
@@ -91,13 +92,13 @@ impl<M: Machine> Group<M> {
     }
 
     /// Sends a request to all `peers` concurrently, and returns the responses that arrive in time.
-    async fn query(
+    async fn query_peers(
         &self,
         peers: &BTreeMap<u64, String>,
         request: impl Fn() -> Request,
     ) -> Vec<(u64, Response)> {
         let calls = peers.iter().map(|(&node, address)| {
-            let peer = self.0.peers.member(node, address);
+            let peer = self.0.peers.client(node, address);
             let request = request();
             spawn(async move {
                 Some((node, peer.call(PeerChannel::Control, &request, QUERY_TIMEOUT).await.ok()?))
@@ -117,6 +118,6 @@ impl<M: Machine> Inner<M> {
     }
 
     pub(super) fn handle_state_digest(&self, index: u64) -> Response {
-        Response::StateDigest(self.applied.digests.at(index))
+        Response::StateDigest(self.applied.digests.at_index(index))
     }
 }

@@ -26,7 +26,7 @@ impl<M: Machine> Inner<M> {
             .is_none_or(|own| own.leader_id.term <= vote.leader_id.term);
         let mut ids = id.into_iter().chain(entries.iter().map(|entry| entry.log_id));
         let applied = self.applied.last_applied();
-        if is_current && applied.is_some_and(|applied| ids.any(|id| contradicts(&id, &applied))) {
+        if is_current && applied.is_some_and(|applied| ids.any(|id| conflicts(&id, &applied))) {
             self.is_forked.set(true);
         }
         self.is_forked.get()
@@ -34,7 +34,7 @@ impl<M: Machine> Inner<M> {
 }
 
 /// Whether two entries cannot belong to the same log, in which terms never decrease.
-fn contradicts(one: &LogId, other: &LogId) -> bool {
+fn conflicts(one: &LogId, other: &LogId) -> bool {
     (one.index() <= other.index() && term_of(one) > term_of(other))
         || (one.index() >= other.index() && term_of(one) < term_of(other))
 }
@@ -55,11 +55,7 @@ mod tests {
             (1, 10, true),
             (1, 11, true),
         ] {
-            assert_eq!(
-                contradicts(&log_id(term, index), &log_id(2, 10)),
-                expected,
-                "{term} {index}"
-            );
+            assert_eq!(conflicts(&log_id(term, index), &log_id(2, 10)), expected, "{term} {index}");
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::raft::group::ProposeError;
 use crate::raft::limits::LEADER_RETRY;
 use crate::raft::machine::{Machine, OutputGuard};
 use crate::raft::messages::{Request, Response};
-use crate::raft::network::{CallError, Peer, PeerChannel};
+use crate::raft::network::{CallError, PeerChannel, PeerClient};
 use crate::raft::timing::write_timeout;
 use crate::raft::types::{Batch, LogId};
 use futures_lite::future;
@@ -41,7 +41,7 @@ impl<M: Machine> Inner<M> {
     ) -> Result<Vec<M::Output>, ProposeError> {
         let awaiting = self.applied.retain_outputs();
         loop {
-            let leader = self.leader(raft);
+            let leader = self.live_leader(raft);
             let written = match &leader {
                 Some((node, _)) if *node == self.identity.node => {
                     self.write_as_leader(raft, batch.clone()).await?.map(|(id, _)| id)
@@ -51,7 +51,7 @@ impl<M: Machine> Inner<M> {
                         self.wait_for_leader_loss(raft, *node, batch.0.len()).await;
                         Err(interrupted_error("the leader became unreachable during the request"))
                     };
-                    future::or(propose_to(peer, &batch), lost).await?
+                    future::or(propose_to_leader(peer, &batch), lost).await?
                 }
                 None => None,
             };
@@ -77,7 +77,7 @@ impl<M: Machine> Inner<M> {
             with_timeout(write_timeout(bytes), self.wait_for_leader_timeout(raft, bytes)).await;
             None
         };
-        let results = future::or(awaiting.outputs(&id), timeout).await;
+        let results = future::or(awaiting.wait_for_outputs(&id), timeout).await;
         results.ok_or_else(|| {
             interrupted_error("the write was committed but not applied on this member")
         })
@@ -85,7 +85,10 @@ impl<M: Machine> Inner<M> {
 }
 
 /// Returns the log id of the batch's entry, or `None` if it was not written and may be retried.
-async fn propose_to(leader: &Peer, batch: &Batch) -> Result<Option<LogId>, ProposeError> {
+async fn propose_to_leader(
+    leader: &PeerClient,
+    batch: &Batch,
+) -> Result<Option<LogId>, ProposeError> {
     let request = Request::Propose(batch.clone());
     match leader.call(PeerChannel::Control, &request, write_timeout(batch.0.len())).await {
         Ok(Response::Written(id)) => Ok(Some(id)),

@@ -6,7 +6,7 @@ use crate::raft::limits::{LEADER_RETRY, RPC_TIMEOUT, WRITE_TIMEOUT};
 use crate::raft::machine::Machine;
 use crate::raft::marker::Marker;
 use crate::raft::messages::{Request, Response};
-use crate::raft::network::{CallError, PeerChannel, Routes};
+use crate::raft::network::{CallError, MemberRoutes, PeerChannel};
 use crate::raft::types::LogId;
 use nacre_runtime::executor::{now, sleep};
 use std::io;
@@ -47,7 +47,7 @@ impl<M: Machine> Group<M> {
     /// Sends a join request to the leader, which is this node or one of `others`. Each request is
     /// one step towards being a voter at the current address. Members repeat it to detect their
     /// removal.
-    pub async fn join(&self, others: &[(u64, String)]) -> Result<(), JoinError> {
+    pub async fn request_join(&self, others: &[(u64, String)]) -> Result<(), JoinError> {
         let inner = &self.0;
         let address = inner.settings.address.clone();
         let own = (inner.identity.node, address.clone());
@@ -60,7 +60,7 @@ impl<M: Machine> Group<M> {
         for (node, at) in targets {
             match inner.call(*node, at, request()).await {
                 Ok(Response::Done) => return Ok(()),
-                Ok(Response::Removed(proof)) if inner.is_removed(proof) => {
+                Ok(Response::Removed(log_id)) if inner.is_removed(log_id) => {
                     return Err(JoinError::Removed);
                 }
                 Ok(Response::Duplicate(address)) => return Err(JoinError::Duplicate(address)),
@@ -103,7 +103,7 @@ impl<M: Machine> Group<M> {
     }
 
     /// Sets the discovered addresses of members, which override the recorded ones.
-    pub fn set_routes(&self, routes: Routes) {
+    pub fn set_routes(&self, routes: MemberRoutes) {
         self.0.peers.set_routes(routes);
     }
 
@@ -134,7 +134,7 @@ impl<M: Machine> Group<M> {
 
     /// Removes the member with this address or id, and cancels an invitation of that address. Fails
     /// if there is no leader, no such member, or no quorum without it.
-    pub async fn remove(&self, member: &str) -> Result<(), AdminError> {
+    pub async fn remove_member(&self, member: &str) -> Result<(), AdminError> {
         if self.0.admission.invitations().contains_key(member) {
             self.0.call_voters(|| Request::Revoke { address: member.to_owned() }).await;
             if self.status().members.iter().all(|(_, address, _)| address != member) {
@@ -166,12 +166,12 @@ impl<M: Machine> Inner<M> {
 
     /// Whether this node was removed, given the log id of a committed membership that lacks it.
     /// Older leaders send no id; then only this node's own applied membership counts.
-    fn is_removed(&self, proof: Option<LogId>) -> bool {
+    fn is_removed(&self, log_id: Option<LogId>) -> bool {
         let Some(raft) = self.raft.borrow().clone() else { return false };
-        let effective = Self::membership(&raft);
+        let effective = Self::effective_membership(&raft);
         let is_absent = effective.membership().get_node(&self.identity.node).is_none();
-        match proof {
-            Some(_) => proof > *effective.log_id() || (is_absent && proof == *effective.log_id()),
+        match log_id {
+            Some(_) => log_id > *effective.log_id() || (is_absent && log_id == *effective.log_id()),
             None => is_absent && effective.log_id() == self.applied.membership().log_id(),
         }
     }
@@ -185,7 +185,7 @@ impl<M: Machine> Inner<M> {
             Request::Remove { .. } | Request::MoveLeader { .. } => WRITE_TIMEOUT,
             _ => RPC_TIMEOUT,
         };
-        self.peers.member(node, at).call(PeerChannel::Control, &request, timeout).await
+        self.peers.client(node, at).call(PeerChannel::Control, &request, timeout).await
     }
 
     /// Sends a request to each voter. Returns how many accepted it, and the last error.
@@ -209,7 +209,7 @@ impl<M: Machine> Inner<M> {
         let deadline = now() + self.settings.timing.leader_timeout();
         while now() < deadline {
             let raft = self.raft.borrow().clone();
-            if let Some((node, peer)) = raft.and_then(|raft| self.leader(&raft)) {
+            if let Some((node, peer)) = raft.and_then(|raft| self.live_leader(&raft)) {
                 match self.call(node, peer.address(), request()).await {
                     Ok(Response::Done) => return Ok(()),
                     // Releases of cluster version 1 reject an unknown request with this text.

@@ -86,7 +86,7 @@ impl<M: Machine> Inner<M> {
                 step_down_at = now() + timing.election;
                 spawn(async move { inner.step_down(reason).await });
             } else if self.has_unfinished_change(&raft) {
-                spawn(async move { inner.finish_change(&raft).await });
+                spawn(async move { inner.finish_joint_consensus(&raft).await });
             }
         }
     }
@@ -116,7 +116,7 @@ impl<M: Machine> Inner<M> {
         wait_until(timeout, || !self.leadership.is_transferring.get()).await;
         let raft = self.raft.borrow().clone();
         let Some(raft) = raft.filter(OpenRaft::<M>::is_leader) else { return };
-        match self.transfer(&raft, None).await {
+        match self.transfer_leadership(&raft, None).await {
             Ok(()) => {
                 tracing::info!(target: "nacre::raft::group::leadership", reason, "stepped down as leader")
             }
@@ -129,7 +129,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// On the leader: transfers leadership to `to`, or else to the most up-to-date eligible voter.
-    pub(super) async fn transfer(
+    pub(super) async fn transfer_leadership(
         &self,
         raft: &OpenRaft<M>,
         to: Option<u64>,
@@ -137,7 +137,7 @@ impl<M: Machine> Inner<M> {
         if self.leadership.is_transferring.replace(true) {
             return Err(TransferError::InProgress);
         }
-        let result = self.hand_over(raft, to).await;
+        let result = self.run_transfer(raft, to).await;
         self.leadership.is_paused.set(false);
         self.leadership.is_transferring.set(false);
         if result.is_ok() {
@@ -146,7 +146,7 @@ impl<M: Machine> Inner<M> {
         result
     }
 
-    async fn hand_over(&self, raft: &OpenRaft<M>, to: Option<u64>) -> Result<(), TransferError> {
+    async fn run_transfer(&self, raft: &OpenRaft<M>, to: Option<u64>) -> Result<(), TransferError> {
         let election = self.settings.timing.election;
         let target = self.choose_successor(raft, to).await?;
         self.leadership.is_paused.set(true);
@@ -161,7 +161,7 @@ impl<M: Machine> Inner<M> {
         // Detect the new leader by its requests, because openraft blocks if the disk hangs.
         let is_replaced = || self.has_leader_contact_after(term);
         let is_target =
-            || to.is_none() || self.leader(raft).is_some_and(|(node, _)| node == target);
+            || to.is_none() || self.live_leader(raft).is_some_and(|(node, _)| node == target);
         match wait_until(election * 3, || is_replaced() && is_target()).await {
             true => Ok(()),
             false => Err(TransferError::NotElected),
@@ -174,7 +174,7 @@ impl<M: Machine> Inner<M> {
         to: Option<u64>,
     ) -> Result<u64, TransferError> {
         let timing = self.settings.timing;
-        let membership = Self::membership(raft);
+        let membership = Self::effective_membership(raft);
         let membership = membership.membership();
         let is_candidate = |node: &u64| {
             *node != self.identity.node
@@ -183,12 +183,12 @@ impl<M: Machine> Inner<M> {
         };
         let mut candidates: Vec<u64> = membership.voter_ids().filter(is_candidate).collect();
         candidates.sort_by_key(|node| {
-            Reverse((Self::matched_index(raft, *node), self.peers.last_response(*node)))
+            Reverse((Self::matched_index(raft, *node), self.peers.last_response_at(*node)))
         });
         let mut older = None;
         for node in candidates {
             let Some(at) = membership.get_node(&node) else { continue };
-            let peer = self.peers.member(node, &at.addr);
+            let peer = self.peers.client(node, &at.addr);
             match peer.call(PeerChannel::Control, &Request::CanLead, timing.election_min()).await {
                 Ok(Response::Done) => return Ok(node),
                 Ok(Response::Failed(_)) => older = older.or(Some(node)),

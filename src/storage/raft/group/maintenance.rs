@@ -28,7 +28,7 @@ impl<M: Machine> Inner<M> {
             }
             self.update_state();
             if self.must_reopen.get() {
-                self.recover().await;
+                self.recover_from_full_disk().await;
                 continue;
             }
             ticks += 1;
@@ -92,14 +92,14 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Reopens the files and restarts openraft once there is space. The state in memory is kept.
-    async fn recover(&self) {
+    async fn recover_from_full_disk(&self) {
         let reserve = self.settings.reserve_bytes;
         let enough = (reserve + reserve / 4).max(REOPEN_FREE_BYTES_MIN);
         let is_read_only = matches!(*self.state.borrow(), State::ReadOnly(_));
         if !is_read_only || self.store.shared.counters.free_bytes.get() < enough {
             return;
         }
-        match self.reopen().await {
+        match self.reopen_store().await {
             Ok(()) => {
                 self.store.shared.counters.reopened.add(1);
                 self.must_reopen.set(false);
@@ -112,7 +112,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    async fn reopen(&self) -> Result<(), StoreError> {
+    async fn reopen_store(&self) -> Result<(), StoreError> {
         self.reported_checkpoint.set(None);
         let raft = self.raft.borrow_mut().take();
         if let Some(raft) = raft {
@@ -146,16 +146,16 @@ impl<M: Machine> Inner<M> {
             // On a timeout, the purge is left to the next call.
             let _ = reported.await;
         }
-        if let Some(upto) = self.purge_point(&raft) {
+        if let Some(upto) = self.max_purge_index(&raft) {
             // If openraft has stopped, the next call of `update_state` detects it.
             let _ = raft.trigger().purge_log(upto).await;
         }
         self.is_trimming.set(false);
     }
 
-    fn purge_point(&self, raft: &OpenRaft<M>) -> Option<u64> {
+    fn max_purge_index(&self, raft: &OpenRaft<M>) -> Option<u64> {
         let checkpointed = raft.metrics().borrow_watched().snapshot.index()?;
-        let members = Self::membership(raft);
+        let members = Self::effective_membership(raft);
         let others = || members.nodes().map(|(id, _)| *id).filter(|id| *id != self.identity.node);
         let keep =
             if others().next().is_none() { LOG_KEEP_STANDALONE_BYTES } else { LOG_KEEP_BYTES };

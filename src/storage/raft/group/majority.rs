@@ -4,8 +4,8 @@
 use super::{Inner, OpenRaft};
 use crate::raft::limits::LEADER_POLL;
 use crate::raft::machine::Machine;
-use crate::raft::network::Peer;
-use crate::raft::timing::{processing_time, write_timeout};
+use crate::raft::network::PeerClient;
+use crate::raft::timing::{processing_allowance, write_timeout};
 use crate::raft::types::{Membership, Types};
 use futures_lite::future;
 use nacre_runtime::executor::{now, sleep, with_timeout};
@@ -46,7 +46,7 @@ impl<M: Machine> Inner<M> {
     /// Whether a member has responded within the given time. Valid only on the leader.
     pub(super) fn has_responded(&self, node: u64, within: Duration) -> bool {
         node == self.identity.node
-            || self.peers.last_response(node).is_some_and(|at| now() - at < within)
+            || self.peers.last_response_at(node).is_some_and(|at| now() - at < within)
     }
 
     /// False if this member is the leader and no quorum has responded within the quorum timeout.
@@ -61,7 +61,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// The leader's id and RPC client: this node if it leads a quorum, or a recently seen leader.
-    pub(super) fn leader(&self, raft: &OpenRaft<M>) -> Option<(u64, Peer)> {
+    pub(super) fn live_leader(&self, raft: &OpenRaft<M>) -> Option<(u64, PeerClient)> {
         let metrics = raft.metrics();
         let leader = metrics.borrow_watched().current_leader?;
         let is_live = match leader == self.identity.node {
@@ -70,16 +70,16 @@ impl<M: Machine> Inner<M> {
         };
         let metrics = metrics.borrow_watched();
         let node = metrics.membership_config.membership().get_node(&leader)?;
-        is_live.then(|| (leader, self.peers.member(leader, &node.addr)))
+        is_live.then(|| (leader, self.peers.client(leader, &node.addr)))
     }
 
     /// Resolves when this leader should abandon a write of `bytes` bytes; never for a sole voter.
     pub(super) async fn wait_for_quorum_loss(&self, raft: &OpenRaft<M>, bytes: usize) {
-        if Self::membership(raft).membership().voter_ids().nth(1).is_none() {
+        if Self::effective_membership(raft).membership().voter_ids().nth(1).is_none() {
             return pending().await;
         }
-        let grace = LEADER_POLL + processing_time(bytes);
-        let lost = wait_until_absent_for(grace, || self.has_quorum(raft));
+        let grace = LEADER_POLL + processing_allowance(bytes);
+        let lost = wait_until_false_for(grace, || self.has_quorum(raft));
         // A deposed leader learns the outcome only from its successor, which may be unreachable.
         with_timeout(
             write_timeout(bytes),
@@ -90,8 +90,8 @@ impl<M: Machine> Inner<M> {
 
     /// Resolves after no leader was seen for the leader timeout plus the time to process `bytes`.
     pub(super) async fn wait_for_leader_timeout(&self, raft: &OpenRaft<M>, bytes: usize) {
-        let grace = self.settings.timing.leader_timeout() + processing_time(bytes);
-        wait_until_absent_for(grace, || self.leader(raft).is_some()).await;
+        let grace = self.settings.timing.leader_timeout() + processing_allowance(bytes);
+        wait_until_false_for(grace, || self.live_leader(raft).is_some()).await;
     }
 
     /// Resolves when `leader` is unreachable or replaced, so that a write of `bytes` bytes
@@ -99,20 +99,20 @@ impl<M: Machine> Inner<M> {
     pub(super) async fn wait_for_leader_loss(&self, raft: &OpenRaft<M>, leader: u64, bytes: usize) {
         // Allow a grace period, because a leader that has handed over still sends its responses.
         let grace = self.settings.timing.election_min();
-        let current = || self.leader(raft).map(|(node, _)| node);
+        let current = || self.live_leader(raft).map(|(node, _)| node);
         let unreachable =
-            wait_until_absent_for(grace + processing_time(bytes), || current() == Some(leader));
+            wait_until_false_for(grace + processing_allowance(bytes), || current() == Some(leader));
         // Once a new leader is known, large writes get no extra time: later writes are waiting.
-        let replaced = wait_until_absent_for(grace, || current().is_none_or(|node| node == leader));
+        let replaced = wait_until_false_for(grace, || current().is_none_or(|node| node == leader));
         future::or(unreachable, replaced).await;
     }
 }
 
-pub(super) async fn wait_until_absent_for(grace: Duration, is_present: impl Fn() -> bool) {
+pub(super) async fn wait_until_false_for(grace: Duration, condition: impl Fn() -> bool) {
     let mut absent_since = None;
     while absent_since.is_none_or(|since| now() - since < grace) {
         sleep(LEADER_POLL).await;
-        absent_since = if is_present() { None } else { absent_since.or_else(|| Some(now())) };
+        absent_since = if condition() { None } else { absent_since.or_else(|| Some(now())) };
     }
 }
 

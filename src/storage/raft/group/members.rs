@@ -5,7 +5,7 @@ use crate::raft::encoding::Totals;
 use crate::raft::machine::Machine;
 use crate::raft::messages::{Request, Response};
 use crate::raft::snapshot::SnapshotStream;
-use crate::raft::spool::Spool;
+use crate::raft::spool::SnapshotSpool;
 use crate::raft::types::{Batch, SnapshotMeta, Vote};
 use bytes::Bytes;
 use openraft::Snapshot;
@@ -20,7 +20,7 @@ struct PartialSnapshot {
     vote: Vote,
     meta: SnapshotMeta,
     totals: Option<Totals>,
-    spool: Spool,
+    spool: SnapshotSpool,
 }
 
 impl<M: Machine> Group<M> {
@@ -54,7 +54,7 @@ impl<M: Machine> Inner<M> {
             Request::Join { .. } | Request::Remove { .. } | Request::MoveLeader { .. }
                 if !raft.is_leader() || !self.has_quorum(&raft) =>
             {
-                Response::NotLeader(self.leader(&raft).map(|(leader, _)| leader))
+                Response::NotLeader(self.live_leader(&raft).map(|(leader, _)| leader))
             }
             Request::Append(request) => {
                 self.record_leader_contact(&request);
@@ -67,7 +67,7 @@ impl<M: Machine> Inner<M> {
                 raft.pre_vote(request).await.map_or_else(failure_response, Response::Voted)
             }
             Request::SnapshotBegin { vote, meta, totals } => {
-                let created = Spool::new(&self.settings.dir, self.settings.cipher.clone());
+                let created = SnapshotSpool::new(&self.settings.dir, self.settings.cipher.clone());
                 let begin = |spool| {
                     let partial = PartialSnapshot { from, vote, meta, totals, spool };
                     self.incoming.0.replace(Some(partial));
@@ -78,19 +78,20 @@ impl<M: Machine> Inner<M> {
             Request::ReadIndex => self.handle_read_index(&raft).await,
             Request::MaxVersion => self.handle_max_version(),
             Request::StateDigest { index } => self.handle_state_digest(index),
-            Request::SnapshotChunk(chunk) => self.receive_chunk(from, chunk).await,
-            Request::SnapshotEnd => self.install(from, &raft).await,
+            Request::SnapshotChunk(chunk) => self.receive_snapshot_chunk(from, chunk).await,
+            Request::SnapshotEnd => self.install_received_snapshot(from, &raft).await,
             Request::Propose(batch) => self.write_forwarded(&raft, batch).await,
-            Request::Join { address, was_member } => {
-                self.admit(&raft, from, address, was_member).await.unwrap_or_else(failure_response)
-            }
+            Request::Join { address, was_member } => self
+                .handle_join_request(&raft, from, address, was_member)
+                .await
+                .unwrap_or_else(failure_response),
             Request::Invite { address, replaces } => {
                 self.invite(&raft, address, replaces.as_deref()).unwrap_or_else(failure_response)
             }
             Request::Remove { address } => {
-                self.remove(&raft, &address).await.unwrap_or_else(failure_response)
+                self.remove_member(&raft, &address).await.unwrap_or_else(failure_response)
             }
-            Request::Revoke { address } => self.revoke(&address),
+            Request::Revoke { address } => self.revoke_invitation(&address),
             Request::CanLead => self.handle_can_lead(),
             Request::TransferLeader(request) => match raft.handle_transfer_leader(request).await {
                 Ok(result) => result.map_or_else(failure_response, |()| Response::Done),
@@ -98,7 +99,7 @@ impl<M: Machine> Inner<M> {
             },
             Request::MoveLeader { to } if to == self.identity.node => Response::Done,
             Request::MoveLeader { to } => self
-                .transfer(&raft, Some(to))
+                .transfer_leadership(&raft, Some(to))
                 .await
                 .map_or_else(failure_response, |()| Response::Done),
         }
@@ -107,12 +108,12 @@ impl<M: Machine> Inner<M> {
     /// Returns false if the member `node` is known to be at another address. The sender may then be
     /// a clone of it, and must not be elected under its id.
     fn is_at_address(&self, raft: &OpenRaft<M>, node: u64, address: &str) -> bool {
-        let members = Self::membership(raft);
+        let members = Self::effective_membership(raft);
         let recorded = members.membership().get_node(&node);
-        recorded.is_none_or(|recorded| self.peers.address(node, &recorded.addr) == address)
+        recorded.is_none_or(|recorded| self.peers.resolve_address(node, &recorded.addr) == address)
     }
 
-    async fn receive_chunk(&self, from: u64, chunk: Bytes) -> Response {
+    async fn receive_snapshot_chunk(&self, from: u64, chunk: Bytes) -> Response {
         // Take the snapshot out of the `RefCell`, so that no borrow is held across the await.
         let partial = self.incoming.0.take();
         let Some(mut partial) = partial.filter(|partial| partial.from == from) else {
@@ -120,20 +121,20 @@ impl<M: Machine> Inner<M> {
                 "received a snapshot chunk, but no snapshot transfer is in progress",
             );
         };
-        if let Err(error) = partial.spool.add(chunk).await {
+        if let Err(error) = partial.spool.append_chunk(chunk).await {
             return failure_response(format!("failed to store the snapshot: {error}"));
         }
         self.incoming.0.replace(Some(partial));
         Response::Done
     }
 
-    async fn install(&self, from: u64, raft: &OpenRaft<M>) -> Response {
+    async fn install_received_snapshot(&self, from: u64, raft: &OpenRaft<M>) -> Response {
         let partial = self.incoming.0.take();
         let Some(partial) = partial.filter(|partial| partial.from == from) else {
             return failure_response("no snapshot transfer is in progress");
         };
         let PartialSnapshot { vote, meta, totals, spool, .. } = partial;
-        let chunks = match spool.read() {
+        let chunks = match spool.into_reader() {
             Ok(chunks) => Box::new(chunks),
             Err(error) => return failure_response(format!("failed to read the snapshot: {error}")),
         };
@@ -143,12 +144,12 @@ impl<M: Machine> Inner<M> {
     }
 
     async fn write_forwarded(&self, raft: &OpenRaft<M>, batch: Batch) -> Response {
-        if let Some(error) = self.rejection() {
+        if let Some(error) = self.count_rejection() {
             return Response::Rejected(error);
         }
         match self.write_as_leader(raft, batch).await {
             Ok(Some((id, _))) => Response::Written(id),
-            Ok(None) => Response::NotLeader(self.leader(raft).map(|(leader, _)| leader)),
+            Ok(None) => Response::NotLeader(self.live_leader(raft).map(|(leader, _)| leader)),
             Err(error) => Response::Rejected(error),
         }
     }

@@ -1,7 +1,7 @@
 //! Proposed commands: a bounded queue, and the task that turns them into log entries.
 
 use super::{Inner, OpenRaft, State};
-use crate::raft::encoding::pack;
+use crate::raft::encoding::pack_batch;
 use crate::raft::limits::{
     BATCH_BYTES_MAX, BATCH_COMMANDS_MAX, COMMAND_BYTES_MAX, QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX,
 };
@@ -72,19 +72,19 @@ struct Proposal<M: Machine> {
     callback: Callback<M>,
 }
 
-pub(super) struct Queue<M: Machine> {
+pub(super) struct ProposalQueue<M: Machine> {
     items: RefCell<VecDeque<Proposal<M>>>,
     bytes: Cell<usize>,
     driver: RefCell<WakerSet>,
 }
 
-impl<M: Machine> Default for Queue<M> {
+impl<M: Machine> Default for ProposalQueue<M> {
     fn default() -> Self {
         Self { items: RefCell::default(), bytes: Cell::new(0), driver: RefCell::default() }
     }
 }
 
-impl<M: Machine> Queue<M> {
+impl<M: Machine> ProposalQueue<M> {
     fn has_capacity(&self, bytes: usize) -> bool {
         self.items.borrow().len() < QUEUE_ITEMS_MAX && self.bytes.get() + bytes <= QUEUE_BYTES_MAX
     }
@@ -131,7 +131,7 @@ impl<M: Machine> Inner<M> {
         let rejected = if command.len() > COMMAND_BYTES_MAX {
             counters.refused_too_large.add(1);
             Some(ProposeError::TooLarge(command.len()))
-        } else if let Some(rejection) = self.rejection() {
+        } else if let Some(rejection) = self.count_rejection() {
             Some(rejection)
         } else if !self.queue.has_capacity(command.len()) {
             counters.refused_full.add(1);
@@ -149,7 +149,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Returns and counts the error with which commands are currently rejected, if any.
-    pub(super) fn rejection(&self) -> Option<ProposeError> {
+    pub(super) fn count_rejection(&self) -> Option<ProposeError> {
         let counters = &self.store.shared.counters;
         let (counter, cause) = match &*self.state.borrow() {
             State::Ok if !self.is_forming() => return None,
@@ -199,7 +199,7 @@ impl<M: Machine> Inner<M> {
     }
 
     fn reject_queued(&self) -> bool {
-        let Some(error) = self.rejection() else { return false };
+        let Some(error) = self.count_rejection() else { return false };
         for proposal in self.queue.take_all() {
             (proposal.callback)(Err(error.clone()));
         }
@@ -211,18 +211,20 @@ impl<M: Machine> Inner<M> {
         let (commands, callbacks) = self.queue.take_batch();
         self.update_queue_gauges();
         let raft = self.raft.borrow().clone();
-        let Some(raft) = raft else { return fail::<M>(callbacks, &ProposeError::Starting) };
-        let batch = pack(&commands);
+        let Some(raft) = raft else {
+            return fail_proposals::<M>(callbacks, &ProposeError::Starting);
+        };
+        let batch = pack_batch(&commands);
         let written = match self.write_as_leader(&raft, batch.clone()).await {
-            Ok(Some((_, reply))) => return self.complete(callbacks, reply),
+            Ok(Some((_, reply))) => return self.complete_with_reply(callbacks, reply),
             Ok(None) => self.forward_to_leader(&raft, batch).await,
             Err(error) => Err(error),
         };
         match written {
             Ok(values) => self.complete_all(callbacks, values),
             Err(error) => {
-                self.count_rejected(&error, callbacks.len() as u64);
-                fail::<M>(callbacks, &error);
+                self.count_failed_commands(&error, callbacks.len() as u64);
+                fail_proposals::<M>(callbacks, &error);
             }
         }
     }
@@ -256,7 +258,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    fn complete(&self, callbacks: Vec<Callback<M>>, reply: Reply) {
+    fn complete_with_reply(&self, callbacks: Vec<Callback<M>>, reply: Reply) {
         let outputs = reply.0.and_then(|reply| reply.downcast::<Vec<M::Output>>().ok());
         self.complete_all(callbacks, *outputs.expect("an entry of ours has our machine's answers"));
     }
@@ -268,7 +270,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    fn count_rejected(&self, error: &ProposeError, commands: u64) {
+    fn count_failed_commands(&self, error: &ProposeError, commands: u64) {
         let counters = &self.store.shared.counters;
         match error {
             ProposeError::NoLeader(_) => counters.refused_no_leader.add(commands),
@@ -279,7 +281,7 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-fn fail<M: Machine>(callbacks: Vec<Callback<M>>, error: &ProposeError) {
+fn fail_proposals<M: Machine>(callbacks: Vec<Callback<M>>, error: &ProposeError) {
     for callback in callbacks {
         callback(Err(error.clone()));
     }

@@ -2,7 +2,7 @@
 //! this member waits until it has applied that index.
 
 use super::{Group, Inner, OpenRaft};
-use crate::raft::encoding::pack;
+use crate::raft::encoding::pack_batch;
 use crate::raft::limits::{LEADER_RETRY, READ_INDEX_TIMEOUT};
 use crate::raft::machine::Machine;
 use crate::raft::messages::{Request, Response};
@@ -17,7 +17,7 @@ impl<M: Machine> Group<M> {
     pub async fn wait_for_read_index(&self) -> bool {
         let linearized = async {
             loop {
-                match self.0.read_index().await {
+                match self.0.fetch_read_index().await {
                     Some(index) => return self.0.applied.wait_visible(index).await,
                     // An election may be in progress.
                     None => sleep(LEADER_RETRY).await,
@@ -29,9 +29,9 @@ impl<M: Machine> Group<M> {
 }
 
 impl<M: Machine> Inner<M> {
-    async fn read_index(&self) -> Option<u64> {
+    async fn fetch_read_index(&self) -> Option<u64> {
         let raft = self.raft.borrow().clone()?;
-        let (leader, peer) = self.leader(&raft)?;
+        let (leader, peer) = self.live_leader(&raft)?;
         if leader == self.identity.node {
             return confirm_read_index(&raft).await;
         }
@@ -42,7 +42,7 @@ impl<M: Machine> Inner<M> {
             match call(Request::ReadIndex).await? {
                 Response::ReadIndex(index) => Some(index),
                 // An older leader lacks this request. Committing an empty entry is equivalent.
-                Response::Failed(_) => match call(Request::Propose(pack(&[]))).await? {
+                Response::Failed(_) => match call(Request::Propose(pack_batch(&[]))).await? {
                     Response::Written(id) => Some(id.index()),
                     _ => None,
                 },

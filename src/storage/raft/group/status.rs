@@ -34,7 +34,7 @@ pub enum Role {
 }
 
 #[derive(Debug, Clone)]
-pub struct Status {
+pub struct GroupStatus {
     pub state: State,
     pub role: Role,
     pub node: u64,
@@ -66,16 +66,16 @@ pub struct Status {
     pub counters: CounterSnapshot,
 }
 
-impl Status {
-    pub fn voters(&self) -> usize {
+impl GroupStatus {
+    pub fn voter_count(&self) -> usize {
         self.members.iter().filter(|(.., is_voter)| *is_voter).count()
     }
 }
 
 impl<M: Machine> Inner<M> {
-    pub(super) fn status(&self) -> Status {
+    pub(super) fn status(&self) -> GroupStatus {
         let (last, purged, vote) = self.log.bounds_and_vote();
-        let mut status = Status {
+        let mut status = GroupStatus {
             state: self.state.borrow().clone(),
             role: Role::None,
             node: self.identity.node,
@@ -97,7 +97,7 @@ impl<M: Machine> Inner<M> {
             counters: self.store.shared.counters.read(),
         };
         if let Some(raft) = &*self.raft.borrow() {
-            status.leader = self.leader(raft).map(|(leader, _)| leader);
+            status.leader = self.live_leader(raft).map(|(leader, _)| leader);
             let applied_term = self.applied.last_applied().as_ref().map(term_of);
             status.is_current = status.leader.is_some() && applied_term == Some(status.term);
             let metrics = raft.metrics();

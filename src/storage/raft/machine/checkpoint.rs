@@ -116,12 +116,12 @@ impl<M: Machine> AppliedState<M> {
             .detach();
             return;
         }
-        let too_much = || {
+        let is_over_limit = || {
             this.pending.borrow().bytes >= this.pending_bytes_max.get()
                 && this.is_checkpointing.get()
         };
         poll_fn(|cx| {
-            if !too_much() {
+            if !is_over_limit() {
                 return Poll::Ready(());
             }
             this.checkpoint_waiters.borrow_mut().add(cx);
@@ -174,7 +174,7 @@ impl<M: Machine> AppliedState<M> {
     pub(super) async fn write_changes(&self, changes: Changes) -> Result<Totals, StoreError> {
         let Changes { mut records, commands, last, membership } = changes;
         let job = move |file: &mut crate::raft::store::StateFile| {
-            let result = file.checkpoint(&mut records, last, membership);
+            let result = file.write_checkpoint(&mut records, last, membership);
             Ok((result, records))
         };
         // If the storage thread has ended, the records are lost, but no write follows anyway.
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn requeue_keeps_newer_records() {
+    fn requeue_does_not_overwrite_newer_records() {
         let mut pending = PendingRecords::default();
         pending.add(&mut vec![record("a", Some("new"))]);
         pending.requeue(vec![record("a", Some("old")), record("b", Some("kept"))], 2);

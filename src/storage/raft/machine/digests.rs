@@ -16,17 +16,17 @@ use std::rc::Rc;
 
 /// The most recent digests of this node by log index, oldest first.
 #[derive(Debug, Default)]
-pub struct Digests {
+pub struct StateDigests {
     recent: RefCell<VecDeque<(u64, Totals)>>,
     in_progress: Cell<bool>,
 }
 
-impl Digests {
+impl StateDigests {
     pub fn latest(&self) -> Option<(u64, Totals)> {
         self.recent.borrow().back().cloned()
     }
 
-    pub fn at(&self, index: u64) -> Option<Totals> {
+    pub fn at_index(&self, index: u64) -> Option<Totals> {
         let recent = self.recent.borrow();
         recent.iter().find(|(at, _)| *at == index).map(|(_, digest)| digest.clone())
     }
@@ -89,8 +89,8 @@ mod tests {
 
     #[test]
     fn only_recent_digests_are_kept() {
-        let digests = Digests::default();
+        let digests = StateDigests::default();
         (0..=DIGESTS_KEPT as u64).for_each(|index| digests.push(index, Totals::default()));
-        assert!(digests.at(0).is_none() && digests.at(1).is_some());
+        assert!(digests.at_index(0).is_none() && digests.at_index(1).is_some());
     }
 }

@@ -7,7 +7,7 @@ use crate::raft::snapshot::{CheckpointReader, SnapshotStream};
 use crate::raft::store::Store;
 use crate::raft::store::early_open::{PagesVerifiedSignal, PagesVerifiedWaiter};
 use crate::raft::store::redb_file::Identity;
-use crate::raft::store::state_file::{CheckpointMeta, Cursor, RecordBatch};
+use crate::raft::store::state_file::{CheckpointMeta, RecordBatch, RecordCursor};
 use crate::raft::types::{SnapshotMeta, Types};
 use futures_lite::future::zip;
 use nacre_runtime::process::memory;
@@ -15,10 +15,10 @@ use nacre_shards::durable::Record;
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{Snapshot, storage};
 
-pub async fn load<M: Machine>(store: &Store, machine: &mut M) -> Result<(), StoreError> {
-    let read = |cursor, totals| store.run_state_job(move |file| file.load(cursor, totals));
-    load_all(read, |record| machine.load(record)).await?;
-    finish(machine);
+pub async fn load_checkpoint<M: Machine>(store: &Store, machine: &mut M) -> Result<(), StoreError> {
+    let read = |cursor, totals| store.run_state_job(move |file| file.load_batch(cursor, totals));
+    load_all(read, |record| machine.load_record(record)).await?;
+    finish_load(machine);
     Ok(())
 }
 
@@ -31,7 +31,7 @@ pub struct OpenedStateFile {
 
 /// Opens `state.redb` and, if possible, loads it into an empty machine concurrently. The machine is
 /// cleared again unless the opened file has the same checkpoint metadata.
-pub async fn open<M: Machine>(
+pub async fn open_and_preload<M: Machine>(
     store: &Store,
     machine: &mut M,
     fresh: Identity,
@@ -43,7 +43,7 @@ pub async fn open<M: Machine>(
     }
     let (verified, waiter) = PagesVerifiedSignal::new();
     let opening = store.run_state_job(move |file| file.open(fresh, may_create, Some(verified)));
-    let (opened, read) = zip(opening, read_early(store, machine, waiter)).await;
+    let (opened, read) = zip(opening, load_early(store, machine, waiter)).await;
     // The concurrent read must end before anything is written to the file.
     store.close_early_reader().await;
     let (identity, head) = opened?;
@@ -57,18 +57,19 @@ pub async fn open<M: Machine>(
 }
 
 /// Loads the state while the file is being opened. Returns the checkpoint metadata that it read.
-async fn read_early<M: Machine>(
+async fn load_early<M: Machine>(
     store: &Store,
     machine: &mut M,
     waiter: PagesVerifiedWaiter,
 ) -> Result<CheckpointMeta, StoreError> {
-    let head = store.run_early_open_job(move |file| file.open(waiter)).await?;
-    let read = |cursor, totals| store.run_early_open_job(move |file| file.load(cursor, totals));
-    load_all(read, |record| machine.load(record)).await?;
+    let head = store.run_early_reader_job(move |file| file.open(waiter)).await?;
+    let read =
+        |cursor, totals| store.run_early_reader_job(move |file| file.load_batch(cursor, totals));
+    load_all(read, |record| machine.load_record(record)).await?;
     Ok(head)
 }
 
-pub fn finish(machine: &mut impl Machine) {
+pub fn finish_load(machine: &mut impl Machine) {
     machine.finish_load();
     // The chunks were allocated and freed on different threads, so release their pages explicitly.
     memory::release_free_pages();
@@ -76,7 +77,7 @@ pub fn finish(machine: &mut impl Machine) {
 
 /// Loads all records chunk by chunk; the next chunk is read while the current one is loaded.
 async fn load_all<F: Future<Output = Result<RecordBatch, StoreError>>>(
-    read: impl Fn(Option<Cursor>, Totals) -> F,
+    read: impl Fn(Option<RecordCursor>, Totals) -> F,
     mut load: impl FnMut(Record) -> Result<(), MachineError>,
 ) -> Result<(), StoreError> {
     let mut chunk = read(None, Totals::default()).await?;
@@ -113,13 +114,13 @@ impl<M: Machine> AppliedState<M> {
     /// Replaces the state by a snapshot, first on disk in one transaction, then in memory. Vote and
     /// log are not changed. After a disk error or an invalid chunk, the old state is kept. After an
     /// unsupported record the snapshot stays on disk, where a newer binary finds it.
-    pub(super) async fn install(
+    pub(super) async fn install_snapshot(
         &self,
         meta: &SnapshotMeta,
         snapshot: SnapshotStream,
     ) -> Result<(), StoreError> {
         self.lock_checkpoints().await;
-        let result = self.install_locked(meta, snapshot).await;
+        let result = self.install_snapshot_locked(meta, snapshot).await;
         self.unlock_checkpoints();
         if let Err(error @ StoreError::Unsupported(_)) = &result {
             self.store.record_error(error);
@@ -127,7 +128,7 @@ impl<M: Machine> AppliedState<M> {
         result
     }
 
-    async fn install_locked(
+    async fn install_snapshot_locked(
         &self,
         meta: &SnapshotMeta,
         mut snapshot: SnapshotStream,
@@ -145,12 +146,12 @@ impl<M: Machine> AppliedState<M> {
         let (last, membership) = (meta.last_log_id, meta.last_membership.clone());
         let kept = membership.clone();
         let expected = snapshot.totals.take();
-        self.store.run_state_job(move |file| file.end_install(last, kept, expected)).await?;
+        self.store.run_state_job(move |file| file.commit_install(last, kept, expected)).await?;
         self.pending.borrow_mut().clear();
         self.checkpointed.set(last);
         self.last.set(last);
         *self.membership.borrow_mut() = membership;
-        self.reload().await?;
+        self.reload_machine().await?;
         self.outputs.set_visible(last);
         Ok(())
     }
@@ -158,15 +159,16 @@ impl<M: Machine> AppliedState<M> {
     /// Reloads the machine from the checkpoint. Holding the borrow across awaits is safe: openraft
     /// installs and applies in one task, and others use [`AppliedState::try_with_machine`].
     #[allow(clippy::await_holding_refcell_ref)]
-    async fn reload(&self) -> Result<(), StoreError> {
+    async fn reload_machine(&self) -> Result<(), StoreError> {
         let mut machine = self.machine.borrow_mut();
         while machine.next_preload_pass() {
-            let read =
-                |cursor, totals| self.store.run_state_job(move |file| file.load(cursor, totals));
+            let read = |cursor, totals| {
+                self.store.run_state_job(move |file| file.load_batch(cursor, totals))
+            };
             load_all(read, |record| machine.preload(record)).await?;
         }
         machine.clear();
-        load(&self.store, &mut *machine).await
+        load_checkpoint(&self.store, &mut *machine).await
     }
 
     /// Opens a snapshot of the checkpoint on disk. Fails if too many snapshots are being read.

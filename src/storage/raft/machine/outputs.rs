@@ -78,7 +78,7 @@ impl<A: Clone> OutputGuard<A> {
 
     /// Waits until the entry is applied and visible, and returns its outputs. `None` if they are
     /// unknown because this member received the entry as part of a snapshot.
-    pub async fn outputs(&self, id: &LogId) -> Option<Vec<A>> {
+    pub async fn wait_for_outputs(&self, id: &LogId) -> Option<Vec<A>> {
         self.0.wait_visible(id.index()).await;
         let recent = self.0.outputs.borrow();
         recent.iter().find(|(entry, _)| entry == id).map(|(_, outputs)| outputs.clone())

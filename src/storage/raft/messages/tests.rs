@@ -1,5 +1,5 @@
 use super::*;
-use crate::raft::encoding::pack;
+use crate::raft::encoding::pack_batch;
 use crate::raft::types::{Membership, Payload, StoredMembership, log_id};
 use openraft::impls::BasicNode;
 use openraft::vote::RaftVote;
@@ -10,24 +10,24 @@ fn vote() -> Vote {
     Vote::from_leader_id(LeaderId { term: 7, voted_for: 3 }, true)
 }
 
-fn membership() -> Membership {
+fn sample_membership() -> Membership {
     let node = |port: u16| BasicNode { addr: format!("10.0.0.1:{port}") };
     let nodes = BTreeMap::from([(1, node(1)), (2, node(2)), (3, node(3))]);
     Membership::new(vec![BTreeSet::from([1, 2, 3])], nodes).expect("three members")
 }
 
-fn requests() -> Vec<Request> {
+fn sample_requests() -> Vec<Request> {
     let entries = vec![
         Entry { log_id: log_id(7, 4), payload: Payload::Blank },
-        Entry { log_id: log_id(7, 5), payload: Payload::Normal(pack(&[Bytes::from("one")])) },
-        Entry { log_id: log_id(7, 6), payload: Payload::Membership(membership()) },
+        Entry { log_id: log_id(7, 5), payload: Payload::Normal(pack_batch(&[Bytes::from("one")])) },
+        Entry { log_id: log_id(7, 6), payload: Payload::Membership(sample_membership()) },
     ];
     let (prev_log_id, leader_commit) = (Some(log_id(6, 3)), None);
     let candidate =
         || VoteRequest { vote: vote(), last_log_id: Some(log_id(6, 3)), leadership_transfer: true };
     let meta = SnapshotMeta {
         last_log_id: Some(log_id(7, 5)),
-        last_membership: StoredMembership::new(Some(log_id(1, 0)), membership()),
+        last_membership: StoredMembership::new(Some(log_id(1, 0)), sample_membership()),
     };
     let mut totals = Totals::default();
     totals.add(1, 2, 3);
@@ -41,7 +41,7 @@ fn requests() -> Vec<Request> {
         Request::StateDigest { index: 7 },
         Request::ReadIndex,
         Request::SnapshotEnd,
-        Request::Propose(pack(&[Bytes::from("two"), Bytes::new()])),
+        Request::Propose(pack_batch(&[Bytes::from("two"), Bytes::new()])),
         Request::Join { address: "10.0.0.1:8848".to_owned(), was_member: true },
         Request::Join { address: "10.0.0.1:8848".to_owned(), was_member: false },
         Request::Invite { address: "10.0.0.1:8848".to_owned(), replaces: None },
@@ -54,7 +54,7 @@ fn requests() -> Vec<Request> {
     ]
 }
 
-fn responses() -> Vec<Response> {
+fn sample_responses() -> Vec<Response> {
     let voted = VoteResponse::new(vote(), Some(log_id(7, 5)), true);
     let appended = [
         AppendEntriesResponse::Success,
@@ -95,11 +95,11 @@ fn responses() -> Vec<Response> {
 
 #[test]
 fn messages_round_trip() {
-    for request in requests() {
+    for request in sample_requests() {
         let decoded = Request::decode(request.encode()).expect("its own encoding");
         assert_eq!(format!("{decoded:?}"), format!("{request:?}"));
     }
-    for response in responses() {
+    for response in sample_responses() {
         let decoded = Response::decode(response.encode()).expect("its own encoding");
         assert_eq!(format!("{decoded:?}"), format!("{response:?}"));
     }
@@ -111,7 +111,7 @@ fn membership_wire_format_is_stable() {
     assert_eq!(Request::CanLead.encode(), b"\x0b"[..]);
     assert_eq!(Request::MoveLeader { to: 2 }.encode(), b"\x0d\x02\0\0\0\0\0\0\0"[..]);
     let transfer = Request::TransferLeader(TransferLeaderRequest::new(vote(), 2, None)).encode();
-    assert_eq!(transfer, [&[12][..], &put_vote(&vote()), &2_u64.to_le_bytes(), &[0]].concat());
+    assert_eq!(transfer, [&[12][..], &encode_vote(&vote()), &2_u64.to_le_bytes(), &[0]].concat());
     assert_eq!(Response::Duplicate("a:1".to_owned()).encode(), b"\x0aa:1"[..]);
     let version_1 = Response::decode(Bytes::from_static(b"\x09"));
     assert!(matches!(version_1, Ok(Response::Removed(None))));
@@ -119,8 +119,8 @@ fn membership_wire_format_is_stable() {
 
 #[test]
 fn truncated_and_corrupt_messages_never_panic() {
-    let all = requests().into_iter().map(|request| request.encode());
-    for encoded in all.chain(responses().into_iter().map(|response| response.encode())) {
+    let all = sample_requests().into_iter().map(|request| request.encode());
+    for encoded in all.chain(sample_responses().into_iter().map(|response| response.encode())) {
         for at in 0..encoded.len() {
             let _ = Request::decode(encoded.slice(..at));
             let _ = Response::decode(encoded.slice(..at));

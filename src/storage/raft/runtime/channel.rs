@@ -14,7 +14,7 @@ use std::task::{Poll, Waker};
 pub struct Channel;
 
 #[derive(Debug)]
-struct Queue<T> {
+struct ChannelState<T> {
     items: VecDeque<T>,
     items_max: usize,
     senders: usize,
@@ -23,8 +23,8 @@ struct Queue<T> {
     blocked_senders: WakerSet,
 }
 
-impl<T> Queue<T> {
-    fn take(&mut self) -> Option<T> {
+impl<T> ChannelState<T> {
+    fn pop(&mut self) -> Option<T> {
         let item = self.items.pop_front()?;
         self.blocked_senders.wake_all();
         Some(item)
@@ -37,7 +37,7 @@ impl<T> Queue<T> {
     }
 }
 
-type SharedQueue<T> = RefCell<Queue<T>>;
+type SharedQueue<T> = RefCell<ChannelState<T>>;
 
 #[derive(Debug)]
 pub struct ChannelSender<T>(Rc<SharedQueue<T>>);
@@ -55,7 +55,7 @@ impl Mpsc for Channel {
     type WeakSender<T> = ChannelWeakSender<T>;
 
     fn channel<T>(items_max: usize) -> (Self::Sender<T>, Self::Receiver<T>) {
-        let queue = Queue {
+        let queue = ChannelState {
             items: VecDeque::new(),
             items_max,
             senders: 1,
@@ -114,7 +114,7 @@ impl<T> MpscReceiver<T> for ChannelReceiver<T> {
     fn recv(&mut self) -> impl Future<Output = Option<T>> {
         poll_fn(|cx| {
             let mut queue = self.0.borrow_mut();
-            if let Some(item) = queue.take() {
+            if let Some(item) = queue.pop() {
                 return Poll::Ready(Some(item));
             }
             if queue.senders == 0 {
@@ -127,7 +127,7 @@ impl<T> MpscReceiver<T> for ChannelReceiver<T> {
 
     fn try_recv(&mut self) -> Result<T, TryRecvError> {
         let mut queue = self.0.borrow_mut();
-        match queue.take() {
+        match queue.pop() {
             Some(item) => Ok(item),
             None if queue.senders == 0 => Err(TryRecvError::Disconnected),
             None => Err(TryRecvError::Empty),

@@ -53,7 +53,7 @@ impl Oneshot for LocalOneshot {
 }
 
 impl<T> LocalOneshotSender<T> {
-    pub fn put(self, value: T) -> Result<(), T> {
+    pub fn try_send(self, value: T) -> Result<(), T> {
         let mut slot = self.0.borrow_mut();
         if slot.receiver_dropped {
             return Err(value);
@@ -66,7 +66,7 @@ impl<T> LocalOneshotSender<T> {
 
 impl<T> OneshotSender<T> for LocalOneshotSender<T> {
     fn send(self, value: T) -> Result<(), T> {
-        self.put(value)
+        self.try_send(value)
     }
 }
 

@@ -8,11 +8,11 @@
 
 use super::StoreContext;
 use super::redb_file::{FileError, META};
-use super::state_file::{self, CheckpointMeta, Cursor, RecordBatch, read_head};
+use super::state_file::{self, CheckpointMeta, RecordBatch, RecordCursor, read_checkpoint_meta};
 use super::worker::WorkerState;
 use crate::raft::encoding::Totals;
 use crate::raft::error::StoreError;
-use crate::raft::files::{Files, Overlay};
+use crate::raft::files::{Overlay, StoreFiles};
 use crate::raft::limits::STORE_CACHE_BYTES;
 use nacre_runtime::process::memory;
 use redb::{Builder, Database, ReadTransaction, ReadableDatabase, RepairSession, StorageBackend};
@@ -68,7 +68,7 @@ impl PagesVerifiedSignal {
 /// Reader of `state.redb` on a dedicated thread. It opens the file through an [`Overlay`], so the
 /// file is never modified.
 pub struct EarlyReader {
-    files: Arc<dyn Files>,
+    files: Arc<dyn StoreFiles>,
     database: Option<Database>,
     closed: Arc<AtomicBool>,
 }
@@ -95,16 +95,16 @@ impl EarlyReader {
         builder.set_repair_callback(RepairSession::abort);
         let backend = ClosableOverlay { overlay, closed: self.closed.clone() };
         self.database = Some(builder.create_with_backend(backend).map_err(rejected_error)?);
-        self.read(|txn| read_head(&txn.open_table(META)?))
+        self.with_read_txn(|txn| read_checkpoint_meta(&txn.open_table(META)?))
     }
 
     /// Reads the next batch of records, like [`super::StateFile::load_batch`].
-    pub fn load(
+    pub fn load_batch(
         &mut self,
-        cursor: Option<Cursor>,
+        cursor: Option<RecordCursor>,
         totals: Totals,
     ) -> Result<RecordBatch, StoreError> {
-        self.read(|txn| state_file::read_batch(txn, cursor, totals))
+        self.with_read_txn(|txn| state_file::read_batch(txn, cursor, totals))
     }
 
     pub fn close(&mut self) {
@@ -114,7 +114,7 @@ impl EarlyReader {
         memory::release_free_pages();
     }
 
-    fn read<T>(
+    fn with_read_txn<T>(
         &self,
         work: impl FnOnce(&ReadTransaction) -> Result<T, FileError>,
     ) -> Result<T, StoreError> {
@@ -141,7 +141,7 @@ struct ClosableOverlay {
 }
 
 impl ClosableOverlay {
-    fn open(&self) -> io::Result<&Overlay> {
+    fn overlay_if_open(&self) -> io::Result<&Overlay> {
         let closed = self.closed.load(Ordering::Acquire);
         if closed {
             Err(io::Error::other("the startup reader is closed"))
@@ -153,22 +153,22 @@ impl ClosableOverlay {
 
 impl StorageBackend for ClosableOverlay {
     fn len(&self) -> io::Result<u64> {
-        self.open()?.len()
+        self.overlay_if_open()?.len()
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.open()?.read(offset, out)
+        self.overlay_if_open()?.read(offset, out)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.open()?.set_len(len)
+        self.overlay_if_open()?.set_len(len)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.open()?.sync_data()
+        self.overlay_if_open()?.sync_data()
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.open()?.write(offset, data)
+        self.overlay_if_open()?.write(offset, data)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::StoreContext;
 use super::redb_file::FileError;
-use crate::raft::error::{StoreError, is_full};
+use crate::raft::error::{StoreError, is_disk_full};
 
 /// Keeps a file's first error; later ones are usually its consequence.
 #[derive(Debug)]
@@ -59,7 +59,7 @@ impl FirstError {
                 "{path}: fsync failed ({error}): written data may be lost, and a retry could \
                  hide the loss; check the disk, then restart nacre"
             ))
-        } else if is_full(error) {
+        } else if is_disk_full(error) {
             StoreError::Full(format!("{path}: failed to {operation}: {error}; free disk space"))
         } else {
             StoreError::Latched(format!(

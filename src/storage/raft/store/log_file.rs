@@ -14,7 +14,7 @@ use super::redb_file::{FileError, Identity};
 use super::worker::WorkerState;
 use crate::raft::counters::Counters;
 use crate::raft::encoding::{
-    EntryAssembler, StoredEntry, entry_index, first_key, put_log_id, put_vote,
+    EntryAssembler, StoredEntry, encode_log_id, encode_vote, entry_index, first_row_key,
 };
 use crate::raft::error::StoreError;
 use crate::raft::files::{GuardedFile, random, sync_and_drop_cache};
@@ -24,13 +24,13 @@ use crate::raft::limits::{
 use crate::raft::types::{LogId, Vote};
 pub use layout::FORMAT_VERSION;
 use layout::{
-    BLOCK_BYTES, COMMIT_HEAD_BYTES, CommitHeader, FileHeader, Kind, RECORD_HEAD_BYTES,
-    SLOT_BYTES_MIN, SLOT_HEAD_BYTES, SlotHeader, put_record, slot_bytes_for,
+    BLOCK_BYTES, COMMIT_HEAD_BYTES, CommitHeader, FileHeader, LogRecordKind, RECORD_HEAD_BYTES,
+    SLOT_BYTES_MIN, SLOT_HEAD_BYTES, SlotHeader, append_record, slot_bytes_for,
 };
 use nacre_runtime::process::memory;
 use openraft::LogIdOptionExt;
 use redb::StorageBackend;
-use replay::{ReplayedLog, RowLocation, Slot};
+use replay::{LiveSlot, ReplayedLog, RowLocation};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
@@ -57,7 +57,7 @@ pub struct LogFile {
     shared: StoreContext,
     first_error: FirstError,
     /// `None` after a write has failed, because the end of the file is unknown then.
-    open: Option<OpenLog>,
+    open: Option<LogWriter>,
     /// Bytes read or appended since unused memory was last returned to the system.
     bytes_since_release: usize,
 }
@@ -69,7 +69,7 @@ impl LogFile {
     }
 
     /// Whether a log file exists, in the current or the legacy format.
-    pub fn exists(files: &dyn crate::raft::Files) -> io::Result<bool> {
+    pub fn exists(files: &dyn crate::raft::StoreFiles) -> io::Result<bool> {
         Ok(files.exists(NAME)? || files.exists(legacy::NAME)?)
     }
 
@@ -96,7 +96,7 @@ impl LogFile {
             )));
         }
         let legacy_log =
-            if has_legacy && !exists { Some(legacy::read(&self.shared)?) } else { None };
+            if has_legacy && !exists { Some(legacy::read_legacy_log(&self.shared)?) } else { None };
         let created = match (exists, &legacy_log) {
             (true, _) => Ok(()),
             (false, Some(legacy_log)) => self.create(legacy_log.identity, Some(legacy_log)),
@@ -127,9 +127,9 @@ impl LogFile {
         let files = self.shared.files.clone();
         let file = self.guarded_file(files.open(NAME)?);
         sync_and_drop_cache(&*files, NAME, &file)?;
-        let head = replay::read_head(&file)?;
+        let head = replay::read_file_header(&file)?;
         let mut replayed =
-            replay::read(&file, &head, &mut |problem| Err(FileError::Invalid(problem)))?;
+            replay::replay_log(&file, &head, &mut |problem| Err(FileError::Invalid(problem)))?;
         let end = head.slot_offset(replayed.slot_count);
         if file.len()? > end {
             // Remove a partly created slot, so that its contents do not reappear in a new one.
@@ -139,7 +139,7 @@ impl LogFile {
         let ReplayedLog { vote, purged, .. } = replayed;
         let entries = std::mem::take(&mut replayed.entries);
         let identity = head.identity;
-        self.open = Some(OpenLog::new(file, head, self.shared.counters.clone(), replayed));
+        self.open = Some(LogWriter::new(file, head, self.shared.counters.clone(), replayed));
         Ok(OpenedLog { identity, is_new, vote, purged, entries })
     }
 
@@ -156,16 +156,16 @@ impl LogFile {
         let head = FileHeader { identity, salt: u64::from_le_bytes(random()?), slot_bytes };
         file.set_len(BLOCK_BYTES as u64)?;
         file.write(0, &head.encode())?;
-        let mut open = OpenLog::empty(file, head, self.shared.counters.clone());
+        let mut open = LogWriter::empty(file, head, self.shared.counters.clone());
         if let Some(legacy_log) = legacy_log {
             open.vote = legacy_log.vote;
             open.purged = legacy_log.purged;
         }
-        open.next_slot()?;
+        open.switch_to_next_slot()?;
         if let Some(legacy_log) = legacy_log {
             open.append(&legacy_log.entries)?;
         }
-        files.publish(TEMP_NAME, NAME)?;
+        files.rename(TEMP_NAME, NAME)?;
         Ok(())
     }
 
@@ -183,14 +183,14 @@ impl LogFile {
     /// Appends entries and syncs them to disk.
     pub fn append(&mut self, entries: &[StoredEntry]) -> Result<(), StoreError> {
         self.bytes_since_release += entries.iter().map(StoredEntry::len).sum::<usize>();
-        self.write("append", |open| open.append(entries))
+        self.with_writer("append", |open| open.append(entries))
     }
 
     /// Saves a vote and syncs it to disk.
     pub fn save_vote(&mut self, vote: &Vote) -> Result<(), StoreError> {
-        self.write("vote", |open| {
-            open.begin()?;
-            open.add_record(Kind::Vote, 0, &put_vote(vote))?;
+        self.with_writer("vote", |open| {
+            open.begin_commit()?;
+            open.add_record(LogRecordKind::Vote, 0, &encode_vote(vote))?;
             open.commit()?;
             open.vote = Some(*vote);
             Ok(())
@@ -199,12 +199,12 @@ impl LogFile {
 
     /// Removes all entries from this index on.
     pub fn truncate(&mut self, from: u64) -> Result<(), StoreError> {
-        self.write("truncate", |open| {
-            while open.rows.back().is_some_and(|row| row.key >= first_key(from)) {
+        self.with_writer("truncate", |open| {
+            while open.rows.back().is_some_and(|row| row.key >= first_row_key(from)) {
                 open.rows.pop_back();
             }
-            open.begin()?;
-            open.add_record(Kind::Truncate, from, &[])?;
+            open.begin_commit()?;
+            open.add_record(LogRecordKind::Truncate, from, &[])?;
             open.commit()
         })
     }
@@ -220,18 +220,18 @@ impl LogFile {
     /// Purges up to `upto` and syncs immediately. Used after a snapshot installation, when the log
     /// continues after an entry that it does not contain. The purge must be durable before the next
     /// append.
-    pub fn purge_now(&mut self, upto: LogId) -> Result<(), StoreError> {
-        self.write("purge", |open| {
+    pub fn purge_and_sync(&mut self, upto: LogId) -> Result<(), StoreError> {
+        self.with_writer("purge", |open| {
             open.purge(upto);
-            open.begin()?;
+            open.begin_commit()?;
             open.commit()
         })
     }
 
     /// Reads a range of entries, up to [`LOG_READ_BYTES_MAX`] unless the first alone is larger.
-    pub fn read(&mut self, from: u64, to: u64) -> Result<Vec<StoredEntry>, StoreError> {
+    pub fn read_entries(&mut self, from: u64, to: u64) -> Result<Vec<StoredEntry>, StoreError> {
         let read = match &self.open {
-            Some(open) => open.read(from, to),
+            Some(open) => open.read_entries(from, to),
             None => Err(FileError::Redb(redb::Error::DatabaseClosed)),
         };
         read.map_err(|error| self.first_error.record("read", error))
@@ -241,21 +241,21 @@ impl LogFile {
         if self.open.is_none() {
             return Ok(());
         }
-        let closed = self.write("close", |open| {
+        let closed = self.with_writer("close", |open| {
             // The close marker gets its own commit, so a torn write of it harms nothing else.
-            open.begin()?;
+            open.begin_commit()?;
             open.commit()?;
-            open.add_record(Kind::Closed, 0, &[])?;
+            open.add_record(LogRecordKind::Closed, 0, &[])?;
             open.commit()
         });
         self.open = None;
         closed
     }
 
-    fn write(
+    fn with_writer(
         &mut self,
         operation: &str,
-        work: impl FnOnce(&mut OpenLog) -> Result<(), FileError>,
+        work: impl FnOnce(&mut LogWriter) -> Result<(), FileError>,
     ) -> Result<(), StoreError> {
         let result = match &mut self.open {
             Some(open) => work(open),
@@ -275,7 +275,7 @@ impl WorkerState for LogFile {
         }
         if self.open.is_some() {
             // An error is kept and returned to the next write.
-            let _ = self.write("purge", OpenLog::shrink);
+            let _ = self.with_writer("purge", LogWriter::truncate_free_slots);
         }
         if self.bytes_since_release >= RELEASE_MEMORY_LOG_BYTES {
             self.bytes_since_release = 0;
@@ -285,7 +285,7 @@ impl WorkerState for LogFile {
 }
 
 #[derive(Debug)]
-struct OpenLog {
+struct LogWriter {
     file: GuardedFile,
     head: FileHeader,
     counters: Arc<Counters>,
@@ -296,7 +296,7 @@ struct OpenLog {
     /// Index of an incomplete entry on disk, which must be truncated before the next append.
     torn_from: Option<u64>,
     rows: VecDeque<RowLocation>,
-    slots: VecDeque<Slot>,
+    slots: VecDeque<LiveSlot>,
     /// Unused slots of the file. `slot_count` is the total number of slots.
     free: BTreeSet<u32>,
     slot_count: u32,
@@ -307,7 +307,7 @@ struct OpenLog {
     buffer: Vec<u8>,
 }
 
-impl OpenLog {
+impl LogWriter {
     fn empty(file: GuardedFile, head: FileHeader, counters: Arc<Counters>) -> Self {
         Self {
             file,
@@ -349,9 +349,9 @@ impl OpenLog {
     }
 
     fn append(&mut self, entries: &[StoredEntry]) -> Result<(), FileError> {
-        self.begin()?;
+        self.begin_commit()?;
         for entry in entries {
-            entry.write(|key, bytes, fill| {
+            entry.write_rows(|key, bytes, fill| {
                 self.reserve(bytes)?;
                 let slot = self.slots.back_mut().expect("there is always one");
                 slot.end_index = slot.end_index.max(entry_index(key) + 1);
@@ -362,7 +362,7 @@ impl OpenLog {
                     offset: offset as u32,
                     bytes: bytes as u32,
                 });
-                fill(put_record(&mut self.buffer, Kind::Row, key, bytes));
+                fill(append_record(&mut self.buffer, LogRecordKind::Row, key, bytes));
                 Ok::<_, FileError>(())
             })?;
         }
@@ -378,22 +378,22 @@ impl OpenLog {
     }
 
     /// Starts a commit with the pending truncate and purge records, which must come first.
-    fn begin(&mut self) -> Result<(), FileError> {
+    fn begin_commit(&mut self) -> Result<(), FileError> {
         if let Some(from) = self.torn_from.take() {
-            self.add_record(Kind::Truncate, from, &[])?;
+            self.add_record(LogRecordKind::Truncate, from, &[])?;
         }
         if self.purge_unsaved {
             let mut bytes = Vec::new();
-            put_log_id(&mut bytes, self.purged.as_ref());
-            self.add_record(Kind::Purge, 0, &bytes)?;
+            encode_log_id(&mut bytes, self.purged.as_ref());
+            self.add_record(LogRecordKind::Purge, 0, &bytes)?;
             self.purge_unsaved = false;
         }
         Ok(())
     }
 
-    fn add_record(&mut self, kind: Kind, key: u64, bytes: &[u8]) -> Result<(), FileError> {
+    fn add_record(&mut self, kind: LogRecordKind, key: u64, bytes: &[u8]) -> Result<(), FileError> {
         self.reserve(bytes.len())?;
-        put_record(&mut self.buffer, kind, key, bytes.len()).copy_from_slice(bytes);
+        append_record(&mut self.buffer, kind, key, bytes.len()).copy_from_slice(bytes);
         Ok(())
     }
 
@@ -402,7 +402,7 @@ impl OpenLog {
         let needed = self.buffer.len() + RECORD_HEAD_BYTES + bytes;
         if needed > self.head.slot_bytes - self.next_offset {
             self.commit()?;
-            self.next_slot()?;
+            self.switch_to_next_slot()?;
         }
         Ok(())
     }
@@ -428,7 +428,7 @@ impl OpenLog {
 
     /// Switches to an unused slot. Its header is synced before anything else is written to it;
     /// until then the slot's old contents remain valid.
-    fn next_slot(&mut self) -> Result<(), FileError> {
+    fn switch_to_next_slot(&mut self) -> Result<(), FileError> {
         self.free_purged_slots();
         let slot = match self.free.pop_first() {
             Some(slot) => slot,
@@ -443,7 +443,7 @@ impl OpenLog {
         };
         self.file.write(self.head.slot_offset(slot), &head.encode(&self.head))?;
         self.file.sync_data()?;
-        self.slots.push_back(Slot { slot, number, end_index: 0 });
+        self.slots.push_back(LiveSlot { slot, number, end_index: 0 });
         self.next_offset = SLOT_HEAD_BYTES;
         Ok(())
     }
@@ -472,7 +472,7 @@ impl OpenLog {
 
     /// Truncates the unused slots that a burst has left at the end of the file. The purge of their
     /// entries is committed first, or the missing entries would look like a gap.
-    fn shrink(&mut self) -> Result<(), FileError> {
+    fn truncate_free_slots(&mut self) -> Result<(), FileError> {
         self.free_purged_slots();
         let mut slot_count = self.slot_count;
         while self.free.len() > LOG_FREE_SLOTS_MAX && self.free.last() == Some(&(slot_count - 1)) {
@@ -480,7 +480,7 @@ impl OpenLog {
             slot_count -= 1;
         }
         if slot_count < self.slot_count {
-            self.begin()?;
+            self.begin_commit()?;
             self.commit()?;
             self.slot_count = slot_count;
             self.file.set_len(self.head.slot_offset(slot_count))?;
@@ -488,13 +488,13 @@ impl OpenLog {
         Ok(())
     }
 
-    fn read(&self, from: u64, to: u64) -> Result<Vec<StoredEntry>, FileError> {
+    fn read_entries(&self, from: u64, to: u64) -> Result<Vec<StoredEntry>, FileError> {
         let mut entries: Vec<StoredEntry> = Vec::new();
         let mut bytes = 0;
         let mut assembly = EntryAssembler::default();
         let mut part = Vec::new();
-        let first = self.rows.partition_point(|row| row.key < first_key(from));
-        for row in self.rows.range(first..).take_while(|row| row.key < first_key(to)) {
+        let first = self.rows.partition_point(|row| row.key < first_row_key(from));
+        for row in self.rows.range(first..).take_while(|row| row.key < first_row_key(to)) {
             part.resize(row.bytes as usize, 0);
             self.file.read(self.head.slot_offset(row.slot) + u64::from(row.offset), &mut part)?;
             if let Some(entry) = assembly.push_row(row.key, &part)? {

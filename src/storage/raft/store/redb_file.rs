@@ -7,7 +7,7 @@ use crate::raft::DecodeError;
 use crate::raft::counters::{Count, Counters};
 use crate::raft::encoding::{add_checksum, strip_checksum};
 use crate::raft::error::StoreError;
-use crate::raft::files::{Files, GuardedFile, sync_and_drop_cache};
+use crate::raft::files::{GuardedFile, StoreFiles, sync_and_drop_cache};
 use crate::raft::limits::STORE_CACHE_BYTES;
 use bytes::Bytes;
 use redb::{
@@ -86,7 +86,7 @@ from_redb!(DatabaseError, TransactionError, TableError, StorageError, CommitErro
 
 /// A redb file and the first error that occurred on it.
 #[derive(Debug)]
-pub struct StoreFile {
+pub struct RedbFile {
     shared: StoreContext,
     name: &'static str,
     size_gauge: fn(&Counters) -> &Count,
@@ -95,7 +95,7 @@ pub struct StoreFile {
     first_error: FirstError,
 }
 
-impl StoreFile {
+impl RedbFile {
     /// Creates the handle without opening the file. `length` selects the gauge for its size.
     pub fn new(shared: &StoreContext, name: &'static str, length: fn(&Counters) -> &Count) -> Self {
         Self {
@@ -108,7 +108,7 @@ impl StoreFile {
         }
     }
 
-    fn files(&self) -> &Arc<dyn Files> {
+    fn files(&self) -> &Arc<dyn StoreFiles> {
         &self.shared.files
     }
 
@@ -140,15 +140,15 @@ impl StoreFile {
         self.open_with(file, None)?;
         self.write("create", false, |txn| {
             let mut meta = txn.open_table(META)?;
-            put_format(&mut meta, NEW_FILE_FORMAT)?;
+            write_format_version(&mut meta, NEW_FILE_FORMAT)?;
             let mut bytes = identity.node.to_le_bytes().to_vec();
             bytes.extend_from_slice(&identity.cluster.to_le_bytes());
-            put_meta(&mut meta, IDENTITY_KEY, &bytes)?;
+            write_meta(&mut meta, IDENTITY_KEY, &bytes)?;
             drop(meta);
             fill(txn)
         })?;
         self.files()
-            .publish(&temp_name, self.name)
+            .rename(&temp_name, self.name)
             .map_err(|error| self.first_error.classify_io("name", &error))
     }
 
@@ -165,7 +165,7 @@ impl StoreFile {
             return Err(self.record_error("open", FileError::Invalid(EMPTY_FILE_ERROR.to_owned())));
         }
         self.open_with(file, Some(verified))?;
-        self.identity()
+        self.load_identity()
     }
 
     /// Opens `file` as a redb database. `existing` is `None` for a new file; otherwise it holds the
@@ -194,10 +194,10 @@ impl StoreFile {
         Ok(())
     }
 
-    fn identity(&mut self) -> Result<Identity, StoreError> {
+    fn load_identity(&mut self) -> Result<Identity, StoreError> {
         let (identity, format) = self.read("look at", |txn| {
             let meta = txn.open_table(META)?;
-            Ok((read_identity(&meta)?, read_format(&meta)?))
+            Ok((read_identity(&meta)?, read_format_version(&meta)?))
         })?;
         self.needs_upgrade = format < NEW_FILE_FORMAT;
         Ok(identity)
@@ -215,7 +215,7 @@ impl StoreFile {
             let mut txn = self.database()?.begin_write()?;
             txn.set_quick_repair(quick_repair);
             if self.needs_upgrade {
-                put_format(&mut txn.open_table(META)?, NEW_FILE_FORMAT)?;
+                write_format_version(&mut txn.open_table(META)?, NEW_FILE_FORMAT)?;
             }
             let value = work(&txn)?;
             txn.commit()?;
@@ -230,10 +230,10 @@ impl StoreFile {
     }
 
     /// Begins a write transaction, which the caller must commit.
-    pub fn begin(&mut self, operation: &str) -> Result<WriteTransaction, StoreError> {
+    pub fn begin_write(&mut self, operation: &str) -> Result<WriteTransaction, StoreError> {
         let result = self.database().and_then(|open| {
             let txn = open.begin_write()?;
-            put_format(&mut txn.open_table(META)?, NEW_FILE_FORMAT)?;
+            write_format_version(&mut txn.open_table(META)?, NEW_FILE_FORMAT)?;
             Ok(txn)
         });
         result.map_err(|error| self.record_error(operation, error))
@@ -269,8 +269,10 @@ impl StoreFile {
 }
 
 /// The format version of the file, if this program supports it.
-fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result<u32, FileError> {
-    let format = get_meta(meta, FORMAT_KEY)?.ok_or("the format version is missing".to_owned())?;
+fn read_format_version(
+    meta: &impl ReadableTable<&'static str, &'static [u8]>,
+) -> Result<u32, FileError> {
+    let format = read_meta(meta, FORMAT_KEY)?.ok_or("the format version is missing".to_owned())?;
     let format = format.as_ref().try_into().map(u32::from_le_bytes);
     match format.map_err(|_| "the format version is truncated".to_owned())? {
         supported @ FORMAT_OLDEST..=FORMAT_VERSION => Ok(supported),
@@ -281,19 +283,19 @@ fn read_format(meta: &impl ReadableTable<&'static str, &'static [u8]>) -> Result
     }
 }
 
-pub fn put_format(
+pub fn write_format_version(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     version: u32,
 ) -> Result<(), FileError> {
-    put_meta(meta, FORMAT_KEY, &version.to_le_bytes())
+    write_meta(meta, FORMAT_KEY, &version.to_le_bytes())
 }
 
 /// Reads the identity and checks the format version.
 pub fn read_identity(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<Identity, FileError> {
-    read_format(meta)?;
-    let bytes = get_meta(meta, IDENTITY_KEY)?.ok_or("the node identity is missing".to_owned())?;
+    read_format_version(meta)?;
+    let bytes = read_meta(meta, IDENTITY_KEY)?.ok_or("the node identity is missing".to_owned())?;
     let truncated = || FileError::Invalid("the node identity is truncated".to_owned());
     let (node, cluster) = bytes.split_at_checked(8).ok_or_else(truncated)?;
     Ok(Identity {
@@ -303,7 +305,7 @@ pub fn read_identity(
 }
 
 /// Reads a value of the metadata table and checks its checksum.
-pub fn get_meta(
+pub fn read_meta(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
     key: &str,
 ) -> Result<Option<Bytes>, FileError> {
@@ -313,7 +315,7 @@ pub fn get_meta(
     }
 }
 
-pub fn put_meta(
+pub fn write_meta(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     key: &str,
     value: &[u8],

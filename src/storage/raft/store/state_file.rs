@@ -5,13 +5,14 @@ mod install;
 use super::StoreContext;
 use super::early_open::PagesVerifiedSignal;
 use super::redb_file::{
-    FORMAT_VERSION, FileError, Identity, META, StoreFile, get_meta, put_format, put_meta,
+    FORMAT_VERSION, FileError, Identity, META, RedbFile, read_meta, write_format_version,
+    write_meta,
 };
 use super::worker::WorkerState;
 use crate::raft::DecodeError;
 use crate::raft::encoding::{
-    Totals, put_chunk, put_log_id, put_stored_membership, record_checksum, table, take_log_id,
-    take_stored_membership,
+    Totals, decode_log_id, decode_stored_membership, encode_chunk, encode_log_id,
+    encode_stored_membership, record_checksum, table,
 };
 use crate::raft::error::StoreError;
 use crate::raft::limits::{CHUNK_BYTES, MAINTENANCE_INTERVAL, SNAPSHOT_READERS_MAX};
@@ -47,11 +48,11 @@ pub struct CheckpointMeta {
 }
 
 /// The last key that was read; the next batch starts after it.
-pub type Cursor = Vec<u8>;
+pub type RecordCursor = Vec<u8>;
 
 #[derive(Debug)]
 pub struct StateFile {
-    file: StoreFile,
+    file: RedbFile,
     space_checked_at: Option<Instant>,
     install: Option<SnapshotInstall>,
     readers: HashMap<u64, ReadTransaction>,
@@ -63,7 +64,7 @@ pub struct StateFile {
 impl StateFile {
     pub fn new(shared: &StoreContext) -> Self {
         Self {
-            file: StoreFile::new(shared, NAME, |counters| &counters.state_file_bytes),
+            file: RedbFile::new(shared, NAME, |counters| &counters.state_file_bytes),
             space_checked_at: None,
             install: None,
             readers: HashMap::new(),
@@ -84,7 +85,7 @@ impl StateFile {
         may_create: bool,
         verified: Option<PagesVerifiedSignal>,
     ) -> Result<(Identity, CheckpointMeta), StoreError> {
-        self.check_space();
+        self.update_free_space();
         let is_new = !self.file.exists()?;
         if is_new && !may_create {
             return Err(StoreError::Corrupt(
@@ -96,12 +97,12 @@ impl StateFile {
         if is_new {
             self.file.create(new_identity, |txn| {
                 txn.open_table(RECORDS)?;
-                write_head(&mut txn.open_table(META)?, &CheckpointMeta::default())
+                write_checkpoint_meta(&mut txn.open_table(META)?, &CheckpointMeta::default())
             })?;
             return Ok((new_identity, CheckpointMeta::default()));
         }
         let identity = self.file.open(verified)?;
-        let head = self.file.read("read", |txn| read_head(&txn.open_table(META)?))?;
+        let head = self.file.read("read", |txn| read_checkpoint_meta(&txn.open_table(META)?))?;
         Ok((identity, head))
     }
 
@@ -120,7 +121,7 @@ impl StateFile {
     }
 
     /// Durably writes the changes since the last checkpoint in one transaction. Returns the totals.
-    pub fn checkpoint(
+    pub fn write_checkpoint(
         &mut self,
         records: &mut [Record],
         applied: Option<LogId>,
@@ -132,14 +133,15 @@ impl StateFile {
         records.sort_unstable_by(|a, b| (a.table, &a.key).cmp(&(b.table, &b.key)));
         let totals = self.file.write("write a checkpoint", true, |txn| {
             let mut meta = txn.open_table(META)?;
-            let mut head = CheckpointMeta { applied, membership, totals: read_head(&meta)?.totals };
+            let mut head =
+                CheckpointMeta { applied, membership, totals: read_checkpoint_meta(&meta)?.totals };
             let mut table = txn.open_table(RECORDS)?;
             let mut key = Vec::new();
             for record in records.iter() {
                 write_record(&mut table, &mut head.totals, &mut key, record)?;
             }
             drop(table);
-            write_head(&mut meta, &head)?;
+            write_checkpoint_meta(&mut meta, &head)?;
             Ok(head.totals)
         })?;
         self.should_release_memory = true;
@@ -155,9 +157,9 @@ impl StateFile {
     /// Reads one batch of records from the tables that are loaded at startup. Takes the cursor and
     /// totals that the previous call returned, and returns the new ones. After the last batch, the
     /// totals must match those of the checkpoint.
-    pub fn load(
+    pub fn load_batch(
         &mut self,
-        cursor: Option<Cursor>,
+        cursor: Option<RecordCursor>,
         totals: Totals,
     ) -> Result<RecordBatch, StoreError> {
         self.should_release_memory = true;
@@ -165,7 +167,7 @@ impl StateFile {
     }
 
     /// Passes the checkpoint's records for `keys` in one table to `read`, in order.
-    pub fn records<T, E: Display>(
+    pub fn read_records<T, E: Display>(
         &mut self,
         table_id: Table,
         keys: &[Bytes],
@@ -181,7 +183,7 @@ impl StateFile {
                 full_key.extend_from_slice(key);
                 let stored = table.get(full_key.as_slice())?;
                 let value = match &stored {
-                    Some(stored) => Some(check_record(&full_key, stored.value())?.value),
+                    Some(stored) => Some(verify_record(&full_key, stored.value())?.value),
                     None => None,
                 };
                 all.push(
@@ -201,7 +203,7 @@ impl StateFile {
             )));
         }
         let txn = self.file.begin_read("read a snapshot")?;
-        let read = || read_head(&txn.open_table(META)?);
+        let read = || read_checkpoint_meta(&txn.open_table(META)?);
         let head = read().map_err(|error| self.file.record_error("read a snapshot", error))?;
         let id = self.next_reader;
         self.next_reader += 1;
@@ -213,14 +215,14 @@ impl StateFile {
     pub fn read_chunk(
         &mut self,
         reader: u64,
-        cursor: Option<Cursor>,
-    ) -> Result<(Bytes, Option<Cursor>), StoreError> {
+        cursor: Option<RecordCursor>,
+    ) -> Result<(Bytes, Option<RecordCursor>), StoreError> {
         let closed = || StoreError::Rejected("the snapshot is closed".to_owned());
         let txn = self.readers.get(&reader).ok_or_else(closed)?;
         let (rows, cursor) = read_rows(txn, cursor, TableSet::All)
             .map_err(|error| self.file.record_error("read a snapshot", error))?;
         let records = rows.iter().map(|row| (row.key[0], &row.key[1..], &row.value[..]));
-        Ok((put_chunk(records), cursor))
+        Ok((encode_chunk(records), cursor))
     }
 
     pub fn close_reader(&mut self, reader: u64) {
@@ -233,7 +235,7 @@ impl StateFile {
         self.file.close()
     }
 
-    fn check_space(&mut self) {
+    fn update_free_space(&mut self) {
         if self.space_checked_at.is_some_and(|checked_at| now() - checked_at < MAINTENANCE_INTERVAL)
         {
             return;
@@ -247,7 +249,7 @@ impl StateFile {
 
 impl WorkerState for StateFile {
     fn maintain(&mut self, is_idle: bool) {
-        self.check_space();
+        self.update_free_space();
         if is_idle && std::mem::take(&mut self.should_release_memory) {
             memory::release_free_pages();
         }
@@ -256,14 +258,14 @@ impl WorkerState for StateFile {
 
 /// A record that was read. Key and value share the memory of their chunk.
 #[derive(Debug)]
-struct Row {
+struct RawRecord {
     /// The table id, followed by the record's key.
     key: Bytes,
     checksum: u32,
     value: Bytes,
 }
 
-impl Row {
+impl RawRecord {
     fn into_record(self) -> Record {
         let table_id = table(self.key[0]).expect("checked when it was read");
         Record { table: table_id, key: self.key.slice(1..), value: Some(self.value) }
@@ -271,14 +273,14 @@ impl Row {
 }
 
 #[derive(Debug)]
-pub struct CheckedRecord<'a> {
+pub struct VerifiedRecord<'a> {
     pub table: Table,
     pub checksum: u32,
     pub value: &'a [u8],
 }
 
 /// Splits a stored record into table, checksum and value, and verifies the checksum.
-pub fn check_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<CheckedRecord<'a>, DecodeError> {
+pub fn verify_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<VerifiedRecord<'a>, DecodeError> {
     let (table_id, rest) = key.split_first().ok_or(DecodeError::Invalid("empty record key"))?;
     let table_id = table(*table_id).ok_or_else(|| DecodeError::RecordTable(escape_key(key)))?;
     let truncated = || DecodeError::RecordTruncated(escape_key(key));
@@ -287,7 +289,7 @@ pub fn check_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<CheckedRecord<'a
     if checksum != record_checksum(table_id, rest, value) {
         return Err(DecodeError::RecordChecksum(escape_key(key)));
     }
-    Ok(CheckedRecord { table: table_id, checksum, value })
+    Ok(VerifiedRecord { table: table_id, checksum, value })
 }
 
 fn escape_key(key: &[u8]) -> String {
@@ -295,12 +297,12 @@ fn escape_key(key: &[u8]) -> String {
 }
 
 /// Records loaded at startup, the cursor to continue with, and the totals so far.
-pub type RecordBatch = (Vec<Record>, Option<Cursor>, Totals);
+pub type RecordBatch = (Vec<Record>, Option<RecordCursor>, Totals);
 
 /// Implements [`StateFile::load_batch`] for any read transaction.
 pub fn read_batch(
     txn: &ReadTransaction,
-    cursor: Option<Cursor>,
+    cursor: Option<RecordCursor>,
     mut totals: Totals,
 ) -> Result<RecordBatch, FileError> {
     let (rows, cursor) = read_rows(txn, cursor, TableSet::Loaded)?;
@@ -308,10 +310,10 @@ pub fn read_batch(
         totals.add(row.key[0], row.checksum, row.value.len());
     }
     if cursor.is_none() {
-        let expected = read_head(&txn.open_table(META)?)?.totals.loaded();
+        let expected = read_checkpoint_meta(&txn.open_table(META)?)?.totals.without_disk_only();
         check_totals(&expected, &totals)?;
     }
-    Ok((rows.into_iter().map(Row::into_record).collect(), cursor, totals))
+    Ok((rows.into_iter().map(RawRecord::into_record).collect(), cursor, totals))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -323,9 +325,9 @@ enum TableSet {
 /// Reads records after a cursor until they fill a chunk.
 fn read_rows(
     txn: &ReadTransaction,
-    cursor: Option<Cursor>,
+    cursor: Option<RecordCursor>,
     part: TableSet,
-) -> Result<(Vec<Row>, Option<Cursor>), FileError> {
+) -> Result<(Vec<RawRecord>, Option<RecordCursor>), FileError> {
     use std::ops::Bound::{Excluded, Included, Unbounded};
     const DISK_ONLY_START: &[u8] = &[Table::DISK_ONLY as u8];
     const DISK_ONLY_END: &[u8] = &[Table::DISK_ONLY as u8 + 1];
@@ -348,7 +350,7 @@ fn read_rows(
             next = layouts.last().map(|last| last_key(&chunk, last).to_vec());
             break;
         }
-        let CheckedRecord { checksum, value, .. } = check_record(key, stored)?;
+        let VerifiedRecord { checksum, value, .. } = verify_record(key, stored)?;
         if layouts.last().is_some_and(|last| last_key(&chunk, last) >= key) {
             return Err(FileError::Invalid(format!("record {} is out of order", escape_key(key))));
         }
@@ -359,7 +361,7 @@ fn read_rows(
     let mut chunk = Bytes::from(chunk);
     let row = |(key_bytes, checksum, value_bytes)| {
         let (key, value) = (chunk.split_to(key_bytes), chunk.split_to(value_bytes));
-        Row { key, checksum, value }
+        RawRecord { key, checksum, value }
     };
     Ok((layouts.into_iter().map(row).collect(), next))
 }
@@ -378,7 +380,8 @@ pub fn check_totals(expected: &Totals, found: &Totals) -> Result<(), DecodeError
         if expected == found {
             continue;
         }
-        let count = |total: Option<&crate::raft::encoding::Total>| total.map_or(0, |t| t.count);
+        let count =
+            |total: Option<&crate::raft::encoding::TableTotal>| total.map_or(0, |t| t.count);
         let name = table(*table_id).map_or("unknown".to_owned(), |table| format!("{table:?}"));
         return Err(DecodeError::Totals {
             table: name,
@@ -424,30 +427,30 @@ fn write_record(
     Ok(())
 }
 
-pub fn read_head(
+pub fn read_checkpoint_meta(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<CheckpointMeta, FileError> {
     let missing = |key: &str| format!("metadata key \"{key}\" is missing");
-    let mut applied = get_meta(meta, APPLIED_KEY)?.ok_or_else(|| missing(APPLIED_KEY))?;
-    let membership = get_meta(meta, MEMBERSHIP_KEY)?.ok_or_else(|| missing(MEMBERSHIP_KEY))?;
-    let totals = get_meta(meta, TOTALS_KEY)?.ok_or_else(|| missing(TOTALS_KEY))?;
+    let mut applied = read_meta(meta, APPLIED_KEY)?.ok_or_else(|| missing(APPLIED_KEY))?;
+    let membership = read_meta(meta, MEMBERSHIP_KEY)?.ok_or_else(|| missing(MEMBERSHIP_KEY))?;
+    let totals = read_meta(meta, TOTALS_KEY)?.ok_or_else(|| missing(TOTALS_KEY))?;
     Ok(CheckpointMeta {
-        applied: take_log_id(&mut applied)?,
-        membership: take_stored_membership(membership)?,
+        applied: decode_log_id(&mut applied)?,
+        membership: decode_stored_membership(membership)?,
         totals: Totals::decode(totals)?,
     })
 }
 
-fn write_head(
+fn write_checkpoint_meta(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     head: &CheckpointMeta,
 ) -> Result<(), FileError> {
     let mut applied = Vec::new();
-    put_log_id(&mut applied, head.applied.as_ref());
+    encode_log_id(&mut applied, head.applied.as_ref());
     if head.totals.0.contains_key(&(Table::Cluster as u8)) {
-        put_format(meta, FORMAT_VERSION)?;
+        write_format_version(meta, FORMAT_VERSION)?;
     }
-    put_meta(meta, APPLIED_KEY, &applied)?;
-    put_meta(meta, MEMBERSHIP_KEY, &put_stored_membership(&head.membership))?;
-    put_meta(meta, TOTALS_KEY, &head.totals.encode())
+    write_meta(meta, APPLIED_KEY, &applied)?;
+    write_meta(meta, MEMBERSHIP_KEY, &encode_stored_membership(&head.membership))?;
+    write_meta(meta, TOTALS_KEY, &head.totals.encode())
 }

@@ -21,9 +21,9 @@ use std::time::Instant;
 /// A job: a function that runs on the thread with access to its file.
 pub type Job<F> = Box<dyn FnOnce(&mut F) -> Result<Box<dyn Any + Send>, StoreError> + Send>;
 
-type Jobs<F> = SyncSender<(u64, Job<F>)>;
+type JobSender<F> = SyncSender<(u64, Job<F>)>;
 
-pub type Message = (u64, Result<Box<dyn Any + Send>, StoreError>);
+pub type JobResult = (u64, Result<Box<dyn Any + Send>, StoreError>);
 
 /// The file, or other state, that a storage thread owns and passes to its jobs.
 pub trait WorkerState: Send + 'static {
@@ -34,29 +34,29 @@ pub trait WorkerState: Send + 'static {
 /// The channel for results, and the eventfd that announces them.
 #[derive(Clone)]
 pub struct ResultSender {
-    pub sender: SyncSender<Message>,
+    pub sender: SyncSender<JobResult>,
     pub core_waker: Arc<CoreWaker>,
 }
 
 /// A started storage thread that is not yet attached to the Raft core.
-pub struct Thread<F> {
-    jobs: Jobs<F>,
+pub struct StorageThread<F> {
+    jobs: JobSender<F>,
     /// In a simulation there is no thread: the core itself runs the jobs.
     #[cfg(test)]
-    runner: Option<Runner<F>>,
+    runner: Option<JobRunner<F>>,
 }
 
-impl<F> fmt::Debug for Thread<F> {
+impl<F> fmt::Debug for StorageThread<F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Thread")
     }
 }
 
-impl<F: WorkerState> Thread<F> {
+impl<F: WorkerState> StorageThread<F> {
     /// Starts a storage thread. It closes its file and exits when its job sender is dropped.
     pub fn start(name: &str, state: F, results: ResultSender) -> io::Result<Self> {
         let (jobs, inbox) = sync_channel(STORAGE_JOBS_MAX);
-        let runner = Runner { state, inbox, results, maintained_at: now(), has_failed: false };
+        let runner = JobRunner { state, inbox, results, maintained_at: now(), has_failed: false };
         #[cfg(test)]
         if nacre_runtime::executor::simulated::is_active() {
             return Ok(Self { jobs, runner: Some(runner) });
@@ -71,7 +71,7 @@ impl<F: WorkerState> Thread<F> {
     }
 }
 
-struct Runner<F> {
+struct JobRunner<F> {
     state: F,
     inbox: Receiver<(u64, Job<F>)>,
     results: ResultSender,
@@ -81,7 +81,7 @@ struct Runner<F> {
     has_failed: bool,
 }
 
-impl<F: WorkerState> Runner<F> {
+impl<F: WorkerState> JobRunner<F> {
     fn run(mut self) {
         loop {
             match self.inbox.recv_timeout(STORAGE_IDLE) {
@@ -127,11 +127,11 @@ fn thread_failed_error() -> StoreError {
     StoreError::Latched("a storage thread failed; restart nacre".to_owned())
 }
 
-pub struct Worker<F> {
-    jobs: RefCell<Option<Jobs<F>>>,
+pub struct WorkerHandle<F> {
+    jobs: RefCell<Option<JobSender<F>>>,
     limiter: Rc<JobLimiter>,
     #[cfg(test)]
-    runner: Option<Rc<RefCell<Runner<F>>>>,
+    runner: Option<Rc<RefCell<JobRunner<F>>>>,
 }
 
 /// Counts unfinished jobs, and holds the tasks that wait to submit another.
@@ -151,8 +151,8 @@ impl Drop for JobPermit {
     }
 }
 
-impl<F: WorkerState> Worker<F> {
-    pub fn new(thread: Thread<F>) -> Self {
+impl<F: WorkerState> WorkerHandle<F> {
+    pub fn new(thread: StorageThread<F>) -> Self {
         Self {
             jobs: RefCell::new(Some(thread.jobs)),
             limiter: Rc::default(),

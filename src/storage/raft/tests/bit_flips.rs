@@ -11,7 +11,7 @@ const BIT_FLIPS: u64 = 200;
 /// Creates the files of a stopped node: small, but with every kind of record.
 fn stopped_node_files() -> SimFiles {
     let files = SimFiles::default();
-    files.faults(|faults| faults.free_bytes = Some(1 << 20));
+    files.with_faults(|faults| faults.free_bytes = Some(1 << 20));
     block_on(async {
         let group = open(&files).await.unwrap();
         for key in 0..200 {
@@ -45,7 +45,7 @@ fn verify_detects_bit_flips_that_affect_data() {
         "the check modifies nothing"
     );
     let flips = std::env::var("NACRE_FLIPS").map_or(BIT_FLIPS, |text| text.parse().unwrap());
-    let files = disk.files();
+    let files = disk.file_sizes();
     let bytes: usize = files.iter().map(|(_, bytes)| bytes).sum();
     let mut seed = SeededRng(7);
     let mut seen = 0;
@@ -82,13 +82,13 @@ fn startup_after_bit_flip_fails_or_serves_intact_data() {
         with_timeout(group.stop()).await;
         intact
     });
-    let files = disk.files();
+    let files = disk.file_sizes();
     let mut seed = SeededRng(11);
     let (mut rejected, mut wrong) = (0, Vec::new());
     for _ in 0..150 {
         let (name, bytes) = &files[seed.below(files.len() as u64) as usize];
         let (at, mask) = (seed.below(*bytes as u64) as usize, 1 << seed.below(8));
-        let copy = disk.copy();
+        let copy = disk.deep_clone();
         copy.flip_bits(name, at, mask);
         let start = async {
             match open(&copy).await {

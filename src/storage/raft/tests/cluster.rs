@@ -14,9 +14,9 @@ mod registers;
 use crate::raft::runtime::spawn;
 use crate::raft::{ProposeError, Role};
 use history::History;
-use members::Members;
+use members::SimCluster;
 use nacre_runtime::executor::{now, simulated, sleep};
-use registers::Write;
+use registers::RegisterWrite;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -38,7 +38,7 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Event counts, so that a test can check the coverage of its runs.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-struct Summary {
+struct RunSummary {
     kills: u64,
     stops: u64,
     replaced: u64,
@@ -58,10 +58,10 @@ enum FsyncMode {
     Skipped,
 }
 
-fn run(seed: u64, disks: FsyncMode) -> Result<Summary, String> {
+fn run(seed: u64, disks: FsyncMode) -> Result<RunSummary, String> {
     let outcome = simulated::run(seed, async {
         let history = Rc::new(RefCell::new(History::default()));
-        let members = Members::start(disks).await?;
+        let members = SimCluster::start(disks).await?;
         let clients: Vec<_> = (0..CLIENTS)
             .map(|_| spawn(clients::run_writer(members.clone(), history.clone())))
             .collect();
@@ -70,7 +70,7 @@ fn run(seed: u64, disks: FsyncMode) -> Result<Summary, String> {
         for client in clients {
             client.await.map_err(|error| error.to_string())??;
         }
-        let state = members.converge(RECOVERY_TIMEOUT).await?;
+        let state = members.wait_for_convergence(RECOVERY_TIMEOUT).await?;
         members.stop_all().await;
         let mut summary = members.summary();
         history.borrow().check(&state, &mut summary)?;
@@ -94,7 +94,7 @@ fn writes_are_linearizable_under_faults() {
         Some(seed) => seed..seed + 1,
         None => 0..env_number("NACRE_RAFT_SEEDS").unwrap_or(SEEDS),
     };
-    let mut total = Summary::default();
+    let mut total = RunSummary::default();
     for seed in seeds.clone() {
         let summary = run(seed, FsyncMode::Durable).unwrap_or_else(|failure| panic!("{failure}"));
         total.kills += summary.kills;
@@ -110,8 +110,8 @@ fn writes_are_linearizable_under_faults() {
     }
     println!("{total:?}");
     if seeds.end - seeds.start >= FULL_COVERAGE_SEEDS {
-        let Summary { kills, stops, replaced, stalls, partitions, .. } = total;
-        let Summary {
+        let RunSummary { kills, stops, replaced, stalls, partitions, .. } = total;
+        let RunSummary {
             lost_messages: lost,
             late_messages: late,
             applied: done,
@@ -138,12 +138,12 @@ fn simulation_detects_skipped_fsync() {
 }
 
 #[test]
-fn large_write_to_lost_leader_does_not_delay_others() {
-    let write = |number| Write { number, key: 0, expected: None }.encode();
+fn large_write_to_hung_leader_does_not_delay_later_writes() {
+    let write = |number| RegisterWrite { number, key: 0, expected: None }.encode();
     let scenario = async {
-        let members = Members::start(FsyncMode::Durable).await.unwrap();
+        let members = SimCluster::start(FsyncMode::Durable).await.unwrap();
         members.heal().await.unwrap();
-        members.converge(RECOVERY_TIMEOUT).await.unwrap();
+        members.wait_for_convergence(RECOVERY_TIMEOUT).await.unwrap();
         let group = |at| members.group(at).expect("a running member").0;
         let leader = (0..members.count()).find(|at| group(*at).status().role == Role::Leader);
         let leader = leader.expect("a leader");

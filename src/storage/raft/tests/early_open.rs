@@ -16,22 +16,22 @@ async fn killed_node_files(files: &SimFiles) -> SimFiles {
     files_after_kill(files)
 }
 
-async fn open_and_check(files: &SimFiles) -> u64 {
+async fn open_and_count_early_loads(files: &SimFiles) -> u64 {
     let group = open(files).await.unwrap();
     for key in (0..KEYS).filter(|key| !matches!(key, 7 | 8)) {
         assert_eq!(get(&group, &format!("key{key}")).map(|value| value.len()), Some(10_000));
     }
     assert_eq!(get(&group, "key7").as_deref(), Some("behind"));
     assert_eq!(get(&group, "key8"), None);
-    assert_eq!(group.with_machine(|toy| toy.loaded), 1, "the state is loaded once");
+    assert_eq!(group.with_machine(|toy| toy.finish_load_calls), 1, "the state is loaded once");
     group.counters().loaded_early.get()
 }
 
 #[test]
-fn checkpoint_loads_while_its_file_opens_after_kill() {
+fn checkpoint_loads_concurrently_with_open_after_kill() {
     let files = SimFiles::default();
     let files = block_on(async { killed_node_files(&files).await });
-    block_on(async { assert_eq!(open_and_check(&files).await, 1) });
+    block_on(async { assert_eq!(open_and_count_early_loads(&files).await, 1) });
 }
 
 /// A file that redb repaired at the last start, and that was not closed, has no free list. It can
@@ -41,19 +41,19 @@ fn checkpoint_loads_after_opening_if_repair_is_needed() {
     let files = SimFiles::default();
     let files = block_on(async { killed_node_files(&files).await });
     let files = block_on(async {
-        open_and_check(&files).await;
+        open_and_count_early_loads(&files).await;
         files_after_kill(&files)
     });
-    block_on(async { assert_eq!(open_and_check(&files).await, 0) });
+    block_on(async { assert_eq!(open_and_count_early_loads(&files).await, 0) });
 }
 
 #[test]
-fn checkpoint_loads_while_its_file_opens_after_clean_stop() {
+fn checkpoint_loads_concurrently_with_open_after_clean_stop() {
     let files = SimFiles::default();
     let files = block_on(async { killed_node_files(&files).await });
     block_on(async {
         let group = open(&files).await.unwrap();
         with_timeout(group.stop()).await;
     });
-    block_on(async { assert_eq!(open_and_check(&files).await, 1) });
+    block_on(async { assert_eq!(open_and_count_early_loads(&files).await, 1) });
 }

@@ -13,10 +13,10 @@ fn failed_fsync_rejects_writes_until_restart() {
     block_on(async {
         let group = open(&files).await.unwrap();
         put(&group, &[("a", "1")]).await.unwrap();
-        files.faults(|faults| faults.sync = Some(ErrorKind::Other));
+        files.with_faults(|faults| faults.sync = Some(ErrorKind::Other));
         let result = put(&group, &[("a", "2")]).await;
         assert!(matches!(result, Err(ProposeError::Interrupted(_))), "{result:?}");
-        files.faults(|faults| faults.sync = None);
+        files.with_faults(|faults| faults.sync = None);
         // The disk works again, but writes are still rejected.
         for _ in 0..3 {
             let result = put(&group, &[("a", "3")]).await;
@@ -71,10 +71,10 @@ fn assert_writes_survive_fsync_failure(
 }
 
 #[test]
-fn ignores_cached_pages_of_failed_log_fsync() {
+fn acknowledged_writes_survive_failed_log_fsync() {
     for seed in 0..20 {
         assert_writes_survive_fsync_failure(seed, async |files, group| {
-            files.faults(|faults| faults.syncs_left = Some(0));
+            files.with_faults(|faults| faults.syncs_left = Some(0));
             let lost = put(group, &[("lost", &"x".repeat(30_000))]).await;
             assert!(matches!(lost, Err(ProposeError::Interrupted(_))), "{lost:?}");
         });
@@ -82,11 +82,11 @@ fn ignores_cached_pages_of_failed_log_fsync() {
 }
 
 #[test]
-fn ignores_cached_pages_of_failed_checkpoint_fsync() {
+fn acknowledged_writes_survive_failed_checkpoint_fsync() {
     // redb syncs the data pages first, then the header that refers to them.
     for seed in 0..40 {
         assert_writes_survive_fsync_failure(seed, async |files, group| {
-            files.faults(|faults| faults.syncs_left = Some(seed % 2));
+            files.with_faults(|faults| faults.syncs_left = Some(seed % 2));
             let failed = group.checkpoint().await;
             assert!(matches!(failed, Err(StoreError::Latched(_))), "{failed:?}");
         });
@@ -100,7 +100,7 @@ fn startup_fsync_error_names_the_file() {
     block_on(async { open(&files).await.unwrap().stop().await });
     for (syncs, name) in [(0, "log.wal"), (1, "state.redb")] {
         let files = files_after_kill(&files);
-        files.faults(|faults| faults.syncs_left = Some(syncs));
+        files.with_faults(|faults| faults.syncs_left = Some(syncs));
         let error = block_on(async { open(&files).await.err().unwrap() });
         let text = error.message();
         assert!(text.contains(name) && text.contains("fsync failed"), "{text}");
@@ -114,9 +114,9 @@ fn write_error_other_than_disk_full_rejects_later_writes() {
         block_on(async {
             let files = SimFiles::default();
             let group = open(&files).await.unwrap();
-            files.faults(|faults| faults.write = Some(kind));
+            files.with_faults(|faults| faults.write = Some(kind));
             assert!(put(&group, &[("a", "1")]).await.is_err());
-            files.faults(|faults| faults.write = None);
+            files.with_faults(|faults| faults.write = None);
             let result = put(&group, &[("a", "2")]).await;
             assert!(matches!(result, Err(ProposeError::Latched(_))), "{result:?}");
             with_timeout(group.stop()).await;
@@ -130,7 +130,7 @@ fn full_disk_is_read_only_until_space_is_freed() {
     block_on(async {
         let group = open(&files).await.unwrap();
         let value = "x".repeat(100_000);
-        files.faults(|faults| faults.file_bytes_max = Some(3 << 20));
+        files.with_faults(|faults| faults.file_bytes_max = Some(3 << 20));
         let mut acknowledged = 0;
         let stopped_by = loop {
             match put(&group, &[(&format!("key{acknowledged}"), &value)]).await {
@@ -144,7 +144,7 @@ fn full_disk_is_read_only_until_space_is_freed() {
         assert!(matches!(result, Err(ProposeError::ReadOnly(_))), "{result:?}");
         assert_eq!(group.status().counters.read_only, 1);
         assert!(get(&group, "key0").is_some(), "reads go on");
-        files.faults(|faults| faults.file_bytes_max = None);
+        files.with_faults(|faults| faults.file_bytes_max = None);
         wait_until(|| group.status().state == State::Ok).await;
         put(&group, &[("b", "1")]).await.unwrap();
         let counters = group.status().counters;
@@ -153,7 +153,9 @@ fn full_disk_is_read_only_until_space_is_freed() {
         for key in 0..acknowledged {
             assert!(get(&group, &format!("key{key}")).is_some());
         }
-        group.with_machine(|toy| assert_eq!(toy.loaded, 1, "the state in memory was never lost"));
+        group.with_machine(|toy| {
+            assert_eq!(toy.finish_load_calls, 1, "the state in memory was never lost")
+        });
     });
     let files = files_after_kill(&files);
     block_on(async {
@@ -178,7 +180,7 @@ fn startup_on_full_disk_serves_reads() {
     let mut read_only = 0;
     for writes_left in 0.. {
         let files = files_after_kill(&files);
-        files.faults(|faults| faults.writes_left = Some(writes_left));
+        files.with_faults(|faults| faults.writes_left = Some(writes_left));
         let was_enough = block_on(async {
             let group = match open(&files).await {
                 Ok(group) => group,
@@ -195,7 +197,7 @@ fn startup_on_full_disk_serves_reads() {
             }
             let result = put(&group, &[("b", "1")]).await;
             assert!(matches!(result, Err(ProposeError::ReadOnly(_))), "{writes_left}: {result:?}");
-            files.faults(|faults| faults.writes_left = None);
+            files.with_faults(|faults| faults.writes_left = None);
             if read_only == 0 {
                 wait_until(|| group.status().state == State::Ok).await;
                 put(&group, &[("b", "1")]).await.unwrap();
@@ -219,11 +221,11 @@ fn checkpoint_is_retried_after_full_disk() {
             put(&group, &[(&format!("key{key}"), &"x".repeat(50_000))]).await.unwrap();
         }
         let (_, state_bytes) =
-            files.files().into_iter().find(|(name, _)| name == "state.redb").unwrap();
-        files.faults(|faults| faults.file_bytes_max = Some(state_bytes as u64));
+            files.file_sizes().into_iter().find(|(name, _)| name == "state.redb").unwrap();
+        files.with_faults(|faults| faults.file_bytes_max = Some(state_bytes as u64));
         assert!(matches!(group.checkpoint().await, Err(StoreError::Full(_))));
         wait_until(|| matches!(group.status().state, State::ReadOnly(_))).await;
-        files.faults(|faults| faults.file_bytes_max = None);
+        files.with_faults(|faults| faults.file_bytes_max = None);
         wait_until(|| group.status().state == State::Ok).await;
         group.checkpoint().await.unwrap();
         assert_eq!(group.status().checkpointed, group.status().applied);
@@ -243,19 +245,19 @@ fn low_free_space_rejects_writes_before_they_reach_the_log() {
     block_on(async {
         let files = SimFiles::default();
         let settings = Settings { reserve_bytes: 1_000_000, ..Settings::default() };
-        let group = open_with(&files, settings).await.unwrap();
+        let group = open_group_with(&files, settings).await.unwrap();
         put(&group, &[("a", "1")]).await.unwrap();
-        files.faults(|faults| faults.free_bytes = Some(999_999));
+        files.with_faults(|faults| faults.free_bytes = Some(999_999));
         wait_until(|| matches!(group.status().state, State::ReadOnly(_))).await;
         let last = group.status().last_log;
         let result = put(&group, &[("a", "2")]).await;
         assert!(matches!(result, Err(ProposeError::ReadOnly(_))), "{result:?}");
         assert_eq!(group.status().last_log, last);
         // Slightly more free space is not enough: hysteresis prevents the state from flapping.
-        files.faults(|faults| faults.free_bytes = Some(1_100_000));
+        files.with_faults(|faults| faults.free_bytes = Some(1_100_000));
         CoreRuntime::sleep(Duration::from_millis(2_500)).await;
         assert!(matches!(group.status().state, State::ReadOnly(_)));
-        files.faults(|faults| faults.free_bytes = Some(1_250_000));
+        files.with_faults(|faults| faults.free_bytes = Some(1_250_000));
         wait_until(|| group.status().state == State::Ok).await;
         put(&group, &[("a", "3")]).await.unwrap();
         assert_eq!(group.status().counters.reopened, 0);
@@ -268,7 +270,7 @@ fn slow_disk_rejects_proposals_beyond_queue_limit() {
     block_on(async {
         let files = SimFiles::default();
         let group = open(&files).await.unwrap();
-        files.faults(|faults| faults.sync_ms = 200);
+        files.with_faults(|faults| faults.sync_ms = 200);
         let value = "x".repeat(1 << 20);
         let rejected = Rc::new(Cell::new(0));
         for _ in 0..100 {
@@ -281,7 +283,7 @@ fn slow_disk_rejects_proposals_beyond_queue_limit() {
         let rejected = rejected.get();
         assert!(rejected >= 30, "{rejected}");
         assert!(group.status().counters.queue_bytes <= 64 << 20);
-        files.faults(|faults| faults.sync_ms = 0);
+        files.with_faults(|faults| faults.sync_ms = 0);
         with_timeout(group.stop()).await;
     });
 }

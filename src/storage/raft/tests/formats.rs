@@ -3,12 +3,12 @@
 use super::*;
 use crate::raft::check::{CheckDepth, check_files};
 use crate::raft::counters::{Count, Counters};
-use crate::raft::encoding::{put_log_id, put_vote};
+use crate::raft::encoding::{encode_log_id, encode_vote};
 use crate::raft::files::GuardedFile;
 use crate::raft::files::sim::SeededRng;
 use crate::raft::store::log_file::{self, legacy};
 use crate::raft::store::redb_file::{
-    FORMAT_VERSION, Identity, META, NEW_FILE_FORMAT, get_meta, put_meta,
+    FORMAT_VERSION, Identity, META, NEW_FILE_FORMAT, read_meta, write_meta,
 };
 use crate::raft::store::{LogFile, StoreContext};
 use nacre_shards::durable::Table;
@@ -27,17 +27,17 @@ fn open_database(files: &SimFiles, name: &str) -> Database {
     redb::Builder::new().create_with_backend(guard).unwrap()
 }
 
-fn format_of(files: &SimFiles, name: &str) -> u32 {
+fn read_redb_format_version(files: &SimFiles, name: &str) -> u32 {
     let open = open_database(files, name);
     let meta = open.begin_read().unwrap().open_table(META).unwrap();
-    let bytes = get_meta(&meta, "format").unwrap().unwrap();
+    let bytes = read_meta(&meta, "format").unwrap().unwrap();
     u32::from_le_bytes(bytes.as_ref().try_into().unwrap())
 }
 
-fn set_format(files: &SimFiles, name: &str, format: u32) {
+fn set_redb_format_version(files: &SimFiles, name: &str, format: u32) {
     let open = open_database(files, name);
     let txn = open.begin_write().unwrap();
-    put_meta(&mut txn.open_table(META).unwrap(), "format", &format.to_le_bytes()).unwrap();
+    write_meta(&mut txn.open_table(META).unwrap(), "format", &format.to_le_bytes()).unwrap();
     txn.commit().unwrap();
 }
 
@@ -104,21 +104,21 @@ fn convert_to_legacy_log(files: &SimFiles) {
     let open = open_database(files, legacy::NAME);
     let txn = open.begin_write().unwrap();
     let mut meta = txn.open_table(META).unwrap();
-    put_meta(&mut meta, "format", &NEW_FILE_FORMAT.to_le_bytes()).unwrap();
+    write_meta(&mut meta, "format", &NEW_FILE_FORMAT.to_le_bytes()).unwrap();
     let Identity { node, cluster } = opened.identity;
     let identity_bytes = [&node.to_le_bytes()[..], &cluster.to_le_bytes()].concat();
-    put_meta(&mut meta, "identity", &identity_bytes).unwrap();
-    put_meta(&mut meta, "vote", &put_vote(&opened.vote.unwrap())).unwrap();
+    write_meta(&mut meta, "identity", &identity_bytes).unwrap();
+    write_meta(&mut meta, "vote", &encode_vote(&opened.vote.unwrap())).unwrap();
     let mut purged = Vec::new();
-    put_log_id(&mut purged, opened.purged.as_ref());
-    put_meta(&mut meta, "purged", &purged).unwrap();
+    encode_log_id(&mut purged, opened.purged.as_ref());
+    write_meta(&mut meta, "purged", &purged).unwrap();
     let mut rows = txn.open_table(legacy::LOG).unwrap();
     for entry in &opened.entries {
         let row = |key, bytes, fill: &mut dyn FnMut(&mut [u8])| {
             fill(rows.insert_reserve(key, bytes)?.as_mut());
             Ok::<_, redb::StorageError>(())
         };
-        entry.write(row).unwrap();
+        entry.write_rows(row).unwrap();
     }
     drop((meta, rows));
     txn.commit().unwrap();
@@ -141,8 +141,8 @@ fn legacy_log_conversion_survives_power_loss() {
     assert!(error.contains("start nacre once"), "{error}");
     // Cut the power at every call of the conversion: one of the two files must stay complete.
     for calls in 1.. {
-        let copy = files.copy();
-        copy.faults(|faults| faults.calls_left = Some(calls));
+        let copy = files.deep_clone();
+        copy.with_faults(|faults| faults.calls_left = Some(calls));
         let stopped = block_on(async {
             let group = open(&copy).await;
             let is_powered_off = copy.is_powered_off();
@@ -171,7 +171,7 @@ fn legacy_log_conversion_survives_power_loss() {
 #[test]
 fn older_format_is_read_and_upgraded_on_first_write() {
     let files = stopped_node_files();
-    set_format(&files, "state.redb", NEW_FILE_FORMAT - 1);
+    set_redb_format_version(&files, "state.redb", NEW_FILE_FORMAT - 1);
     assert_eq!(check_files(&files, CheckDepth::Thorough).unwrap().findings, []);
     block_on(async {
         let group = open(&files).await.unwrap();
@@ -179,7 +179,7 @@ fn older_format_is_read_and_upgraded_on_first_write() {
         put(&group, &[("a", "1")]).await.unwrap();
         with_timeout(group.stop()).await;
     });
-    assert_eq!(format_of(&files, "state.redb"), NEW_FILE_FORMAT);
+    assert_eq!(read_redb_format_version(&files, "state.redb"), NEW_FILE_FORMAT);
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(group.with_machine(|toy| toy.values.len()), 301);
@@ -187,7 +187,7 @@ fn older_format_is_read_and_upgraded_on_first_write() {
     });
 }
 
-fn log_format_of(files: &SimFiles) -> u32 {
+fn read_log_format_version(files: &SimFiles) -> u32 {
     let mut format = [0; 4];
     files.open(log_file::NAME).unwrap().read(12, &mut format).unwrap();
     u32::from_le_bytes(format)
@@ -209,13 +209,13 @@ fn unknown_format_version_is_rejected() {
             let files = stopped_node_files();
             match name {
                 "log.wal" => set_log_format(&files, format),
-                name => set_format(&files, name, format),
+                name => set_redb_format_version(&files, name, format),
             }
             let Err(StoreError::Corrupt(reason)) = block_on(open(&files)) else { panic!("{name}") };
             assert!(reason.contains(name) && reason.contains(expected), "{reason}");
             let stored = match name {
-                "log.wal" => log_format_of(&files),
-                name => format_of(&files, name),
+                "log.wal" => read_log_format_version(&files),
+                name => read_redb_format_version(&files, name),
             };
             assert_eq!(stored, format, "{name}");
         }

@@ -3,7 +3,7 @@
 use super::toy::{TestMachine, set_command};
 use super::{block_on, with_timeout};
 use crate::raft::files::sim::SimFiles;
-use crate::raft::from_backup::{RestoreMeta, create};
+use crate::raft::from_backup::{RestoreMeta, create_store};
 use crate::raft::{Group, Settings, StorageThreads};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ async fn make_backup() -> (RestoreMeta, Vec<Bytes>) {
     for number in 0..200 {
         group.propose_and_wait(set_command(&[(&format!("k{number}"), &long)])).await.unwrap();
     }
-    let mut copied = group.copy().await.unwrap();
+    let mut copied = group.copy_state().await.unwrap();
     // Later writes are not part of the backup.
     group.propose_and_wait(set_command(&[("later", "x")])).await.unwrap();
     group.checkpoint().await.unwrap();
@@ -40,8 +40,8 @@ fn restored_group_has_backup_data_and_accepts_writes() {
         let (meta, chunks) = make_backup().await;
         assert!(chunks.len() > 2, "the backup has several chunks");
         let files = SimFiles::default();
-        let whole = chunks.iter().cloned().map(Ok);
-        let identity = create(Arc::new(files.clone()), meta.clone(), whole).unwrap();
+        let all_chunks = chunks.iter().cloned().map(Ok);
+        let identity = create_store(Arc::new(files.clone()), meta.clone(), all_chunks).unwrap();
         for round in 0..2 {
             let disk = StorageThreads::start(Arc::new(files.clone())).unwrap();
             let group =
@@ -49,10 +49,10 @@ fn restored_group_has_backup_data_and_accepts_writes() {
             let status = group.status();
             assert_eq!((status.node, status.members.len()), (identity.node, 1));
             assert!(status.term > meta.term && status.applied > Some(meta.index));
-            group.with_machine(|toy| {
-                assert_eq!(toy.values.get(&b"k199"[..]).map(Bytes::len), Some(20_000));
-                assert_eq!(toy.values.get(&b"later"[..]), None);
-                assert_eq!(toy.values.contains_key(&b"new"[..]), round == 1);
+            group.with_machine(|machine| {
+                assert_eq!(machine.values.get(&b"k199"[..]).map(Bytes::len), Some(20_000));
+                assert_eq!(machine.values.get(&b"later"[..]), None);
+                assert_eq!(machine.values.contains_key(&b"new"[..]), round == 1);
             });
             group.propose_and_wait(set_command(&[("new", "y")])).await.unwrap();
             group.stop().await;
@@ -70,9 +70,9 @@ fn incomplete_or_corrupt_backup_is_rejected() {
         corrupt[1] = bytes.into();
         for wrong in [chunks[1..].to_vec(), corrupt] {
             let files = Arc::new(SimFiles::default());
-            assert!(create(files, meta.clone(), wrong.into_iter().map(Ok)).is_err());
+            assert!(create_store(files, meta.clone(), wrong.into_iter().map(Ok)).is_err());
         }
-        let cut = [Err(std::io::ErrorKind::UnexpectedEof.into())].into_iter();
-        assert!(create(Arc::new(SimFiles::default()), meta, cut).is_err());
+        let truncated = [Err(std::io::ErrorKind::UnexpectedEof.into())].into_iter();
+        assert!(create_store(Arc::new(SimFiles::default()), meta, truncated).is_err());
     }));
 }

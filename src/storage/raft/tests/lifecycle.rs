@@ -24,9 +24,12 @@ fn acknowledged_writes_survive_restart() {
         assert_eq!(get(&group, "a"), None);
         assert_eq!(get(&group, "b").as_deref(), Some("2"));
         assert_eq!(get(&group, "c").as_deref(), Some("3"));
-        group.with_machine(|toy| {
-            assert_eq!(toy.loaded, 1);
-            assert!(toy.positions.is_empty(), "the stop wrote a checkpoint: nothing is replayed");
+        group.with_machine(|machine| {
+            assert_eq!(machine.finish_load_calls, 1);
+            assert!(
+                machine.positions.is_empty(),
+                "the stop wrote a checkpoint: nothing is replayed"
+            );
         });
         with_timeout(group.stop()).await;
     });
@@ -48,7 +51,7 @@ fn without_a_checkpoint_the_log_is_replayed() {
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "a").as_deref(), Some("99"));
-        group.with_machine(|toy| assert_eq!(toy.positions.len(), 100));
+        group.with_machine(|machine| assert_eq!(machine.positions.len(), 100));
         let status = group.status();
         assert_eq!((status.node, status.cluster), (first.node, first.cluster));
         assert!(status.term > first.term);
@@ -141,7 +144,7 @@ fn log_is_purged_up_to_the_checkpoint() {
     block_on(async {
         let group = open(&files).await.unwrap();
         assert_eq!(get(&group, "last").as_deref(), Some("1"));
-        group.with_machine(|toy| assert_eq!(toy.values.len(), 5));
+        group.with_machine(|machine| assert_eq!(machine.values.len(), 5));
         assert!(group.status().purged > Some(10));
         with_timeout(group.stop()).await;
     });

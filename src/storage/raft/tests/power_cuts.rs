@@ -73,15 +73,15 @@ fn check_acknowledged_writes(group: &Group<TestMachine>, ranges: &ExpectedRanges
 async fn run_power_cuts(seed: &mut SeededRng, skips_fsync: bool) {
     let mut files = SimFiles::default();
     // With little free space the log uses small slots, so the test covers their reuse.
-    files.faults(|faults| faults.free_bytes = Some(1 << 20));
+    files.with_faults(|faults| faults.free_bytes = Some(1 << 20));
     let ranges = ExpectedRanges::default();
     for cut in 0..CUTS_PER_DISK {
         // A low limit on I/O calls cuts the power while the files are being created.
         let calls_max = if seed.below(4) == 0 { 60 } else { 600 };
-        let fails = (seed.below(3) == 0).then(|| seed.below(calls_max / 3));
-        files.faults(|faults| {
+        let syncs_before_failure = (seed.below(3) == 0).then(|| seed.below(calls_max / 3));
+        files.with_faults(|faults| {
             faults.calls_left = Some(1 + seed.below(calls_max));
-            faults.syncs_left = fails;
+            faults.syncs_left = syncs_before_failure;
             faults.skips_fsync = skips_fsync;
         });
         match open(&files).await {
@@ -90,14 +90,15 @@ async fn run_power_cuts(seed: &mut SeededRng, skips_fsync: bool) {
                 let mut tasks = Vec::new();
                 let writing = Rc::new(());
                 for writer in 0..WRITERS {
-                    let (seed, writing) = (SeededRng(seed.number()), writing.clone());
+                    let (seed, writing) = (SeededRng(seed.next_u64()), writing.clone());
                     let work = run_writer(group.clone(), writer, seed, ranges.clone());
                     tasks.push(crate::raft::runtime::spawn(async move {
                         work.await;
                         drop(writing);
                     }));
                 }
-                let maintenance = run_maintenance(group.clone(), writing, SeededRng(seed.number()));
+                let maintenance =
+                    run_maintenance(group.clone(), writing, SeededRng(seed.next_u64()));
                 let maintenance = crate::raft::runtime::spawn(maintenance);
                 for task in tasks {
                     with_timeout(task).await.unwrap();
@@ -106,7 +107,8 @@ async fn run_power_cuts(seed: &mut SeededRng, skips_fsync: bool) {
                 with_timeout(group.stop()).await;
             }
             Err(error) => {
-                let has_failed = files.faults(|faults| faults.syncs_left != fails);
+                let has_failed =
+                    files.with_faults(|faults| faults.syncs_left != syncs_before_failure);
                 assert!(
                     files.is_powered_off() || has_failed,
                     "cut {cut}: refused to start: {error}"
@@ -128,9 +130,9 @@ async fn run_power_cuts(seed: &mut SeededRng, skips_fsync: bool) {
 #[test]
 fn acknowledged_writes_survive_power_cuts() {
     let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
-    let one = number("NACRE_POWER_SEED");
+    let replay_seed = number("NACRE_POWER_SEED");
     let cuts = number("NACRE_POWER_CUTS").unwrap_or(POWER_CUTS);
-    let seeds = one.map_or(0..cuts.div_ceil(CUTS_PER_DISK), |seed| seed..seed + 1);
+    let seeds = replay_seed.map_or(0..cuts.div_ceil(CUTS_PER_DISK), |seed| seed..seed + 1);
     // One executor for all runs, because an executor keeps its file descriptors after it has ended.
     let current = Cell::new(0);
     let result = catch_unwind(AssertUnwindSafe(|| {
@@ -154,8 +156,8 @@ fn acknowledged_writes_survive_power_cuts() {
 /// Checks the test itself: if fsync does nothing, a lost write must be detected soon.
 #[test]
 fn power_cut_test_detects_disk_that_skips_fsync() {
-    let notices =
+    let detects_loss =
         |seed| catch_unwind(|| block_on(run_power_cuts(&mut SeededRng(seed), true))).is_err();
-    let noticed = mute_panics(|| (0..50).any(notices));
-    assert!(noticed);
+    let detected = mute_panics(|| (0..50).any(detects_loss));
+    assert!(detected);
 }

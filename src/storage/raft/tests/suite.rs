@@ -1,8 +1,8 @@
 //! openraft's test suite for log storage and state machines, and our additions to its contract.
 
-use super::{SimFiles, TestMachine, block_on, start_disk};
+use super::{SimFiles, TestMachine, block_on, start_storage};
 use crate::raft::files::Directory;
-use crate::raft::log::Log;
+use crate::raft::log::RaftLog;
 use crate::raft::machine::{AppliedState, Applier};
 use crate::raft::store::redb_file::Identity;
 use crate::raft::store::{StorageThreads, Store};
@@ -14,23 +14,23 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tempfile::TempDir;
 
-async fn build(disk: StorageThreads) -> (Log, Applier<TestMachine>) {
+async fn build(disk: StorageThreads) -> (RaftLog, Applier<TestMachine>) {
     let store = Store::new(disk).unwrap();
     let identity = Identity { node: 1, cluster: 2 };
     let opened = store.run_log_job(move |file| file.open(identity, false)).await.unwrap();
     let (_, head) = store.run_state_job(move |file| file.open(identity, true, None)).await.unwrap();
-    let log = Log::new(store.clone(), opened, head.applied).unwrap();
-    let toy = TestMachine::default();
+    let log = RaftLog::new(store.clone(), opened, head.applied).unwrap();
+    let machine = TestMachine::default();
     let applied =
-        AppliedState::new(store, log.clone(), toy, head.applied, head.membership).unwrap();
-    (log, applied.applier().await)
+        AppliedState::new(store, log.clone(), machine, head.applied, head.membership).unwrap();
+    (log, applied.new_applier().await)
 }
 
 struct SimStoreBuilder;
 
-impl StoreBuilder<Types, Log, Applier<TestMachine>> for SimStoreBuilder {
-    async fn build(&self) -> Result<((), Log, Applier<TestMachine>), StorageError<Types>> {
-        let (log, applier) = build(start_disk(&SimFiles::default())).await;
+impl StoreBuilder<Types, RaftLog, Applier<TestMachine>> for SimStoreBuilder {
+    async fn build(&self) -> Result<((), RaftLog, Applier<TestMachine>), StorageError<Types>> {
+        let (log, applier) = build(start_storage(&SimFiles::default())).await;
         Ok(((), log, applier))
     }
 }
@@ -44,8 +44,8 @@ fn passes_openraft_storage_suite() {
 fn a_membership_is_replicated_only_when_it_is_durable() {
     block_on(async {
         let files = SimFiles::default();
-        let (mut log, _applier) = build(start_disk(&files)).await;
-        files.faults(|faults| faults.sync_ms = 200);
+        let (mut log, _applier) = build(start_storage(&files)).await;
+        files.with_faults(|faults| faults.sync_ms = 200);
         let members = Membership::new_with_defaults(vec![BTreeSet::from([1, 2])], [1, 2]);
         let entry = Entry { log_id: log_id(0, 0), payload: Payload::Membership(members) };
         log.append([entry], IOFlushed::noop()).await.unwrap();
@@ -56,8 +56,8 @@ fn a_membership_is_replicated_only_when_it_is_durable() {
 
 struct DiskStoreBuilder;
 
-impl StoreBuilder<Types, Log, Applier<TestMachine>, TempDir> for DiskStoreBuilder {
-    async fn build(&self) -> Result<(TempDir, Log, Applier<TestMachine>), StorageError<Types>> {
+impl StoreBuilder<Types, RaftLog, Applier<TestMachine>, TempDir> for DiskStoreBuilder {
+    async fn build(&self) -> Result<(TempDir, RaftLog, Applier<TestMachine>), StorageError<Types>> {
         let dir = TempDir::new().unwrap();
         let disk = StorageThreads::start(Arc::new(Directory::new(dir.path()).unwrap())).unwrap();
         let (log, applier) = build(disk).await;

@@ -14,9 +14,9 @@ pub struct TestMachine {
     pub values: BTreeMap<Bytes, Bytes>,
     /// Log positions of all commands that this instance has applied.
     pub positions: Vec<u64>,
-    pub settle_calls: usize,
+    pub publish_calls: usize,
     pub clear_calls: usize,
-    pub loaded: usize,
+    pub finish_load_calls: usize,
 }
 
 /// Encodes a command: `key=value` lines; an empty value removes the key.
@@ -50,7 +50,7 @@ impl Machine for TestMachine {
     }
 
     fn publish_applied(&mut self) {
-        self.settle_calls += 1;
+        self.publish_calls += 1;
     }
 
     fn clear(&mut self) {
@@ -58,7 +58,7 @@ impl Machine for TestMachine {
         self.values.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), MachineError> {
+    fn load_record(&mut self, record: Record) -> Result<(), MachineError> {
         if record.table != Table::Config {
             return Err("not a toy's".into());
         }
@@ -68,6 +68,6 @@ impl Machine for TestMachine {
     }
 
     fn finish_load(&mut self) {
-        self.loaded += 1;
+        self.finish_load_calls += 1;
     }
 }

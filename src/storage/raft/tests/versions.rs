@@ -4,7 +4,7 @@ use super::*;
 use crate::raft::Machine;
 use crate::raft::MachineError;
 use crate::raft::check::{CheckDepth, check_files};
-use crate::raft::encoding::{Totals, put_chunk, record_checksum};
+use crate::raft::encoding::{Totals, encode_chunk, record_checksum};
 use crate::raft::limits::{BATCH_COMMANDS_MAX, CHUNK_BYTES};
 use crate::raft::messages::{Request, Response};
 use crate::raft::types::{SnapshotMeta, StoredMembership, Vote, log_id};
@@ -23,7 +23,7 @@ struct RecordingMachine {
 impl Machine for RecordingMachine {
     type Output = ();
 
-    fn check(&self, command: &[u8]) -> Result<(), MachineError> {
+    fn check_supported(&self, command: &[u8]) -> Result<(), MachineError> {
         if self.is_older && command.contains(&b'!') { Err("unknown".into()) } else { Ok(()) }
     }
 
@@ -42,7 +42,7 @@ impl Machine for RecordingMachine {
         self.records = 0;
     }
 
-    fn load(&mut self, _: Record) -> Result<(), MachineError> {
+    fn load_record(&mut self, _: Record) -> Result<(), MachineError> {
         self.records += 1;
         Ok(())
     }
@@ -64,32 +64,35 @@ impl Machine for LoadOnlyMachine {
         self.0.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), MachineError> {
+    fn load_record(&mut self, record: Record) -> Result<(), MachineError> {
         Ok(self.0.load(record)?)
     }
 }
 
-async fn open_loader(files: &SimFiles) -> Result<Group<LoadOnlyMachine>, StoreError> {
-    open_as(files, LoadOnlyMachine(ReplicatedState::new(Arc::default()))).await
+async fn open_load_only(files: &SimFiles) -> Result<Group<LoadOnlyMachine>, StoreError> {
+    open_with_machine(files, LoadOnlyMachine(ReplicatedState::new(Arc::default()))).await
 }
 
-async fn open_as<M: Machine>(files: &SimFiles, machine: M) -> Result<Group<M>, StoreError> {
+async fn open_with_machine<M: Machine>(
+    files: &SimFiles,
+    machine: M,
+) -> Result<Group<M>, StoreError> {
     let settings = Settings { reserve_bytes: 0, ..Settings::default() };
-    with_timeout(Group::open(start_disk(files), settings, machine)).await
+    with_timeout(Group::open(start_storage(files), settings, machine)).await
 }
 
 #[test]
 fn startup_loads_all_tables_except_the_disk_only_one() {
     block_on(async {
         let files = SimFiles::default();
-        let group = open_as(&files, RecordingMachine::default()).await.unwrap();
+        let group = open_with_machine(&files, RecordingMachine::default()).await.unwrap();
         // The records are large enough that each table spans several chunks.
         for table in [Table::Global, Table::DISK_ONLY, Table::Cluster].repeat(4) {
             group.propose_and_wait(vec![table as u8; CHUNK_BYTES / 2].into()).await.unwrap();
         }
         with_timeout(group.stop()).await;
-        let group = open_as(&files, RecordingMachine::default()).await.unwrap();
-        assert_eq!(group.with_machine(|journal| journal.records), 8);
+        let group = open_with_machine(&files, RecordingMachine::default()).await.unwrap();
+        assert_eq!(group.with_machine(|machine| machine.records), 8);
         with_timeout(group.stop()).await;
     });
 }
@@ -99,7 +102,7 @@ fn unknown_command_halts_node_and_newer_binary_resumes_at_its_entry() {
     block_on(async {
         let (files, older) =
             (SimFiles::default(), || RecordingMachine { is_older: true, records: 0 });
-        let group = open_as(&files, older()).await.unwrap();
+        let group = open_with_machine(&files, older()).await.unwrap();
         group.propose_and_wait(Bytes::from_static(b"\x01")).await.unwrap();
         let before = group.status().applied;
         for command in [&b"\x01"[..], b"\x01!", b"\x01"] {
@@ -107,16 +110,16 @@ fn unknown_command_halts_node_and_newer_binary_resumes_at_its_entry() {
         }
         wait_until(|| group.unsupported_data_error().is_some()).await;
         assert_eq!(
-            (group.with_machine(|journal| journal.records), group.status().applied),
+            (group.with_machine(|machine| machine.records), group.status().applied),
             (1, before)
         );
         group.checkpoint().await.unwrap();
         assert_eq!(group.status().checkpointed, before);
         with_timeout(group.stop()).await;
-        let error = open_as(&files, older()).await.err();
+        let error = open_with_machine(&files, older()).await.err();
         assert!(matches!(error, Some(StoreError::Unsupported(_))), "{error:?}");
-        let group = open_as(&files, RecordingMachine::default()).await.unwrap();
-        assert_eq!(group.with_machine(|journal| journal.records), 4);
+        let group = open_with_machine(&files, RecordingMachine::default()).await.unwrap();
+        assert_eq!(group.with_machine(|machine| machine.records), 4);
         with_timeout(group.stop()).await;
     });
 }
@@ -127,12 +130,12 @@ fn unknown_command_halts_node_and_newer_binary_resumes_at_its_entry() {
 fn checkpoint_never_contains_a_partly_applied_entry() {
     block_on(async {
         let files = SimFiles::default();
-        let group = open_as(&files, RecordingMachine::default()).await.unwrap();
+        let group = open_with_machine(&files, RecordingMachine::default()).await.unwrap();
         let before = group.status().applied;
         for _ in 0..BATCH_COMMANDS_MAX {
             group.propose(Bytes::from_static(b"\x01"), |outcome| outcome.unwrap());
         }
-        while group.with_machine(|journal| journal.records) == 0 {
+        while group.with_machine(|machine| machine.records) == 0 {
             yield_now().await;
         }
         assert_eq!(group.status().applied, before, "the entry is partly applied");
@@ -153,7 +156,7 @@ async fn send_snapshot(group: &Group<LoadOnlyMachine>, table: u8, key: &[u8]) ->
     let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::default() };
     let vote = Vote::new_committed(9, 7);
     let begin = Request::SnapshotBegin { vote, meta, totals: Some(totals) };
-    let chunk = Request::SnapshotChunk(put_chunk([(table, key, &b"\x01"[..])].into_iter()));
+    let chunk = Request::SnapshotChunk(encode_chunk([(table, key, &b"\x01"[..])].into_iter()));
     let mut response = Bytes::new();
     for request in [begin, chunk, Request::SnapshotEnd] {
         response = with_timeout(group.handle(7, "leader:1", request.encode())).await;
@@ -165,29 +168,29 @@ async fn send_snapshot(group: &Group<LoadOnlyMachine>, table: u8, key: &[u8]) ->
 fn a_snapshot_with_an_unknown_table_halts_the_node_and_changes_nothing() {
     block_on(async {
         let files = SimFiles::default();
-        let group = open_loader(&files).await.unwrap();
+        let group = open_load_only(&files).await.unwrap();
         assert!(matches!(send_snapshot(&group, 200, b"key").await, Response::Failed(_)));
         assert!(group.unsupported_data_error().unwrap().message().contains("unknown table 200"));
         with_timeout(group.stop()).await;
-        let group = open_loader(&files).await.unwrap();
+        let group = open_load_only(&files).await.unwrap();
         assert!(group.status().applied < Some(100));
         with_timeout(group.stop()).await;
     });
 }
 
 #[test]
-fn a_snapshot_with_an_unknown_record_halts_the_node_and_a_newer_binary_loads_it() {
+fn unknown_snapshot_record_halts_node_and_newer_binary_loads_it() {
     block_on(async {
         let files = SimFiles::default();
-        let group = open_loader(&files).await.unwrap();
+        let group = open_load_only(&files).await.unwrap();
         let response = send_snapshot(&group, Table::Global as u8, b"of the future").await;
         assert!(matches!(response, Response::Failed(_)));
         assert!(group.unsupported_data_error().unwrap().message().contains("of the future"));
         with_timeout(group.stop()).await;
-        assert!(matches!(open_loader(&files).await.err(), Some(StoreError::Unsupported(_))));
-        let group = open_as(&files, RecordingMachine::default()).await.unwrap();
+        assert!(matches!(open_load_only(&files).await.err(), Some(StoreError::Unsupported(_))));
+        let group = open_with_machine(&files, RecordingMachine::default()).await.unwrap();
         assert_eq!(
-            (group.with_machine(|journal| journal.records), group.status().applied),
+            (group.with_machine(|machine| machine.records), group.status().applied),
             (1, Some(100))
         );
         with_timeout(group.stop()).await;

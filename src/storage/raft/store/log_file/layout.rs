@@ -9,7 +9,7 @@
 //! never look like a header.
 
 use crate::raft::DecodeError;
-use crate::raft::encoding::{put_log_id, put_vote, take_log_id, take_vote};
+use crate::raft::encoding::{decode_log_id, decode_vote, encode_log_id, encode_vote};
 use crate::raft::store::redb_file::Identity;
 use crate::raft::types::{LogId, Vote};
 use bytes::{Buf, BufMut, Bytes};
@@ -140,10 +140,10 @@ impl SlotHeader {
         block.put_u32_le(0);
         block.put_u64_le(self.number);
         block.put_u64_le(self.first_commit);
-        put_log_id(&mut block, self.purged.as_ref());
+        encode_log_id(&mut block, self.purged.as_ref());
         block.put_u8(u8::from(self.vote.is_some()));
         if let Some(vote) = &self.vote {
-            block.put_slice(&put_vote(vote));
+            block.put_slice(&encode_vote(vote));
         }
         let bytes = block.len();
         block.resize(SECTOR_BYTES, 0);
@@ -168,10 +168,10 @@ impl SlotHeader {
             return Err(DecodeError::Invalid("slot header"));
         }
         let (number, first_commit) = (rest.get_u64_le(), rest.get_u64_le());
-        let purged = take_log_id(&mut rest)?;
+        let purged = decode_log_id(&mut rest)?;
         let vote = match rest.get_u8() {
             0 => None,
-            _ => Some(take_vote(&mut rest.split_to(VOTE_BYTES))?),
+            _ => Some(decode_vote(&mut rest.split_to(VOTE_BYTES))?),
         };
         Ok(Some(Self { number, first_commit, vote, purged }))
     }
@@ -224,7 +224,7 @@ impl CommitHeader {
     }
 
     /// The records of the commit, if their checksum is right.
-    pub fn body<'a>(&self, file: &FileHeader, commit: &'a [u8]) -> Option<&'a [u8]> {
+    pub fn verified_body<'a>(&self, file: &FileHeader, commit: &'a [u8]) -> Option<&'a [u8]> {
         let end = COMMIT_HEAD_BYTES.checked_add(self.bytes as usize)?;
         let body = commit.get(COMMIT_HEAD_BYTES..end)?;
         (file.checksum(body) == self.checksum).then_some(body)
@@ -237,7 +237,7 @@ impl CommitHeader {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Kind {
+pub enum LogRecordKind {
     /// A part of an entry ([`crate::raft::encoding::StoredEntry::write_rows`]), with its key.
     Row = 1,
     Vote = 2,
@@ -250,14 +250,14 @@ pub enum Kind {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Record<'a> {
-    pub kind: Kind,
+pub struct LogRecord<'a> {
+    pub kind: LogRecordKind,
     pub key: u64,
     pub bytes: &'a [u8],
 }
 
 /// Appends a record and returns its zeroed payload of length `bytes` for the caller to fill.
-pub fn put_record(into: &mut Vec<u8>, kind: Kind, key: u64, bytes: usize) -> &mut [u8] {
+pub fn append_record(into: &mut Vec<u8>, kind: LogRecordKind, key: u64, bytes: usize) -> &mut [u8] {
     into.put_u8(kind as u8);
     into.put_u64_le(key);
     into.put_u32_le(bytes as u32);
@@ -267,24 +267,24 @@ pub fn put_record(into: &mut Vec<u8>, kind: Kind, key: u64, bytes: usize) -> &mu
 }
 
 /// Decodes the next record of a verified commit. Fails if it is invalid or of a newer version.
-pub fn take_record<'a>(body: &mut &'a [u8]) -> Result<Record<'a>, DecodeError> {
+pub fn decode_record<'a>(body: &mut &'a [u8]) -> Result<LogRecord<'a>, DecodeError> {
     let truncated = || DecodeError::Truncated("log record");
     if body.len() < RECORD_HEAD_BYTES {
         return Err(truncated());
     }
     let kind = match body.get_u8() {
-        1 => Kind::Row,
-        2 => Kind::Vote,
-        3 => Kind::Truncate,
-        4 => Kind::Purge,
-        5 => Kind::Closed,
+        1 => LogRecordKind::Row,
+        2 => LogRecordKind::Vote,
+        3 => LogRecordKind::Truncate,
+        4 => LogRecordKind::Purge,
+        5 => LogRecordKind::Closed,
         unknown => return Err(DecodeError::UnknownKind { what: "log record", kind: unknown }),
     };
     let key = body.get_u64_le();
     let length = body.get_u32_le() as usize;
     let (bytes, rest) = body.split_at_checked(length).ok_or_else(truncated)?;
     *body = rest;
-    Ok(Record { kind, key, bytes })
+    Ok(LogRecord { kind, key, bytes })
 }
 
 #[cfg(test)]
@@ -326,22 +326,22 @@ mod tests {
     #[test]
     fn commit_round_trips_and_detects_bit_flips() {
         let mut commit = vec![0; COMMIT_HEAD_BYTES];
-        put_record(&mut commit, Kind::Row, 42, 3).copy_from_slice(b"abc");
-        put_record(&mut commit, Kind::Closed, 0, 0);
+        append_record(&mut commit, LogRecordKind::Row, 42, 3).copy_from_slice(b"abc");
+        append_record(&mut commit, LogRecordKind::Closed, 0, 0);
         CommitHeader::encode(&file_header(), 5, 17, &mut commit);
         let head = CommitHeader::decode(&file_header(), &commit).unwrap();
         assert_eq!((head.slot, head.number, head.padded_len()), (5, 17, BLOCK_BYTES));
-        let mut body = head.body(&file_header(), &commit).unwrap();
-        let row = Record { kind: Kind::Row, key: 42, bytes: b"abc" };
-        assert_eq!(take_record(&mut body), Ok(row));
-        assert_eq!(take_record(&mut body).unwrap().kind, Kind::Closed);
-        assert!(body.is_empty() && take_record(&mut body).is_err());
+        let mut body = head.verified_body(&file_header(), &commit).unwrap();
+        let row = LogRecord { kind: LogRecordKind::Row, key: 42, bytes: b"abc" };
+        assert_eq!(decode_record(&mut body), Ok(row));
+        assert_eq!(decode_record(&mut body).unwrap().kind, LogRecordKind::Closed);
+        assert!(body.is_empty() && decode_record(&mut body).is_err());
         for bit in 0..commit.len() * 8 {
             let mut flipped = commit.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
             let read = CommitHeader::decode(&file_header(), &flipped);
-            let read =
-                read.and_then(|head| head.body(&file_header(), &flipped).map(<[u8]>::to_vec));
+            let read = read
+                .and_then(|head| head.verified_body(&file_header(), &flipped).map(<[u8]>::to_vec));
             assert_eq!(read, None, "bit {bit}");
         }
         let other = FileHeader { salt: 10, ..file_header() };

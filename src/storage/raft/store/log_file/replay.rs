@@ -4,11 +4,11 @@
 //! followed by readable data is reported as corruption.
 
 use super::layout::{
-    BLOCK_BYTES, CommitHeader, FileHeader, Kind, Record, SECTOR_BYTES, SLOT_HEAD_BYTES, SlotHeader,
-    take_record,
+    BLOCK_BYTES, CommitHeader, FileHeader, LogRecord, LogRecordKind, SECTOR_BYTES, SLOT_HEAD_BYTES,
+    SlotHeader, decode_record,
 };
 use crate::raft::encoding::{
-    EntryAssembler, StoredEntry, entry_index, first_key, take_log_id, take_vote,
+    EntryAssembler, StoredEntry, decode_log_id, decode_vote, entry_index, first_row_key,
 };
 use crate::raft::store::redb_file::FileError;
 use crate::raft::types::{LogId, Vote, term_of};
@@ -30,7 +30,7 @@ const _: () = assert!(size_of::<RowLocation>() == 24, "one per log entry that is
 
 /// A slot that holds unpurged entries or is being written.
 #[derive(Debug, Clone, Copy)]
-pub struct Slot {
+pub struct LiveSlot {
     pub slot: u32,
     pub number: u64,
     /// Exclusive upper bound of the entry indexes in this slot.
@@ -46,7 +46,7 @@ pub struct ReplayedLog {
     pub entries: Vec<StoredEntry>,
     pub rows: VecDeque<RowLocation>,
     /// The slots in use, in write order. The last one is being written.
-    pub slots: VecDeque<Slot>,
+    pub slots: VecDeque<LiveSlot>,
     pub slot_count: u32,
     /// Offset of the next commit in the last slot. `next_commit` is that commit's sequence number.
     pub next_offset: usize,
@@ -58,7 +58,7 @@ pub struct ReplayedLog {
 /// Called for each problem. If it returns an error, reading stops.
 pub type OnProblem<'a> = &'a mut dyn FnMut(String) -> Result<(), FileError>;
 
-pub fn read_head(file: &dyn StorageBackend) -> Result<FileHeader, FileError> {
+pub fn read_file_header(file: &dyn StorageBackend) -> Result<FileHeader, FileError> {
     let mut block = [0; BLOCK_BYTES];
     if file.len()? < BLOCK_BYTES as u64 {
         return Err(FileError::Invalid("the file header is truncated".to_owned()));
@@ -68,13 +68,13 @@ pub fn read_head(file: &dyn StorageBackend) -> Result<FileHeader, FileError> {
 }
 
 /// Replays all slots after the file header and passes each problem to `report`.
-pub fn read(
+pub fn replay_log(
     file: &dyn StorageBackend,
     head: &FileHeader,
     report: OnProblem<'_>,
 ) -> Result<ReplayedLog, FileError> {
     let slot_count = head.slot_count(file.len()?);
-    let slots = live_slots(file, head, slot_count, report)?;
+    let slots = read_live_slots(file, head, slot_count, report)?;
     let Some((_, first)) = slots.first() else {
         return Err(FileError::Invalid("the file has no initialized slot".to_owned()));
     };
@@ -90,14 +90,14 @@ pub fn read(
         replay.vote = header.vote;
         replay.purge(header.purged);
         file.read(head.slot_offset(slot), &mut bytes)?;
-        replay.slots.push_back(Slot { slot, number: header.number, end_index: 0 });
+        replay.slots.push_back(LiveSlot { slot, number: header.number, end_index: 0 });
         at = replay.replay_slot(head, &bytes, report)?;
     }
     replay.finish(slot_count, at, report)
 }
 
 /// The slots in use: the newest one and its predecessors with consecutive sequence numbers.
-fn live_slots(
+fn read_live_slots(
     file: &dyn StorageBackend,
     head: &FileHeader,
     slot_count: u32,
@@ -126,7 +126,7 @@ struct Replay {
     purged: Option<LogId>,
     entries: Vec<StoredEntry>,
     rows: VecDeque<RowLocation>,
-    slots: VecDeque<Slot>,
+    slots: VecDeque<LiveSlot>,
     next_commit: u64,
     assembly: EntryAssembler,
     /// The next entry's expected index (`None` before the first); `term` is its lowest valid term.
@@ -160,7 +160,7 @@ impl Replay {
         let mut offset = SLOT_HEAD_BYTES;
         loop {
             let header = commit_at(offset).filter(|header| header.number == self.next_commit);
-            let body = header.and_then(|header| header.body(head, &bytes[offset..]));
+            let body = header.and_then(|header| header.verified_body(head, &bytes[offset..]));
             if let (Some(header), Some(body)) = (header, body) {
                 self.next_commit += 1;
                 self.replay_commit(body, slot.slot, offset, bytes, report)?;
@@ -198,7 +198,7 @@ impl Replay {
     ) -> Result<(), FileError> {
         let end = at + super::layout::COMMIT_HEAD_BYTES + body.len();
         while !body.is_empty() {
-            let record = match take_record(&mut body) {
+            let record = match decode_record(&mut body) {
                 Ok(record) => record,
                 Err(error) => return report(format!("commit {}: {error}", self.next_commit - 1)),
             };
@@ -219,17 +219,17 @@ impl Replay {
 
     fn apply_record(
         &mut self,
-        record: &Record<'_>,
+        record: &LogRecord<'_>,
         row: RowLocation,
     ) -> Result<(), Box<dyn Error>> {
-        self.is_closed = record.kind == Kind::Closed;
+        self.is_closed = record.kind == LogRecordKind::Closed;
         match record.kind {
-            Kind::Row => {
+            LogRecordKind::Row => {
                 let index = entry_index(row.key);
                 let slot = self.slots.back_mut().expect("pushed before");
                 slot.end_index = slot.end_index.max(index.saturating_add(1));
                 let is_continuation =
-                    row.key != first_key(index) && self.assembly.pending().is_none();
+                    row.key != first_row_key(index) && self.assembly.incomplete_index().is_none();
                 if is_continuation && self.next_index.is_none() {
                     // The beginning of this entry was in a slot that has been reused.
                     self.headless_entry = Some(index);
@@ -241,20 +241,20 @@ impl Replay {
                     None => Ok(()),
                 }
             }
-            Kind::Vote => {
-                self.vote = Some(take_vote(&mut Bytes::copy_from_slice(record.bytes))?);
+            LogRecordKind::Vote => {
+                self.vote = Some(decode_vote(&mut Bytes::copy_from_slice(record.bytes))?);
                 Ok(())
             }
-            Kind::Truncate => {
+            LogRecordKind::Truncate => {
                 self.truncate(record.key);
                 Ok(())
             }
-            Kind::Purge => {
-                let upto = take_log_id(&mut Bytes::copy_from_slice(record.bytes))?;
+            LogRecordKind::Purge => {
+                let upto = decode_log_id(&mut Bytes::copy_from_slice(record.bytes))?;
                 self.purge(upto);
                 Ok(())
             }
-            Kind::Closed => Ok(()),
+            LogRecordKind::Closed => Ok(()),
         }
     }
 
@@ -283,7 +283,7 @@ impl Replay {
         while self.entries.last().is_some_and(|entry| entry.index >= from) {
             self.entries.pop();
         }
-        while self.rows.back().is_some_and(|row| row.key >= first_key(from)) {
+        while self.rows.back().is_some_and(|row| row.key >= first_row_key(from)) {
             self.rows.pop_back();
         }
         self.term = self.entries.last().map(|entry| entry.term).unwrap_or_default();
@@ -309,7 +309,7 @@ impl Replay {
         at: usize,
         report: OnProblem<'_>,
     ) -> Result<ReplayedLog, FileError> {
-        let torn_from = self.assembly.pending();
+        let torn_from = self.assembly.incomplete_index();
         if let Some(index) = torn_from {
             if self.is_closed {
                 report(format!("log entry {index} is incomplete"))?;

@@ -17,7 +17,7 @@ const IDENTITY: Identity = Identity { node: 1, cluster: 2 };
 /// A disk with so little free space that slots have the smallest size.
 fn small_disk() -> SimFiles {
     let files = SimFiles::default();
-    files.faults(|faults| faults.free_bytes = Some(1 << 20));
+    files.with_faults(|faults| faults.free_bytes = Some(1 << 20));
     files
 }
 
@@ -42,7 +42,7 @@ fn entries(range: std::ops::Range<u64>, bytes: usize) -> Vec<StoredEntry> {
 }
 
 fn log_size(files: &SimFiles) -> usize {
-    files.files().iter().find(|(name, _)| name == NAME).unwrap().1
+    files.file_sizes().iter().find(|(name, _)| name == NAME).unwrap().1
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn reuses_slots_and_shrinks_after_burst() {
         }
     }
     assert!(log_size(&files) <= BLOCK_BYTES + 4 * SLOT_BYTES_MIN, "{}", log_size(&files));
-    assert_eq!(log.read(971, 2_000).unwrap(), entries(971..1_000, 3_000));
+    assert_eq!(log.read_entries(971, 2_000).unwrap(), entries(971..1_000, 3_000));
     log.append(&entries(1_000..1_400, 3_000)).unwrap();
     let burst = log_size(&files);
     log.purge(log_id(1, 1_399));
@@ -73,19 +73,19 @@ fn reuses_slots_and_shrinks_after_burst() {
 }
 
 #[test]
-fn entry_can_span_slots() {
+fn entry_spans_slots_and_is_dropped_if_torn() {
     let files = small_disk();
     let (mut log, _) = open_log(&files).unwrap();
     let large = entry(1, 1, 10 * SLOT_BYTES_MIN);
     log.append(&[entry(1, 0, 5), large.clone(), entry(1, 2, 5)]).unwrap();
-    assert_eq!(log.read(1, 2).unwrap(), std::slice::from_ref(&large));
+    assert_eq!(log.read_entries(1, 2).unwrap(), std::slice::from_ref(&large));
     let (_, again) = open_log(&files).unwrap();
     assert_eq!(again.entries[1], large);
     // A power cut tears the large entry. It is dropped, and the log still accepts appends.
     let at = log_size(&files) - SLOT_BYTES_MIN;
-    let torn = files.copy();
+    let torn = files.deep_clone();
     for byte in at..at + SLOT_BYTES_MIN {
-        torn.set(NAME, byte, 0);
+        torn.set_byte(NAME, byte, 0);
     }
     let (mut log, cut) = open_log(&torn).unwrap();
     assert_eq!(cut.entries, [entry(1, 0, 5)]);
@@ -112,12 +112,12 @@ fn reports_corruption_and_drops_torn_tail() {
         (commit_at(4, 0) + 5_000, "commits 28 to 28"),
         (9, "invalid log file header"),
     ] {
-        let corrupted = files.copy();
+        let corrupted = files.deep_clone();
         corrupted.flip_bits(NAME, at, 4);
         let Err(StoreError::Corrupt(message)) = open_log(&corrupted) else { panic!("{expected}") };
         assert!(message.contains(expected), "{message}");
     }
-    let torn = files.copy();
+    let torn = files.deep_clone();
     torn.flip_bits(NAME, commit_at(4, 1) + 5_000, 4);
     assert_eq!(open_log(&torn).unwrap().1.entries, entries(0..29, 5_000));
     // After a clean close, a torn last commit is reported as corruption.
@@ -128,13 +128,13 @@ fn reports_corruption_and_drops_torn_tail() {
 }
 
 #[derive(Debug, Default, Clone)]
-struct Model {
+struct LogModel {
     entries: Vec<StoredEntry>,
     purged: Option<LogId>,
     vote: Option<Vote>,
 }
 
-impl Model {
+impl LogModel {
     fn next_index(&self) -> u64 {
         self.entries.last().map_or(self.purged.next_index(), |entry| entry.index + 1)
     }
@@ -148,7 +148,7 @@ impl Model {
 /// Updates both the log and the model. Fails only because of a power cut.
 fn step(
     log: &mut LogFile,
-    model: &mut Model,
+    model: &mut LogModel,
     term: u64,
     seed: &mut SeededRng,
 ) -> Result<(), StoreError> {
@@ -175,7 +175,7 @@ fn step(
         4 if seed.below(8) == 0 => {
             let upto = log_id(term, model.next_index() + seed.below(10));
             model.purge(upto);
-            log.purge_now(upto)
+            log.purge_and_sync(upto)
         }
         5 => {
             log.maintain(true);
@@ -185,7 +185,7 @@ fn step(
             let (from, to) = (model.purged.next_index(), model.next_index());
             let from = from + seed.below(to - from + 1);
             let expected = model.entries.iter().filter(|entry| entry.index >= from);
-            assert_eq!(log.read(from, to)?, expected.cloned().collect::<Vec<_>>());
+            assert_eq!(log.read_entries(from, to)?, expected.cloned().collect::<Vec<_>>());
             Ok(())
         }
         _ => {
@@ -201,14 +201,14 @@ fn step(
 
 /// Checks that the log has the state before or after the interrupted operation, or, for an append,
 /// some of the new entries. A purge may be lost.
-fn check_recovered(opened: &OpenedLog, before: &Model, after: &Model) -> Model {
+fn check_recovered(opened: &OpenedLog, before: &LogModel, after: &LogModel) -> LogModel {
     assert!([before.vote, after.vote].contains(&opened.vote));
     assert!(opened.purged <= after.purged);
     let recovered =
-        Model { entries: opened.entries.clone(), purged: opened.purged, vote: opened.vote };
+        LogModel { entries: opened.entries.clone(), purged: opened.purged, vote: opened.vote };
     let seen: Vec<_> =
         recovered.entries.iter().filter(|entry| entry.index >= after.purged.next_index()).collect();
-    let matches_model = |model: &Model| {
+    let matches_model = |model: &LogModel| {
         let mut model = model.clone();
         if let Some(purged) = after.purged {
             model.purge(purged);
@@ -227,8 +227,8 @@ fn check_recovered(opened: &OpenedLog, before: &Model, after: &Model) -> Model {
 /// Runs operations until the power is cut or the log is closed.
 fn run_until_power_cut_or_close(
     mut log: LogFile,
-    before: &mut Model,
-    after: &mut Model,
+    before: &mut LogModel,
+    after: &mut LogModel,
     term: u64,
     seed: &mut SeededRng,
 ) {
@@ -248,9 +248,9 @@ fn acknowledged_operations_survive_power_cuts() {
     for run in 0..runs {
         let mut seed = SeededRng(run);
         let mut files = small_disk();
-        let (mut before, mut after) = (Model::default(), Model::default());
+        let (mut before, mut after) = (LogModel::default(), LogModel::default());
         for term in 1..6 {
-            files.faults(|faults| faults.calls_left = Some(1 + seed.below(120)));
+            files.with_faults(|faults| faults.calls_left = Some(1 + seed.below(120)));
             match open_log(&files) {
                 Ok((log, opened)) => {
                     after = check_recovered(&opened, &before, &after);

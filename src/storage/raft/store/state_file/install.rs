@@ -1,8 +1,10 @@
 //! Replaces the checkpoint with a snapshot from another member. This happens in one transaction, so
 //! that a crash or an invalid chunk leaves the old checkpoint in place.
 
-use super::{CheckpointMeta, META, RECORDS, StateFile, check_totals, write_head, write_record};
-use crate::raft::encoding::{Totals, take_chunk};
+use super::{
+    CheckpointMeta, META, RECORDS, StateFile, check_totals, write_checkpoint_meta, write_record,
+};
+use crate::raft::encoding::{Totals, decode_chunk};
 use crate::raft::error::StoreError;
 use crate::raft::store::redb_file::FileError;
 use crate::raft::types::{LogId, StoredMembership};
@@ -25,7 +27,7 @@ impl fmt::Debug for SnapshotInstall {
 impl StateFile {
     pub fn begin_install(&mut self) -> Result<(), StoreError> {
         self.install = None;
-        let mut txn = self.file.begin("install a snapshot")?;
+        let mut txn = self.file.begin_write("install a snapshot")?;
         txn.set_quick_repair(true);
         let emptied = (|| {
             txn.delete_table(RECORDS)?;
@@ -42,7 +44,8 @@ impl StateFile {
         let Some(mut install) = self.install.take() else {
             return Err(StoreError::Rejected("the snapshot installation was aborted".to_owned()));
         };
-        let records = take_chunk(chunk).map_err(|error| StoreError::Rejected(error.to_string()))?;
+        let records =
+            decode_chunk(chunk).map_err(|error| StoreError::Rejected(error.to_string()))?;
         let written = install.write_records(&records);
         written.map_err(|file_error| self.file.record_error("install a snapshot", file_error))?;
         self.install = Some(install);
@@ -51,7 +54,7 @@ impl StateFile {
 
     /// Commits the transaction: the snapshot durably replaces the checkpoint. A disk error, or
     /// totals that differ from the sender's, abort the installation.
-    pub fn end_install(
+    pub fn commit_install(
         &mut self,
         applied: Option<LogId>,
         membership: StoredMembership,
@@ -65,7 +68,7 @@ impl StateFile {
                 .map_err(|error| StoreError::Rejected(error.to_string()))?;
         }
         let ended = (|| {
-            write_head(
+            write_checkpoint_meta(
                 &mut txn.open_table(META)?,
                 &CheckpointMeta { applied, membership, totals },
             )?;

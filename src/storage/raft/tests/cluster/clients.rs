@@ -1,8 +1,8 @@
 //! Clients of a simulated group. Each writes through a random member and reads back from it.
 
 use super::history::{ClientOutcome, History};
-use super::members::Members;
-use super::registers::Write;
+use super::members::SimCluster;
+use super::registers::RegisterWrite;
 use super::{CLIENTS, FAULT_PERIOD};
 use crate::raft::ProposeError;
 use nacre_runtime::executor::{now, simulated, sleep, with_timeout};
@@ -17,7 +17,7 @@ const KEYS: u8 = 4;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Writes until the fault period has ended. At least one write must succeed afterwards.
-pub async fn run_writer(members: Members, history: Rc<RefCell<History>>) -> Result<(), String> {
+pub async fn run_writer(members: SimCluster, history: Rc<RefCell<History>>) -> Result<(), String> {
     let mut random = simulated::random();
     let until = now() + FAULT_PERIOD + Duration::from_secs(CLIENTS as u64);
     loop {
@@ -33,14 +33,14 @@ pub async fn run_writer(members: Members, history: Rc<RefCell<History>>) -> Resu
     }
 }
 
-async fn write_once(members: &Members, history: &RefCell<History>) -> Result<bool, String> {
+async fn write_once(members: &SimCluster, history: &RefCell<History>) -> Result<bool, String> {
     let mut random = simulated::random();
     let at = random.random_range(0..members.count());
     let Some((group, incarnation)) = members.group(at) else { return Ok(false) };
     let key = random.random_range(0..KEYS);
     let seen = group.with_machine(|state| state.version(key));
     let expected = random.random_bool(0.5).then_some(seen);
-    let write = Write { number: history.borrow_mut().next_number(), key, expected };
+    let write = RegisterWrite { number: history.borrow_mut().next_write_id(), key, expected };
     let started_at = now();
     let result = with_timeout(WRITE_TIMEOUT, group.propose_and_wait(write.encode())).await;
     let is_same = members.incarnation(at) == Some(incarnation) && members.group(at).is_some();

@@ -1,13 +1,13 @@
 //! Records the responses to client writes, and checks that they are linearizable.
 
-use super::Summary;
-use super::registers::{Outcome, State, Write};
+use super::RunSummary;
+use super::registers::{RegisterState, RegisterWrite, WriteOutcome};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientOutcome {
-    Applied(Outcome),
+    Applied(WriteOutcome),
     /// The write was not applied and never will be.
     Rejected,
     /// The write may have been applied, or may be applied later.
@@ -15,8 +15,8 @@ pub enum ClientOutcome {
 }
 
 #[derive(Debug)]
-struct Entry {
-    write: Write,
+struct RecordedWrite {
+    write: RegisterWrite,
     started_at: Instant,
     ended_at: Instant,
     observed: ClientOutcome,
@@ -24,29 +24,29 @@ struct Entry {
 
 #[derive(Debug, Default)]
 pub struct History {
-    entries: Vec<Entry>,
+    entries: Vec<RecordedWrite>,
     last_number: u64,
 }
 
 impl History {
-    pub fn next_number(&mut self) -> u64 {
+    pub fn next_write_id(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
     }
 
     pub fn add(
         &mut self,
-        write: Write,
+        write: RegisterWrite,
         started_at: Instant,
         ended_at: Instant,
         observed: ClientOutcome,
     ) {
-        self.entries.push(Entry { write, started_at, ended_at, observed });
+        self.entries.push(RecordedWrite { write, started_at, ended_at, observed });
     }
 
     /// Compares the observed outcomes with the writes that the group finally applied. Each
     /// successful write has a version of its key, so the versions define the only possible order.
-    pub fn check(&self, state: &State, summary: &mut Summary) -> Result<(), String> {
+    pub fn check(&self, state: &RegisterState, summary: &mut RunSummary) -> Result<(), String> {
         let mut versions = BTreeMap::new();
         for (key, writes) in state {
             for (version, number) in (1..).zip(writes) {
@@ -59,11 +59,11 @@ impl History {
         for entry in &self.entries {
             let applied = versions.get(&entry.write.number).copied();
             let is_consistent = match entry.observed {
-                ClientOutcome::Applied(Outcome { version, is_done: true }) => {
+                ClientOutcome::Applied(WriteOutcome { version, is_done: true }) => {
                     let expected = entry.write.expected;
                     applied == Some(version) && expected.is_none_or(|before| before + 1 == version)
                 }
-                ClientOutcome::Applied(Outcome { version, is_done: false }) => {
+                ClientOutcome::Applied(WriteOutcome { version, is_done: false }) => {
                     applied.is_none()
                         && entry.write.expected.is_some_and(|before| before != version)
                 }
@@ -79,12 +79,12 @@ impl History {
                 ClientOutcome::Unknown => &mut summary.unknown,
             } += 1;
         }
-        self.check_order(&versions)
+        self.check_real_time_order(&versions)
     }
 
     /// A write that started after another one ended must be ordered after it.
-    fn check_order(&self, versions: &BTreeMap<u64, u64>) -> Result<(), String> {
-        let version = |entry: &Entry| match entry.observed {
+    fn check_real_time_order(&self, versions: &BTreeMap<u64, u64>) -> Result<(), String> {
+        let version = |entry: &RecordedWrite| match entry.observed {
             ClientOutcome::Applied(outcome) => Some((outcome.version, outcome.is_done)),
             _ => versions.get(&entry.write.number).map(|version| (*version, true)),
         };

@@ -1,14 +1,14 @@
 //! The members of a simulated group, and fault injection.
 
-use super::network::{Network, SimTransport};
-use super::registers::{Registers, State};
-use super::{FsyncMode, Summary};
+use super::network::{SimNetwork, SimTransport};
+use super::registers::{RegisterState, Registers};
+use super::{FsyncMode, RunSummary};
 use crate::raft::files::sim::{SeededRng, SimFiles};
 use crate::raft::group::{InitMode, JoinStatus};
 use crate::raft::runtime::spawn;
 use crate::raft::store::log_file;
 use crate::raft::store::redb_file::Identity;
-use crate::raft::{Files, Group, Settings, StorageThreads};
+use crate::raft::{Group, Settings, StorageThreads, StoreFiles};
 use nacre_runtime::executor::{now, simulated, sleep};
 use rand::RngExt;
 use std::cell::RefCell;
@@ -57,26 +57,26 @@ const JOIN_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The simulated members and their network. Clones share their state.
 #[derive(Clone)]
-pub struct Members(Rc<Inner>);
+pub struct SimCluster(Rc<ClusterState>);
 
-struct Inner {
+struct ClusterState {
     members: RefCell<Vec<Member>>,
-    network: Network,
+    network: SimNetwork,
     disks: FsyncMode,
-    summary: RefCell<Summary>,
+    summary: RefCell<RunSummary>,
     /// The first startup error of any member.
     failure: RefCell<Option<String>>,
     /// Directory for files that members keep outside their simulated disks. Unique per run.
     dir: PathBuf,
 }
 
-impl Drop for Inner {
+impl Drop for ClusterState {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
-impl Members {
+impl SimCluster {
     /// Starts three or five members of a new group.
     pub async fn start(disks: FsyncMode) -> Result<Self, String> {
         let count = [3, 3, 5][simulated::random().random_range(0..3)];
@@ -85,29 +85,29 @@ impl Members {
         static RUNS: AtomicU64 = AtomicU64::new(0);
         let run = RUNS.fetch_add(1, Ordering::Relaxed);
         let dir = format!("nacre-sim-{}-{run}", std::process::id());
-        let members = Self(Rc::new(Inner {
+        let members = Self(Rc::new(ClusterState {
             members: RefCell::new((0..count as u64).map(member).collect()),
-            network: Network::new(),
+            network: SimNetwork::new(),
             disks,
             summary: RefCell::default(),
             failure: RefCell::default(),
             dir: std::env::temp_dir().join(dir),
         }));
         for at in 0..count {
-            members.open(at).await?;
+            members.start_member(at).await?;
         }
         Ok(members)
     }
 
-    pub fn id(&self, at: usize) -> u64 {
+    pub fn node_id(&self, at: usize) -> u64 {
         self.0.members.borrow()[at].id
     }
 
-    pub fn slot_of(id: u64) -> usize {
+    pub fn index_of_node(id: u64) -> usize {
         ((id - 1) % ID_STRIDE) as usize
     }
 
-    pub fn network(&self) -> &Network {
+    pub fn network(&self) -> &SimNetwork {
         &self.0.network
     }
 
@@ -122,30 +122,30 @@ impl Members {
     }
 
     /// Like `group`, but looks up by node ID. Returns `None` if that member was replaced.
-    pub fn group_of(&self, id: u64) -> Option<(Group<Registers>, u64)> {
-        let at = Self::slot_of(id);
-        self.group(at).filter(|_| self.id(at) == id)
+    pub fn group_by_id(&self, id: u64) -> Option<(Group<Registers>, u64)> {
+        let at = Self::index_of_node(id);
+        self.group(at).filter(|_| self.node_id(at) == id)
     }
 
     pub fn incarnation(&self, at: usize) -> Option<u64> {
         Some(self.0.members.borrow()[at].incarnation)
     }
 
-    pub fn summary(&self) -> Summary {
+    pub fn summary(&self) -> RunSummary {
         let network = self.network();
         let (lost, late) = (network.lost.get(), network.late.get());
-        Summary { lost_messages: lost, late_messages: late, ..self.0.summary.borrow().clone() }
+        RunSummary { lost_messages: lost, late_messages: late, ..self.0.summary.borrow().clone() }
     }
 
-    async fn open(&self, at: usize) -> Result<(), String> {
+    async fn start_member(&self, at: usize) -> Result<(), String> {
         let (disk, incarnation) = {
             let members = &mut self.0.members.borrow_mut();
             members[at].incarnation += 1;
             (members[at].disk.clone(), members[at].incarnation)
         };
         let is_restart = disk.exists(log_file::NAME).map_err(|error| error.to_string())?;
-        disk.faults(|faults| faults.skips_fsync = self.0.disks == FsyncMode::Skipped);
-        let identity = Identity { node: self.id(at), cluster: 7 };
+        disk.with_faults(|faults| faults.skips_fsync = self.0.disks == FsyncMode::Skipped);
+        let identity = Identity { node: self.node_id(at), cluster: 7 };
         let init_mode = match identity.node {
             _ if is_restart => InitMode::Existing,
             1 => InitMode::Forming(identity),
@@ -163,8 +163,8 @@ impl Members {
             initial_voters: self.count(),
             ..Settings::default()
         };
-        let disk =
-            StorageThreads::start(Arc::new(disk) as Arc<dyn Files>).map_err(|e| e.to_string())?;
+        let disk = StorageThreads::start(Arc::new(disk) as Arc<dyn StoreFiles>)
+            .map_err(|e| e.to_string())?;
         let opened = Group::open(disk, settings, Registers::default()).await;
         let group = match opened {
             Ok(group) => group,
@@ -174,7 +174,7 @@ impl Members {
         };
         let member = &mut self.0.members.borrow_mut()[at];
         if member.incarnation == incarnation {
-            spawn(self.clone().join(at, group.clone(), incarnation));
+            spawn(self.clone().join_group(at, group.clone(), incarnation));
             member.group = Some(group);
         } else {
             spawn(async move { group.stop().await });
@@ -183,13 +183,13 @@ impl Members {
     }
 
     /// Joins the group in the same way as the server's startup code.
-    async fn join(self, at: usize, group: Group<Registers>, incarnation: u64) {
+    async fn join_group(self, at: usize, group: Group<Registers>, incarnation: u64) {
         while self.incarnation(at) == Some(incarnation) {
             let others = (0..self.count()).filter(|other| *other != at);
             let others: Vec<_> =
-                others.map(|other| (self.id(other), format!("member-{other}"))).collect();
+                others.map(|other| (self.node_id(other), format!("member-{other}"))).collect();
             let is_member = group.join_status() == JoinStatus::Member;
-            if group.join(&others).await.is_ok() && is_member {
+            if group.request_join(&others).await.is_ok() && is_member {
                 return group.mark_joined().expect("remove the markers");
             }
             sleep(JOIN_INTERVAL).await;
@@ -207,7 +207,7 @@ impl Members {
         let member = &mut self.0.members.borrow_mut()[at];
         let mut seed = SeededRng(simulated::random().random());
         let rest = member.disk.after_power_cut(&mut seed);
-        member.disk.faults(|faults| faults.calls_left = Some(0));
+        member.disk.with_faults(|faults| faults.calls_left = Some(0));
         member.disk = rest;
         member.incarnation += 1;
         if let Some(group) = member.group.take() {
@@ -222,7 +222,7 @@ impl Members {
             let incarnation = members.incarnation(at);
             sleep(Duration::from_millis(after_ms)).await;
             if members.incarnation(at) == incarnation
-                && let Err(error) = members.open(at).await
+                && let Err(error) = members.start_member(at).await
             {
                 members.0.failure.borrow_mut().get_or_insert(error);
             }
@@ -247,12 +247,12 @@ impl Members {
                     ms: random.random_range(100..8_000),
                 },
             };
-            self.inject(at, fault).await;
+            self.inject_fault(at, fault).await;
         }
         self.0.failure.take().map_or(Ok(()), Err)
     }
 
-    async fn inject(&self, at: usize, fault: Fault) {
+    async fn inject_fault(&self, at: usize, fault: Fault) {
         let mut random = simulated::random();
         match fault {
             Fault::Kill { down_ms } => {
@@ -314,10 +314,10 @@ impl Members {
     }
 
     /// Waits until all members serve the same state, and returns it.
-    pub async fn converge(&self, time: Duration) -> Result<State, String> {
+    pub async fn wait_for_convergence(&self, time: Duration) -> Result<RegisterState, String> {
         let until = now() + time;
         loop {
-            let states: Vec<Option<State>> = (0..self.count())
+            let states: Vec<Option<RegisterState>> = (0..self.count())
                 .map(|at| {
                     self.group(at)
                         .map(|(group, _)| group.with_machine(|registers| registers.state.clone()))

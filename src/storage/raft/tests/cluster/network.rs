@@ -1,4 +1,4 @@
-use super::members::Members;
+use super::members::SimCluster;
 use crate::raft::network::{CallError, PeerChannel, ResponseFuture, Transport};
 use crate::raft::runtime::spawn;
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 /// Delays, drops and partitions messages. Members are numbered from 0.
 #[derive(Debug)]
-pub struct Network {
+pub struct SimNetwork {
     pub delay_ms_max: Cell<u64>,
     pub lost_percent: Cell<u32>,
     /// End time of each one-way partition, keyed by (sender, receiver).
@@ -28,7 +28,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum delay of a message that arrives after its sender has timed out.
 const LATE_MS_MAX: u64 = 6_000;
 
-impl Network {
+impl SimNetwork {
     pub fn new() -> Self {
         let mut random = simulated::random();
         Self {
@@ -76,7 +76,7 @@ impl Network {
 }
 
 pub struct SimTransport {
-    pub members: Members,
+    pub members: SimCluster,
     pub from: usize,
     pub incarnation: u64,
 }
@@ -106,12 +106,12 @@ impl Transport for SimTransport {
 }
 
 async fn call(
-    members: Members,
+    members: SimCluster,
     (from, incarnation): (usize, u64),
     node: u64,
     request: Bytes,
 ) -> Result<Bytes, CallError> {
-    let (to, caller) = (Members::slot_of(node), members.id(from));
+    let (to, caller) = (SimCluster::index_of_node(node), members.node_id(from));
     if members.incarnation(from) != Some(incarnation) {
         return Err(CallError::NotSent("this run is over".to_owned()));
     }
@@ -123,14 +123,14 @@ async fn call(
             spawn(async move {
                 let late_ms = simulated::random().random_range(0..LATE_MS_MAX);
                 sleep(Duration::from_millis(late_ms)).await;
-                if let Some((group, _)) = members.group_of(node) {
+                if let Some((group, _)) = members.group_by_id(node) {
                     group.handle(caller, &format!("member-{from}"), request).await;
                 }
             });
         }
         return time_out().await;
     }
-    let Some((group, incarnation)) = members.group_of(node) else {
+    let Some((group, incarnation)) = members.group_by_id(node) else {
         return Err(CallError::NotSent("refused".to_owned()));
     };
     // The handler keeps running if the caller stops waiting.

@@ -6,17 +6,17 @@ use bytes::{Buf, BufMut, Bytes};
 use nacre_shards::durable::{Record, Table};
 use std::collections::BTreeMap;
 
-pub type State = BTreeMap<u8, Vec<u64>>;
+pub type RegisterState = BTreeMap<u8, Vec<u64>>;
 
 #[derive(Debug, Clone, Copy)]
-pub struct Write {
+pub struct RegisterWrite {
     pub number: u64,
     pub key: u8,
     /// If set, the write is executed only if the key has this version (compare-and-swap).
     pub expected: Option<u64>,
 }
 
-impl Write {
+impl RegisterWrite {
     pub fn encode(self) -> Bytes {
         let mut bytes = Vec::new();
         bytes.put_u64(self.number);
@@ -28,14 +28,14 @@ impl Write {
 
 /// The key's version after a write, and whether the write was executed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Outcome {
+pub struct WriteOutcome {
     pub version: u64,
     pub is_done: bool,
 }
 
 #[derive(Debug, Default)]
 pub struct Registers {
-    pub state: State,
+    pub state: RegisterState,
 }
 
 impl Registers {
@@ -45,21 +45,21 @@ impl Registers {
 }
 
 impl Machine for Registers {
-    type Output = Outcome;
+    type Output = WriteOutcome;
 
-    fn apply(&mut self, _: u64, command: &Bytes, records: &mut Vec<Record>) -> Outcome {
+    fn apply(&mut self, _: u64, command: &Bytes, records: &mut Vec<Record>) -> WriteOutcome {
         let mut command = command.clone();
         let (number, key, expected) = (command.get_u64(), command.get_u8(), command.get_u64());
         let version = self.version(key);
         if expected != u64::MAX && expected != version {
-            return Outcome { version, is_done: false };
+            return WriteOutcome { version, is_done: false };
         }
         let writes = self.state.entry(key).or_default();
         writes.push(number);
         let value: Vec<u8> = writes.iter().flat_map(|number| number.to_be_bytes()).collect();
         let key = Bytes::copy_from_slice(&[key]);
         records.push(Record { table: Table::Config, key, value: Some(value.into()) });
-        Outcome { version: version + 1, is_done: true }
+        WriteOutcome { version: version + 1, is_done: true }
     }
 
     fn publish_applied(&mut self) {}
@@ -68,7 +68,7 @@ impl Machine for Registers {
         self.state.clear();
     }
 
-    fn load(&mut self, record: Record) -> Result<(), MachineError> {
+    fn load_record(&mut self, record: Record) -> Result<(), MachineError> {
         let value = record.value.ok_or("a removed record")?;
         let writes = value.chunks_exact(8).map(|mut number| number.get_u64()).collect();
         self.state.insert(record.key[0], writes);
