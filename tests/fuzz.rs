@@ -162,7 +162,7 @@ fn fuzz_text_formats() {
     let tokens =
         ["\u{1}", "\u{2}", "%", "%f", "*", ">>", "@@", "\r\n", "--b", "\"", "é", "99999999999"];
     fuzz(corpus.map(Vec::from).into(), &tokens, |input| {
-        let _ = (Form::default().add(input), form::decode_path(input));
+        let _ = (Form::default().add_urlencoded(input), form::decode_path(input));
         let _ = form::parse_multipart(&Bytes::copy_from_slice(input), "b");
         let _ = nacre_transport::grpc::timeout::parse(input);
         let text = &*String::from_utf8_lossy(input);

@@ -153,7 +153,7 @@ async fn check_http(
 }
 
 async fn check_grpc(endpoint: &Endpoint) -> Result<(), CheckError> {
-    let options = grpc::Options {
+    let options = grpc::ClientOptions {
         is_tls: false,
         authority: &endpoint.authority(),
         user_agent: USER_AGENT_NAME,

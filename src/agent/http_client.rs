@@ -5,7 +5,7 @@ use crate::report::{Limit, Report};
 use crate::{USER_AGENT_NAME, atomic};
 use http::StatusCode;
 use http::header::USER_AGENT;
-use nacre_transport::outbound::Trust;
+use nacre_transport::outbound::TrustRoots;
 use nacre_transport::outbound::http::{RequestError, read_body, single_use_agent};
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use std::time::Duration;
 /// phase, so that the thread ends; the caller limits the total time.
 pub async fn request(
     url: String,
-    trust: Option<&Trust>,
+    trust: Option<&TrustRoots>,
     form: Option<[(&'static str, String); 2]>,
     timeout: Duration,
     report: &Report,

@@ -24,7 +24,7 @@ pub use jsonwebtoken::Algorithm;
 use metadata::ProviderMetadata;
 use nacre_shards::auth::Denial;
 use nacre_shards::time::Now;
-use nacre_transport::outbound::Trust;
+use nacre_transport::outbound::TrustRoots;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::fmt;
 use std::sync::Arc;
@@ -57,7 +57,7 @@ pub struct OidcSettings {
     pub keys_ttl_s: u64,
     pub local_users: bool,
     /// `None` if the issuer uses plain HTTP.
-    pub trust: Option<Trust>,
+    pub trust: Option<TrustRoots>,
 }
 
 /// The provider's settings and metadata, shared by all cores.

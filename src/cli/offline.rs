@@ -105,9 +105,10 @@ fn create_certificates(directory: &Path, names: &[String]) -> ToolResult {
     let local = ["localhost", "127.0.0.1", "::1", name.trim()].map(str::to_owned);
     let mut all = names.to_vec();
     all.extend(local.into_iter().filter(|name| !name.is_empty() && !names.contains(name)));
-    let created = tls::create(&all, Duration::from_millis(clock::wall_ms())).map_err(|reason| {
-        CommandError::cannot_run(format!("--name {}: {reason}", names.join(",")))
-    })?;
+    let created =
+        tls::generate(&all, Duration::from_millis(clock::wall_ms())).map_err(|reason| {
+            CommandError::cannot_run(format!("--name {}: {reason}", names.join(",")))
+        })?;
     let written = write_certificates(directory, &created);
     let shown = directory.display();
     written.map_err(|error| CommandError::cannot_run(format!("{shown}: {error}")))?;

@@ -13,7 +13,7 @@ use nacre_runtime::panic;
 use nacre_storage::at_rest::{Base64Bytes, DataKey, DataKeyStore, Envelope};
 use nacre_storage::raft::files::{Directory, StoreFiles, sealed};
 use nacre_transport::outbound::Socket;
-use nacre_transport::outbound::grpc::{CallError, Options, call_once};
+use nacre_transport::outbound::grpc::{CallError, ClientOptions, call_once};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
 use std::io::{self, ErrorKind};
@@ -127,7 +127,7 @@ impl Kms {
 
     fn call_blocking(&self, path: &'static str, message: &[u8]) -> Result<Bytes, CallError> {
         let stream = self.connect()?;
-        let options = Options {
+        let options = ClientOptions {
             is_tls: false,
             authority: "localhost",
             user_agent: "nacre",

@@ -10,7 +10,7 @@ use nacre_proto::list;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::escape;
 use nacre_shards::key::PUBLIC;
-use nacre_transport::outbound::{Endpoint, Trust, authority};
+use nacre_transport::outbound::{Endpoint, TrustRoots, authority};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fs::File;
@@ -307,16 +307,16 @@ fn parse_endpoint(
     Ok(endpoint)
 }
 
-fn load_trust(ca_file: Option<&Path>) -> Result<Trust, Error> {
+fn load_trust(ca_file: Option<&Path>) -> Result<TrustRoots, Error> {
     let Some(path) = ca_file else {
-        return Trust::system()
+        return TrustRoots::system()
             .map_err(|error| Error::Input(format!("system trust store: {error}; use --ca-file")));
     };
     let mut content = Vec::new();
     File::open(path)
         .and_then(|file| file.take(CA_FILE_BYTES_MAX).read_to_end(&mut content))
         .map_err(|error| Error::file(path, error))?;
-    Trust::from_file_content(&content).map_err(|error| Error::file(path, error))
+    TrustRoots::from_file_content(&content).map_err(|error| Error::file(path, error))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use super::resolver::PinnedResolver;
 use arc_swap::ArcSwapOption;
 use nacre_runtime::clock::Epoch;
 use nacre_transport::outbound::http::{self, Agent, Body, Proxy, RequestError, Response};
-use nacre_transport::outbound::{Endpoint, Trust};
+use nacre_transport::outbound::{Endpoint, TrustRoots};
 use rustls::{CertificateError::UnknownIssuer, InvalidMessage::InvalidContentType};
 use serde_json::Value;
 use std::fmt;
@@ -153,7 +153,7 @@ impl HttpClient {
     pub fn new(address: &str, login: Login, limits: Limits, clock: Epoch) -> Self {
         let base = base_url(address);
         // If the system trust store fails to load, each HTTPS request reports an unknown issuer.
-        let trust = base.starts_with("https:").then(Trust::system).and_then(Result::ok);
+        let trust = base.starts_with("https:").then(TrustRoots::system).and_then(Result::ok);
         // Nacos sends UDP pushes only to certain user agents; this is not one of them.
         Self::with_base(base, trust.as_ref(), "nacre-moving", login, limits, clock)
     }
@@ -161,7 +161,7 @@ impl HttpClient {
     /// Like [`HttpClient::new`], for a URL with its context path and no trailing slash.
     pub fn with_base(
         base: String,
-        trust: Option<&Trust>,
+        trust: Option<&TrustRoots>,
         user_agent: &str,
         login: Login,
         limits: Limits,

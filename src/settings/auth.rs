@@ -12,7 +12,7 @@ use nacre_auth::keys::TokenKeys;
 use nacre_auth::ldap::LdapConfig;
 use nacre_auth::oidc::{OidcProvider, OidcSettings};
 use nacre_auth::token::{self, TokenSigner};
-use nacre_transport::outbound::Trust;
+use nacre_transport::outbound::TrustRoots;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -141,14 +141,15 @@ fn read_provider_kind(reader: &mut Reader<'_>) -> ProviderKind {
 
 /// The CAs for a TLS server: those in the file that `key` names, or the system trust store. Startup
 /// fails if there are none.
-pub(super) fn read_trust_roots(reader: &mut Reader<'_>, key: &Key) -> Option<Trust> {
+pub(super) fn read_trust_roots(reader: &mut Reader<'_>, key: &Key) -> Option<TrustRoots> {
     let (file, origin) = reader.text(key);
     let trust = match file.as_str() {
-        "" => Trust::system().map_err(|error| error.to_string()),
+        "" => TrustRoots::system().map_err(|error| error.to_string()),
         path => match read_bounded(Path::new(path)) {
             Ok(bytes) => {
                 let text = text::decode(&bytes).map(|text| text.text.into_bytes());
-                Trust::from_file_content(&text.unwrap_or(bytes)).map_err(|error| error.to_string())
+                TrustRoots::from_file_content(&text.unwrap_or(bytes))
+                    .map_err(|error| error.to_string())
             }
             Err(error) => Err(error.to_string()),
         },

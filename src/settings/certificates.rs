@@ -82,24 +82,24 @@ impl CertificateSettings {
     pub fn build_config(&self, files: &CertificateFiles) -> Result<ServerConfig, String> {
         let options = ServerOptions {
             identity: self.load_identity(files)?,
-            clients: self.client_auth(files)?,
+            client_auth: self.client_auth(files)?,
             versions: &self.versions,
             ciphers: &self.ciphers,
             alpn: self.alpn,
         };
-        options.config().map_err(|error| error.to_string())
+        options.build().map_err(|error| error.to_string())
     }
 
     fn load_identity(&self, files: &CertificateFiles) -> Result<Identity, String> {
         match &self.local_identity {
             IdentitySource::Files { chain, key, password } => {
-                let certificates =
-                    tls::certificates(&files.local_identity).map_err(add_path_context(chain))?;
+                let certificates = tls::parse_certificates(&files.local_identity)
+                    .map_err(add_path_context(chain))?;
                 Identity::from_files(certificates, &files.key, &password.0)
                     .map_err(add_path_context(key))
             }
             IdentitySource::Store { path, password, name } => {
-                Identity::from_store(&files.local_identity, &password.0, name)
+                Identity::from_pkcs12(&files.local_identity, &password.0, name)
                     .map_err(add_path_context(path))
             }
         }
@@ -120,7 +120,7 @@ impl CertificateSettings {
     ) -> Result<Vec<CertificateDer<'static>>, String> {
         match &self.trusted {
             Some(TrustSource::File(path)) => {
-                tls::certificates(&files.trusted).map_err(add_path_context(path))
+                tls::parse_certificates(&files.trusted).map_err(add_path_context(path))
             }
             Some(TrustSource::Store { path, password }) => {
                 tls::load_trust_store(&files.trusted, &password.0).map_err(add_path_context(path))

@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub fn read_ca_file(path: &Path) -> Result<Vec<CertificateDer<'static>>, SqlError> {
     let setup_error = |reason: String| SqlError::Setup(format!("{}: {reason}", path.display()));
     let bytes = std::fs::read(path).map_err(|error| setup_error(error.to_string()))?;
-    tls::certificates(&bytes).map_err(|reason| {
+    tls::parse_certificates(&bytes).map_err(|reason| {
         setup_error(format!(
             "{reason}. Export a Java key store as PEM with keytool -exportcert -rfc"
         ))

@@ -483,7 +483,7 @@ async fn update_gauges(server: &Server, api: &Api, metrics: &CoreMetricsHandle) 
         ] {
             metrics.set_counter(counter, cell.get());
         }
-        metrics.set_gauge(Gauge::HttpConnections, server.connections() as u64);
+        metrics.set_gauge(Gauge::HttpConnections, server.connection_count() as u64);
         metrics.set_gauge(Gauge::HttpHeadsHeld, server.head_bytes() as u64);
         metrics.set_gauge(Gauge::HttpBodiesHeld, api.body_bytes() as u64);
         metrics.set_gauge(Gauge::ConfigExports, api.active_exports() as u64);

@@ -41,6 +41,6 @@ pub async fn monitor_shortages(metrics: CoreMetricsHandle, members: Members) {
             (false, _) => {}
         }
         metrics.set_counter(Counter::LimitOpenFiles, rejections);
-        metrics.set_counter(Counter::LimitUploads, upload::rejections());
+        metrics.set_counter(Counter::LimitUploads, upload::rejection_count());
     }
 }

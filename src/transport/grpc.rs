@@ -12,7 +12,7 @@ pub mod status;
 pub mod timeout;
 
 pub use codec::{Codec, Counters};
-pub use connection::{Connection, Outcome, Progress, Service};
+pub use connection::{Connection, Outcome, ReceiveProgress, Service};
 pub use limits::{Limits, PlainPath};
 pub use message::Message;
 pub use status::Status;

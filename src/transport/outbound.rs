@@ -11,4 +11,4 @@ mod trust;
 pub use endpoint::{Endpoint, UrlError, authority};
 pub use socket::Socket;
 pub use tcp::connect_tokio;
-pub use trust::{Trust, system_roots};
+pub use trust::{TrustRoots, system_roots};

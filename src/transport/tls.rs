@@ -11,9 +11,9 @@ mod session;
 mod socket;
 
 pub use client::{VerifyMode, unverified_config, verified_config};
-pub use create::{GeneratedCert, create};
+pub use create::{GeneratedCert, generate};
 pub use error::ConfigError;
-pub use identity::{Identity, certificates, load_trust_store};
+pub use identity::{Identity, load_trust_store, parse_certificates};
 pub use port::Port;
 pub use server::{ClientAuth, ServerOptions};
 pub use session::{ReceiveStatus, Session};

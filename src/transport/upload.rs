@@ -63,13 +63,13 @@ impl Drop for Upload {
 
 fn fits_budget(
     earlier_uploads: u64,
-    own: u64,
+    own_bytes: u64,
     others: u64,
     (allocated, limit): (u64, u64),
 ) -> bool {
     let share = |percent| limit / 100 * percent;
-    let factor = if own <= heap::UNCHECKED_BYTES as u64 { 2 } else { 1 };
-    let has_headroom = own + others <= share(OPPORTUNISTIC_PERCENT)
+    let factor = if own_bytes <= heap::UNCHECKED_BYTES as u64 { 2 } else { 1 };
+    let has_headroom = own_bytes + others <= share(OPPORTUNISTIC_PERCENT)
         && allocated <= share(OPPORTUNISTIC_HEAP_PERCENT);
     earlier_uploads < UPLOADS_MAX && (others <= share(GUARANTEED_PERCENT * factor) || has_headroom)
 }
@@ -89,7 +89,7 @@ pub(crate) fn append(body: &mut Vec<u8>, part: &[u8], bytes_max: usize) {
     body.extend_from_slice(part);
 }
 
-pub fn rejections() -> u64 {
+pub fn rejection_count() -> u64 {
     REJECTIONS.load(Relaxed)
 }
 
@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn uploads_are_bounded_in_number_and_memory() {
         const MB: u64 = 1_000_000;
-        for (earlier_uploads, own, others, allocated, expected) in [
+        for (earlier_uploads, own_bytes, others, allocated, expected) in [
             (0, 33 * MB, 0, 90 * MB, true),
             (0, 33 * MB, 6 * MB, 90 * MB, true),
             (0, MB, 7 * MB, 60 * MB, true),
@@ -111,8 +111,8 @@ mod tests {
             (UPLOADS_MAX - 1, 5_000, 0, 0, true),
             (UPLOADS_MAX, 5_000, 0, 0, false),
         ] {
-            let actual = fits_budget(earlier_uploads, own, others, (allocated, 100 * MB));
-            assert_eq!(actual, expected, "{earlier_uploads} {own} {others} {allocated}");
+            let actual = fits_budget(earlier_uploads, own_bytes, others, (allocated, 100 * MB));
+            assert_eq!(actual, expected, "{earlier_uploads} {own_bytes} {others} {allocated}");
         }
     }
 

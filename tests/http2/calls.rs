@@ -30,7 +30,7 @@ fn unary_call_gets_headers_data_and_trailers() {
         ]
     );
     assert_eq!(wire.reply(1, b"again"), Outcome::Gone);
-    assert_eq!(wire.connection.streams(), 0);
+    assert_eq!(wire.connection.stream_count(), 0);
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn unknown_method_is_unimplemented_and_keeps_the_connection() {
           grpc-accept-encoding=identity,gzip grpc-status=12 grpc-message=no such method: /a/b"]
     );
     assert_eq!(wire.codec.counters.unknown_methods, 1);
-    assert_eq!(wire.connection.streams(), 1);
+    assert_eq!(wire.connection.stream_count(), 1);
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn oversized_message_is_rejected_by_its_length_prefix() {
     wire.send(unary_call(3, b"still here"));
     assert_eq!(wire.take_events(), ["message 3 still here"]);
     assert_eq!(wire.codec.counters.messages_too_large, 1);
-    assert_eq!(wire.connection.streams(), 1);
+    assert_eq!(wire.connection.stream_count(), 1);
 }
 
 #[test]
@@ -260,7 +260,10 @@ fn invalid_message_framing_returns_internal() {
         wire.send([call(1, "/unary"), frame(DATA, END_STREAM, 1, body)].concat());
         let frames = wire.take_frames();
         assert!(frames[0].contains("grpc-status=13") && frames[0].contains(expected), "{frames:?}");
-        assert_eq!((wire.codec.counters.requests_malformed, wire.connection.streams()), (1, 0));
+        assert_eq!(
+            (wire.codec.counters.requests_malformed, wire.connection.stream_count()),
+            (1, 0)
+        );
         assert!(wire.take_events().is_empty());
         // Send the same body again, one byte per frame.
         wire.send(call(3, "/unary"));
@@ -364,7 +367,7 @@ fn unfinished_request_times_out() {
     let frames = wire.take_frames();
     assert!(frames[0].starts_with("HEADERS 3 end") && frames[0].contains("grpc-status=4"));
     assert_eq!(frames[1..], ["RST_STREAM 3 CANCEL", "RST_STREAM 5 CANCEL"]);
-    assert_eq!(wire.connection.streams(), 1, "an open stream may be idle");
+    assert_eq!(wire.connection.stream_count(), 1, "an open stream may be idle");
 }
 
 #[test]
@@ -379,12 +382,12 @@ fn unfinished_stream_message_times_out() {
     wire.now_ms = due - 1;
     wire.send(frame(DATA, 0, 1, b"b"));
     wire.check_timeouts().unwrap();
-    assert_eq!((wire.codec.body_bytes(), wire.connection.streams()), (7, 1));
+    assert_eq!((wire.codec.body_bytes(), wire.connection.stream_count()), (7, 1));
     wire.now_ms = due;
     wire.check_timeouts().unwrap();
     assert!(wire.take_frames().iter().any(|frame| frame.contains("grpc-status=4")));
     assert_eq!(wire.take_events(), ["message 1 a", "reset 1"]);
-    assert_eq!((wire.codec.body_bytes(), wire.connection.streams()), (0, 0));
+    assert_eq!((wire.codec.body_bytes(), wire.connection.stream_count()), (0, 0));
 }
 
 #[test]
@@ -410,14 +413,14 @@ fn goaway_completes_open_calls_and_refuses_new_ones() {
     assert_eq!(wire.reply(3, b"y"), Outcome::Written);
     wire.send(final_data_frame(5, b"z"));
     wire.reply(5, b"w");
-    wire.connection.reset_bidi(&mut wire.codec, &mut wire.out);
+    wire.connection.reset_bidi_streams(&mut wire.codec, &mut wire.out);
     let frames = wire.take_frames();
     assert_eq!(frames[0], "GOAWAY 5 NO_ERROR app_requested");
     assert_eq!(frames[1], "RST_STREAM 7 REFUSED_STREAM");
     assert_eq!(frames[2..5].iter().filter(|line| line.contains(" 3 ")).count(), 3);
     assert_eq!(frames.last().unwrap(), "RST_STREAM 1 CANCEL");
     assert_eq!(wire.take_events(), ["message 3 x", "message 5 z"]);
-    assert_eq!((wire.connection.streams(), wire.codec.http2.counters.streams_refused), (0, 1));
+    assert_eq!((wire.connection.stream_count(), wire.codec.http2.counters.streams_refused), (0, 1));
 }
 
 #[test]

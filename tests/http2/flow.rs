@@ -39,7 +39,7 @@ fn large_response_is_split_into_frames_and_waits_for_the_window() {
     wire.send(window_update(0, 1 << 20));
     let frames = wire.take_frames();
     assert_eq!(frames.last().unwrap(), "HEADERS 1 end grpc-status=0");
-    assert_eq!((wire.connection.pending_bytes(), wire.connection.streams()), (0, 0));
+    assert_eq!((wire.connection.pending_bytes(), wire.connection.stream_count()), (0, 0));
     assert!(body.is_unique());
 }
 

@@ -119,11 +119,11 @@ fn feed_chunks(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Opti
         };
     }
     if end.is_none() && random.below(2) == 0 {
-        let _ = connection.check(70_000, &mut codec, &mut out, &mut service);
+        let _ = connection.check_deadlines(70_000, &mut codec, &mut out, &mut service);
     }
-    connection.reset_bidi(&mut codec, &mut out);
+    connection.reset_bidi_streams(&mut codec, &mut out);
     connection.release(&mut codec);
-    codec.http2.atoms.sweep();
+    codec.http2.atoms.free_unreferenced();
     let kept = (codec.body_bytes(), codec.http2.pending_bytes(), codec.http2.atoms.len());
     assert_eq!(kept, (0, 0, 0), "all memory is released");
     (out, service.events, end)
@@ -212,7 +212,7 @@ fn random_header_blocks_stay_within_limits() {
             }
         }
         table.release(&mut atoms);
-        atoms.sweep();
+        atoms.free_unreferenced();
         assert_eq!(atoms.len(), 0);
     });
 }

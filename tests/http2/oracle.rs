@@ -59,7 +59,7 @@ async fn serve_headers(mut io: DuplexStream, responses: Vec<Fields>) -> Vec<Fiel
             Ok(bytes) => bytes,
         };
         let mut rest = &buffer[..bytes];
-        while let Some(event) = connection.next(&mut rest, &mut core, &mut out).unwrap() {
+        while let Some(event) = connection.next_event(&mut rest, &mut core, &mut out).unwrap() {
             let Event::Head { stream, .. } = event else { continue };
             let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
             let fields =
@@ -70,11 +70,11 @@ async fn serve_headers(mut io: DuplexStream, responses: Vec<Fields>) -> Vec<Fiel
                 encode::write_literal(&mut block, name.as_bytes(), value.as_bytes());
             }
             seen.push(fields.collect());
-            connection.respond(stream, HeaderBlock::Plain(&block), &mut core, &mut out);
+            connection.send_headers_only(stream, HeaderBlock::Plain(&block), &mut core, &mut out);
         }
     }
     connection.release(&mut core).for_each(drop);
-    core.atoms.sweep();
+    core.atoms.free_unreferenced();
     assert_eq!(core.atoms.len(), 0);
     seen
 }

@@ -43,7 +43,7 @@ fn idle_connection_with_an_open_stream_stays_small() {
     for capture in captures {
         let mut codec = Codec::new(super::support::test_limits());
         let mut connection = replay(capture, &mut codec);
-        assert_eq!(connection.streams(), 1);
+        assert_eq!(connection.stream_count(), 1);
         let total = size_of::<Connection>() + connection.heap_bytes();
         assert!(total <= IDLE_BYTES_MAX, "{total}");
         let atoms = codec.http2.atoms.bytes();
@@ -53,7 +53,7 @@ fn idle_connection_with_an_open_stream_stays_small() {
             other.release(&mut codec);
         }
         connection.release(&mut codec);
-        codec.http2.atoms.sweep();
+        codec.http2.atoms.free_unreferenced();
         assert_eq!(codec.http2.atoms.len(), 0);
     }
 }

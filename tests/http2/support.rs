@@ -3,7 +3,8 @@
 use std::fmt::Write;
 
 use nacre_transport::grpc::{
-    CallKind, Closed, Codec, Connection, Limits, Message, Method, PlainPath, Progress, Service,
+    CallKind, Closed, Codec, Connection, Limits, Message, Method, PlainPath, ReceiveProgress,
+    Service,
 };
 use nacre_transport::http2::hpack::decode::DecodeBuffers;
 use nacre_transport::http2::hpack::{self, Atoms, Head, Table};
@@ -105,7 +106,7 @@ impl Service for RecordingService {
         }
     }
 
-    fn message(&mut self, stream: u32, method: Method, message: &[u8]) {
+    fn on_message(&mut self, stream: u32, method: Method, message: &[u8]) {
         let text = match message.len() {
             0..=64 => String::from_utf8_lossy(message).into_owned(),
             bytes => format!("({bytes} bytes)"),
@@ -114,11 +115,11 @@ impl Service for RecordingService {
         self.messages.push((stream, method, message.to_vec()));
     }
 
-    fn half_closed(&mut self, stream: u32, _: Method) {
+    fn on_half_close(&mut self, stream: u32, _: Method) {
         self.events.push(format!("half-closed {stream}"));
     }
 
-    fn reset(&mut self, stream: u32, _: Method) {
+    fn on_reset(&mut self, stream: u32, _: Method) {
         self.events.push(format!("reset {stream}"));
     }
 }
@@ -138,7 +139,7 @@ impl Drop for TestConnection {
         if !std::thread::panicking() {
             assert_eq!(self.codec.body_bytes(), 0, "request buffers are released");
             assert_eq!(self.codec.http2.pending_bytes(), 0, "pending output is released");
-            self.codec.http2.atoms.sweep();
+            self.codec.http2.atoms.free_unreferenced();
             assert_eq!(self.codec.http2.atoms.len(), 0, "interned strings are released");
         }
     }
@@ -173,7 +174,7 @@ impl TestConnection {
         Self::with_limits(test_limits())
     }
 
-    pub fn try_send(&mut self, bytes: impl AsRef<[u8]>) -> Result<Progress, Closed> {
+    pub fn try_send(&mut self, bytes: impl AsRef<[u8]>) -> Result<ReceiveProgress, Closed> {
         self.connection.receive(
             bytes.as_ref(),
             self.now_ms,
@@ -183,7 +184,7 @@ impl TestConnection {
         )
     }
 
-    pub fn send(&mut self, bytes: impl AsRef<[u8]>) -> Progress {
+    pub fn send(&mut self, bytes: impl AsRef<[u8]>) -> ReceiveProgress {
         self.try_send(bytes).expect("the connection stays open")
     }
 
@@ -199,7 +200,7 @@ impl TestConnection {
 
     pub fn check_timeouts(&mut self) -> Result<(), Closed> {
         let Self { connection, codec, out, service, now_ms, .. } = self;
-        connection.check(*now_ms, codec, out, service)
+        connection.check_deadlines(*now_ms, codec, out, service)
     }
 
     pub fn reply(&mut self, stream: u32, text: &[u8]) -> nacre_transport::grpc::Outcome {

@@ -2,7 +2,7 @@
 
 use nacre_bench::gauge::BenchRunner;
 use nacre_transport::http2::frame::{
-    END_HEADERS, END_STREAM, Frame, FrameKind, HEAD_BYTES, write_head,
+    END_HEADERS, END_STREAM, Frame, FrameKind, HEAD_BYTES, write_header,
 };
 use std::hint::black_box;
 
@@ -16,7 +16,7 @@ pub fn run_benchmarks(gauge: &mut BenchRunner) {
         (4, FrameKind::WindowUpdate, 0),
         (71, FrameKind::Data, END_STREAM),
     ] {
-        write_head(&mut wire, bytes, kind, flags, 7);
+        write_header(&mut wire, bytes, kind, flags, 7);
         wire.resize(wire.len() + bytes, 0);
     }
     gauge.measure("frame: heads of a call", BUDGET_NS, 10_000, |_| {

@@ -4,7 +4,7 @@ use crate::USER_AGENT_NAME;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::settings::connection::Server;
 use nacre_proto::standard::Message;
-use nacre_transport::outbound::grpc::{self, Client, Connection, Options};
+use nacre_transport::outbound::grpc::{self, Client, ClientOptions, Driver};
 use nacre_transport::outbound::{authority, connect_tokio};
 use std::net::IpAddr;
 
@@ -62,12 +62,12 @@ impl CallError {
 }
 
 /// Opens a connection. Returns the client, the future that drives it, and the local address.
-pub async fn connect(server: &Server) -> Result<(Client, Connection, IpAddr), grpc::CallError> {
+pub async fn connect(server: &Server) -> Result<(Client, Driver, IpAddr), grpc::CallError> {
     let host = &*server.endpoint.host;
     let stream = connect_tokio(host, server.grpc_port).await?;
     stream.set_nodelay(true)?;
     let local_ip = stream.local_addr()?.ip().to_canonical();
-    let options = Options {
+    let options = ClientOptions {
         is_tls: server.trust.is_some(),
         authority: &authority(host, Some(server.grpc_port)),
         user_agent: USER_AGENT_NAME,
@@ -91,6 +91,6 @@ impl Responses {
     }
 
     pub async fn single<M: Message + Default>(self) -> Result<M, CallError> {
-        M::decode(self.0.single().await?).or(Err(CallError::Malformed))
+        M::decode(self.0.into_single_message().await?).or(Err(CallError::Malformed))
     }
 }

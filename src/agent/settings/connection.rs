@@ -3,7 +3,7 @@
 use super::input;
 use super::options::ConnectionOptions;
 use nacre_proto::list;
-use nacre_transport::outbound::{Endpoint, Trust};
+use nacre_transport::outbound::{Endpoint, TrustRoots};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub struct Server {
     pub endpoint: Endpoint,
     pub grpc_port: u16,
     /// The trust roots; `None` if TLS is disabled.
-    pub trust: Option<Trust>,
+    pub trust: Option<TrustRoots>,
 }
 
 pub enum Login {
@@ -117,11 +117,11 @@ fn parse_server(address: &str, options: &ConnectionOptions) -> Result<Server, St
     Ok(Server { endpoint, grpc_port, trust: is_tls.then(|| load_trust(ca_file)).transpose()? })
 }
 
-fn load_trust(ca_file: Option<&Path>) -> Result<Trust, String> {
+fn load_trust(ca_file: Option<&Path>) -> Result<TrustRoots, String> {
     let Some(path) = ca_file else {
-        return Trust::system().map_err(|error| format!("system trust store: {error}"));
+        return TrustRoots::system().map_err(|error| format!("system trust store: {error}"));
     };
-    Trust::from_file_content(&input::read_bytes(path)?)
+    TrustRoots::from_file_content(&input::read_bytes(path)?)
         .map_err(|error| format!("{}: {error}", path.display()))
 }
 

@@ -6,7 +6,7 @@ use nacre_runtime::executor::now;
 use nacre_runtime::panic::{PanicError, isolate};
 use nacre_shards::health::policy::Network;
 use nacre_transport::outbound::http::{self, Agent, Body, RequestError, Response};
-use nacre_transport::outbound::{Endpoint, Trust};
+use nacre_transport::outbound::{Endpoint, TrustRoots};
 use serde_json::Value;
 use std::cell::Cell;
 use std::io::{self, ErrorKind, Read};
@@ -133,7 +133,7 @@ impl Drop for Permit {
 
 pub struct Client {
     pub server: Endpoint,
-    trust: Option<Trust>,
+    trust: Option<TrustRoots>,
     private: Option<Arc<[Network]>>,
     deadline: Instant,
     bytes_left: Rc<Cell<usize>>,
@@ -141,7 +141,7 @@ pub struct Client {
 
 impl Client {
     fn new(server: Endpoint, private: Option<Arc<[Network]>>) -> Result<Self, FetchError> {
-        let trust = (server.scheme == "https").then(Trust::system).transpose();
+        let trust = (server.scheme == "https").then(TrustRoots::system).transpose();
         let trust = trust.map_err(|error| FetchError::Trust(error.to_string()))?;
         let bytes_left = Rc::new(Cell::new(BYTES_MAX));
         Ok(Self { server, trust, private, deadline: now() + TIMEOUT, bytes_left })

@@ -237,7 +237,7 @@ mod tests {
 
     fn test_input(query: &'static str, version: Version) -> Input<'static> {
         let mut form = Form::default();
-        form.add(query.as_bytes()).unwrap();
+        form.add_urlencoded(query.as_bytes()).unwrap();
         let local = "127.0.0.1:8848".parse().unwrap();
         let source = "127.0.0.1".parse().unwrap();
         let (files, body) = (Vec::new(), &[][..]);

@@ -63,7 +63,7 @@ fn collect_short_parameters<'a>(
         let text = form::decode_path(text.as_bytes());
         form.push(name.into(), text.map_err(|error| form::FormError::in_value(name, error))?)?;
     }
-    form.add(head.uri.query().unwrap_or_default().as_bytes())?;
+    form.add_urlencoded(head.uri.query().unwrap_or_default().as_bytes())?;
     let kind = content_type.split(';').next().unwrap_or_default().trim();
     if kind.eq_ignore_ascii_case("application/x-www-form-urlencoded") {
         // Strip a form file's trailing line break, unless it may be part of config content.
@@ -75,7 +75,7 @@ fn collect_short_parameters<'a>(
         if end > form::SLICE_BYTES {
             return Ok((form, &body[..end]));
         }
-        form.add(&body[..end])?;
+        form.add_urlencoded(&body[..end])?;
     } else if let Some(boundary) = form::multipart_boundary(content_type) {
         for part in form::parse_multipart(body, boundary)? {
             if part.file_name.is_some() {

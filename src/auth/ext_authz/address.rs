@@ -1,5 +1,5 @@
 use nacre_runtime::executor::{self, FALLBACK_DELAY, Pollable, connect_any, sleep};
-use nacre_transport::outbound::{Endpoint, Trust, UrlError, authority};
+use nacre_transport::outbound::{Endpoint, TrustRoots, UrlError, authority};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, connect, socket_with};
 use std::net::{IpAddr, TcpStream};
 use std::os::unix::net::UnixStream;
@@ -14,7 +14,7 @@ pub enum PolicyAddress {
         host: String,
         port: u16,
         /// The trust roots; `None` without TLS.
-        trust: Option<Trust>,
+        trust: Option<TrustRoots>,
     },
 }
 
@@ -37,7 +37,10 @@ const EXPECTED: &str = "expected unix:/path, http://127.0.0.1:port or https://ho
 impl PolicyAddress {
     /// Parses an address such as `http://127.0.0.1:9191` or `unix:/run/opa.sock`. `trust` loads the
     /// trust roots, and is called only for HTTPS.
-    pub fn parse(text: &str, trust: impl FnOnce() -> Option<Trust>) -> Result<Self, AddressError> {
+    pub fn parse(
+        text: &str,
+        trust: impl FnOnce() -> Option<TrustRoots>,
+    ) -> Result<Self, AddressError> {
         if let Some(path) = text.strip_prefix("unix:") {
             let path = path.strip_prefix("//").unwrap_or(path);
             return match path.starts_with('/') && SocketAddrUnix::new(path).is_ok() {

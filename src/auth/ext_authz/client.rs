@@ -11,7 +11,7 @@ use nacre_proto::services::authorization::{CHECK, CheckResponse};
 use nacre_runtime::executor::{now, sleep, spawn, with_timeout};
 use nacre_runtime::panic::isolate_future;
 use nacre_transport::outbound::Socket;
-use nacre_transport::outbound::grpc::{self, CallError, Connection, Options};
+use nacre_transport::outbound::grpc::{self, CallError, ClientOptions, Driver};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -126,8 +126,8 @@ impl ClientState {
         Err(io::Error::new(ErrorKind::TimedOut, message).into())
     }
 
-    async fn connect(&self) -> Result<(grpc::Client, Connection), CallError> {
-        let options = Options {
+    async fn connect(&self) -> Result<(grpc::Client, Driver), CallError> {
+        let options = ClientOptions {
             is_tls: matches!(self.address, PolicyAddress::Tcp { trust: Some(_), .. }),
             authority: &self.address.authority(),
             user_agent: "nacre",

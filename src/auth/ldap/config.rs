@@ -1,6 +1,6 @@
 use super::PREFIX;
 use crate::password::Password;
-use nacre_transport::outbound::{Endpoint, Trust, authority};
+use nacre_transport::outbound::{Endpoint, TrustRoots, authority};
 use std::fmt;
 use std::net::Ipv6Addr;
 use std::time::Duration;
@@ -16,7 +16,7 @@ pub struct LdapConfig {
     /// Whether connections to `ldap://` servers are upgraded with StartTLS.
     pub start_tls: bool,
     /// The trusted CAs; `None` if no connection uses TLS.
-    pub trust: Option<Trust>,
+    pub trust: Option<TrustRoots>,
     /// A user's DN with `{0}` for the name. With a template there is no search.
     pub template: Option<String>,
     pub base: String,

@@ -133,7 +133,7 @@ impl<'a> LdapLogin<'a> {
                     named.host = Ipv4Addr::UNSPECIFIED.to_string();
                     trust.config_for_address(address.into())
                 }
-                Err(_) => trust.config(),
+                Err(_) => trust.client_config(),
             });
         }
         let (connection, ldap) = LdapConnAsync::with_settings(settings, &named.to_string()).await?;

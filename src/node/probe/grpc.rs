@@ -10,7 +10,7 @@ use nacre_runtime::panic::isolate_future;
 use nacre_shards::health::check::ProbeOutcome;
 use nacre_transport::grpc::Status;
 use nacre_transport::outbound::Socket;
-use nacre_transport::outbound::grpc::{CallError, Options, call_once};
+use nacre_transport::outbound::grpc::{CallError, ClientOptions, call_once};
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -41,7 +41,7 @@ async fn connect_and_call(
     // Disable Nagle's algorithm, because `h2` writes the preface and the request separately.
     peer.get_ref().set_nodelay(true)?;
     let socket = Socket::new(peer.clone()).with_read_limit(GRPC_RESPONSE_BYTES_MAX);
-    let options = Options {
+    let options = ClientOptions {
         is_tls: false,
         authority: &to.to_string(),
         user_agent: "nacre-health-check",

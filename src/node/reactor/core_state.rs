@@ -358,7 +358,7 @@ impl CoreState {
     fn check_deadlines(&mut self, sends: &mut SendQueues, socket: Socket) {
         let now_ms = self.now.tick_ms;
         self.drive_connection(sends, socket, |grpc, codec, out, incoming| {
-            grpc.check(now_ms, codec, out, incoming)
+            grpc.check_deadlines(now_ms, codec, out, incoming)
         });
     }
 

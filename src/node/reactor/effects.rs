@@ -231,7 +231,7 @@ impl CoreState {
                 push_not_serving(link, codec, out);
             }
             link.grpc.go_away(text, out);
-            link.grpc.reset_bidi(codec, out);
+            link.grpc.reset_bidi_streams(codec, out);
         });
         secured::close_socket(sends, link.socket, &mut tls, closing);
     }

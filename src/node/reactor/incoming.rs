@@ -99,7 +99,7 @@ impl Service for IncomingHandler<'_> {
         self.task_calls.store_metadata(self.conn, stream, metadata.collect());
     }
 
-    fn message(&mut self, stream: u32, method: Method, message: &[u8]) {
+    fn on_message(&mut self, stream: u32, method: Method, message: &[u8]) {
         let is_payload = matches!(method, route::UNARY | route::STREAM);
         if is_payload && self.limits.monitored.contains(|| self.shard.peer_ip(self.conn)) {
             self.log_received(message);
@@ -122,7 +122,7 @@ impl Service for IncomingHandler<'_> {
         }
     }
 
-    fn half_closed(&mut self, stream: u32, method: Method) {
+    fn on_half_close(&mut self, stream: u32, method: Method) {
         if method == route::STREAM && NonZeroU32::new(stream) == *self.push_stream {
             self.postponed.stream_ended = true;
         }
@@ -134,9 +134,9 @@ impl Service for IncomingHandler<'_> {
         }
     }
 
-    fn reset(&mut self, stream: u32, method: Method) {
+    fn on_reset(&mut self, stream: u32, method: Method) {
         if method == route::STREAM {
-            self.half_closed(stream, method);
+            self.on_half_close(stream, method);
         } else if method.id >= FIRST_TASK_METHOD {
             self.task_calls.drop_call(self.conn, stream);
         } else {

@@ -63,7 +63,7 @@ pub(super) fn send_encrypted_with(
         Some(session) => sends.send_with(socket, |out| {
             let start = out.len();
             write(out);
-            session.seal(out, start);
+            session.encrypt_output(out, start);
         }),
     }
 }
@@ -76,7 +76,7 @@ pub(super) fn close_socket(
     closing: ClosePolicy,
 ) {
     if let Some(session) = tls {
-        sends.send_with(socket, |out| session.end(out));
+        sends.send_with(socket, |out| session.close(out));
     }
     sends.close(socket, closing);
 }
@@ -98,14 +98,14 @@ impl CoreState {
             Some(session) if session.is_open() => self.process_tls_input(sends, socket, bytes),
             // A handshake costs as much CPU as many calls, so spread them over loop iterations.
             Some(session) => {
-                if !session.buffer(bytes) {
+                if !session.buffer_input(bytes) {
                     self.reject_tls(
                         sends,
                         socket,
                         "too much data before the TLS handshake completed",
                     );
                 } else if !std::mem::replace(&mut link.is_handshake_queued, true) {
-                    self.handshakes.add(socket, session.has_started());
+                    self.handshakes.add(socket, session.has_responded());
                 }
             }
         }
@@ -164,7 +164,7 @@ impl CoreState {
         sends.send_with(socket, |out| received = session.receive(bytes, &mut plaintext, out));
         match received {
             Ok(received) => {
-                if received.has_opened {
+                if received.handshake_completed {
                     self.node.tls.iter().for_each(|port| port.handshakes.record_success());
                     self.send_preface(sends, socket);
                 }
@@ -174,7 +174,7 @@ impl CoreState {
                 if received.is_incomplete {
                     sends.quick_ack(socket);
                 }
-                if received.has_ended {
+                if received.peer_closed {
                     self.on_close_notify(sends, socket);
                 }
             }

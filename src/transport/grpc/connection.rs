@@ -32,22 +32,22 @@ pub trait Service {
     ) {
     }
     /// The response headers to send when a bidirectional stream opens.
-    fn head(&mut self, _stream: u32) -> HeaderBlock<'_> {
+    fn response_head(&mut self, _stream: u32) -> HeaderBlock<'_> {
         HeaderBlock::OkHeaders
     }
     /// Signals that the next message was received compressed.
     fn on_inflated(&mut self, _stream: u32) {}
     /// Delivers a complete, inflated message. For a unary call, this also ends the request.
-    fn message(&mut self, stream: u32, method: Method, message: &[u8]);
+    fn on_message(&mut self, stream: u32, method: Method, message: &[u8]);
     /// The client has ended its side of a bidirectional stream; the service should finish it.
-    fn half_closed(&mut self, stream: u32, method: Method);
+    fn on_half_close(&mut self, stream: u32, method: Method);
     /// A call has ended without a response: cancelled, invalid, or timed out. The service should
     /// stop working on it. May be called for a call without any message.
-    fn reset(&mut self, stream: u32, method: Method);
+    fn on_reset(&mut self, stream: u32, method: Method);
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Progress {
+pub struct ReceiveProgress {
     /// A frame or a unary request is incomplete. The caller should send a TCP ACK immediately
     /// (TCP_QUICKACK): some clients write head and body separately and wait for the ACK in between.
     pub incomplete: bool,
@@ -102,14 +102,14 @@ impl Connection {
         codec: &mut Codec,
         out: &mut Vec<u8>,
         service: &mut impl Service,
-    ) -> Result<Progress, Closed> {
+    ) -> Result<ReceiveProgress, Closed> {
         codec.set_now(now_ms);
         let mut rest = input;
-        while let Some(event) = self.http2.next(&mut rest, &mut codec.http2, out)? {
+        while let Some(event) = self.http2.next_event(&mut rest, &mut codec.http2, out)? {
             match event {
                 Event::Head { stream, end } => self.start_call(stream, end, codec, out, service),
                 Event::Data { stream, bytes, end } => {
-                    self.feed(stream, bytes, end, codec, out, service);
+                    self.receive_data(stream, bytes, end, codec, out, service);
                 }
                 Event::Reset { stream, call } => self.on_reset(stream, call, codec, service),
             }
@@ -118,7 +118,7 @@ impl Connection {
         if unfinished || self.body_bytes > 0 {
             self.schedule_check(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));
         }
-        Ok(Progress { incomplete: unfinished || self.http2.has_partial_input() })
+        Ok(ReceiveProgress { incomplete: unfinished || self.http2.has_partial_input() })
     }
 
     fn start_call(
@@ -145,17 +145,17 @@ impl Connection {
                 }
                 service.on_start(stream, method, codec.http2.head.fields(&codec.http2.atoms));
                 if method.kind == CallKind::Bidi {
-                    self.open_response(stream, service.head(stream), codec, out);
+                    self.send_response_head(stream, service.response_head(stream), codec, out);
                 }
                 if end {
-                    self.feed(stream, &[], true, codec, out, service);
+                    self.receive_data(stream, &[], true, codec, out, service);
                 }
             }
             Routing::Fail(status, text) => {
                 self.fail(stream, status, &text, codec, out);
             }
             Routing::Plain { path, body } => self.respond_plain(stream, path, body, codec, out),
-            Routing::Http(code) => self.respond_http(stream, code, codec, out),
+            Routing::Http(code) => self.respond_with_status(stream, code, codec, out),
         }
     }
 
@@ -172,7 +172,7 @@ impl Connection {
             self.idle_streams -= 1;
         }
         if call.stage != CallStage::Done {
-            service.reset(stream, call.method);
+            service.on_reset(stream, call.method);
         }
     }
 
@@ -204,7 +204,7 @@ impl Connection {
     }
 
     /// Resets every bidirectional stream with CANCEL, as Nacos does when it stops.
-    pub fn reset_bidi(&mut self, codec: &mut Codec, out: &mut Vec<u8>) {
+    pub fn reset_bidi_streams(&mut self, codec: &mut Codec, out: &mut Vec<u8>) {
         let bidi = |stream: &&http2::stream::Stream<Call>| {
             stream.call.method.kind == CallKind::Bidi && stream.call.stage != CallStage::Done
         };
@@ -223,7 +223,7 @@ impl Connection {
         codec: &mut Codec,
         out: &mut Vec<u8>,
     ) -> Option<Method> {
-        let mut call = self.http2.reset(stream, code, &mut codec.http2, out)?;
+        let mut call = self.http2.reset_stream(stream, code, &mut codec.http2, out)?;
         self.drop_partial(&mut call, codec);
         if call.is_idle_stream() {
             self.idle_streams -= 1;
@@ -243,7 +243,7 @@ impl Connection {
         self.http2.set_backlog(bytes, &mut codec.http2, out);
     }
 
-    pub fn streams(&self) -> usize {
+    pub fn stream_count(&self) -> usize {
         self.http2.streams().len()
     }
 

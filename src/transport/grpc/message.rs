@@ -30,7 +30,7 @@ impl Prefix {
     }
 
     /// The prefix of an uncompressed message of `bytes` bytes.
-    pub fn write(bytes: usize) -> [u8; PREFIX_BYTES] {
+    pub fn encode(bytes: usize) -> [u8; PREFIX_BYTES] {
         let length = (bytes as u32).to_be_bytes();
         [0, length[0], length[1], length[2], length[3]]
     }
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn prefix_round_trips() {
         for bytes in [0, 1, 255, 256, 10_485_760, u32::MAX as usize] {
-            let prefix = Prefix::parse(&Prefix::write(bytes));
+            let prefix = Prefix::parse(&Prefix::encode(bytes));
             assert_eq!(prefix, Ok(Prefix { compressed: false, bytes }));
         }
         assert_eq!(Prefix::parse(&[1, 0, 0, 0, 9]), Ok(Prefix { compressed: true, bytes: 9 }));

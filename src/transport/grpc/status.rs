@@ -26,7 +26,7 @@ pub enum Status {
 
 impl Status {
     /// The numeric code as a decimal string.
-    pub const fn text(self) -> &'static str {
+    pub const fn code_str(self) -> &'static str {
         const TEXTS: [&str; 17] = [
             "0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12", "13", "14", "15",
             "16",
@@ -36,8 +36,8 @@ impl Status {
 }
 
 /// Appends `grpc-status` and, if `text` is not empty, `grpc-message` to a header block.
-pub fn write(block: &mut Vec<u8>, status: Status, text: &str) {
-    encode::write_literal(block, b"grpc-status", status.text().as_bytes());
+pub fn write_trailers(block: &mut Vec<u8>, status: Status, text: &str) {
+    encode::write_literal(block, b"grpc-status", status.code_str().as_bytes());
     if !text.is_empty() {
         encode::write_literal(block, b"grpc-message", &percent_encode(text));
     }

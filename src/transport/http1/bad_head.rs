@@ -30,7 +30,7 @@ pub(super) fn send_error<S>(
     error: &hyper::Error,
 ) -> Option<Pin<Box<dyn Future<Output = ()>>>> {
     let Parts { io: mut stream, read_buf: unread, .. } = parts;
-    let (head, text) = match stream.take_withheld() {
+    let (head, text) = match stream.take_withheld_response() {
         Some(head) => {
             let text = error_text(&head, &stream.state().last_received(), &unread, error);
             (head, text)
@@ -61,20 +61,20 @@ fn attach_error_body(head: &[u8], text: &str) -> Vec<u8> {
 }
 
 async fn write_and_drain(mut stream: Stream, response: Vec<u8>) {
-    let watch = Rc::clone(stream.state());
-    watch.on_rejection();
+    let state = Rc::clone(stream.state());
+    state.on_rejection();
     let mut left = &response[..];
     while !left.is_empty() {
-        match with_deadline(&watch, |cx| Pin::new(&mut stream).poll_write(cx, left)).await {
+        match with_deadline(&state, |cx| Pin::new(&mut stream).poll_write(cx, left)).await {
             Ok(count @ 1..) => left = &left[count..],
             _ => return,
         }
     }
     let mut discarded = 0;
-    if with_deadline(&watch, |cx| Pin::new(&mut stream).poll_shutdown(cx)).await.is_ok() {
+    if with_deadline(&state, |cx| Pin::new(&mut stream).poll_shutdown(cx)).await.is_ok() {
         // Closing a socket with unread input sends a reset, and the client may lose the response.
         while discarded < LINGER_BYTES_MAX {
-            match with_deadline(&watch, |_| stream.poll_discard()).await {
+            match with_deadline(&state, |_| stream.poll_discard()).await {
                 Ok(count @ 1..) => discarded += count,
                 _ => return,
             }
@@ -84,11 +84,11 @@ async fn write_and_drain(mut stream: Stream, response: Vec<u8>) {
 
 /// Waits for the socket until the connection's deadline.
 async fn with_deadline<T>(
-    watch: &ConnectionState,
+    state: &ConnectionState,
     mut poll: impl FnMut(&mut Context<'_>) -> Poll<io::Result<T>>,
 ) -> io::Result<T> {
     poll_fn(|cx| {
-        let liveness = watch.liveness(cx.waker());
+        let liveness = state.poll_liveness(cx.waker());
         match poll(cx) {
             Poll::Pending if liveness != Liveness::Open => {
                 Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
@@ -112,7 +112,7 @@ fn error_text(response: &[u8], received: &[u8], unread: &[u8], error: &hyper::Er
         _ => {
             let consumed = received.len().checked_sub(unread.len()).map(|end| &received[..end]);
             let consumed =
-                consumed.and_then(|consumed| last_head(consumed).and_then(diagnose_parsed));
+                consumed.and_then(|consumed| last_request_head(consumed).and_then(diagnose_parsed));
             consumed.or_else(|| diagnose_unparsed(unread)).unwrap_or_else(|| {
                 format!(
                     "malformed request: {error}; in a URI, all characters except letters, digits \
@@ -124,7 +124,7 @@ fn error_text(response: &[u8], received: &[u8], unread: &[u8], error: &hyper::Er
 }
 
 /// The last head within the consumed bytes, without its final empty line.
-fn last_head(consumed: &[u8]) -> Option<&[u8]> {
+fn last_request_head(consumed: &[u8]) -> Option<&[u8]> {
     let head = consumed.strip_suffix(HEAD_END)?;
     let before = head.windows(HEAD_END.len()).rposition(|window| window == HEAD_END);
     Some(before.map_or(head, |at| &head[at + HEAD_END.len()..]))
@@ -291,10 +291,10 @@ mod tests {
     fn finds_rejected_head_among_pipelined_requests() {
         let received =
             b"GET /a HTTP/1.1\r\nhost: x\r\n\r\nPOST /b?c=\" HTTP/1.1\r\nhost: x\r\n\r\nbody";
-        let head = last_head(&received[..received.len() - 4]).unwrap();
+        let head = last_request_head(&received[..received.len() - 4]).unwrap();
         assert!(head.starts_with(b"POST /b") && head.ends_with(b"host: x"));
         assert!(diagnose_parsed(head).unwrap().contains("parameter 'c'"));
-        assert_eq!(last_head(b"half a head"), None);
+        assert_eq!(last_request_head(b"half a head"), None);
     }
 
     #[test]
@@ -324,7 +324,7 @@ mod tests {
             head in "[A-Z ]{0,3} ?/?[?&=a\"<#\u{4f60}]{0,9}( HTTP/1)?\r?\n?[a:\n ]{0,9}",
         ) {
             for bytes in [&bytes, head.as_bytes(), &[&bytes, head.as_bytes(), HEAD_END].concat()] {
-                let _ = last_head(bytes).and_then(diagnose_parsed);
+                let _ = last_request_head(bytes).and_then(diagnose_parsed);
                 let message = diagnose_unparsed(bytes).unwrap_or_default();
                 prop_assert!(!message.contains(['\r', '\n']), "{}", message);
             }

@@ -89,7 +89,7 @@ impl FormError {
 pub struct Form<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
 impl<'a> Form<'a> {
-    pub fn add(&mut self, text: &'a [u8]) -> Result<(), FormError> {
+    pub fn add_urlencoded(&mut self, text: &'a [u8]) -> Result<(), FormError> {
         for pair in text.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()) {
             let (name, value) = split_once_at(b'=', pair);
             let name = decode(name).map_err(|error| FormError::Name(self.0.len() + 1, error))?;
@@ -157,7 +157,7 @@ async fn decode_in_slices(mut text: &[u8]) -> Result<Cow<'_, str>, DecodeError> 
         text = &text[end..];
     }
     bytes.shrink_to_fit();
-    validate_text(bytes)
+    into_valid_text(bytes)
 }
 
 fn split_once_at(separator: u8, text: &[u8]) -> (&[u8], &[u8]) {
@@ -195,7 +195,7 @@ fn unescape(text: &[u8], plus: u8) -> Result<Cow<'_, str>, DecodeError> {
     }
     let mut bytes = Vec::with_capacity(text.len());
     unescape_into(&mut bytes, text, plus)?;
-    validate_text(bytes)
+    into_valid_text(bytes)
 }
 
 fn unescape_into(bytes: &mut Vec<u8>, text: &[u8], plus: u8) -> Result<(), DecodeError> {
@@ -222,7 +222,7 @@ fn unescape_into(bytes: &mut Vec<u8>, text: &[u8], plus: u8) -> Result<(), Decod
     Ok(())
 }
 
-fn validate_text(bytes: Vec<u8>) -> Result<Cow<'static, str>, DecodeError> {
+fn into_valid_text(bytes: Vec<u8>) -> Result<Cow<'static, str>, DecodeError> {
     match String::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') => Ok(Cow::Owned(text)),
         Ok(text) => Err(locate_error(text.as_bytes())),
@@ -349,7 +349,7 @@ mod tests {
             let text = format!("a&{separators}b={long}{tail}y=&=c&{long}");
             let (mut whole, mut sliced) = (Form::default(), Form::default());
             let result = nacre_runtime::executor::run(sliced.add_in_slices(text.as_bytes()));
-            assert_eq!(result.unwrap(), whole.add(text.as_bytes()));
+            assert_eq!(result.unwrap(), whole.add_urlencoded(text.as_bytes()));
             assert!(sliced == whole, "{offset} {tail}");
         }
     }
@@ -358,8 +358,8 @@ mod tests {
     #[test]
     fn pairs_are_decoded_and_first_duplicate_wins() {
         let mut form = Form::default();
-        form.add(b"a=1&b=%41+%e4%bd%a0&&c&d=&a=2&=x&e=f=g").unwrap();
-        form.add(b"a=3&z=9&").unwrap();
+        form.add_urlencoded(b"a=1&b=%41+%e4%bd%a0&&c&d=&a=2&=x&e=f=g").unwrap();
+        form.add_urlencoded(b"a=3&z=9&").unwrap();
         let table = [("a", "1"), ("b", "A \u{4f60}"), ("c", ""), ("d", ""), ("e", "f=g")];
         for (name, value) in table.into_iter().chain([("z", "9"), ("", "x")]) {
             assert_eq!(form.get(name), Some(value), "{name}");
@@ -382,15 +382,15 @@ mod tests {
             (b"PK\x03\x04\xff", "the name of parameter 1 is not UTF-8 at character 5"),
         ];
         for (text, expected) in table {
-            let message = Form::default().add(text).unwrap_err().to_string();
+            let message = Form::default().add_urlencoded(text).unwrap_err().to_string();
             assert!(message.starts_with(expected), "{text:?}: {message}");
         }
         let many = "a=1&".repeat(PARAMETERS_MAX);
         let mut form = Form::default();
-        form.add(many.as_bytes()).unwrap();
-        assert_eq!(form.add(b"b=1"), Err(FormError::TooManyParameters));
+        form.add_urlencoded(many.as_bytes()).unwrap();
+        assert_eq!(form.add_urlencoded(b"b=1"), Err(FormError::TooManyParameters));
         let long = format!("{}=%", "n".repeat(1_000));
-        assert!(form.add(long.as_bytes()).unwrap_err().to_string().len() < 200);
+        assert!(form.add_urlencoded(long.as_bytes()).unwrap_err().to_string().len() < 200);
     }
 
     #[test]
@@ -413,25 +413,25 @@ mod tests {
 
     #[test]
     fn parses_content_disposition_of_real_clients() {
-        let named = |disposition: &[u8]| {
+        let parse = |disposition: &[u8]| {
             let head: &[u8] = b"--x\r\nContent-Type: text/plain\r\nContent-Disposition: form-data";
             let body = [head, disposition, b"\r\n\r\n1\r\n--x--"].concat();
             let part = parse_multipart(&Bytes::from(body), "x")?.remove(0);
             Ok((part.name, part.file_name))
         };
         let file = |name: &str| Ok(("file".to_owned(), Some(name.to_owned())));
-        assert_eq!(named(b"; name=file; filename=a.zip"), file("a.zip"));
-        assert_eq!(named(b"; filename=\"a; name=b.zip\"; name=\"file\""), file("a; name=b.zip"));
-        assert_eq!(named(br#"; name="file"; filename="a\"b""#), file("a\"b"));
-        assert_eq!(named(br#"; name="file"; filename="C:\a.zip""#), file("C:\\a.zip"));
+        assert_eq!(parse(b"; name=file; filename=a.zip"), file("a.zip"));
+        assert_eq!(parse(b"; filename=\"a; name=b.zip\"; name=\"file\""), file("a; name=b.zip"));
+        assert_eq!(parse(br#"; name="file"; filename="a\"b""#), file("a\"b"));
+        assert_eq!(parse(br#"; name="file"; filename="C:\a.zip""#), file("C:\\a.zip"));
         // A file name in GBK, and a `filename*` without a plain `filename`.
-        assert_eq!(named(b"; name=\"file\"; filename=\"\xc4\xe3\""), file("\u{fffd}\u{fffd}"));
+        assert_eq!(parse(b"; name=\"file\"; filename=\"\xc4\xe3\""), file("\u{fffd}\u{fffd}"));
         let escaped = file("utf-8''%E4%BD%A0");
-        assert_eq!(named(b"; name=\"file\"; filename*=utf-8''%E4%BD%A0"), escaped);
-        assert_eq!(named(b"; name = \"a\""), Ok(("a".to_owned(), None)));
-        assert_eq!(named(b"; name"), Ok((String::new(), None)));
-        assert_eq!(named(b""), Err(FormError::Multipart("a part without a name")));
-        assert!(matches!(named(b"; name=\"\xff\""), Err(FormError::Name(1, _))));
+        assert_eq!(parse(b"; name=\"file\"; filename*=utf-8''%E4%BD%A0"), escaped);
+        assert_eq!(parse(b"; name = \"a\""), Ok(("a".to_owned(), None)));
+        assert_eq!(parse(b"; name"), Ok((String::new(), None)));
+        assert_eq!(parse(b""), Err(FormError::Multipart("a part without a name")));
+        assert!(matches!(parse(b"; name=\"\xff\""), Err(FormError::Name(1, _))));
     }
 
     #[test]
@@ -454,7 +454,7 @@ mod tests {
     proptest! {
         #[test]
         fn arbitrary_input_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
-            let _ = Form::default().add(&bytes);
+            let _ = Form::default().add_urlencoded(&bytes);
             let _ = parse_multipart(&Bytes::from(bytes.clone()), "b");
             let mut framed = b"--b\r\n".to_vec();
             framed.extend_from_slice(&bytes);

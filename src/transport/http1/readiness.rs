@@ -35,7 +35,7 @@ impl Default for Readiness {
 
 impl Readiness {
     /// Applies an event. True if the connection was waiting for it and must be woken.
-    pub(super) fn apply(&self, flags: EventFlags) -> bool {
+    pub(super) fn apply_event(&self, flags: EventFlags) -> bool {
         let closed =
             flags.intersects(EventFlags::RDHUP.union(EventFlags::HUP).union(EventFlags::ERR));
         let readable = closed || flags.contains(EventFlags::IN);
@@ -90,18 +90,18 @@ mod tests {
     fn wakes_only_for_the_awaited_event() {
         let readiness = Readiness::default();
         assert!(readiness.may_read() && readiness.may_write());
-        assert!(!readiness.apply(EventFlags::IN | EventFlags::OUT), "no task is waiting");
+        assert!(!readiness.apply_event(EventFlags::IN | EventFlags::OUT), "no task is waiting");
         readiness.mark_read_blocked();
         assert!(!readiness.may_read());
-        assert!(!readiness.apply(EventFlags::OUT));
-        assert!(readiness.apply(EventFlags::IN | EventFlags::OUT));
+        assert!(!readiness.apply_event(EventFlags::OUT));
+        assert!(readiness.apply_event(EventFlags::IN | EventFlags::OUT));
         assert!(readiness.may_read());
-        assert!(!readiness.apply(EventFlags::IN), "woken only once");
+        assert!(!readiness.apply_event(EventFlags::IN), "woken only once");
         readiness.mark_drained();
         assert!(!readiness.may_read());
         readiness.mark_write_blocked();
         assert!(!readiness.may_write());
-        assert!(readiness.apply(EventFlags::OUT));
+        assert!(readiness.apply_event(EventFlags::OUT));
         assert!(readiness.may_write());
     }
 
@@ -110,14 +110,14 @@ mod tests {
         for end in [EventFlags::RDHUP, EventFlags::HUP, EventFlags::ERR] {
             let readiness = Readiness::default();
             readiness.mark_read_blocked();
-            assert!(readiness.apply(EventFlags::IN | end));
+            assert!(readiness.apply_event(EventFlags::IN | end));
             readiness.mark_drained();
             assert!(readiness.may_read(), "no further event would report EOF");
             // EOF may also arrive as a separate event.
             let readiness = Readiness::default();
             readiness.mark_drained();
             assert!(!readiness.may_read());
-            assert!(readiness.apply(end), "{end:?}");
+            assert!(readiness.apply_event(end), "{end:?}");
             assert!(readiness.may_read());
         }
     }

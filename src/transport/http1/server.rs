@@ -86,7 +86,7 @@ impl Server {
         &self.table.counters
     }
 
-    pub fn connections(&self) -> usize {
+    pub fn connection_count(&self) -> usize {
         self.table.len()
     }
 
@@ -135,7 +135,7 @@ impl Server {
         H: Fn(ConnectionInfo, Request) -> F + 'static,
         F: Future<Output = Reply> + 'static,
     {
-        let has_memory = || self.connections() < UNCHECKED_CONNECTIONS || heap::admit(0);
+        let has_memory = || self.connection_count() < UNCHECKED_CONNECTIONS || heap::admit(0);
         let has_resources =
             |_: &ConnectionPermit| has_memory() && open_files::admit_client(&stream);
         let Some(permit) = self.table.register().filter(has_resources) else {
@@ -161,10 +161,10 @@ impl Server {
                 Err(_) => return,
             },
         };
-        let watches = Rc::clone(&self.table);
+        let table = Rc::clone(&self.table);
         executor::spawn(async move {
-            if run_connection(stream, info, &permit, &watches, handle).await.is_err() {
-                increment(&watches.counters.protocol_errors);
+            if run_connection(stream, info, &permit, &table, handle).await.is_err() {
+                increment(&table.counters.protocol_errors);
             }
             drop(registration);
         })
@@ -175,13 +175,13 @@ impl Server {
     pub async fn enforce_deadlines(&self) {
         loop {
             executor::sleep(Duration::from_secs(1)).await;
-            self.table.sweep();
+            self.table.tick_deadlines();
         }
     }
 
     /// Closes each connection after its current response, or after [`limits::DRAIN_SECONDS`].
     pub async fn close(&self) {
-        self.table.end_all(Liveness::Finish);
+        self.table.end_all(Liveness::Draining);
         for _ in 0..u32::from(limits::DRAIN_SECONDS) * 100 {
             if self.table.len() == 0 {
                 return;
@@ -218,29 +218,29 @@ async fn run_connection<H, F>(
     stream: Socket,
     info: ConnectionInfo,
     permit: &ConnectionPermit,
-    watches: &Rc<ConnectionTable>,
+    table: &Rc<ConnectionTable>,
     handle: H,
 ) -> Result<(), hyper::Error>
 where
     H: Fn(ConnectionInfo, Request) -> F,
     F: Future<Output = Reply>,
 {
-    let watch = permit.state();
+    let state = permit.state();
     let handle = |request| handle(info.clone(), request);
-    let (mut stream, mut completed) = (Stream::new(stream, Rc::clone(watch)), None);
+    let (mut stream, mut completed) = (Stream::new(stream, Rc::clone(state)), None);
     // The future is boxed, so that hyper's state is freed while the connection is suspended.
     while let Some(mut suspended) =
-        Box::pin(serve_requests(stream, completed, &watches.counters, &handle)).await?
+        Box::pin(serve_requests(stream, completed, &table.counters, &handle)).await?
     {
-        let wait = poll_fn(|cx| match watch.liveness(cx.waker()) {
+        let wait = poll_fn(|cx| match state.poll_liveness(cx.waker()) {
             Liveness::Expired => Poll::Ready(None),
             liveness => suspended.reply.as_mut().poll(cx).map(|reply| Some((reply, liveness))),
         });
         let Some((reply, liveness)) = wait.await else { break };
         let is_open = liveness == Liveness::Open;
-        let persistence = if is_open { suspended.persistence } else { KeepAliveMode::Close };
+        let keep_alive = if is_open { suspended.keep_alive } else { KeepAliveMode::Close };
         (stream, completed) = (suspended.stream, Some(Box::new(reply)));
-        stream.prepend(persistence.synthetic_request());
+        stream.prepend(keep_alive.synthetic_request());
     }
     Ok(())
 }
@@ -249,7 +249,7 @@ where
 struct SuspendedConnection {
     stream: Stream,
     reply: DeferredReply,
-    persistence: KeepAliveMode,
+    keep_alive: KeepAliveMode,
 }
 
 /// Runs hyper until the connection ends or is suspended. `completed` is the deferred response for
@@ -260,17 +260,17 @@ async fn serve_requests<F: Future<Output = Reply>>(
     counters: &Counters,
     handle: &impl Fn(Request) -> F,
 ) -> Result<Option<SuspendedConnection>, hyper::Error> {
-    let watch = &Rc::clone(stream.state());
+    let state = &Rc::clone(stream.state());
     let is_resumed = completed.is_some();
     let (completed, deferred) = (&Cell::new(completed), &Cell::new(None));
     let service = service_fn(|request: Request| {
         let completed = completed.take();
         if completed.is_none() {
             increment(&counters.requests);
-            watch.on_request();
+            state.on_request();
         }
         async move {
-            let persistence = KeepAliveMode::from_request(&request);
+            let keep_alive = KeepAliveMode::from_request(&request);
             let mut reply = match completed {
                 Some(reply) => *reply,
                 None if has_valid_host(&request) => handle(request).await,
@@ -279,15 +279,15 @@ async fn serve_requests<F: Future<Output = Reply>>(
                     "the request must have exactly one Host header",
                 ),
             };
-            match (reply::take_deferred(&mut reply), persistence) {
+            match (reply::take_deferred(&mut reply), keep_alive) {
                 (None, _) => {}
                 (Some(pending), None) => reply = pending.await,
-                (Some(pending), Some(persistence)) => {
-                    deferred.set(Some((pending, persistence)));
+                (Some(pending), Some(keep_alive)) => {
+                    deferred.set(Some((pending, keep_alive)));
                     future::pending::<()>().await;
                 }
             }
-            watch.on_response();
+            state.on_response();
             counters.record_status(reply.status());
             Ok::<_, Infallible>(reply)
         }
@@ -300,17 +300,17 @@ async fn serve_requests<F: Future<Output = Reply>>(
         .header_read_timeout(None)
         .serve_connection(stream, service);
     // `suspend` is polled after hyper, which must first send the responses to earlier requests.
-    let suspend = poll_fn(|_| match watch.is_flushed.get().then(|| deferred.take()).flatten() {
+    let suspend = poll_fn(|_| match state.is_flushed.get().then(|| deferred.take()).flatten() {
         Some(deferred) => Poll::Ready(Ok(Some(deferred))),
         None => Poll::Pending,
     });
-    let end = async { drive_connection(&mut served, watch, is_resumed).await.map(|()| None) };
+    let end = async { drive_connection(&mut served, state, is_resumed).await.map(|()| None) };
     match future::or(end, suspend).await {
         Ok(None) => Ok(None),
-        Ok(Some((reply, persistence))) => {
+        Ok(Some((reply, keep_alive))) => {
             let http1::Parts { io: mut stream, read_buf: pipelined, .. } = served.into_parts();
             stream.prepend(&pipelined);
-            Ok(Some(SuspendedConnection { stream, reply, persistence }))
+            Ok(Some(SuspendedConnection { stream, reply, keep_alive }))
         }
         Err(error) => {
             if let Some(rejection) = bad_head::send_error(served.into_parts(), &error) {
@@ -331,7 +331,7 @@ fn has_valid_host(request: &Request) -> bool {
 /// Polls the connection until it ends or its `ConnectionState` closes it.
 async fn drive_connection<I, S, B>(
     connection: &mut http1::Connection<I, S>,
-    watch: &ConnectionState,
+    state: &ConnectionState,
     mut is_resumed: bool,
 ) -> Result<(), hyper::Error>
 where
@@ -344,17 +344,17 @@ where
     let mut connection = Pin::new(connection);
     let mut finishing = false;
     poll_fn(|cx| {
-        let liveness = watch.liveness(cx.waker());
+        let liveness = state.poll_liveness(cx.waker());
         // Skip the graceful shutdown of a resumed connection: it would discard the unread synthetic
         // request, which already has `connection: close`.
-        finishing |= std::mem::take(&mut is_resumed) && liveness == Liveness::Finish;
+        finishing |= std::mem::take(&mut is_resumed) && liveness == Liveness::Draining;
         match liveness {
             Liveness::Expired => return Poll::Ready(Ok(())),
-            Liveness::Finish if !finishing => {
+            Liveness::Draining if !finishing => {
                 finishing = true;
                 connection.as_mut().graceful_shutdown();
             }
-            Liveness::Finish | Liveness::Open => {}
+            Liveness::Draining | Liveness::Open => {}
         }
         connection.as_mut().poll(cx)
     })

@@ -48,7 +48,7 @@ impl Socket {
 
     /// True if unsent TLS output must be flushed before a read can progress.
     fn has_unsent_output(&self) -> bool {
-        matches!(self, Self::Tls(tls) if tls.has_unsent())
+        matches!(self, Self::Tls(tls) if tls.has_unsent_output())
     }
 }
 
@@ -56,7 +56,7 @@ impl Socket {
 #[derive(Debug)]
 pub(super) struct Stream {
     inner: Socket,
-    watch: Rc<ConnectionState>,
+    state: Rc<ConnectionState>,
     /// The last write was complete, so the next one begins with a response head or a body chunk.
     has_written_all: bool,
     /// hyper's own response to an invalid head, held back until an error text is added.
@@ -66,8 +66,8 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    pub(super) fn new(inner: Socket, watch: Rc<ConnectionState>) -> Self {
-        Self { inner, watch, has_written_all: true, withheld: None, unread: Bytes::new() }
+    pub(super) fn new(inner: Socket, state: Rc<ConnectionState>) -> Self {
+        Self { inner, state, has_written_all: true, withheld: None, unread: Bytes::new() }
     }
 
     /// Puts a copy of `bytes` in front of the remaining input.
@@ -76,10 +76,10 @@ impl Stream {
     }
 
     pub(super) fn state(&self) -> &Rc<ConnectionState> {
-        &self.watch
+        &self.state
     }
 
-    pub(super) fn take_withheld(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn take_withheld_response(&mut self) -> Option<Vec<u8>> {
         self.withheld.take()
     }
 
@@ -91,19 +91,19 @@ impl Stream {
     fn poll_receive(
         &mut self,
         bytes_max: usize,
-        take: impl FnOnce(&ConnectionState, &[u8]) -> io::Result<()>,
+        consume: impl FnOnce(&ConnectionState, &[u8]) -> io::Result<()>,
     ) -> Poll<io::Result<usize>> {
-        let Self { inner, watch, .. } = self;
-        if !watch.readiness.may_read() {
+        let Self { inner, state, .. } = self;
+        if !state.readiness.may_read() {
             return Poll::Pending;
         }
-        watch.with_buffer(|buffer| {
+        state.with_buffer(|buffer| {
             let capacity = bytes_max.min(buffer.len());
             let count = match inner.read(&mut buffer[..capacity]) {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
                     match inner.has_unsent_output() {
-                        true => watch.readiness.mark_write_blocked(),
-                        false => watch.readiness.mark_read_blocked(),
+                        true => state.readiness.mark_write_blocked(),
+                        false => state.readiness.mark_read_blocked(),
                     }
                     return Poll::Pending;
                 }
@@ -112,34 +112,34 @@ impl Stream {
             // A short read drains a plain socket, but with TLS more records may already be
             // readable.
             if count < capacity && matches!(inner, Socket::Plain(_)) {
-                watch.readiness.mark_drained();
+                state.readiness.mark_drained();
             }
-            watch.set_buffer_owner(count);
-            take(watch, &buffer[..count])?;
+            state.set_buffer_owner(count);
+            consume(state, &buffer[..count])?;
             Poll::Ready(Ok(count))
         })
     }
 
     fn poll_write_slices(&mut self, slices: &[IoSlice<'_>]) -> Poll<io::Result<usize>> {
-        self.watch.is_flushed.set(false);
+        self.state.is_flushed.set(false);
         let first = slices.first().map_or(&[][..], |first| first);
         let bytes = slices.iter().map(|slice| slice.len()).sum();
         if self.has_written_all && first.len() == bytes && is_bare_error(first) {
             self.withheld = Some(first.to_vec());
             return Poll::Ready(Ok(bytes));
         }
-        let written = self.poll_ready(|inner| inner.write(slices));
+        let written = self.poll_when_writable(|inner| inner.write(slices));
         if let Poll::Ready(written) = &written {
             self.has_written_all = matches!(written, Ok(count) if *count == bytes);
         }
         written
     }
 
-    fn poll_ready<T>(
+    fn poll_when_writable<T>(
         &mut self,
         write: impl FnOnce(&mut Socket) -> io::Result<T>,
     ) -> Poll<io::Result<T>> {
-        let readiness = &self.watch.readiness;
+        let readiness = &self.state.readiness;
         if !readiness.may_write() {
             return Poll::Pending;
         }
@@ -175,8 +175,8 @@ impl Read for Stream {
             self.unread = self.unread.slice(count..);
             return Poll::Ready(Ok(()));
         }
-        let read = self.poll_receive(buf.remaining(), |watch, bytes| {
-            if !bytes.is_empty() && !watch.on_received(bytes.len()) {
+        let read = self.poll_receive(buf.remaining(), |state, bytes| {
+            if !bytes.is_empty() && !state.on_received(bytes.len()) {
                 return Err(ErrorKind::OutOfMemory.into());
             }
             buf.put_slice(bytes);
@@ -210,10 +210,10 @@ impl Write for Stream {
 
     fn poll_flush(mut self: Pin<&mut Self>, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.inner.has_unsent_output() {
-            ready!(self.poll_ready(Socket::flush))?;
+            ready!(self.poll_when_writable(Socket::flush))?;
         }
         // hyper flushes the stream only after it has written all its buffers.
-        self.watch.is_flushed.set(true);
+        self.state.is_flushed.set(true);
         Poll::Ready(Ok(()))
     }
 
@@ -221,6 +221,6 @@ impl Write for Stream {
         if self.withheld.is_some() {
             return Poll::Ready(Ok(()));
         }
-        self.poll_ready(Socket::shut_down)
+        self.poll_when_writable(Socket::shut_down)
     }
 }

@@ -23,7 +23,7 @@ enum ConnectionPhase {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Liveness {
     Open,
-    Finish,
+    Draining,
     Expired,
 }
 
@@ -37,7 +37,7 @@ pub(super) struct ConnectionState {
     is_long_running: Cell<bool>,
     /// Bytes of the unfinished head, also counted in [`ConnectionTable::head_bytes`].
     head_bytes: Cell<usize>,
-    liveness: Cell<Liveness>,
+    poll_liveness: Cell<Liveness>,
     waker: RefCell<Option<Waker>>,
     pub(super) readiness: Readiness,
     /// Whether the kernel has accepted all output so far.
@@ -86,20 +86,20 @@ impl ConnectionTable {
         }
         let id = self.next_id.get();
         self.next_id.set(id + 1);
-        let watch = Rc::new(ConnectionState {
+        let state = Rc::new(ConnectionState {
             phase: Cell::new(ConnectionPhase::Head),
             seconds_left: Cell::new(limits::HEAD_SECONDS),
             is_long_running: Cell::new(false),
             head_bytes: Cell::new(0),
-            liveness: Cell::new(Liveness::Open),
+            poll_liveness: Cell::new(Liveness::Open),
             waker: RefCell::new(None),
             readiness: Readiness::default(),
             is_flushed: Cell::new(true),
             table: Rc::clone(self),
             id,
         });
-        live.insert(id, Rc::clone(&watch));
-        Some(ConnectionPermit(watch))
+        live.insert(id, Rc::clone(&state));
+        Some(ConnectionPermit(state))
     }
 
     pub(super) fn len(&self) -> usize {
@@ -111,33 +111,33 @@ impl ConnectionTable {
     }
 
     /// Subtracts a second from every connection and ends those that expire. Call once a second.
-    pub(super) fn sweep(&self) {
-        for watch in self.live.borrow().values() {
-            let left = watch.seconds_left.get();
-            watch.seconds_left.set(left.saturating_sub(1));
-            if left == 0 && watch.liveness.get() != Liveness::Expired {
-                let counter = match watch.phase.get() {
+    pub(super) fn tick_deadlines(&self) {
+        for state in self.live.borrow().values() {
+            let left = state.seconds_left.get();
+            state.seconds_left.set(left.saturating_sub(1));
+            if left == 0 && state.poll_liveness.get() != Liveness::Expired {
+                let counter = match state.phase.get() {
                     ConnectionPhase::Head => &self.counters.slow_heads,
                     ConnectionPhase::Responding => &self.counters.slow_responses,
                     ConnectionPhase::Idle => &self.counters.idle_closed,
                 };
                 counter.set(counter.get() + 1);
-                watch.end(Liveness::Expired);
+                state.end(Liveness::Expired);
             }
         }
     }
 
     /// Ends every connection: after its current response, or immediately with `Expired`.
     pub(super) fn end_all(&self, liveness: Liveness) {
-        for watch in self.live.borrow().values() {
-            watch.end(liveness);
+        for state in self.live.borrow().values() {
+            state.end(liveness);
         }
     }
 }
 
 impl EventListener for ConnectionState {
     fn on_event(&self, flags: EventFlags) {
-        if self.readiness.apply(flags)
+        if self.readiness.apply_event(flags)
             && let Some(waker) = &*self.waker.borrow()
         {
             waker.wake_by_ref();
@@ -155,7 +155,7 @@ impl ConnectionState {
     }
 
     fn end(&self, liveness: Liveness) {
-        self.liveness.set(liveness);
+        self.poll_liveness.set(liveness);
         if let Some(waker) = self.waker.take() {
             waker.wake();
         }
@@ -163,12 +163,12 @@ impl ConnectionState {
 
     /// Returns the connection's liveness. Stores `waker`, which is woken when the liveness changes
     /// or the socket becomes ready for the pending operation.
-    pub(super) fn liveness(&self, waker: &Waker) -> Liveness {
+    pub(super) fn poll_liveness(&self, waker: &Waker) -> Liveness {
         let mut stored = self.waker.borrow_mut();
         if !stored.as_ref().is_some_and(|stored| stored.will_wake(waker)) {
             *stored = Some(waker.clone());
         }
-        self.liveness.get()
+        self.poll_liveness.get()
     }
 
     /// Counts received bytes. False if the unfinished heads of the core exceed their budget.
@@ -208,7 +208,7 @@ impl ConnectionState {
 
     /// Starts the response timeout. Called when a complete request head is passed to the handler.
     pub(super) fn on_request(&self) {
-        self.release_head();
+        self.release_head_budget();
         self.set_phase(ConnectionPhase::Responding, limits::RESPONSE_SECONDS);
     }
 
@@ -223,7 +223,7 @@ impl ConnectionState {
 
     /// Starts the short timeout within which the client can read the error for a rejected request.
     pub(super) fn on_rejection(&self) {
-        self.release_head();
+        self.release_head_budget();
         self.set_phase(ConnectionPhase::Idle, limits::LINGER_SECONDS);
     }
 
@@ -233,7 +233,7 @@ impl ConnectionState {
         self.seconds_left.set(seconds);
     }
 
-    fn release_head(&self) {
+    fn release_head_budget(&self) {
         let bytes = self.head_bytes.take();
         self.table.head_bytes.set(self.table.head_bytes.get() - bytes);
     }
@@ -275,7 +275,7 @@ impl ConnectionPermit {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        self.0.release_head();
+        self.0.release_head_budget();
         self.0.table.live.borrow_mut().remove(&self.0.id);
     }
 }
@@ -285,65 +285,68 @@ mod tests {
     use super::*;
 
     fn liveness(permit: &ConnectionPermit) -> Liveness {
-        permit.state().liveness(Waker::noop())
+        permit.state().poll_liveness(Waker::noop())
     }
 
-    fn advance_seconds(all: &ConnectionTable, seconds: u16) {
-        (0..seconds).for_each(|_| all.sweep());
+    fn advance_seconds(table: &ConnectionTable, seconds: u16) {
+        (0..seconds).for_each(|_| table.tick_deadlines());
     }
 
     #[test]
     fn connection_expires_after_the_timeout_of_its_phase() {
-        let all = Rc::new(ConnectionTable::default());
-        let head = all.register().unwrap();
-        let answering = all.register().unwrap();
-        let idle = all.register().unwrap();
-        answering.state().on_request();
+        let table = Rc::new(ConnectionTable::default());
+        let head = table.register().unwrap();
+        let responding = table.register().unwrap();
+        let idle = table.register().unwrap();
+        responding.state().on_request();
         idle.state().on_request();
         idle.state().on_response();
-        advance_seconds(&all, limits::HEAD_SECONDS);
+        advance_seconds(&table, limits::HEAD_SECONDS);
         assert_eq!(liveness(&head), Liveness::Open);
-        advance_seconds(&all, 1);
+        advance_seconds(&table, 1);
         assert_eq!(liveness(&head), Liveness::Expired);
-        advance_seconds(&all, limits::RESPONSE_SECONDS - limits::HEAD_SECONDS);
-        assert_eq!((liveness(&answering), liveness(&idle)), (Liveness::Expired, Liveness::Expired));
-        let counters = &all.counters;
+        advance_seconds(&table, limits::RESPONSE_SECONDS - limits::HEAD_SECONDS);
+        assert_eq!(
+            (liveness(&responding), liveness(&idle)),
+            (Liveness::Expired, Liveness::Expired)
+        );
+        let counters = &table.counters;
         let counted = [&counters.slow_heads, &counters.slow_responses, &counters.idle_closed];
         assert_eq!(counted.map(Cell::get), [1, 1, 1]);
     }
 
     #[test]
     fn handler_extends_only_the_response_deadline() {
-        let all = Rc::new(ConnectionTable::default());
-        let permit = all.register().unwrap();
+        let table = Rc::new(ConnectionTable::default());
+        let permit = table.register().unwrap();
         let deadline = permit.state().deadline_extension();
         deadline.extend_to(1_000);
         permit.state().on_request();
         deadline.extend_to(limits::RESPONSE_SECONDS + 10);
         deadline.extend_to(1);
-        advance_seconds(&all, limits::RESPONSE_SECONDS + 10);
+        advance_seconds(&table, limits::RESPONSE_SECONDS + 10);
         assert_eq!(liveness(&permit), Liveness::Open);
         permit.state().on_response();
         deadline.extend_to(1_000);
-        advance_seconds(&all, limits::IDLE_SECONDS + 1);
+        advance_seconds(&table, limits::IDLE_SECONDS + 1);
         assert_eq!(liveness(&permit), Liveness::Expired);
     }
 
     #[test]
     fn half_close_cancels_only_long_running_responses() {
-        let all = Rc::new(ConnectionTable::default());
+        let table = Rc::new(ConnectionTable::default());
         for closed_first in [true, false] {
-            let permit = all.register().unwrap();
-            let watch = permit.state();
-            watch.on_request();
+            let permit = table.register().unwrap();
+            let state = permit.state();
+            state.on_request();
             if closed_first {
-                watch.on_event(EventFlags::IN | EventFlags::RDHUP);
+                state.on_event(EventFlags::IN | EventFlags::RDHUP);
                 assert_eq!(liveness(&permit), Liveness::Open);
             }
-            watch.deadline_extension().extend_to(30);
+            state.deadline_extension().extend_to(30);
             if !closed_first {
                 assert_eq!(liveness(&permit), Liveness::Open);
-                watch.on_event(EventFlags::IN | EventFlags::RDHUP);
+                state.on_event(EventFlags::IN | EventFlags::RDHUP);
             }
             assert_eq!(liveness(&permit), Liveness::Expired);
         }
@@ -351,35 +354,35 @@ mod tests {
 
     #[test]
     fn trickled_bytes_do_not_extend_the_head_deadline() {
-        let all = Rc::new(ConnectionTable::default());
-        let permit = all.register().unwrap();
+        let table = Rc::new(ConnectionTable::default());
+        let permit = table.register().unwrap();
         for _ in 0..=limits::HEAD_SECONDS {
             assert!(permit.state().on_received(1));
-            all.sweep();
+            table.tick_deadlines();
         }
         assert_eq!(liveness(&permit), Liveness::Expired);
     }
 
     #[test]
     fn heads_share_a_budget_and_release_it() {
-        let all = Rc::new(ConnectionTable::default());
-        let first = all.register().unwrap();
-        let second = all.register().unwrap();
+        let table = Rc::new(ConnectionTable::default());
+        let first = table.register().unwrap();
+        let second = table.register().unwrap();
         assert!(first.state().on_received(limits::HEAD_BYTES_CORE_MAX));
         assert!(!second.state().on_received(1));
-        assert_eq!(all.counters.heads_rejected.get(), 1);
+        assert_eq!(table.counters.heads_rejected.get(), 1);
         first.state().on_request();
         assert!(second.state().on_received(1));
         // The bytes of a body do not count as a head.
         assert!(first.state().on_received(limits::HEAD_BYTES_CORE_MAX));
         drop(second);
-        assert_eq!(all.head_bytes.get(), 0);
+        assert_eq!(table.head_bytes.get(), 0);
     }
 
     #[test]
     fn connections_do_not_see_each_others_input() {
-        let all = Rc::new(ConnectionTable::default());
-        let (first, second) = (all.register().unwrap(), all.register().unwrap());
+        let table = Rc::new(ConnectionTable::default());
+        let (first, second) = (table.register().unwrap(), table.register().unwrap());
         assert_eq!(second.state().last_received(), b"");
         for (permit, bytes) in [(&first, b"ab"), (&second, b"cd")] {
             permit.state().with_buffer(|buffer| buffer[..2].copy_from_slice(bytes));
@@ -391,10 +394,10 @@ mod tests {
 
     #[test]
     fn permits_are_limited_and_released_on_drop() {
-        let all = Rc::new(ConnectionTable::new(3));
-        let mut permits: Vec<_> = (0..3).map(|_| all.register().unwrap()).collect();
-        assert!(all.register().is_none());
+        let table = Rc::new(ConnectionTable::new(3));
+        let mut permits: Vec<_> = (0..3).map(|_| table.register().unwrap()).collect();
+        assert!(table.register().is_none());
         permits.pop();
-        assert!(all.register().is_some());
+        assert!(table.register().is_some());
     }
 }

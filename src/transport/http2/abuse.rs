@@ -91,33 +91,33 @@ mod tests {
 
     #[test]
     fn allows_a_burst_and_refills_over_time() {
-        let mut meter = FrameLimiter::new(7);
-        let spend = |meter: &mut FrameLimiter, now| meter.take_token(FrameClass::Control, now);
+        let mut limiter = FrameLimiter::new(7);
+        let spend = |limiter: &mut FrameLimiter, now| limiter.take_token(FrameClass::Control, now);
         for _ in 0..1_000 {
-            assert_eq!(spend(&mut meter, 7), Ok(()));
+            assert_eq!(spend(&mut limiter, 7), Ok(()));
         }
-        assert_eq!(spend(&mut meter, 7), Err(Reason::ControlFlood));
-        assert_eq!(meter.take_token(FrameClass::Reset, 7), Ok(()), "classes do not share");
-        assert_eq!(spend(&mut meter, 106), Err(Reason::ControlFlood));
+        assert_eq!(spend(&mut limiter, 7), Err(Reason::ControlFlood));
+        assert_eq!(limiter.take_token(FrameClass::Reset, 7), Ok(()), "classes do not share");
+        assert_eq!(spend(&mut limiter, 106), Err(Reason::ControlFlood));
         for _ in 0..10 {
-            assert_eq!(spend(&mut meter, 107), Ok(()));
+            assert_eq!(spend(&mut limiter, 107), Ok(()));
         }
-        assert_eq!(spend(&mut meter, 107), Err(Reason::ControlFlood));
-        assert_eq!(spend(&mut meter, u32::MAX), Ok(()), "idling refills the bucket");
+        assert_eq!(spend(&mut limiter, 107), Err(Reason::ControlFlood));
+        assert_eq!(spend(&mut limiter, u32::MAX), Ok(()), "idling refills the bucket");
     }
 
     #[test]
     fn sent_messages_refill_pings_but_not_provoked_resets() {
-        let mut meter = FrameLimiter::new(0);
+        let mut limiter = FrameLimiter::new(0);
         for _ in 0..100_000 {
-            assert_eq!(meter.take_token(FrameClass::Control, 0), Ok(()));
-            meter.on_message_sent();
+            assert_eq!(limiter.take_token(FrameClass::Control, 0), Ok(()));
+            limiter.on_message_sent();
         }
-        let mut meter = FrameLimiter::new(0);
+        let mut limiter = FrameLimiter::new(0);
         let allowed = (0..100_000)
             .take_while(|_| {
-                meter.on_message_sent();
-                meter.take_token(FrameClass::Provoked, 0).is_ok()
+                limiter.on_message_sent();
+                limiter.take_token(FrameClass::Provoked, 0).is_ok()
             })
             .count();
         assert_eq!(allowed, 1_000);

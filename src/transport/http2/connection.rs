@@ -73,7 +73,7 @@ const GOING_AWAY: u8 = 4;
 const CLOSED: u8 = 8;
 const PING_SENT: u8 = 16;
 /// A frame or header block has been incomplete since `incomplete_since_ms`.
-const WAITING: u8 = 32;
+const INPUT_INCOMPLETE: u8 = 32;
 /// Output has been blocked since `blocked_since_ms`.
 const OUTPUT_BLOCKED: u8 = 64;
 
@@ -93,8 +93,8 @@ pub struct Connection<C> {
     last_stream: u32,
     opened_ms: u32,
     last_input_ms: u32,
-    waiting_ms: u32,
-    stuck_ms: u32,
+    incomplete_since_ms: u32,
+    blocked_since_ms: u32,
     pending_bytes: u32,
     /// Bytes flushed from `out` that the socket has not taken yet, as reported by the caller.
     backlog: u32,
@@ -119,8 +119,8 @@ impl<C: Default> Connection<C> {
             last_stream: 0,
             opened_ms: now_ms,
             last_input_ms: now_ms,
-            waiting_ms: 0,
-            stuck_ms: 0,
+            incomplete_since_ms: 0,
+            blocked_since_ms: 0,
             pending_bytes: 0,
             backlog: 0,
             unfinished: 0,
@@ -131,14 +131,14 @@ impl<C: Default> Connection<C> {
 
     /// Sends the server's SETTINGS without waiting for the client's preface, as Nacos does.
     pub fn send_preface(&mut self, core: &Core, out: &mut Vec<u8>) {
-        settings::write_local(out, core.limits.streams_max);
+        settings::write_server_settings(out, core.limits.streams_max);
         let more = limits::CONNECTION_WINDOW_BYTES - limits::WINDOW_BYTES_INITIAL;
         frame::write_window_update(out, 0, more);
     }
 
     /// True if a frame or a header block is incomplete.
     pub fn has_partial_input(&self) -> bool {
-        self.flags & WAITING != 0
+        self.flags & INPUT_INCOMPLETE != 0
     }
 
     /// Number of incomplete requests, including open bidirectional streams.
@@ -182,7 +182,7 @@ impl<C: Default> Connection<C> {
     ///
     /// Appends responses to control frames to `out`. After an error `out` ends with a GOAWAY, and
     /// the rest of the input must be dropped.
-    pub fn next<'i>(
+    pub fn next_event<'i>(
         &mut self,
         input: &mut &'i [u8],
         core: &mut Core,
@@ -191,10 +191,10 @@ impl<C: Default> Connection<C> {
         if self.flags & CLOSED != 0 {
             return Err(Closed { reason: Reason::Protocol });
         }
-        self.advance(input, core, out).map_err(|reason| self.close(reason, core, out))
+        self.parse_next_event(input, core, out).map_err(|reason| self.close(reason, core, out))
     }
 
-    fn advance<'i>(
+    fn parse_next_event<'i>(
         &mut self,
         input: &mut &'i [u8],
         core: &mut Core,
@@ -265,7 +265,7 @@ impl<C: Default> Connection<C> {
     /// Validates a frame as far as its header allows.
     fn check_frame(&mut self, frame: &Frame) -> Result<(), Reason> {
         if self.flags & SETTINGS_SEEN == 0
-            && (frame.kind != FrameKind::Settings || frame.has(frame::ACK))
+            && (frame.kind != FrameKind::Settings || frame.has_flag(frame::ACK))
         {
             return Err(Reason::Protocol);
         }
@@ -286,7 +286,7 @@ impl<C: Default> Connection<C> {
         out: &mut Vec<u8>,
     ) -> Result<Option<Event<'i, C>>, Reason> {
         if self.partial.is_none() {
-            self.flags &= !WAITING;
+            self.flags &= !INPUT_INCOMPLETE;
         }
         match frame.kind {
             FrameKind::Headers => self.on_headers(frame, payload, core, out),
@@ -307,10 +307,10 @@ impl<C: Default> Connection<C> {
     fn update_partial_input_timer(&mut self, now_ms: u32) {
         let waiting = self.partial.is_some() || self.data.flags & DATA_OPEN != 0;
         if !waiting {
-            self.flags &= !WAITING;
-        } else if self.flags & WAITING == 0 {
-            self.flags |= WAITING;
-            self.waiting_ms = now_ms;
+            self.flags &= !INPUT_INCOMPLETE;
+        } else if self.flags & INPUT_INCOMPLETE == 0 {
+            self.flags |= INPUT_INCOMPLETE;
+            self.incomplete_since_ms = now_ms;
         }
     }
 
@@ -332,19 +332,19 @@ impl<C: Default> Connection<C> {
     ) -> Result<Option<Event<'static, C>>, Reason> {
         frame::write_reset(out, id, code);
         core.counters.streams_reset_by_us += 1;
-        let call = self.remove(id, true, core);
+        let call = self.remove_stream(id, true, core);
         self.limiter.take_token(FrameClass::Provoked, core.now_ms)?;
         Ok(call.map(|call| Event::Reset { stream: id, call }))
     }
 
     /// Removes a stream in any state, and remembers which side ended it.
-    fn remove(&mut self, id: u32, by_us: bool, core: &mut Core) -> Option<C> {
+    fn remove_stream(&mut self, id: u32, by_us: bool, core: &mut Core) -> Option<C> {
         self.closed_streams.record(id, by_us);
         let position = self.streams.position(id)?;
-        Some(self.remove_at(position, core).call)
+        Some(self.remove_stream_at(position, core).call)
     }
 
-    fn remove_at(&mut self, position: usize, core: &mut Core) -> Stream<C> {
+    fn remove_stream_at(&mut self, position: usize, core: &mut Core) -> Stream<C> {
         let mut stream = self.streams.remove(position);
         if !stream.has_flag(super::stream::REMOTE_CLOSED) {
             self.unfinished -= 1;

@@ -26,7 +26,7 @@ pub struct Core {
 
 impl Core {
     /// `head` and `ok_trailers` are the headers and trailers of successful responses.
-    pub fn new(limits: Limits, head: &[(&str, &str)], done: &[(&str, &str)]) -> Self {
+    pub fn new(limits: Limits, head: &[(&str, &str)], ok_trailers: &[(&str, &str)]) -> Self {
         Self {
             limits: limits.clamped(),
             counters: Counters::default(),
@@ -37,7 +37,7 @@ impl Core {
             copy_budget: usize::MAX,
             block_cache: BlockCache::default(),
             strings: DecodeBuffers::default(),
-            presets: Presets::new(head, done),
+            presets: Presets::new(head, ok_trailers),
         }
     }
 

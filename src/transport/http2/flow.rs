@@ -28,7 +28,7 @@ impl SendWindow {
     }
 
     /// Subtracts sent bytes, at most [`SendWindow::available`].
-    pub fn take(&mut self, bytes: usize) {
+    pub fn consume(&mut self, bytes: usize) {
         debug_assert!(bytes <= self.available());
         self.0 -= bytes as i32;
     }
@@ -42,7 +42,7 @@ pub struct ReceiveWindow(u32);
 impl ReceiveWindow {
     /// Adds received bytes; `false` if they exceed the window.
     #[must_use]
-    pub fn take(&mut self, bytes: usize, window: u32) -> bool {
+    pub fn try_consume(&mut self, bytes: usize, window: u32) -> bool {
         if bytes > (window - self.0) as usize {
             return false;
         }
@@ -63,12 +63,12 @@ mod tests {
     #[test]
     fn window_update_is_sent_after_half_the_window() {
         let mut window = ReceiveWindow::default();
-        assert!(window.take(49, 100));
+        assert!(window.try_consume(49, 100));
         assert_eq!(window.take_window_update(100), None);
-        assert!(window.take(51, 100), "the whole window is usable");
-        assert!(!window.take(1, 100), "the window is exhausted");
+        assert!(window.try_consume(51, 100), "the whole window is usable");
+        assert!(!window.try_consume(1, 100), "the window is exhausted");
         assert_eq!(window.take_window_update(100), Some(100));
-        assert!(window.take(100, 100));
+        assert!(window.try_consume(100, 100));
     }
 
     #[test]

@@ -75,7 +75,7 @@ impl Frame {
         })
     }
 
-    pub fn has(&self, flag: u8) -> bool {
+    pub fn has_flag(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }
 }
@@ -87,29 +87,29 @@ pub fn encode_header(bytes: usize, kind: FrameKind, flags: u8, stream: u32) -> [
     [length[0], length[1], length[2], kind as u8, flags, id[0], id[1], id[2], id[3]]
 }
 
-pub fn write_head(out: &mut Vec<u8>, bytes: usize, kind: FrameKind, flags: u8, stream: u32) {
+pub fn write_header(out: &mut Vec<u8>, bytes: usize, kind: FrameKind, flags: u8, stream: u32) {
     out.extend_from_slice(&encode_header(bytes, kind, flags, stream));
 }
 
 pub fn write_window_update(out: &mut Vec<u8>, stream: u32, increment: u32) {
-    write_head(out, 4, FrameKind::WindowUpdate, 0, stream);
+    write_header(out, 4, FrameKind::WindowUpdate, 0, stream);
     out.extend_from_slice(&increment.to_be_bytes());
 }
 
 pub fn write_reset(out: &mut Vec<u8>, stream: u32, code: ErrorCode) {
-    write_head(out, 4, FrameKind::RstStream, 0, stream);
+    write_header(out, 4, FrameKind::RstStream, 0, stream);
     out.extend_from_slice(&(code as u32).to_be_bytes());
 }
 
 pub fn write_ping(out: &mut Vec<u8>, flags: u8, opaque: &[u8]) {
-    write_head(out, opaque.len(), FrameKind::Ping, flags, 0);
+    write_header(out, opaque.len(), FrameKind::Ping, flags, 0);
     out.extend_from_slice(opaque);
 }
 
 /// Appends a GOAWAY. Debug text that does not fit into a frame is truncated.
 pub fn write_go_away(out: &mut Vec<u8>, last_stream: u32, code: ErrorCode, debug: &str) {
     let debug = &debug.as_bytes()[..debug.len().min(FRAME_BYTES_MAX - 8)];
-    write_head(out, 8 + debug.len(), FrameKind::GoAway, 0, 0);
+    write_header(out, 8 + debug.len(), FrameKind::GoAway, 0, 0);
     out.extend_from_slice(&last_stream.to_be_bytes());
     out.extend_from_slice(&(code as u32).to_be_bytes());
     out.extend_from_slice(debug);
@@ -124,7 +124,7 @@ mod tests {
         let bytes = encode_header(16_384, FrameKind::Data, END_STREAM | PADDED, 0x7fff_ffff);
         let frame = Frame::parse(&bytes).unwrap();
         assert_eq!((frame.bytes, frame.kind, frame.stream), (16_384, FrameKind::Data, 0x7fff_ffff));
-        assert!(frame.has(PADDED) && !frame.has(END_HEADERS));
+        assert!(frame.has_flag(PADDED) && !frame.has_flag(END_HEADERS));
         assert_eq!(Frame::parse(&bytes[..8]), None);
     }
 

@@ -47,7 +47,7 @@ impl PendingMemory {
     }
 
     /// Wraps `bytes` in a chunk, and counts its memory until [`Self::release`].
-    pub fn retain(&mut self, bytes: Bytes, is_shared: bool) -> Chunk {
+    pub fn track(&mut self, bytes: Bytes, is_shared: bool) -> Chunk {
         let is_first = !is_shared || {
             let references = self.references.entry(buffer_key(&bytes)).or_default();
             *references += 1;
@@ -84,10 +84,10 @@ mod tests {
     fn a_shared_body_counts_once_until_its_last_chunk_is_released() {
         let mut memory = PendingMemory::default();
         let (body, equal) = (Bytes::from(vec![7; 1_000]), Bytes::from(vec![7; 1_000]));
-        let first = memory.retain(body.clone(), true);
-        let second = memory.retain(body.clone(), true);
+        let first = memory.track(body.clone(), true);
+        let second = memory.track(body.clone(), true);
         assert_eq!((memory.bytes(), memory.contains(&equal)), (1_000, false));
-        let private = memory.retain(equal, false);
+        let private = memory.track(equal, false);
         assert_eq!(memory.bytes(), 2_000);
         memory.release(first);
         memory.release(private);

@@ -56,13 +56,13 @@ pub fn parse(payload: &[u8]) -> Result<PeerSettings, Reason> {
 
 /// Appends the server's SETTINGS frame, with the same three parameters as Nacos. A smaller header
 /// table would save little, since entries cost four bytes, and some peers ignore it.
-pub fn write_local(out: &mut Vec<u8>, streams_max: u32) {
+pub fn write_server_settings(out: &mut Vec<u8>, streams_max: u32) {
     let ours = [
         (MAX_CONCURRENT_STREAMS, streams_max),
         (INITIAL_WINDOW_SIZE, limits::STREAM_WINDOW_BYTES),
         (MAX_HEADER_LIST_SIZE, limits::HEADER_LIST_BYTES),
     ];
-    frame::write_head(out, ours.len() * PARAMETER_BYTES, FrameKind::Settings, 0, 0);
+    frame::write_header(out, ours.len() * PARAMETER_BYTES, FrameKind::Settings, 0, 0);
     for (id, value) in ours {
         out.extend_from_slice(&id.to_be_bytes());
         out.extend_from_slice(&value.to_be_bytes());

@@ -182,7 +182,7 @@ impl ClosedStreams {
         self.next = (self.next + 1) % self.ids.len() as u8;
     }
 
-    pub fn find(&self, id: u32) -> ClosedBy {
+    pub fn closed_by(&self, id: u32) -> ClosedBy {
         if self.ids.contains(&id) {
             ClosedBy::Peer
         } else if self.ids.contains(&(id | RESET_LOCALLY)) {

@@ -61,7 +61,7 @@ impl From<h2::Error> for CallError {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct Options<'a> {
+pub struct ClientOptions<'a> {
     /// Selects the `:scheme`; the caller provides the TLS stream.
     pub is_tls: bool,
     pub authority: &'a str,
@@ -73,7 +73,7 @@ pub struct Options<'a> {
 }
 
 /// Performs the I/O of a connection until it closes. Calls make progress only while it is polled.
-pub type Connection = BoxedLocal<Result<(), CallError>>;
+pub type Driver = BoxedLocal<Result<(), CallError>>;
 
 #[derive(Debug)]
 pub struct Client {
@@ -88,9 +88,9 @@ pub struct Client {
 impl Client {
     pub async fn handshake(
         stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
-        options: Options<'_>,
-    ) -> Result<(Self, Connection), CallError> {
-        let Options { is_tls, authority, user_agent, response_bytes_max, concurrent_calls } =
+        options: ClientOptions<'_>,
+    ) -> Result<(Self, Driver), CallError> {
+        let ClientOptions { is_tls, authority, user_agent, response_bytes_max, concurrent_calls } =
             options;
         let authority = authority.parse::<Authority>().map_err(http::Error::from)?;
         let window_bytes = response_bytes_max.clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX) as u32;
@@ -124,7 +124,7 @@ impl Client {
         message: &[u8],
     ) -> Result<impl Future<Output = Result<Bytes, CallError>> + use<>, CallError> {
         let responses = self.open(path, message, None)?;
-        Ok(async { responses.await?.single().await })
+        Ok(async { responses.await?.into_single_message().await })
     }
 
     /// Like [`Client::call`], but the future completes when the response headers have arrived.
@@ -143,7 +143,7 @@ impl Client {
         request.headers_mut().extend(authorization.map(|value| (AUTHORIZATION, value)));
         // A cloned `SendRequest` may queue one stream even if the peer's stream limit is reached.
         let (response, mut body) = self.sender.clone().send_request(request, false)?;
-        body.send_data([&Prefix::write(message.len())[..], message].concat().into(), true)?;
+        body.send_data([&Prefix::encode(message.len())[..], message].concat().into(), true)?;
         let (bytes_max, received_bytes) = (self.response_bytes_max, self.received_bytes.clone());
         Ok(async move {
             let (head, stream) = response.await?.into_parts();
@@ -161,7 +161,7 @@ impl Client {
 /// Performs the HTTP/2 handshake on a connected socket and makes one unary call.
 pub async fn call_once(
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
-    options: Options<'_>,
+    options: ClientOptions<'_>,
     path: &'static str,
     message: &[u8],
 ) -> Result<Bytes, CallError> {
@@ -186,8 +186,8 @@ pub struct Responses {
 }
 
 impl Responses {
-    pub async fn single(mut self) -> Result<Bytes, CallError> {
-        while self.receive().await? {
+    pub async fn into_single_message(mut self) -> Result<Bytes, CallError> {
+        while self.receive_chunk().await? {
             if self.buffer.len() > self.bytes_max {
                 return Err(CallError::TooLarge(self.bytes_max));
             }
@@ -206,7 +206,7 @@ impl Responses {
             if let Some(message) = self.take_message()? {
                 return Ok(Some(message));
             }
-            if !self.receive().await? {
+            if !self.receive_chunk().await? {
                 return self.buffer.is_empty().then_some(None).ok_or(CallError::InvalidMessage);
             }
         }
@@ -226,7 +226,7 @@ impl Responses {
     }
 
     /// Appends a chunk to the buffer. Returns false if the call has ended with the status OK.
-    async fn receive(&mut self) -> Result<bool, CallError> {
+    async fn receive_chunk(&mut self) -> Result<bool, CallError> {
         let Some(stream) = &mut self.stream else { return Ok(false) };
         let Some(chunk) = stream.data().await.transpose()? else {
             let trailers = stream.trailers().await?;
@@ -242,13 +242,14 @@ impl Responses {
 
     fn check_grpc_status(&self, trailers: Option<&HeaderMap>) -> Result<(), CallError> {
         // A response without a message may carry its status in the headers.
-        let status = trailers.and_then(status).or_else(|| status(&self.head.headers));
-        match (self.head.status.as_u16(), status) {
+        let grpc_status =
+            trailers.and_then(parse_grpc_status).or_else(|| parse_grpc_status(&self.head.headers));
+        match (self.head.status.as_u16(), grpc_status) {
             (200, Some((0, _))) => Ok(()),
             (200, Some((code, message))) => Err(CallError::Status { code, message }),
             (200, None) => Err(CallError::NoStatus),
-            (http_status, status) => {
-                Err(CallError::HttpStatus { http_status, has_grpc_status: status.is_some() })
+            (http_status, grpc_status) => {
+                Err(CallError::HttpStatus { http_status, has_grpc_status: grpc_status.is_some() })
             }
         }
     }
@@ -264,7 +265,7 @@ impl Drop for Responses {
     }
 }
 
-fn status(fields: &HeaderMap) -> Option<(u8, String)> {
+fn parse_grpc_status(fields: &HeaderMap) -> Option<(u8, String)> {
     let code = fields.get("grpc-status")?.to_str().ok()?.parse().ok()?;
     let message = fields.get("grpc-message").map_or(&[][..], |value| value.as_bytes());
     Some((code, percent_decode(message).decode_utf8_lossy().into_owned()))

@@ -1,6 +1,6 @@
 //! Blocking HTTP/1.1 requests.
 
-use super::Trust;
+use super::TrustRoots;
 use nacre_runtime::executor::{now, resolve_blocking};
 use rustls::crypto::ring;
 use std::fmt;
@@ -27,8 +27,8 @@ const ADDRESSES_MAX: usize = 16;
 
 /// The base configuration of all clients: no redirects, no proxy, and HTTP error statuses are not
 /// errors. Without `trust`, HTTPS requests fail.
-pub fn base_config(trust: Option<&Trust>) -> ConfigBuilder<AgentScope> {
-    let roots = trust.map(Trust::roots).unwrap_or_default();
+pub fn base_config(trust: Option<&TrustRoots>) -> ConfigBuilder<AgentScope> {
+    let roots = trust.map(TrustRoots::roots).unwrap_or_default();
     let roots: Vec<_> = roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
     let tls = TlsConfig::builder()
         .root_certs(RootCerts::new_with_certs(&roots))
@@ -45,7 +45,7 @@ pub fn base_config(trust: Option<&Trust>) -> ConfigBuilder<AgentScope> {
 /// limits connecting and each read and write; `exchange_timeout` limits the TLS handshake, the
 /// request and the response together.
 pub fn single_use_agent(
-    trust: Option<&Trust>,
+    trust: Option<&TrustRoots>,
     io_timeout: Duration,
     exchange_timeout: Duration,
 ) -> Agent {
@@ -56,7 +56,7 @@ pub fn single_use_agent(
 /// `is_allowed`. The check applies to the resolved addresses that the connection then uses. If none
 /// is allowed, the request fails with [`ErrorKind::PermissionDenied`].
 pub fn restricted_single_use_agent(
-    trust: Option<&Trust>,
+    trust: Option<&TrustRoots>,
     io_timeout: Duration,
     exchange_timeout: Duration,
     is_allowed: impl Fn(IpAddr) -> bool + Send + Sync + 'static,

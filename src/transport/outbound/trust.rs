@@ -4,7 +4,7 @@
 //! configured host, signed by a trusted CA (RFC 4513 3.1.3, RFC 6125). Verification cannot be
 //! disabled; to trust a private CA, configure its file.
 
-use crate::tls::{ConfigError, certificates};
+use crate::tls::{ConfigError, parse_certificates};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::ring;
@@ -23,30 +23,30 @@ pub fn system_roots() -> Vec<CertificateDer<'static>> {
 
 /// A non-empty set of trust roots; cheap to clone.
 #[derive(Clone)]
-pub struct Trust {
+pub struct TrustRoots {
     roots: Arc<[CertificateDer<'static>]>,
-    config: Arc<ClientConfig>,
+    client_config: Arc<ClientConfig>,
     verifier: Arc<WebPkiServerVerifier>,
 }
 
-impl fmt::Debug for Trust {
+impl fmt::Debug for TrustRoots {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Trust({})", self.roots.len())
     }
 }
 
-impl PartialEq for Trust {
+impl PartialEq for TrustRoots {
     fn eq(&self, other: &Self) -> bool {
         self.roots == other.roots
     }
 }
 
-impl Eq for Trust {}
+impl Eq for TrustRoots {}
 
-impl Trust {
+impl TrustRoots {
     /// Trusts the CAs in the content of a PEM or DER file.
     pub fn from_file_content(content: &[u8]) -> Result<Self, ConfigError> {
-        Self::new(certificates(content)?)
+        Self::new(parse_certificates(content)?)
     }
 
     pub fn system() -> Result<Self, ConfigError> {
@@ -64,7 +64,7 @@ impl Trust {
             .with_safe_default_protocol_versions()?
             .with_webpki_verifier(verifier.clone())
             .with_no_client_auth();
-        Ok(Self { roots: roots.into(), config: Arc::new(config), verifier })
+        Ok(Self { roots: roots.into(), client_config: Arc::new(config), verifier })
     }
 
     pub(super) fn roots(&self) -> &[CertificateDer<'static>] {
@@ -72,13 +72,13 @@ impl Trust {
     }
 
     /// The rustls configuration, for libraries that open their own connections.
-    pub fn config(&self) -> Arc<ClientConfig> {
-        self.config.clone()
+    pub fn client_config(&self) -> Arc<ClientConfig> {
+        self.client_config.clone()
     }
 
     /// A client configuration that verifies `address` instead of the name that the library passes.
     pub fn config_for_address(&self, address: IpAddr) -> Arc<ClientConfig> {
-        let mut config = (*self.config).clone();
+        let mut config = (*self.client_config).clone();
         let verifier = AddressVerifier { address, inner: self.verifier.clone() };
         config.dangerous().set_certificate_verifier(Arc::new(verifier));
         Arc::new(config)
@@ -91,7 +91,7 @@ impl Trust {
         stream: S,
     ) -> io::Result<TlsStream<S>> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        let mut config = (*self.config).clone();
+        let mut config = (*self.client_config).clone();
         config.alpn_protocols = vec![b"h2".to_vec()];
         TlsConnector::from(Arc::new(config)).connect(name, stream).await
     }

@@ -28,8 +28,8 @@ pub struct GeneratedCert {
 }
 
 /// Generates the CA, a server certificate for `names`, and a client certificate.
-pub fn create(names: &[String], since_1970: Duration) -> Result<[GeneratedCert; 3], ConfigError> {
-    let mut ca = certificate_params(&[], "nacre test authority", since_1970)?;
+pub fn generate(names: &[String], unix_time: Duration) -> Result<[GeneratedCert; 3], ConfigError> {
+    let mut ca = certificate_params(&[], "nacre test authority", unix_time)?;
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     ca.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let ca_key = KeyPair::generate_for(KEY_ALGORITHM)?;
@@ -37,7 +37,7 @@ pub fn create(names: &[String], since_1970: Duration) -> Result<[GeneratedCert; 
     let root = to_pem("authority", &certificate, &ca_key);
     let issuer = Issuer::new(ca, ca_key);
     let signed = |name, names, common_name, purpose| {
-        let mut request = certificate_params(names, common_name, since_1970)?;
+        let mut request = certificate_params(names, common_name, unix_time)?;
         request.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         request.extended_key_usages = vec![purpose];
         request.use_authority_key_identifier_extension = true;
@@ -52,11 +52,11 @@ pub fn create(names: &[String], since_1970: Duration) -> Result<[GeneratedCert; 
 fn certificate_params(
     names: &[String],
     common_name: &str,
-    since_1970: Duration,
+    unix_time: Duration,
 ) -> Result<CertificateParams, Error> {
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name.push(DnType::CommonName, common_name);
-    let now = date_time_ymd(1970, 1, 1) + since_1970;
+    let now = date_time_ymd(1970, 1, 1) + unix_time;
     params.not_before = now - BACKDATE;
     params.not_after = now - BACKDATE + DAY * VALID_DAYS;
     Ok(params)

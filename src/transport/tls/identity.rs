@@ -38,7 +38,7 @@ impl Identity {
     ///
     /// # Errors
     /// The store is not PKCS #12, the password is wrong, or there is no such key.
-    pub fn from_store(store: &[u8], password: &str, name: &str) -> Result<Self, ConfigError> {
+    pub fn from_pkcs12(store: &[u8], password: &str, name: &str) -> Result<Self, ConfigError> {
         let store = open_key_store(store, password)?;
         let entry = match name {
             "" => store.private_key_chain().map(|(_, chain)| chain),
@@ -61,7 +61,7 @@ impl Identity {
 
     /// Loads the key and checks that it matches the certificate. Unlike rustls' own check, this
     /// accepts X.509 version 1, which OpenSSL before 3.2 issues by default.
-    pub(super) fn certified_key(
+    pub(super) fn into_certified_key(
         self,
         provider: &CryptoProvider,
     ) -> Result<CertifiedKey, ConfigError> {
@@ -102,7 +102,7 @@ fn normalize_pem(pem: &[u8]) -> String {
 }
 
 /// Parses all certificates of a PEM file, or the single certificate of a DER file.
-pub fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
+pub fn parse_certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let parsed: Result<Vec<_>, _> =
         CertificateDer::pem_slice_iter(normalize_pem(bytes).as_bytes()).collect();
     match parsed.map_err(|error| ConfigError::DamagedCertificate(error.into()))? {

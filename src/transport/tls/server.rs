@@ -29,7 +29,7 @@ pub enum ClientAuth {
 #[derive(Debug)]
 pub struct ServerOptions<'a> {
     pub identity: Identity,
-    pub clients: ClientAuth,
+    pub client_auth: ClientAuth,
     /// Comma-separated TLS versions under their Java names. Empty selects all safe versions.
     pub versions: &'a str,
     pub ciphers: &'a str,
@@ -38,15 +38,15 @@ pub struct ServerOptions<'a> {
 }
 
 impl ServerOptions<'_> {
-    pub fn config(self) -> Result<ServerConfig, ConfigError> {
+    pub fn build(self) -> Result<ServerConfig, ConfigError> {
         let provider = crypto_provider(self.ciphers)?;
         let versions = parse_versions(self.versions)?;
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions)
             .map_err(|_| ConfigError::CipherMismatch)?;
         let verifies_clients =
-            matches!(self.clients, ClientAuth::Optional(_) | ClientAuth::Required(_));
-        let verifier: Arc<dyn ClientCertVerifier> = match self.clients {
+            matches!(self.client_auth, ClientAuth::Optional(_) | ClientAuth::Required(_));
+        let verifier: Arc<dyn ClientCertVerifier> = match self.client_auth {
             ClientAuth::Disabled => WebPkiClientVerifier::no_client_auth(),
             ClientAuth::RequireAny => {
                 Arc::new(AnyCertificateVerifier(provider.signature_verification_algorithms))
@@ -54,7 +54,7 @@ impl ServerOptions<'_> {
             ClientAuth::Optional(trusted) => client_verifier(trusted, &provider, true)?,
             ClientAuth::Required(trusted) => client_verifier(trusted, &provider, false)?,
         };
-        let resolver = SingleCertAndKey::from(self.identity.certified_key(&provider)?);
+        let resolver = SingleCertAndKey::from(self.identity.into_certified_key(&provider)?);
         let mut config =
             builder.with_client_cert_verifier(verifier).with_cert_resolver(Arc::new(resolver));
         config.alpn_protocols = vec![self.alpn.as_bytes().to_vec()];

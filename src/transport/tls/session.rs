@@ -2,7 +2,7 @@
 
 mod records;
 
-use records::Records;
+use records::RecordLayer;
 use rustls::server::UnbufferedServerConnection;
 use rustls::unbuffered::{
     ConnectionState, EncodeError, EncodeTlsData, EncryptError, InsufficientSizeError,
@@ -29,7 +29,7 @@ pub struct Session {
 enum TlsLayer {
     /// rustls handles every handshake, and TLS 1.2 sessions throughout.
     Rustls(Box<UnbufferedServerConnection>),
-    Records(Records),
+    Records(RecordLayer),
     Closed,
 }
 
@@ -44,8 +44,8 @@ enum HandshakeStage {
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct ReceiveStatus {
     /// Set only by the call that completes the handshake.
-    pub has_opened: bool,
-    pub has_ended: bool,
+    pub handshake_completed: bool,
+    pub peer_closed: bool,
     pub is_incomplete: bool,
 }
 
@@ -56,7 +56,7 @@ impl Session {
         Ok(Self { layer, buffered: Vec::new(), stage: HandshakeStage::New })
     }
 
-    pub fn has_started(&self) -> bool {
+    pub fn has_responded(&self) -> bool {
         self.stage != HandshakeStage::New
     }
 
@@ -65,7 +65,7 @@ impl Session {
     }
 
     /// Buffers handshake bytes for a later [`Self::receive`]. Returns `false` if over the limit.
-    pub fn buffer(&mut self, bytes: &[u8]) -> bool {
+    pub fn buffer_input(&mut self, bytes: &[u8]) -> bool {
         let fits = self.buffered.len() + bytes.len() <= BUFFERED_BYTES_MAX;
         if fits {
             self.buffered.extend_from_slice(bytes);
@@ -98,7 +98,7 @@ impl Session {
             _ => Err(InvalidMessage::HandshakePayloadTooLarge.into()),
         });
         let consumed = consumed.inspect_err(|_| self.layer = TlsLayer::Closed)?;
-        if received.has_opened {
+        if received.handshake_completed {
             self.stage = HandshakeStage::Open;
         } else if self.stage == HandshakeStage::New && out.len() > out_len {
             self.stage = HandshakeStage::Handshake;
@@ -107,19 +107,19 @@ impl Session {
             input.drain(..consumed);
             self.buffered = input;
         }
-        received.has_opened = self.is_open() && !was_open;
+        received.handshake_completed = self.is_open() && !was_open;
         received.is_incomplete = !self.buffered.is_empty();
         Ok(received)
     }
 
     /// Encrypts `out[start..]` in place. Before the handshake completes, those bytes are discarded.
-    pub fn seal(&mut self, out: &mut Vec<u8>, start: usize) {
+    pub fn encrypt_output(&mut self, out: &mut Vec<u8>, start: usize) {
         if out.len() == start {
             return;
         }
         match &mut self.layer {
             TlsLayer::Records(records) => {
-                if records.seal(out, start).is_err() {
+                if records.encrypt_output(out, start).is_err() {
                     self.layer = TlsLayer::Closed;
                 }
             }
@@ -143,12 +143,12 @@ impl Session {
 
     fn release_rustls(&mut self) {
         if let TlsLayer::Rustls(tls) = std::mem::replace(&mut self.layer, TlsLayer::Closed) {
-            self.layer = Records::new(*tls).map_or(TlsLayer::Closed, TlsLayer::Records);
+            self.layer = RecordLayer::new(*tls).map_or(TlsLayer::Closed, TlsLayer::Records);
         }
     }
 
     /// Closes the session. Later calls have no effect.
-    pub fn end(&mut self, out: &mut Vec<u8>) {
+    pub fn close(&mut self, out: &mut Vec<u8>) {
         match std::mem::replace(&mut self.layer, TlsLayer::Closed) {
             TlsLayer::Records(mut records) => records.close(out),
             TlsLayer::Rustls(mut tls) if self.stage == HandshakeStage::Open => {
@@ -191,11 +191,11 @@ fn process_records(
                 false
             }
             Ok(ConnectionState::PeerClosed) => {
-                received.has_ended = true;
+                received.peer_closed = true;
                 false
             }
             Ok(ConnectionState::WriteTraffic(_)) => {
-                received.has_opened = true;
+                received.handshake_completed = true;
                 true
             }
             Ok(_) => true,
@@ -222,7 +222,7 @@ fn write_records(
     buffered: &mut [u8],
     out: &mut Vec<u8>,
     mut capacity: usize,
-    write: impl Fn(&mut WriteTraffic<'_, EncodeState>, &mut [u8]) -> Result<usize, EncryptError>,
+    write: impl Fn(&mut WriteTraffic<'_, ServerData>, &mut [u8]) -> Result<usize, EncryptError>,
 ) -> bool {
     loop {
         // The buffered bytes are not a complete record, so this only queries the state.
@@ -246,9 +246,9 @@ fn write_records(
     }
 }
 
-type EncodeState = rustls::server::ServerConnectionData;
+type ServerData = rustls::server::ServerConnectionData;
 
-fn encode_tls_data(data: &mut EncodeTlsData<'_, EncodeState>, out: &mut Vec<u8>) {
+fn encode_tls_data(data: &mut EncodeTlsData<'_, ServerData>, out: &mut Vec<u8>) {
     let start = out.len();
     loop {
         match data.encode(&mut out[start..]) {

@@ -35,7 +35,7 @@ impl Socket {
         Ok(Self { stream: StreamOwned::new(tls, tcp), port, stage: HandshakeStage::New })
     }
 
-    pub fn has_unsent(&self) -> bool {
+    pub fn has_unsent_output(&self) -> bool {
         self.stream.conn.wants_write()
     }
 
@@ -58,7 +58,7 @@ impl Socket {
         };
         if self.stage == HandshakeStage::Handshake {
             if !is_healthy {
-                self.reject(read.as_ref().err());
+                self.record_handshake_failure(read.as_ref().err());
             } else if !self.stream.conn.is_handshaking() {
                 self.stage = HandshakeStage::Open;
                 self.port.handshakes.record_success();
@@ -79,11 +79,11 @@ impl Socket {
         // Closing with unread input would reset the connection and discard the response.
         let _ = self.stream.sock.read(&mut [0; 4_096]);
         let error = io::Error::other("the client sent plain HTTP");
-        self.reject(Some(&error));
+        self.record_handshake_failure(Some(&error));
         Err(error)
     }
 
-    fn reject(&mut self, reason: Option<&io::Error>) {
+    fn record_handshake_failure(&mut self, reason: Option<&io::Error>) {
         self.stage = HandshakeStage::Failed;
         let peer = self.stream.sock.peer_addr().map_or("unknown".to_owned(), |at| at.to_string());
         let reason = reason.map_or(String::new(), ToString::to_string);

@@ -83,7 +83,7 @@ impl ServerConnection {
         let now_ms = self.start.elapsed().as_millis() as u64;
         let Self { codec, connection, service, out, .. } = self;
         let received = connection.receive(input, now_ms, codec, out, service);
-        let result = received.and_then(|_| connection.check(now_ms, codec, out, service));
+        let result = received.and_then(|_| connection.check_deadlines(now_ms, codec, out, service));
         if let Err(closed) = &result {
             eprintln!("closed: {}", closed.reason.name());
         }

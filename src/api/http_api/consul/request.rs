@@ -68,7 +68,7 @@ impl<'a> Request<'a> {
 
     pub fn parse_query(&mut self) -> Result<(), CallError> {
         let query = self.head.uri.query().unwrap_or_default().as_bytes();
-        self.query.add(query).map_err(|error| CallError::invalid(error.to_string()))?;
+        self.query.add_urlencoded(query).map_err(|error| CallError::invalid(error.to_string()))?;
         self.reject_parameters(&UNSUPPORTED_PARAMS)
     }
 

@@ -4,7 +4,7 @@ use super::Secret;
 use super::event::Event;
 use nacre_runtime::panic;
 use nacre_transport::outbound::http::{self, Agent, RequestError};
-use nacre_transport::outbound::{Endpoint, Trust, UrlError};
+use nacre_transport::outbound::{Endpoint, TrustRoots, UrlError};
 use std::time::Duration;
 
 /// Timeout of connecting, and of each read and write.
@@ -34,7 +34,7 @@ pub enum AddressError {
 pub struct WebhookAddress {
     endpoint: Endpoint,
     /// The trust roots; `None` for plain HTTP.
-    trust: Option<Trust>,
+    trust: Option<TrustRoots>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -50,7 +50,10 @@ pub enum Outcome {
 impl WebhookAddress {
     /// Parses a URL such as `https://hooks.example.com/nacos?token=1`. `trust` loads the trust
     /// roots, and is called only for HTTPS.
-    pub fn parse(text: &str, trust: impl FnOnce() -> Option<Trust>) -> Result<Self, AddressError> {
+    pub fn parse(
+        text: &str,
+        trust: impl FnOnce() -> Option<TrustRoots>,
+    ) -> Result<Self, AddressError> {
         let endpoint = Endpoint::parse(text)?;
         if endpoint.has_credentials {
             return Err(AddressError::Credentials);

@@ -27,7 +27,7 @@ fn headers_frame(fields: &[(&str, &str)], flags: u8) -> Vec<u8> {
 
 fn health_message(status: ServingStatus) -> Vec<u8> {
     let message = HealthCheckResponse::new(status).encode_to_vec();
-    [&Prefix::write(message.len())[..], &message].concat()
+    [&Prefix::encode(message.len())[..], &message].concat()
 }
 
 fn health_response(status: ServingStatus) -> Vec<u8> {

@@ -31,7 +31,7 @@ impl Connection {
 
     /// Handles passed deadlines: ends calls with DEADLINE_EXCEEDED, sends a keep-alive PING, or
     /// closes the connection of a peer that is too slow. In that case `out` ends with a GOAWAY.
-    pub fn check(
+    pub fn check_deadlines(
         &mut self,
         now_ms: u64,
         codec: &mut Codec,
@@ -42,7 +42,7 @@ impl Connection {
         if self.http2.has_stalled_streams(&codec.http2) {
             self.reset_stalled(codec, out, service);
         }
-        self.http2.check(&mut codec.http2, out)?;
+        self.http2.check_timeouts(&mut codec.http2, out)?;
         let now = codec.http2.now_ms;
         let passed = |due: u32| now.wrapping_sub(due) as i32 >= 0;
         if !self.calls_due.is_some_and(passed) {
@@ -63,7 +63,7 @@ impl Connection {
             self.schedule_check(time);
         }
         for (stream, expired) in overdue {
-            self.expire(stream, expired, codec, out, service);
+            self.expire_call(stream, expired, codec, out, service);
         }
         Ok(())
     }
@@ -81,12 +81,12 @@ impl Connection {
             codec.http2.counters.streams_reset_by_us += 1;
             if let Some(method) = self.reset_stream(stream, ErrorCode::EnhanceYourCalm, codec, out)
             {
-                service.reset(stream, method);
+                service.on_reset(stream, method);
             }
         }
     }
 
-    fn expire(
+    fn expire_call(
         &mut self,
         stream: u32,
         expired: bool,
@@ -106,7 +106,7 @@ impl Connection {
                 out,
             );
             if let Some(method) = method {
-                service.reset(stream, method);
+                service.on_reset(stream, method);
             }
         }
         // A no-op if the request had ended, because the trailers have then closed the stream.

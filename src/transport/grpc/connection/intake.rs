@@ -59,7 +59,7 @@ impl Rejection {
 }
 
 impl Connection {
-    pub(super) fn feed(
+    pub(super) fn receive_data(
         &mut self,
         stream: u32,
         bytes: &[u8],
@@ -87,7 +87,7 @@ impl Connection {
             let method = open.call.method;
             self.fail(stream, status, &text, codec, out);
             if method.kind == CallKind::Bidi {
-                service.reset(stream, method);
+                service.on_reset(stream, method);
             }
         }
     }
@@ -106,7 +106,7 @@ impl<S: Service> MessageReader<'_, S> {
     fn feed(&mut self, mut rest: &[u8], end: bool) -> Result<(), Rejection> {
         while !rest.is_empty() {
             let complete = match &self.call.partial {
-                None => self.complete_message(rest)?,
+                None => self.peek_complete_message(rest)?,
                 Some(_) => None,
             };
             let Some((prefix, bytes)) = complete else {
@@ -126,7 +126,7 @@ impl<S: Service> MessageReader<'_, S> {
     }
 
     /// The prefix and total length of the complete message that `rest` starts with, if any.
-    fn complete_message(&self, rest: &[u8]) -> Result<Option<(Prefix, usize)>, Rejection> {
+    fn peek_complete_message(&self, rest: &[u8]) -> Result<Option<(Prefix, usize)>, Rejection> {
         let Some(bytes) = rest.first_chunk() else { return Ok(None) };
         let prefix = self.parse_prefix(bytes)?;
         let total = PREFIX_BYTES + prefix.bytes;
@@ -218,7 +218,7 @@ impl<S: Service> MessageReader<'_, S> {
         let (stream, method) = (self.stream, self.call.method);
         if !prefix.compressed {
             self.mark_delivered();
-            self.service.message(stream, method, message);
+            self.service.on_message(stream, method, message);
             return Ok(());
         }
         let mut inflated = std::mem::take(&mut self.codec.inflated);
@@ -227,7 +227,7 @@ impl<S: Service> MessageReader<'_, S> {
         if result.is_ok() {
             self.mark_delivered();
             self.service.on_inflated(stream);
-            self.service.message(stream, method, &inflated);
+            self.service.on_message(stream, method, &inflated);
         }
         inflated.clear();
         inflated.shrink_to(crate::grpc::limits::INFLATED_BYTES_KEPT);
@@ -263,7 +263,7 @@ impl<S: Service> MessageReader<'_, S> {
             *self.idle_streams -= 1;
         }
         self.call.stage = CallStage::Serving;
-        self.service.half_closed(self.stream, self.call.method);
+        self.service.on_half_close(self.stream, self.call.method);
         Ok(())
     }
 }

@@ -25,7 +25,7 @@ impl Connection {
 
     /// Sends the response head of a stream before there is a message. Some clients wait for it, and
     /// a client that has not received it does not notice when the stream breaks.
-    pub(super) fn open_response(
+    pub(super) fn send_response_head(
         &mut self,
         stream: u32,
         head: HeaderBlock<'_>,
@@ -68,7 +68,7 @@ impl Connection {
         codec: &mut Codec,
         out: &mut Vec<u8>,
     ) -> Outcome {
-        let prefix = Prefix::write(message.len());
+        let prefix = Prefix::encode(message.len());
         let Message { head, shared, tail } = message;
         let body = Body { prefix: &prefix, head, shared, tail };
         self.http2.send(stream, HeaderBlock::OkHeaders, &body, end, &mut codec.http2, out)
@@ -112,7 +112,7 @@ impl Connection {
                 encode::write_literal(&mut block, b"grpc-accept-encoding", b"identity,gzip");
             }
         }
-        status::write(&mut block, status, text);
+        status::write_trailers(&mut block, status, text);
         if !details.is_empty() {
             let coded = STANDARD_NO_PAD.encode(details);
             encode::write_literal(&mut block, b"grpc-status-details-bin", coded.as_bytes());
@@ -122,7 +122,7 @@ impl Connection {
             let body = Body::default();
             self.http2.send(stream, HeaderBlock::OkHeaders, &body, end, &mut codec.http2, out)
         } else {
-            self.http2.respond(stream, HeaderBlock::Plain(&block), &mut codec.http2, out)
+            self.http2.send_headers_only(stream, HeaderBlock::Plain(&block), &mut codec.http2, out)
         };
         codec.block = block;
         outcome
@@ -165,11 +165,11 @@ impl Connection {
             let body = Body { shared: Some(&text), ..Body::default() };
             self.http2.send(stream, head, &body, ResponseEnd::Stream, &mut codec.http2, out);
         } else {
-            self.http2.respond(stream, head, &mut codec.http2, out);
+            self.http2.send_headers_only(stream, head, &mut codec.http2, out);
         }
     }
 
-    pub(super) fn respond_http(
+    pub(super) fn respond_with_status(
         &mut self,
         stream: u32,
         code: &str,
@@ -182,6 +182,6 @@ impl Connection {
             encode::write_literal(&mut block, b"allow", b"POST");
         }
         encode::write_literal(&mut block, b"content-length", b"0");
-        self.http2.respond(stream, HeaderBlock::Plain(&block), &mut codec.http2, out);
+        self.http2.send_headers_only(stream, HeaderBlock::Plain(&block), &mut codec.http2, out);
     }
 }

@@ -17,7 +17,7 @@ thread_local! {
 enum Command {
     /// Advance the deadlines by this many seconds.
     Sweep(u16),
-    Report,
+    Snapshot,
     Stop,
 }
 
@@ -56,7 +56,7 @@ impl TestServer {
             server.serve(listener, stopped, handle_test_request).await.unwrap();
             IS_STOPPING.set(true);
             server.close().await;
-            assert_eq!(server.connections(), 0);
+            assert_eq!(server.connection_count(), 0);
         })
         .unwrap();
         let address = address.recv().unwrap();
@@ -69,21 +69,21 @@ impl TestServer {
         peer
     }
 
-    fn report(&self) -> Report {
-        self.commands.send(Command::Report).unwrap();
+    fn counters(&self) -> Report {
+        self.commands.send(Command::Snapshot).unwrap();
         self.reports.recv().unwrap()
     }
 
-    fn wait_for_report(&self, expected: impl Fn(&Report) -> bool) -> Report {
+    fn wait_for_counters(&self, expected: impl Fn(&Report) -> bool) -> Report {
         loop {
-            let report = self.report();
+            let report = self.counters();
             if expected(&report) {
                 return report;
             }
         }
     }
 
-    fn sweep(&self, seconds: u16) {
+    fn advance_seconds(&self, seconds: u16) {
         self.commands.send(Command::Sweep(seconds)).unwrap();
     }
 
@@ -96,8 +96,8 @@ impl TestServer {
 async fn run_commands(server: Server, commands: Receiver<Command>, reports: SyncSender<Report>) {
     loop {
         match commands.try_recv() {
-            Ok(Command::Sweep(seconds)) => (0..seconds).for_each(|_| server.table.sweep()),
-            Ok(Command::Report) => {
+            Ok(Command::Sweep(seconds)) => (0..seconds).for_each(|_| server.table.tick_deadlines()),
+            Ok(Command::Snapshot) => {
                 let counters = server.counters();
                 let report = Report {
                     accepted: counters.accepted.get(),
@@ -106,7 +106,7 @@ async fn run_commands(server: Server, commands: Receiver<Command>, reports: Sync
                     slow_heads: counters.slow_heads.get(),
                     idle_closed: counters.idle_closed.get(),
                     protocol_errors: counters.protocol_errors.get(),
-                    open: server.connections(),
+                    open: server.connection_count(),
                 };
                 reports.send(report).unwrap();
             }
@@ -135,8 +135,8 @@ async fn handle_test_request(info: ConnectionInfo, request: Request) -> Reply {
 }
 
 /// Sends a request, then reads until the server closes the connection.
-fn exchange(core: &TestServer, request: &str) -> String {
-    let mut peer = core.connect();
+fn exchange(server: &TestServer, request: &str) -> String {
+    let mut peer = server.connect();
     peer.write_all(request.as_bytes()).unwrap();
     read_to_end(&mut peer)
 }
@@ -150,90 +150,90 @@ fn read_to_end(peer: &mut Peer) -> String {
 
 #[test]
 fn serves_pipelined_requests_in_order() {
-    let core = TestServer::start();
+    let server = TestServer::start();
     let text = exchange(
-        &core,
+        &server,
         "GET /a HTTP/1.1\r\nHost: x\r\n\r\nGET /b HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
     );
     assert_eq!(text.matches("HTTP/1.1 200 OK\r\n").count(), 2, "{text}");
     assert!(text.contains("\r\n\r\n/a") && text.ends_with("\r\n\r\n/b"), "{text}");
     assert!(text.contains("content-length: 2\r\n"), "{text}");
     assert!(text.contains("x-content-type-options: nosniff\r\n"), "{text}");
-    let report = core.wait_for_report(|report| report.open == 0);
+    let report = server.wait_for_counters(|report| report.open == 0);
     assert_eq!((report.accepted, report.requests, report.protocol_errors), (1, 2, 0));
-    core.stop();
+    server.stop();
 }
 
 #[test]
 fn head_response_has_content_length_and_no_body() {
-    let core = TestServer::start();
-    let text = exchange(&core, "HEAD /abc HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    let server = TestServer::start();
+    let text = exchange(&server, "HEAD /abc HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     assert!(text.contains("content-length: 4\r\n"), "{text}");
     assert!(text.ends_with("\r\n\r\n"), "{text}");
-    core.stop();
+    server.stop();
 }
 
 #[test]
 fn long_head_is_accepted_and_oversized_head_gets_431() {
-    let core = TestServer::start();
+    let server = TestServer::start();
     let long = |bytes: usize| {
         let filler = "y".repeat(bytes);
         format!("GET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX: {filler}\r\n\r\n")
     };
-    let text = exchange(&core, &long(400 * 1024));
+    let text = exchange(&server, &long(400 * 1024));
     assert!(text.starts_with("HTTP/1.1 200"), "{}", &text[..text.len().min(200)]);
-    let mut peer = core.connect();
+    let mut peer = server.connect();
     let _ = peer.write_all(long(600 * 1024).as_bytes());
     let text = read_to_end(&mut peer);
     assert!(text.starts_with("HTTP/1.1 431"), "{text}");
     assert!(text.ends_with("exceed 524288 bytes or 100 lines"), "{text}");
     drop(peer);
-    assert_eq!(core.wait_for_report(|report| report.open == 0).requests, 1);
-    core.stop();
+    assert_eq!(server.wait_for_counters(|report| report.open == 0).requests, 1);
+    server.stop();
 }
 
 #[test]
 fn unfinished_head_times_out() {
-    let core = TestServer::start();
-    let mut slow = core.connect();
+    let server = TestServer::start();
+    let mut slow = server.connect();
     slow.write_all(b"GET / HTTP/1.1\r\nHo").unwrap();
-    core.wait_for_report(|report| report.open == 1);
-    core.sweep(limits::HEAD_SECONDS);
+    server.wait_for_counters(|report| report.open == 1);
+    server.advance_seconds(limits::HEAD_SECONDS);
     slow.write_all(b"s").unwrap();
-    assert_eq!(core.report().open, 1);
-    core.sweep(1);
+    assert_eq!(server.counters().open, 1);
+    server.advance_seconds(1);
     assert_eq!(read_to_end(&mut slow), "");
-    let report = core.wait_for_report(|report| report.open == 0);
+    let report = server.wait_for_counters(|report| report.open == 0);
     assert_eq!(report.slow_heads, 1);
-    core.stop();
+    server.stop();
 }
 
 #[test]
 fn an_idle_connection_is_closed_and_a_busy_one_is_not() {
-    let core = TestServer::start();
-    let mut peer = core.connect();
+    let server = TestServer::start();
+    let mut peer = server.connect();
     let mut page = [0u8; 4096];
     for _ in 0..3 {
         peer.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
         assert!(peer.read(&mut page).unwrap() > 0);
-        core.sweep(limits::IDLE_SECONDS);
-        assert_eq!(core.report().open, 1);
+        server.advance_seconds(limits::IDLE_SECONDS);
+        assert_eq!(server.counters().open, 1);
     }
-    core.sweep(1);
+    server.advance_seconds(1);
     assert_eq!(read_to_end(&mut peer), "");
-    assert_eq!(core.wait_for_report(|report| report.open == 0).idle_closed, 1);
-    core.stop();
+    assert_eq!(server.wait_for_counters(|report| report.open == 0).idle_closed, 1);
+    server.stop();
 }
 
 #[test]
 fn non_http_input_gets_an_error_message_and_is_counted() {
-    let core = TestServer::start();
+    let server = TestServer::start();
     for (bytes, message) in [
         (&b"\x16\x03\x01\x02\x00"[..], "this port serves HTTP without TLS"),
         (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "this port serves HTTP/1.1, not HTTP/2"),
         (b"\0\0\r\n\r\n", "malformed request line: expected METHOD /path HTTP/1.1"),
     ] {
-        let mut peer = core.connect();
+        let mut peer = server.connect();
         peer.write_all(bytes).unwrap();
         peer.shutdown(std::net::Shutdown::Write).unwrap();
         let text = read_to_end(&mut peer);
@@ -242,59 +242,59 @@ fn non_http_input_gets_an_error_message_and_is_counted() {
             "{text}"
         );
     }
-    assert_eq!(core.wait_for_report(|report| report.open == 0).protocol_errors, 3);
-    core.stop();
+    assert_eq!(server.wait_for_counters(|report| report.open == 0).protocol_errors, 3);
+    server.stop();
 }
 
 #[test]
 fn unescaped_target_gets_400_with_the_location() {
-    let core = TestServer::start();
+    let server = TestServer::start();
     let bad =
         "POST /b?x=1&metadata={\"lane\":\"a\"} HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n";
     let message =
         "query parameter 'metadata' contains the character \", which must be encoded as %22";
     // Send the invalid request alone, after another request, and with a truncated body.
     for (before, after) in [("", "{}"), ("GET /a HTTP/1.1\r\nHost: x\r\n\r\n", "{}"), ("", "")] {
-        let text = exchange(&core, &format!("{before}{bad}{after}"));
+        let text = exchange(&server, &format!("{before}{bad}{after}"));
         assert_eq!(text.matches("HTTP/1.1 200 OK").count(), usize::from(!before.is_empty()));
         assert!(text.contains("HTTP/1.1 400 Bad Request\r\n") && text.ends_with(message), "{text}");
         let length = format!("content-length: {}\r\n", message.len());
         assert!(text.contains(&length) && text.contains("connection: close\r\n"), "{text}");
     }
-    let mut peer = core.connect();
+    let mut peer = server.connect();
     let _ = peer.write_all(format!("{bad}{}", "x".repeat(limits::LINGER_BYTES_MAX / 2)).as_bytes());
     assert!(
         read_to_end(&mut peer).ends_with(message),
         "unread input must not discard the response"
     );
-    core.stop();
+    server.stop();
 }
 
 /// A rejected client that stays connected, or keeps sending, is disconnected after a short time.
 #[test]
 fn rejected_client_is_disconnected() {
-    let core = TestServer::start();
-    let mut peer = core.connect();
+    let server = TestServer::start();
+    let mut peer = server.connect();
     peer.write_all(b"no request\r\n\r\n").unwrap();
     assert!(read_to_end(&mut peer).starts_with("HTTP/1.1 400"));
-    assert_eq!(core.report().open, 1);
-    core.sweep(limits::LINGER_SECONDS + 1);
-    core.wait_for_report(|report| report.open == 0);
-    let mut talker = core.connect();
+    assert_eq!(server.counters().open, 1);
+    server.advance_seconds(limits::LINGER_SECONDS + 1);
+    server.wait_for_counters(|report| report.open == 0);
+    let mut talker = server.connect();
     let more = vec![b'x'; 16 * limits::LINGER_BYTES_MAX];
     let sent = talker.write_all(b"no request\r\n\r\n").and_then(|()| talker.write_all(&more));
     assert!(sent.is_err(), "the server stops reading");
-    core.wait_for_report(|report| report.open == 0);
-    core.stop();
+    server.wait_for_counters(|report| report.open == 0);
+    server.stop();
 }
 
 #[test]
 fn body_over_the_limit_gets_413() {
-    let core = TestServer::start();
+    let server = TestServer::start();
     let post = |body: &str| {
         let length = body.len();
         exchange(
-            &core,
+            &server,
             &format!(
                 "POST /body HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {length}\
                  \r\n\r\n{body}"
@@ -303,47 +303,47 @@ fn body_over_the_limit_gets_413() {
     };
     assert!(post("0123456789").ends_with("0123456789"));
     assert!(post("0123456789a").starts_with("HTTP/1.1 413"));
-    core.stop();
+    server.stop();
 }
 
 #[test]
 fn large_response_is_sent_completely() {
-    let core = TestServer::start();
-    let text = exchange(&core, "GET /large HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    let server = TestServer::start();
+    let text = exchange(&server, "GET /large HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     assert_eq!(
         text.matches('x').count() - text.split("\r\n\r\n").next().unwrap().matches('x').count(),
         300_000
     );
-    core.stop();
+    server.stop();
 }
 
 #[test]
 fn connections_over_the_limit_are_closed() {
     const LIMIT: usize = 64;
-    let core = TestServer::with_limit(LIMIT);
-    let peers: Vec<_> = (0..LIMIT).map(|_| core.connect()).collect();
-    core.wait_for_report(|report| report.open == LIMIT);
-    assert_eq!(read_to_end(&mut core.connect()), "");
-    let report = core.wait_for_report(|report| report.refused == 1);
+    let server = TestServer::with_limit(LIMIT);
+    let peers: Vec<_> = (0..LIMIT).map(|_| server.connect()).collect();
+    server.wait_for_counters(|report| report.open == LIMIT);
+    assert_eq!(read_to_end(&mut server.connect()), "");
+    let report = server.wait_for_counters(|report| report.refused == 1);
     assert_eq!(report.accepted, LIMIT as u64);
     drop(peers);
-    core.wait_for_report(|report| report.open == 0);
-    assert!(exchange(&core, "GET /a HTTP/1.0\r\n\r\n").ends_with("/a"));
-    core.stop();
+    server.wait_for_counters(|report| report.open == 0);
+    assert!(exchange(&server, "GET /a HTTP/1.0\r\n\r\n").ends_with("/a"));
+    server.stop();
 }
 
 #[test]
 fn shutdown_finishes_responses_and_closes_idle_connections() {
-    let core = TestServer::start();
-    let mut idle = core.connect();
+    let server = TestServer::start();
+    let mut idle = server.connect();
     idle.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
     let mut page = [0u8; 4096];
     assert!(idle.read(&mut page).unwrap() > 0);
-    let mut busy = core.connect();
+    let mut busy = server.connect();
     busy.write_all(b"GET /slow HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
-    core.wait_for_report(|report| report.requests == 2);
-    let address = core.address;
-    core.stop();
+    server.wait_for_counters(|report| report.requests == 2);
+    let address = server.address;
+    server.stop();
     assert!(read_to_end(&mut busy).ends_with("slow"));
     assert_eq!(read_to_end(&mut idle), "");
     assert!(Peer::connect(address).is_err());

@@ -18,7 +18,7 @@ impl<C: Default> Connection<C> {
             return Err(Reason::Protocol);
         }
         self.limiter.take_token(FrameClass::Control, core.now_ms)?;
-        if frame.has(frame::ACK) {
+        if frame.has_flag(frame::ACK) {
             if !payload.is_empty() {
                 return Err(Reason::FrameSize);
             }
@@ -28,7 +28,7 @@ impl<C: Default> Connection<C> {
         let settings = settings::parse(payload)?;
         self.flags |= SETTINGS_SEEN;
         if let Some(bytes) = settings.header_table_bytes {
-            self.encoder.set_peer_table(bytes, &core.presets);
+            self.encoder.set_peer_table_size(bytes, &core.presets);
         }
         if let Some(window) = settings.initial_window {
             let change = i64::from(window) - i64::from(self.peer_window);
@@ -40,7 +40,7 @@ impl<C: Default> Connection<C> {
             }
         }
         self.check_unread_output(out)?;
-        frame::write_head(out, 0, FrameKind::Settings, frame::ACK, 0);
+        frame::write_header(out, 0, FrameKind::Settings, frame::ACK, 0);
         if settings.initial_window.is_some() {
             self.flush_pending(core, out);
         }
@@ -61,7 +61,7 @@ impl<C: Default> Connection<C> {
             return Err(Reason::FrameSize);
         }
         self.limiter.take_token(FrameClass::Control, core.now_ms)?;
-        if frame.has(frame::ACK) {
+        if frame.has_flag(frame::ACK) {
             return Ok(());
         }
         self.check_unread_output(out)?;
@@ -97,7 +97,7 @@ impl<C: Default> Connection<C> {
             self.flush_pending(core, out);
             return Ok(None);
         }
-        self.check_not_idle(frame.stream)?;
+        self.check_stream_was_opened(frame.stream)?;
         let Some(stream) = self.streams.get_mut(frame.stream) else { return Ok(None) };
         if increment == 0 {
             return self.reset_on_error(frame.stream, ErrorCode::Protocol, core, out);
@@ -123,10 +123,10 @@ impl<C: Default> Connection<C> {
         if payload.len() != 4 {
             return Err(Reason::FrameSize);
         }
-        self.check_not_idle(frame.stream)?;
+        self.check_stream_was_opened(frame.stream)?;
         core.counters.streams_reset_by_peer += 1;
         self.limiter.take_token(FrameClass::Reset, core.now_ms)?;
-        let call = self.remove(frame.stream, false, core);
+        let call = self.remove_stream(frame.stream, false, core);
         Ok(call.map(|call| Event::Reset { stream: frame.stream, call }))
     }
 
@@ -167,7 +167,7 @@ impl<C: Default> Connection<C> {
     }
 
     /// A frame for a stream that was never opened is a connection error (RFC 9113, 5.1).
-    fn check_not_idle(&self, id: u32) -> Result<(), Reason> {
+    fn check_stream_was_opened(&self, id: u32) -> Result<(), Reason> {
         let idle = id > self.last_stream || id.is_multiple_of(2);
         if idle { Err(Reason::Protocol) } else { Ok(()) }
     }
@@ -181,7 +181,7 @@ impl<C: Default> Connection<C> {
     }
 
     /// Resets a stream. Returns the data stored with it, if it was open.
-    pub fn reset(
+    pub fn reset_stream(
         &mut self,
         id: u32,
         code: ErrorCode,
@@ -190,6 +190,6 @@ impl<C: Default> Connection<C> {
     ) -> Option<C> {
         self.streams.position(id)?;
         frame::write_reset(out, id, code);
-        self.remove(id, true, core)
+        self.remove_stream(id, true, core)
     }
 }

@@ -15,17 +15,17 @@ impl<C: Default> Connection<C> {
         if id == 0 || id.is_multiple_of(2) || id > self.last_stream {
             return Err(Reason::Protocol);
         }
-        if !self.receive.take(frame.bytes, limits::CONNECTION_WINDOW_BYTES) {
+        if !self.receive.try_consume(frame.bytes, limits::CONNECTION_WINDOW_BYTES) {
             return Err(Reason::FlowControl);
         }
         if let Some(credit) = self.receive.take_window_update(limits::CONNECTION_WINDOW_BYTES) {
             frame::write_window_update(out, 0, credit);
         }
-        let padded = frame.has(frame::PADDED);
+        let padded = frame.has_flag(frame::PADDED);
         if padded && frame.bytes == 0 {
             return Err(Reason::FrameSize);
         }
-        let end = frame.has(frame::END_STREAM);
+        let end = frame.has_flag(frame::END_STREAM);
         self.data = PartialDataFrame {
             stream: id,
             left: frame.bytes as u16,
@@ -41,7 +41,7 @@ impl<C: Default> Connection<C> {
             self.data.flags |= DATA_DISCARD;
             return self.reset_on_error(id, ErrorCode::StreamClosed, core, out);
         }
-        if !stream.receive.take(frame.bytes, limits::STREAM_WINDOW_BYTES) {
+        if !stream.receive.try_consume(frame.bytes, limits::STREAM_WINDOW_BYTES) {
             self.data.flags |= DATA_DISCARD;
             return self.reset_on_error(id, ErrorCode::FlowControl, core, out);
         }
@@ -54,7 +54,7 @@ impl<C: Default> Connection<C> {
 
     /// Discards DATA for a closed stream; a connection error if the peer itself had ended it.
     fn on_closed_stream_data(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
-        if self.closed_streams.find(id) == ClosedBy::Peer {
+        if self.closed_streams.closed_by(id) == ClosedBy::Peer {
             return Err(Reason::StreamClosed);
         }
         self.data.flags |= DATA_DISCARD;
@@ -91,7 +91,7 @@ impl<C: Default> Connection<C> {
         let event = if first || bytes > 0 {
             self.data.flags |= DATA_STARTED;
             let frame_bytes = first.then_some(remaining);
-            self.deliver(chunk, frame_bytes, core, out)?
+            self.deliver_data_chunk(chunk, frame_bytes, core, out)?
         } else {
             None
         };
@@ -101,7 +101,7 @@ impl<C: Default> Connection<C> {
             self.data.pad -= pad as u8;
             if self.data.pad == 0 {
                 self.data.flags = 0;
-                self.flags &= !WAITING;
+                self.flags &= !INPUT_INCOMPLETE;
             }
         }
         Ok(event)
@@ -109,7 +109,7 @@ impl<C: Default> Connection<C> {
 
     /// Delivers a chunk of the payload, with the end of the request if it is the last.
     /// `frame_bytes` is the size of the frame's data, set only for its first chunk.
-    fn deliver<'i>(
+    fn deliver_data_chunk<'i>(
         &mut self,
         chunk: &'i [u8],
         frame_bytes: Option<usize>,
@@ -147,7 +147,7 @@ impl<C: Default> Connection<C> {
         }
         let closed = stream.is_closed();
         if closed {
-            self.remove(id, false, core);
+            self.remove_stream(id, false, core);
             return Ok(None);
         }
         Ok(Some(Event::Data { stream: id, bytes: chunk, end }))

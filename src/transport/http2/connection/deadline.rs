@@ -20,11 +20,11 @@ impl<C: Default> Connection<C> {
         } else if self.flags & SETTINGS_ACKED == 0 {
             at(self.opened_ms, limits.preface_ms + limits.settings_ack_ms);
         }
-        if self.flags & WAITING != 0 {
-            at(self.waiting_ms, limits.frame_ms);
+        if self.flags & INPUT_INCOMPLETE != 0 {
+            at(self.incomplete_since_ms, limits.frame_ms);
         }
         if self.flags & OUTPUT_BLOCKED != 0 {
-            at(self.stuck_ms, limits.stall_ms);
+            at(self.blocked_since_ms, limits.stall_ms);
         }
         if self.flags & PING_SENT != 0 {
             at(self.last_input_ms, limits.keep_alive_ms.saturating_add(limits.keep_alive_ack_ms));
@@ -35,7 +35,7 @@ impl<C: Default> Connection<C> {
     }
 
     /// Checks the time limits at [`Core::now_ms`]: closes the connection, or sends a PING.
-    pub fn check(&mut self, core: &mut Core, out: &mut Vec<u8>) -> Result<(), Closed> {
+    pub fn check_timeouts(&mut self, core: &mut Core, out: &mut Vec<u8>) -> Result<(), Closed> {
         let now = core.now_ms;
         let limits = core.limits;
         let passed = |since: u32, after: u32| now.wrapping_sub(since) >= after;
@@ -46,9 +46,12 @@ impl<C: Default> Connection<C> {
             Reason::PrefaceTimeout
         } else if self.flags & SETTINGS_ACKED == 0 && passed(self.opened_ms, handshake_ms) {
             Reason::SettingsTimeout
-        } else if self.flags & WAITING != 0 && passed(self.waiting_ms, limits.frame_ms) {
+        } else if self.flags & INPUT_INCOMPLETE != 0
+            && passed(self.incomplete_since_ms, limits.frame_ms)
+        {
             Reason::FrameTimeout
-        } else if self.flags & OUTPUT_BLOCKED != 0 && passed(self.stuck_ms, limits.stall_ms) {
+        } else if self.flags & OUTPUT_BLOCKED != 0 && passed(self.blocked_since_ms, limits.stall_ms)
+        {
             Reason::TooSlow
         } else {
             return self.check_keep_alive(core, out);
@@ -60,7 +63,7 @@ impl<C: Default> Connection<C> {
     /// peer still reads the socket and has connection credit.
     pub fn has_stalled_streams(&self, core: &Core) -> bool {
         self.flags & (OUTPUT_BLOCKED | CLOSED) == OUTPUT_BLOCKED
-            && core.now_ms.wrapping_sub(self.stuck_ms) >= core.limits.stall_ms
+            && core.now_ms.wrapping_sub(self.blocked_since_ms) >= core.limits.stall_ms
             && self.backlog == 0
             && self.send.available() > 0
     }

@@ -18,20 +18,20 @@ impl<C: Default> Connection<C> {
             return Err(Reason::Protocol);
         }
         let mut block = payload;
-        if frame.has(frame::PADDED) {
+        if frame.has_flag(frame::PADDED) {
             let (pad, rest) = block.split_first().ok_or(Reason::FrameSize)?;
             let bytes = rest.len().checked_sub(usize::from(*pad)).ok_or(Reason::Protocol)?;
             block = &rest[..bytes];
         }
         let mut depends_on_itself = false;
-        if frame.has(frame::PRIORITY_FLAG) {
+        if frame.has_flag(frame::PRIORITY_FLAG) {
             let priority = block.first_chunk::<5>().ok_or(Reason::FrameSize)?;
             depends_on_itself = control::stream_dependency(priority) == id;
             block = &block[5..];
         }
-        let end = frame.has(frame::END_STREAM);
-        if frame.has(frame::END_HEADERS) {
-            return self.handle_block(id, end, depends_on_itself, block, core, out);
+        let end = frame.has_flag(frame::END_STREAM);
+        if frame.has_flag(frame::END_HEADERS) {
+            return self.handle_header_block(id, end, depends_on_itself, block, core, out);
         }
         let partial = self.partial.get_or_insert_default();
         partial.block.extend_from_slice(block);
@@ -60,17 +60,17 @@ impl<C: Default> Connection<C> {
             return Err(Reason::HeaderBlockTooLarge);
         }
         partial.block.extend_from_slice(payload);
-        if !frame.has(frame::END_HEADERS) {
+        if !frame.has_flag(frame::END_HEADERS) {
             return Ok(None);
         }
         let block = std::mem::take(&mut partial.block);
         let end = partial.block_end;
         self.partial = None;
-        self.handle_block(frame.stream, end, false, &block, core, out)
+        self.handle_header_block(frame.stream, end, false, &block, core, out)
     }
 
     /// Even the block of a rejected stream is decoded, to keep the HPACK state in sync.
-    fn handle_block<'i>(
+    fn handle_header_block<'i>(
         &mut self,
         id: u32,
         end: bool,
@@ -80,7 +80,7 @@ impl<C: Default> Connection<C> {
         out: &mut Vec<u8>,
     ) -> Result<Option<Event<'i, C>>, Reason> {
         if !core.block_cache.matches(block, &self.table) {
-            self.decode(block, core)?;
+            self.decode_header_block(block, core)?;
         }
         if self.streams.position(id).is_some() {
             return self.on_trailers(id, end, core, out);
@@ -116,7 +116,7 @@ impl<C: Default> Connection<C> {
         Ok(Some(Event::Head { stream: id, end }))
     }
 
-    fn decode(&mut self, block: &[u8], core: &mut Core) -> Result<(), Reason> {
+    fn decode_header_block(&mut self, block: &[u8], core: &mut Core) -> Result<(), Reason> {
         let Core { atoms, strings, head, block_cache: cache, .. } = core;
         cache.clear();
         head.clear(limits::HEADER_LIST_BYTES_MAX);
@@ -157,7 +157,7 @@ impl<C: Default> Connection<C> {
         core.counters.header_lists_too_large += 1;
         let mut block = Vec::new();
         hpack::encode::write_status(&mut block, "431");
-        self.respond(id, hpack::HeaderBlock::Plain(&block), core, out);
+        self.send_headers_only(id, hpack::HeaderBlock::Plain(&block), core, out);
         if !end {
             return self.reset_on_error(id, ErrorCode::NoError, core, out);
         }
@@ -184,14 +184,14 @@ impl<C: Default> Connection<C> {
         let closed = stream.is_closed();
         self.unfinished -= 1;
         if closed {
-            self.remove(id, false, core);
+            self.remove_stream(id, false, core);
             return Ok(None);
         }
         Ok(Some(Event::Data { stream: id, bytes: &[], end: true }))
     }
 
     fn on_closed_stream_headers(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
-        match self.closed_streams.find(id) {
+        match self.closed_streams.closed_by(id) {
             ClosedBy::Peer => Err(Reason::StreamClosed),
             ClosedBy::Unknown => Err(Reason::Protocol),
             ClosedBy::Local => {

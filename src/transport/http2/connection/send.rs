@@ -69,7 +69,7 @@ impl<C: Default> Connection<C> {
         }
         if !stream.has_flag(HEAD_SENT) {
             stream.flags |= HEAD_SENT;
-            write_block(&mut self.encoder, id, head, 0, &core.presets, out);
+            write_headers_frame(&mut self.encoder, id, head, 0, &core.presets, out);
         }
         let bytes = body.len();
         let window = stream.send.available().min(self.send.available());
@@ -79,12 +79,12 @@ impl<C: Default> Connection<C> {
         }
         if bytes > 0 || matches!(end, ResponseEnd::Stream) {
             self.limiter.on_message_sent();
-            stream.send.take(bytes);
-            self.send.take(bytes);
+            stream.send.consume(bytes);
+            self.send.consume(bytes);
             let flags = if matches!(end, ResponseEnd::Stream) { frame::END_STREAM } else { 0 };
             // Reserve once, because growing in steps would copy the buffer twice for one message.
             out.reserve(HEAD_BYTES + bytes + TRAILERS_BYTES);
-            frame::write_head(out, bytes, FrameKind::Data, flags, id);
+            frame::write_header(out, bytes, FrameKind::Data, flags, id);
             out.extend_from_slice(body.prefix);
             out.extend_from_slice(body.head);
             if let Some(shared) = body.shared {
@@ -97,14 +97,14 @@ impl<C: Default> Connection<C> {
             ResponseEnd::Stream => {}
             ResponseEnd::Trailers(block) => {
                 let presets = &core.presets;
-                write_block(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
+                write_headers_frame(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
             }
         }
-        self.end_local(position, core);
+        self.close_local_side(position, core);
         SendResult::Written
     }
 
-    pub fn respond(
+    pub fn send_headers_only(
         &mut self,
         id: u32,
         head: HeaderBlock<'_>,
@@ -117,8 +117,8 @@ impl<C: Default> Connection<C> {
             return SendResult::Gone;
         }
         stream.flags |= HEAD_SENT;
-        write_block(&mut self.encoder, id, head, frame::END_STREAM, &core.presets, out);
-        self.end_local(position, core);
+        write_headers_frame(&mut self.encoder, id, head, frame::END_STREAM, &core.presets, out);
+        self.close_local_side(position, core);
         SendResult::Written
     }
 
@@ -127,12 +127,12 @@ impl<C: Default> Connection<C> {
     }
 
     /// Marks the server's side as ended. Removes the stream if both sides have ended.
-    fn end_local(&mut self, position: usize, core: &mut Core) {
+    fn close_local_side(&mut self, position: usize, core: &mut Core) {
         let stream = self.streams.at_mut(position);
         stream.flags |= LOCAL_CLOSED;
         if stream.is_closed() {
             self.closed_streams.record(stream.id, false);
-            self.remove_at(position, core);
+            self.remove_stream_at(position, core);
         }
     }
 
@@ -166,7 +166,7 @@ impl<C: Default> Connection<C> {
         let tail = Bytes::copy_from_slice(body.tail);
         for (part, is_shared) in [(front.into(), false), (shared, true), (tail, false)] {
             if !part.is_empty() {
-                pending.chunks.push_back(core.pending.retain(part, is_shared));
+                pending.chunks.push_back(core.pending.track(part, is_shared));
             }
         }
         pending.end = match end {
@@ -219,12 +219,12 @@ impl<C: Default> Connection<C> {
         if bytes == 0 && pending.bytes > 0 {
             return false;
         }
-        stream.send.take(bytes);
-        self.send.take(bytes);
+        stream.send.consume(bytes);
+        self.send.consume(bytes);
         pending.bytes -= bytes;
         self.pending_bytes -= bytes as u32;
         core.copy_budget = core.copy_budget.saturating_sub(bytes);
-        self.stuck_ms = core.now_ms;
+        self.blocked_since_ms = core.now_ms;
         let last = pending.bytes == 0;
         if last || bytes >= CREDITED_FRAME_BYTES {
             self.limiter.on_message_sent();
@@ -233,8 +233,8 @@ impl<C: Default> Connection<C> {
         if bytes > 0 || end_here {
             let flags = if end_here { frame::END_STREAM } else { 0 };
             out.reserve(HEAD_BYTES + bytes);
-            frame::write_head(out, bytes, FrameKind::Data, flags, id);
-            move_bytes(pending, bytes, &mut core.pending, out);
+            frame::write_header(out, bytes, FrameKind::Data, flags, id);
+            drain_pending_into(pending, bytes, &mut core.pending, out);
         }
         if !last {
             return true;
@@ -246,14 +246,14 @@ impl<C: Default> Connection<C> {
             PendingEnd::Stream => {}
             PendingEnd::OkTrailers => {
                 let block = HeaderBlock::OkTrailers;
-                write_block(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
+                write_headers_frame(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
             }
             PendingEnd::Plain(block) => {
                 let block = HeaderBlock::Plain(block);
-                write_block(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
+                write_headers_frame(&mut self.encoder, id, block, frame::END_STREAM, presets, out);
             }
         }
-        self.end_local(position, core);
+        self.close_local_side(position, core);
         true
     }
 
@@ -274,7 +274,7 @@ impl<C: Default> Connection<C> {
         // With an empty socket buffer, only an exhausted window blocks output. Small frames that
         // are sent meanwhile do not count as progress.
         if fewer && (bytes > 0 || self.pending_bytes == 0) {
-            self.stuck_ms = core.now_ms;
+            self.blocked_since_ms = core.now_ms;
         }
         if self.pending_bytes > 0 {
             self.flush_pending(core, out);
@@ -288,12 +288,12 @@ impl<C: Default> Connection<C> {
             self.flags &= !OUTPUT_BLOCKED;
         } else if self.flags & OUTPUT_BLOCKED == 0 {
             self.flags |= OUTPUT_BLOCKED;
-            self.stuck_ms = now_ms;
+            self.blocked_since_ms = now_ms;
         }
     }
 }
 
-fn write_block(
+fn write_headers_frame(
     encoder: &mut hpack::Encoder,
     id: u32,
     block: HeaderBlock<'_>,
@@ -302,7 +302,7 @@ fn write_block(
     out: &mut Vec<u8>,
 ) {
     let start = out.len();
-    frame::write_head(out, 0, FrameKind::Headers, flags | frame::END_HEADERS, id);
+    frame::write_header(out, 0, FrameKind::Headers, flags | frame::END_HEADERS, id);
     encoder.write(block, presets, out);
     let bytes = out.len() - start - HEAD_BYTES;
     debug_assert!(bytes <= FRAME_BYTES_MAX);
@@ -311,7 +311,7 @@ fn write_block(
 }
 
 /// Moves the first `bytes` bytes of the pending output to `out`.
-fn move_bytes(
+fn drain_pending_into(
     pending: &mut PendingOutput,
     mut bytes: usize,
     memory: &mut PendingMemory,

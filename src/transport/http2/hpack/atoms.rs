@@ -135,7 +135,7 @@ impl Atoms {
     }
 
     /// Call this before decoding a block, when the previous head is no longer in use.
-    pub fn sweep(&mut self) {
+    pub fn free_unreferenced(&mut self) {
         while let Some(at) = self.unreferenced.pop() {
             // The atom may have a reference again, or be listed twice and freed already.
             if self.atoms[at as usize].references == 0 {
@@ -207,11 +207,11 @@ mod tests {
         assert_eq!(one, two);
         assert_ne!(atoms.intern(b"tet", b"railers").unwrap(), one, "name and value are kept apart");
         atoms.release(one);
-        atoms.sweep();
+        atoms.free_unreferenced();
         assert_eq!(atoms.get(two).1, b"trailers");
         atoms.release(two);
         assert_eq!(atoms.get(two).1, b"trailers", "readable until the sweep");
-        atoms.sweep();
+        atoms.free_unreferenced();
         assert_eq!(atoms.len(), 1);
     }
 
@@ -222,7 +222,7 @@ mod tests {
         atoms.release(id);
         assert_eq!(atoms.intern(b"a", b"b"), Some(id));
         atoms.release(id);
-        atoms.sweep();
+        atoms.free_unreferenced();
         assert_eq!((atoms.len(), atoms.bytes()), (0, 0));
         let next = atoms.intern(b"c", b"d").unwrap();
         assert_ne!(Some(next), atoms.intern(b"e", b"f"), "the slot was freed only once");
@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(atoms.intern(b"x", b"0"), Some(ids[0]));
         atoms.release(ids[0]);
         atoms.release(ids[0]);
-        atoms.sweep();
+        atoms.free_unreferenced();
         assert!(atoms.intern(b"y", b"0").is_some());
     }
 
@@ -257,7 +257,7 @@ mod tests {
             atoms.release(*id);
             atoms.release(*id);
         }
-        atoms.sweep();
+        atoms.free_unreferenced();
         assert_eq!((atoms.len(), atoms.bytes()), (0, 0));
     }
 }

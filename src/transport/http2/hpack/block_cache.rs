@@ -64,7 +64,12 @@ mod tests {
     use super::*;
 
     /// Returns a table with the single field `x: value`, built by decoding a header block.
-    fn table_of(value: &[u8], atoms: &mut Atoms, head: &mut Head, cache: &mut BlockCache) -> Table {
+    fn table_with(
+        value: &[u8],
+        atoms: &mut Atoms,
+        head: &mut Head,
+        cache: &mut BlockCache,
+    ) -> Table {
         let mut table = Table::default();
         let mut block = Vec::new();
         encode::write_indexed_literal(&mut block, b"x", value);
@@ -80,9 +85,9 @@ mod tests {
     fn cache_hits_only_if_table_entries_are_equal() {
         let (mut atoms, mut head) = (Atoms::new(10_000), Head::default());
         let mut cache = BlockCache::default();
-        let mut one = table_of(b"one", &mut atoms, &mut head, &mut cache);
-        let mut same = table_of(b"one", &mut atoms, &mut head, &mut cache);
-        let mut two = table_of(b"two", &mut atoms, &mut head, &mut cache);
+        let mut one = table_with(b"one", &mut atoms, &mut head, &mut cache);
+        let mut same = table_with(b"one", &mut atoms, &mut head, &mut cache);
+        let mut two = table_with(b"two", &mut atoms, &mut head, &mut cache);
         let block = [0x83, 0xbe];
         head.clear(1_000);
         decode(&block, &mut one, &mut atoms, &mut DecodeBuffers::default(), &mut head).unwrap();

@@ -4,7 +4,7 @@ use super::atoms::Atoms;
 use super::fields::Head;
 use super::packed::{self, PackedTimeout};
 use super::static_table;
-use super::table::{Entry, Inserted, Table};
+use super::table::{Entry, InsertResult, Table};
 use super::{huffman, integer};
 use crate::http2::limits::HEADER_BOMB_BYTES;
 
@@ -45,7 +45,7 @@ pub fn decode(
     strings: &mut DecodeBuffers,
     head: &mut Head,
 ) -> Result<(), HpackError> {
-    atoms.sweep();
+    atoms.free_unreferenced();
     let mut rest = block;
     let mut size_updates = 0;
     let mut fields = 0;
@@ -57,8 +57,8 @@ pub fn decode(
             let (name, value) = (&strings.name, &strings.value);
             match table.insert(name, value, atoms).ok_or(HpackError::AtomsFull)? {
                 // Use the interned atom, which avoids copying and classifying the field again.
-                Inserted::Entry(Entry::Atom(id)) => head.push_atom(id, atoms),
-                Inserted::Entry(Entry::Packed(_)) | Inserted::TooLarge => {
+                InsertResult::Entry(Entry::Atom(id)) => head.push_atom(id, atoms),
+                InsertResult::Entry(Entry::Packed(_)) | InsertResult::TooLarge => {
                     head.push_literal(name, value);
                 }
             }

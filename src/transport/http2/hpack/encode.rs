@@ -35,12 +35,15 @@ pub struct Preset {
 
 pub struct Presets {
     head: Preset,
-    done: Preset,
+    trailers: Preset,
 }
 
 impl Presets {
-    pub fn new(head: &[(&str, &str)], done: &[(&str, &str)]) -> Self {
-        Self { head: Preset::new(head, count_dynamic(done)), done: Preset::new(done, 0) }
+    pub fn new(head: &[(&str, &str)], trailers: &[(&str, &str)]) -> Self {
+        Self {
+            head: Preset::new(head, count_dynamic(trailers)),
+            trailers: Preset::new(trailers, 0),
+        }
     }
 }
 
@@ -94,7 +97,13 @@ fn write_string(out: &mut Vec<u8>, text: &[u8]) {
     out.extend_from_slice(text);
 }
 
-fn literal_with(out: &mut Vec<u8>, name: &[u8], value: &[u8], prefix_bits: u8, pattern: u8) {
+fn write_literal_with_prefix(
+    out: &mut Vec<u8>,
+    name: &[u8],
+    value: &[u8],
+    prefix_bits: u8,
+    pattern: u8,
+) {
     let index = name_index(name);
     integer::write(out, index, prefix_bits, pattern);
     if index == 0 {
@@ -105,12 +114,12 @@ fn literal_with(out: &mut Vec<u8>, name: &[u8], value: &[u8], prefix_bits: u8, p
 
 /// Appends a field without adding it to the table (RFC 7541, 6.2.2).
 pub fn write_literal(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
-    literal_with(out, name, value, 4, 0x00);
+    write_literal_with_prefix(out, name, value, 4, 0x00);
 }
 
 /// Appends a field and adds it to the table (RFC 7541, 6.2.1).
 pub fn write_indexed_literal(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
-    literal_with(out, name, value, 6, 0x40);
+    write_literal_with_prefix(out, name, value, 6, 0x40);
 }
 
 /// Appends `:status`, by index if the static table has it.
@@ -147,8 +156,8 @@ impl Default for Encoder {
 
 impl Encoder {
     /// Applies the peer's SETTINGS_HEADER_TABLE_SIZE. At most the initial size is ever used.
-    pub fn set_peer_table(&mut self, bytes: u32, presets: &Presets) {
-        let needed = presets.head.table_bytes + presets.done.table_bytes;
+    pub fn set_peer_table_size(&mut self, bytes: u32, presets: &Presets) {
+        let needed = presets.head.table_bytes + presets.trailers.table_bytes;
         if bytes < needed {
             self.peer_table = PeerTable::TooSmall;
             self.pending_size_update = Some(0);
@@ -175,11 +184,11 @@ impl Encoder {
             (HeaderBlock::OkHeaders, PeerTable::TooSmall) => &presets.head.plain,
             (HeaderBlock::OkTrailers, PeerTable::Head) => {
                 self.peer_table = PeerTable::Both;
-                &presets.done.first
+                &presets.trailers.first
             }
-            (HeaderBlock::OkTrailers, PeerTable::Both) => &presets.done.newest,
+            (HeaderBlock::OkTrailers, PeerTable::Both) => &presets.trailers.newest,
             (HeaderBlock::OkTrailers, PeerTable::Empty | PeerTable::TooSmall) => {
-                &presets.done.plain
+                &presets.trailers.plain
             }
         };
         out.extend_from_slice(bytes);

@@ -118,7 +118,7 @@ impl Head {
     }
 
     /// Adds a field's size to the list. Returns `false` if the limit is exceeded: drop the field.
-    fn admit(&mut self, bytes: usize) -> bool {
+    fn count_field(&mut self, bytes: usize) -> bool {
         self.list_bytes += bytes + super::table::ENTRY_OVERHEAD_BYTES;
         self.list_bytes <= self.list_bytes_max
     }
@@ -126,7 +126,7 @@ impl Head {
     /// Adds a field of the static table; `index` is 1 to 61.
     pub fn push_static(&mut self, index: usize) {
         let (name, value) = static_table::ENTRIES[index - 1];
-        if self.admit(name.len() + value.len()) {
+        if self.count_field(name.len() + value.len()) {
             let kind = static_kind(index);
             self.record_field(kind, FieldSource::Static(index as u8 - 1));
             if kind == FieldKind::ContentLength {
@@ -137,7 +137,7 @@ impl Head {
 
     pub fn push_atom(&mut self, id: AtomId, atoms: &Atoms) {
         let (kind, bytes) = atoms.kind_and_bytes(id);
-        if self.admit(bytes) {
+        if self.count_field(bytes) {
             self.record_field(kind, FieldSource::Atom(id));
             if kind == FieldKind::ContentLength {
                 self.set_content_length(atoms.get(id).1);
@@ -146,7 +146,7 @@ impl Head {
     }
 
     pub fn push_literal(&mut self, name: &[u8], value: &[u8]) {
-        if !self.admit(name.len() + value.len()) {
+        if !self.count_field(name.len() + value.len()) {
             return;
         }
         let (Ok(name_bytes), Ok(value_bytes)) =

@@ -47,7 +47,7 @@ impl PackedTimeout {
         f(&text[start..])
     }
 
-    pub fn bytes(self) -> usize {
+    pub fn field_bytes(self) -> usize {
         NAME.len() + self.with_text(<[u8]>::len)
     }
 }
@@ -62,7 +62,7 @@ mod tests {
             let packed = PackedTimeout::new(NAME, text.as_bytes()).unwrap();
             assert!(packed.0 < 1 << 30);
             packed.with_text(|value| assert_eq!(value, text.as_bytes()));
-            assert_eq!(packed.bytes(), 12 + text.len());
+            assert_eq!(packed.field_bytes(), 12 + text.len());
         }
     }
 

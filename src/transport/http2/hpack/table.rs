@@ -22,7 +22,7 @@ pub enum Entry {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Inserted {
+pub enum InsertResult {
     Entry(Entry),
     /// The field is larger than the table, which was emptied. Not an error (RFC 7541, 4.4).
     TooLarge,
@@ -66,20 +66,20 @@ impl Table {
     }
 
     /// Adds a field; `None` if the core's limit of atoms is reached.
-    pub fn insert(&mut self, name: &[u8], value: &[u8], atoms: &mut Atoms) -> Option<Inserted> {
+    pub fn insert(&mut self, name: &[u8], value: &[u8], atoms: &mut Atoms) -> Option<InsertResult> {
         let bytes = name.len() + value.len() + ENTRY_OVERHEAD_BYTES;
         if bytes > usize::from(self.bytes_max) {
-            self.shrink_to(0, atoms);
-            return Some(Inserted::TooLarge);
+            self.evict_to_size(0, atoms);
+            return Some(InsertResult::TooLarge);
         }
-        self.shrink_to(self.bytes_max - bytes as u16, atoms);
+        self.evict_to_size(self.bytes_max - bytes as u16, atoms);
         let slot = match PackedTimeout::new(name, value) {
             Some(packed) => Slot(packed.0 | PACKED),
             None => Slot(atoms.intern(name, value)?.0),
         };
         self.entries.push(slot);
         self.bytes += bytes as u16;
-        Some(Inserted::Entry(slot.entry()))
+        Some(InsertResult::Entry(slot.entry()))
     }
 
     /// Applies a size update of the peer; `false` if it exceeds the initial size.
@@ -88,11 +88,11 @@ impl Table {
             return false;
         }
         self.bytes_max = bytes_max as u16;
-        self.shrink_to(self.bytes_max, atoms);
+        self.evict_to_size(self.bytes_max, atoms);
         true
     }
 
-    fn shrink_to(&mut self, bytes: u16, atoms: &mut Atoms) {
+    fn evict_to_size(&mut self, bytes: u16, atoms: &mut Atoms) {
         let mut evicted = 0;
         while self.bytes > bytes {
             let text_bytes = match self.entries[evicted].entry() {
@@ -100,7 +100,7 @@ impl Table {
                     atoms.release(id);
                     atoms.kind_and_bytes(id).1
                 }
-                Entry::Packed(packed) => packed.bytes(),
+                Entry::Packed(packed) => packed.field_bytes(),
             };
             self.bytes -= (text_bytes + ENTRY_OVERHEAD_BYTES) as u16;
             evicted += 1;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::outbound::{Socket, Trust};
+use crate::outbound::{Socket, TrustRoots};
 use crate::tls::{self, ClientAuth, Identity, ServerOptions};
 use nacre_runtime::clock::wall_ms;
 use nacre_runtime::executor::{Pollable, run, spawn};
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_rustls::TlsAcceptor;
 
-const OPTIONS: Options<'static> = Options {
+const OPTIONS: ClientOptions<'static> = ClientOptions {
     is_tls: false,
     authority: "peer",
     user_agent: "test",
@@ -85,18 +85,19 @@ fn a_stream_yields_its_messages_and_then_ends() {
 
 #[test]
 fn tls_verifies_the_host_and_negotiates_h2() {
-    let [ca, server, _] = tls::create(&["peer".into()], Duration::from_millis(wall_ms())).unwrap();
-    let chain = tls::certificates(server.certificate.as_bytes()).unwrap();
+    let [ca, server, _] =
+        tls::generate(&["peer".into()], Duration::from_millis(wall_ms())).unwrap();
+    let chain = tls::parse_certificates(server.certificate.as_bytes()).unwrap();
     let identity = Identity::from_files(chain, server.key.as_bytes(), "").unwrap();
-    let rules = ServerOptions {
+    let server_options = ServerOptions {
         identity,
-        clients: ClientAuth::Disabled,
+        client_auth: ClientAuth::Disabled,
         versions: "",
         ciphers: "",
         alpn: "h2",
     };
-    let acceptor = TlsAcceptor::from(Arc::new(rules.config().unwrap()));
-    let trust = Trust::from_file_content(ca.certificate.as_bytes()).unwrap();
+    let acceptor = TlsAcceptor::from(Arc::new(server_options.build().unwrap()));
+    let trust = TrustRoots::from_file_content(ca.certificate.as_bytes()).unwrap();
     let connect = |host| {
         let [ours, theirs] = socket_pair();
         let accept = acceptor.accept(theirs);
@@ -106,7 +107,7 @@ fn tls_verifies_the_host_and_negotiates_h2() {
     let test = async {
         let stream = connect("peer").await.unwrap();
         assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
-        let options = Options { is_tls: true, ..OPTIONS };
+        let options = ClientOptions { is_tls: true, ..OPTIONS };
         assert_eq!(call_once(stream, options, "/s/m", b"hello").await.unwrap(), "hello");
         let error = connect("other").await.err().unwrap().to_string();
         assert!(error.contains("invalid peer certificate"), "{error}");

@@ -11,13 +11,13 @@ fn parse_key(bytes: &[u8], password: &str) -> Result<Vec<u8>, String> {
 #[test]
 fn loads_openssl_private_keys() {
     let plain = parse_key(KEY, "").expect("a plain key");
-    let sealed = include_bytes!("testdata/sealed-key.pem");
-    assert_eq!(parse_key(sealed, "secret"), Ok(plain.clone()));
+    let encrypted = include_bytes!("testdata/sealed-key.pem");
+    assert_eq!(parse_key(encrypted, "secret"), Ok(plain.clone()));
     assert_eq!(parse_key(&plain, ""), Ok(plain), "as DER");
     assert!(parse_key(include_bytes!("testdata/sec1-key.pem"), "").is_ok());
     for (bytes, password, expected) in [
-        (&sealed[..], "", "no password is configured"),
-        (sealed, "wrong", "wrong password"),
+        (&encrypted[..], "", "no password is configured"),
+        (encrypted, "wrong", "wrong password"),
         (include_bytes!("testdata/old-sealed-key.pem"), "secret", "openssl pkcs8 -topk8"),
         (b"hello", "", "-----BEGIN PRIVATE KEY-----"),
         (b"-----BEGIN ENCRYPTED PRIVATE KEY-----\n?\n-----END", "x", "malformed"),
@@ -34,7 +34,7 @@ fn loads_java_and_openssl_key_stores() {
     for (store, name) in
         [(&java[..], ""), (java, "Server"), (include_bytes!("testdata/legacy.p12"), "first")]
     {
-        let identity = Identity::from_store(store, "changeit", name).expect(name);
+        let identity = Identity::from_pkcs12(store, "changeit", name).expect(name);
         assert_eq!(identity.chain.len(), 1);
     }
     for (store, password, name, expected) in [
@@ -44,7 +44,7 @@ fn loads_java_and_openssl_key_stores() {
         (KEY, "changeit", "", "not a PKCS #12 store"),
         (include_bytes!("testdata/trust.p12"), "changeit", "", "contains no private key"),
     ] {
-        let error = Identity::from_store(store, password, name).expect_err(expected).to_string();
+        let error = Identity::from_pkcs12(store, password, name).expect_err(expected).to_string();
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -52,16 +52,16 @@ fn loads_java_and_openssl_key_stores() {
 #[test]
 fn loads_trusted_certificates() {
     let java =
-        Identity::from_store(include_bytes!("testdata/java.p12"), "changeit", "").expect("a key");
+        Identity::from_pkcs12(include_bytes!("testdata/java.p12"), "changeit", "").expect("a key");
     let trusted = load_trust_store(include_bytes!("testdata/trust.p12"), "changeit");
     assert_eq!(trusted.expect("a certificate"), java.chain);
-    assert_eq!(certificates(&java.chain[0]).expect("as DER"), java.chain);
-    assert!(matches!(certificates(KEY), Err(ConfigError::NoCertificate)));
+    assert_eq!(parse_certificates(&java.chain[0]).expect("as DER"), java.chain);
+    assert!(matches!(parse_certificates(KEY), Err(ConfigError::NoCertificate)));
 }
 
 fn load_certified_key(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConfigError> {
-    let identity = Identity::from_files(certificates(certificate)?, key, "")?;
-    identity.certified_key(&rustls::crypto::ring::default_provider())
+    let identity = Identity::from_files(parse_certificates(certificate)?, key, "")?;
+    identity.into_certified_key(&rustls::crypto::ring::default_provider())
 }
 
 #[test]
@@ -76,9 +76,9 @@ fn a_version_1_certificate_is_served_and_matched_with_its_key() {
 
 #[test]
 fn keytool_ec_key_without_public_key_is_loaded() {
-    let identity = Identity::from_store(include_bytes!("testdata/java.p12"), "changeit", "");
+    let identity = Identity::from_pkcs12(include_bytes!("testdata/java.p12"), "changeit", "");
     let provider = rustls::crypto::ring::default_provider();
-    identity.expect("a key").certified_key(&provider).expect("a usable key");
+    identity.expect("a key").into_certified_key(&provider).expect("a usable key");
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn pem_errors_do_not_leak_a_key_without_line_breaks() {
     for separator in ["", " ", "\\n"] {
         let joined = String::from_utf8_lossy(KEY).replace('\n', separator);
         let as_key = parse_private_key(joined.as_bytes(), "").unwrap_err();
-        for error in [as_key, certificates(joined.as_bytes()).unwrap_err()] {
+        for error in [as_key, parse_certificates(joined.as_bytes()).unwrap_err()] {
             let text = format!("{error} {error:?}");
             assert!(text.contains("restore the line breaks"), "{text}");
             assert!(!text.contains(|character: char| character.is_ascii_digit()), "{text}");

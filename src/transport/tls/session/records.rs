@@ -7,7 +7,7 @@
 //! Invariant: each key uses a sequence number at most once, and stays below the record limit of its
 //! cipher suite.
 
-use super::{EncodeState, OVERHEAD_BYTES, RECORD_BYTES_MAX, ReceiveStatus};
+use super::{OVERHEAD_BYTES, RECORD_BYTES_MAX, ReceiveStatus, ServerData};
 use rustls::crypto::cipher::{
     AeadKey, InboundOpaqueMessage, Iv, MessageDecrypter, MessageEncrypter, OutboundPlainMessage,
 };
@@ -32,7 +32,7 @@ const WARNING: u8 = 1;
 const FATAL: u8 = 2;
 
 /// The record protection of an established TLS 1.3 session. Must be dropped after an error.
-pub(super) struct Records {
+pub(super) struct RecordLayer {
     encrypter: Box<dyn MessageEncrypter>,
     decrypter: Box<dyn MessageDecrypter>,
     /// The sequence number of the next record to send.
@@ -44,10 +44,10 @@ pub(super) struct Records {
     /// Bytes received so far of a KeyUpdate that spans several records.
     key_update_bytes: usize,
     suite: &'static Tls13CipherSuite,
-    secrets: Box<KernelConnection<EncodeState>>,
+    secrets: Box<KernelConnection<ServerData>>,
 }
 
-impl Records {
+impl RecordLayer {
     /// Takes over the keys of `tls`, which must have no unprocessed input and no queued output.
     pub fn new(tls: UnbufferedServerConnection) -> Result<Self, Error> {
         let (keys, secrets) = tls.dangerous_into_kernel_connection()?;
@@ -85,8 +85,8 @@ impl Records {
             }
             let Some(record) = rest.get_mut(..length) else { break };
             consumed += HEADER_BYTES + length;
-            status.has_ended = self.decrypt_record(record, plain, out)?;
-            if status.has_ended {
+            status.peer_closed = self.decrypt_record(record, plain, out)?;
+            if status.peer_closed {
                 return Ok(input.len());
             }
         }
@@ -140,7 +140,7 @@ impl Records {
         }
         match part.strip_prefix(header_rest) {
             Some([0]) => {}
-            Some([1]) => self.update_own_key(out)?,
+            Some([1]) => self.update_send_key(out)?,
             Some([_]) => return Err(self.reject(AlertDescription::IllegalParameter, out)),
             _ => return Err(self.reject(AlertDescription::UnexpectedMessage, out)),
         }
@@ -151,7 +151,7 @@ impl Records {
         Ok(())
     }
 
-    fn update_own_key(&mut self, out: &mut Vec<u8>) -> Result<(), Error> {
+    fn update_send_key(&mut self, out: &mut Vec<u8>) -> Result<(), Error> {
         self.write(ContentType::Handshake, &KEY_UPDATE, out)?;
         let (sequence, secret) = self.secrets.update_tx_secret()?;
         let (key, iv) = key_and_iv(secret)?;
@@ -160,7 +160,7 @@ impl Records {
     }
 
     /// Replaces `out[start..]` with its records. No plaintext remains, even after an error.
-    pub fn seal(&mut self, out: &mut Vec<u8>, start: usize) -> Result<(), Error> {
+    pub fn encrypt_output(&mut self, out: &mut Vec<u8>, start: usize) -> Result<(), Error> {
         // Nearly every message fits one record, and needs no copy of the plaintext.
         if out.len() - start <= RECORD_BYTES_MAX && !self.needs_new_key() {
             let record = self.encrypt(ContentType::ApplicationData, &out[start..]);
@@ -172,7 +172,7 @@ impl Records {
         out.reserve(plain.len() + plain.len().div_ceil(RECORD_BYTES_MAX) * OVERHEAD_BYTES);
         plain.chunks(RECORD_BYTES_MAX).try_for_each(|part| {
             if self.needs_new_key() {
-                self.update_own_key(out)?;
+                self.update_send_key(out)?;
             }
             self.write(ContentType::ApplicationData, part, out)
         })

@@ -1,7 +1,9 @@
 mod established;
 
 use super::*;
-use crate::tls::{ClientAuth, GeneratedCert, Identity, ServerOptions, certificates, create};
+use crate::tls::{
+    ClientAuth, GeneratedCert, Identity, ServerOptions, generate, parse_certificates,
+};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use rustls::pki_types::pem::PemObject;
@@ -14,18 +16,23 @@ use std::time::Duration;
 fn generate_certs() -> [GeneratedCert; 3] {
     let names = ["localhost".to_owned()];
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or(Duration::ZERO);
-    create(&names, now).expect("certificates")
+    generate(&names, now).expect("certificates")
 }
 
 fn identity(cert: &GeneratedCert) -> Identity {
-    let chain = certificates(cert.certificate.as_bytes()).expect("a certificate");
+    let chain = parse_certificates(cert.certificate.as_bytes()).expect("a certificate");
     Identity::from_files(chain, cert.key.as_bytes(), "").expect("a key")
 }
 
 fn server_session(server: &GeneratedCert, clients: ClientAuth, versions: &str) -> Session {
-    let options =
-        ServerOptions { identity: identity(server), clients, versions, ciphers: "", alpn: "h2" };
-    Session::new(Arc::new(options.config().expect("valid options"))).expect("a session")
+    let options = ServerOptions {
+        identity: identity(server),
+        client_auth: clients,
+        versions,
+        ciphers: "",
+        alpn: "h2",
+    };
+    Session::new(Arc::new(options.build().expect("valid options"))).expect("a session")
 }
 
 fn new_client(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> ClientConnection {
@@ -105,8 +112,8 @@ fn transfers_data_both_ways_for_any_chunk_size() {
             assert!(server.is_open() && server.buffered.capacity() == 0, "idle without a buffer");
             let mut out = b"before".to_vec();
             out.extend_from_slice(&[8; 40_000]);
-            server.seal(&mut out, 6);
-            server.end(&mut out);
+            server.encrypt_output(&mut out, 6);
+            server.close(&mut out);
             assert!(out.starts_with(b"before"));
             assert_eq!(client_read(&mut client, &out[6..]).expect("fine records"), [8; 40_000]);
             assert!(client.reader().read(&mut [0]).is_ok(), "close_notify was sent");
@@ -115,9 +122,9 @@ fn transfers_data_both_ways_for_any_chunk_size() {
 }
 
 #[test]
-fn reconnecting_client_resumes_its_session_unless_its_certificate_is_verified() {
+fn session_is_resumed_unless_client_certificates_are_verified() {
     let [ca, cert, client_cert] = generate_certs();
-    let trusted = || certificates(ca.certificate.as_bytes()).expect("a certificate");
+    let trusted = || parse_certificates(ca.certificate.as_bytes()).expect("a certificate");
     for (versions, clients, second) in ["TLSv1.2", "TLSv1.3"].into_iter().flat_map(|versions| {
         [
             (versions, ClientAuth::Disabled, HandshakeKind::Resumed),
@@ -126,8 +133,9 @@ fn reconnecting_client_resumes_its_session_unless_its_certificate_is_verified() 
         ]
     }) {
         let identity = identity(&cert);
-        let options = ServerOptions { identity, clients, versions, ciphers: "", alpn: "h2" };
-        let server_config = Arc::new(options.config().expect("valid options"));
+        let options =
+            ServerOptions { identity, client_auth: clients, versions, ciphers: "", alpn: "h2" };
+        let server_config = Arc::new(options.build().expect("valid options"));
         let client_config = client_config(&ca, Some(&client_cert));
         for expected in [HandshakeKind::Full, second] {
             let mut server = Session::new(server_config.clone()).expect("a session");
@@ -143,7 +151,7 @@ fn reconnecting_client_resumes_its_session_unless_its_certificate_is_verified() 
 fn rejected_peer_receives_an_alert() {
     let [ca, server_cert, client_cert] = generate_certs();
     let [other, ..] = generate_certs();
-    let trusted = || certificates(ca.certificate.as_bytes()).expect("a certificate");
+    let trusted = || parse_certificates(ca.certificate.as_bytes()).expect("a certificate");
     let needed = || ClientAuth::Required(trusted());
     for (clients, client, expected) in [
         (needed(), new_client(&ca, Some(&client_cert)), None),
@@ -173,9 +181,9 @@ fn sends_no_plaintext_and_alerts_on_invalid_records() {
     let [_, server_cert, _] = generate_certs();
     let mut server = server_session(&server_cert, ClientAuth::Disabled, "");
     let mut out = b"secret".to_vec();
-    server.seal(&mut out, 0);
+    server.encrypt_output(&mut out, 0);
     assert_eq!(out, b"");
-    assert!(server.buffer(&[22; 1_000]) && !server.buffer(&[0; BUFFERED_BYTES_MAX]));
+    assert!(server.buffer_input(&[22; 1_000]) && !server.buffer_input(&[0; BUFFERED_BYTES_MAX]));
     let result = server.receive(&[], &mut Vec::new(), &mut out);
     assert!(result.is_err());
     assert_eq!(out.first(), Some(&21), "an alert");
@@ -185,7 +193,7 @@ fn sends_no_plaintext_and_alerts_on_invalid_records() {
 #[test]
 fn corrupt_input_is_rejected_without_panic() {
     let [ca, server_cert, client_cert] = generate_certs();
-    let trusted = certificates(ca.certificate.as_bytes()).expect("a certificate");
+    let trusted = parse_certificates(ca.certificate.as_bytes()).expect("a certificate");
     let mut random = StdRng::seed_from_u64(1);
     let mut rejected = 0;
     for versions in ["TLSv1.2", "TLSv1.3"].into_iter().cycle().take(300) {
@@ -211,11 +219,11 @@ fn corrupt_input_is_rejected_without_panic() {
             let chunk = random.random_range(1..=sent.len());
             for part in sent.chunks(chunk) {
                 rejected += u32::from(server.receive(part, &mut read, &mut out).is_err());
-                server.seal(&mut vec![1, 2, 3], 0);
+                server.encrypt_output(&mut vec![1, 2, 3], 0);
             }
             let _ = client_read(&mut client, &out);
         }
-        server.end(&mut Vec::new());
+        server.close(&mut Vec::new());
         assert!(
             server.receive(&sent, &mut read, &mut Vec::new()).is_err(),
             "the session is closed"
@@ -227,15 +235,15 @@ fn corrupt_input_is_rejected_without_panic() {
 #[test]
 fn inconsistent_options_are_rejected() {
     let [_, server_cert, client_cert] = generate_certs();
-    let with = |identity, versions, ciphers| {
+    let build_config = |identity, versions, ciphers| {
         let options = ServerOptions {
             identity,
-            clients: ClientAuth::Disabled,
+            client_auth: ClientAuth::Disabled,
             versions,
             ciphers,
             alpn: "h2",
         };
-        options.config().map(drop)
+        options.build().map(drop)
     };
     let mixed = Identity { chain: identity(&server_cert).chain, key: identity(&client_cert).key };
     for (identity, versions, ciphers, expected) in [
@@ -244,9 +252,10 @@ fn inconsistent_options_are_rejected() {
         (identity(&server_cert), "", "TLS_RSA_WITH_AES_128_CBC_SHA", "TLS_AES_128_GCM_SHA256"),
         (identity(&server_cert), "TLSv1.2", "TLS_AES_128_GCM_SHA256", "configured TLS versions"),
     ] {
-        let error = with(identity, versions, ciphers).expect_err(expected);
+        let error = build_config(identity, versions, ciphers).expect_err(expected);
         assert!(error.to_string().contains(expected), "{error}");
     }
     let java = "TLS_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_CBC_SHA";
-    with(identity(&server_cert), "TLSv1.3,TLSv1", java).expect("a supported version and cipher");
+    build_config(identity(&server_cert), "TLSv1.3,TLSv1", java)
+        .expect("a supported version and cipher");
 }

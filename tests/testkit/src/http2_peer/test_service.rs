@@ -84,7 +84,7 @@ impl Service for TestService {
         self.calls.insert(stream, Call { custom_blocks, payload_bytes: 0 });
     }
 
-    fn head(&mut self, stream: u32) -> HeaderBlock<'_> {
+    fn response_head(&mut self, stream: u32) -> HeaderBlock<'_> {
         self.calls.get(&stream).map_or(HeaderBlock::OkHeaders, |call| call.header_blocks().0)
     }
 
@@ -92,7 +92,7 @@ impl Service for TestService {
         self.is_compressed = true;
     }
 
-    fn message(&mut self, stream: u32, method: Method, message: &[u8]) {
+    fn on_message(&mut self, stream: u32, method: Method, message: &[u8]) {
         let is_compressed = std::mem::take(&mut self.is_compressed);
         let replies = match method.id {
             EMPTY => Ok(vec![last_message(&())]),
@@ -106,7 +106,7 @@ impl Service for TestService {
         self.replies.extend(replies.map(|reply| (stream, reply)));
     }
 
-    fn half_closed(&mut self, stream: u32, method: Method) {
+    fn on_half_close(&mut self, stream: u32, method: Method) {
         let reply = if method.id == INPUT {
             let sum = self.calls.get(&stream).map_or(0, |call| call.payload_bytes);
             last_message(&StreamingInputCallResponse { aggregated_payload_size: sum as i32 })
@@ -116,7 +116,7 @@ impl Service for TestService {
         self.replies.push((stream, reply));
     }
 
-    fn reset(&mut self, stream: u32, _: Method) {
+    fn on_reset(&mut self, stream: u32, _: Method) {
         self.calls.remove(&stream);
         self.replies.retain(|(id, _)| *id != stream);
     }
@@ -128,7 +128,7 @@ fn gzip_header_blocks() -> (Vec<u8>, Vec<u8>) {
     encode::write_status(&mut head, "200");
     encode::write_literal(&mut head, b"content-type", b"application/grpc");
     encode::write_literal(&mut head, b"grpc-encoding", b"gzip");
-    status::write(&mut trailers, Status::Ok, "");
+    status::write_trailers(&mut trailers, Status::Ok, "");
     (head, trailers)
 }
 
@@ -237,12 +237,12 @@ impl TestService {
 /// Returns the gRPC length prefix and the message, gzipped if `compressed`.
 fn frame_message(bytes: Vec<u8>, compressed: bool) -> ([u8; 5], Vec<u8>) {
     if !compressed {
-        return (Prefix::write(bytes.len()), bytes);
+        return (Prefix::encode(bytes.len()), bytes);
     }
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(&bytes).expect("memory takes all");
     let bytes = encoder.finish().expect("memory takes all");
-    let mut prefix = Prefix::write(bytes.len());
+    let mut prefix = Prefix::encode(bytes.len());
     prefix[0] = 1;
     (prefix, bytes)
 }

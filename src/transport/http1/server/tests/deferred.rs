@@ -1,6 +1,6 @@
 use super::*;
 
-const LAST: &str = "GET /last HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+const LAST_REQUEST: &str = "GET /last HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
 
 /// Echoes the body in a deferred response. The bodies `never` and `stop` delay the response.
 pub(super) async fn echo_deferred(info: ConnectionInfo, request: Request) -> Reply {
@@ -32,24 +32,24 @@ fn bodies(text: &str) -> Vec<&str> {
 
 #[test]
 fn pipelined_requests_keep_their_order() {
-    let core = TestServer::start();
+    let server = TestServer::start();
     // More output than the socket buffers hold, and more input than one read returns.
     let large = "GET /large HTTP/1.1\r\nHost: x\r\n\r\n";
     let padding = format!("Padding: {}\r\n", "p".repeat(500));
     let pairs =
         (0..40).map(|number| large.to_owned() + &post_request(&padding, &number.to_string()));
-    let text = exchange(&core, &(pairs.collect::<String>() + LAST));
+    let text = exchange(&server, &(pairs.collect::<String>() + LAST_REQUEST));
     let bodies = bodies(&text);
-    assert_eq!((bodies.len(), core.report().requests), (81, 81));
+    assert_eq!((bodies.len(), server.counters().requests), (81, 81));
     for (number, pair) in bodies.chunks_exact(2).enumerate() {
         assert_eq!((pair[0].len(), pair[1]), (300_000, &*number.to_string()));
     }
-    core.stop();
+    server.stop();
 }
 
 #[test]
-fn connection_persists_as_requested() {
-    let core = TestServer::start();
+fn deferred_response_honors_keep_alive_and_close() {
+    let server = TestServer::start();
     let chunked =
         "POST /poll HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n";
     for (first, expected) in [
@@ -60,34 +60,38 @@ fn connection_persists_as_requested() {
         (post_request("Connection: te, close\r\n", "a"), &["a"]),
         (post_request("", "a").replace("HTTP/1.1", "HTTP/1.0"), &["a"]),
     ] {
-        assert_eq!(bodies(&exchange(&core, &format!("{first}{LAST}"))), expected, "{first}");
+        assert_eq!(
+            bodies(&exchange(&server, &format!("{first}{LAST_REQUEST}"))),
+            expected,
+            "{first}"
+        );
     }
-    assert_eq!(core.report().protocol_errors, 0);
-    core.stop();
+    assert_eq!(server.counters().protocol_errors, 0);
+    server.stop();
 }
 
 #[test]
-fn wait_ends_at_a_disconnect_or_the_deadline() {
-    let core = TestServer::start();
-    let [leaving, mut staying] = [(); 2].map(|()| core.connect());
+fn deferred_response_is_dropped_on_disconnect_or_deadline() {
+    let server = TestServer::start();
+    let [leaving, mut staying] = [(); 2].map(|()| server.connect());
     for mut peer in [&leaving, &staying] {
         peer.write_all(post_request("", "never").as_bytes()).unwrap();
     }
-    core.wait_for_report(|report| report.requests == 2);
+    server.wait_for_counters(|report| report.requests == 2);
     drop(leaving);
-    core.wait_for_report(|report| report.open == 1);
-    core.sweep(101);
+    server.wait_for_counters(|report| report.open == 1);
+    server.advance_seconds(101);
     assert_eq!(staying.read(&mut [0]).unwrap(), 0);
-    core.stop();
+    server.stop();
 }
 
 #[test]
 fn stopping_server_sends_the_response_and_closes() {
-    let core = TestServer::start();
-    let mut peer = core.connect();
+    let server = TestServer::start();
+    let mut peer = server.connect();
     peer.write_all(post_request("", "stop").as_bytes()).unwrap();
-    core.wait_for_report(|report| report.requests == 1);
-    core.stop();
+    server.wait_for_counters(|report| report.requests == 1);
+    server.stop();
     let text = read_to_end(&mut peer);
     assert!(text.contains("connection: close") && text.ends_with("stop"), "{text}");
 }

@@ -13,8 +13,9 @@ type TestRecord<'a> = (ContentType, &'a [u8]);
 fn handshake(ciphers: &str) -> (Session, ClientConnection) {
     let [ca, cert, _] = generate_certs();
     let (identity, clients) = (identity(&cert), ClientAuth::Disabled);
-    let options = ServerOptions { identity, clients, versions: "TLSv1.3", ciphers, alpn: "h2" };
-    let mut server = Session::new(Arc::new(options.config().unwrap())).unwrap();
+    let options =
+        ServerOptions { identity, client_auth: clients, versions: "TLSv1.3", ciphers, alpn: "h2" };
+    let mut server = Session::new(Arc::new(options.build().unwrap())).unwrap();
     let mut config = client_config(&ca, None);
     Arc::make_mut(&mut config).enable_secret_extraction = true;
     let mut client = connect(config);
@@ -24,15 +25,15 @@ fn handshake(ciphers: &str) -> (Session, ClientConnection) {
 
 fn established_session(ciphers: &str) -> (Session, ClientConnection) {
     let (mut server, mut client) = handshake(ciphers);
-    send_to_server(&mut server, &mut client, b"preface");
+    send_to_client(&mut server, &mut client, b"preface");
     assert!(matches!(server.layer, TlsLayer::Records(_)));
     (server, client)
 }
 
 /// Checks that the client can decrypt `data`. Returns the encrypted size.
-fn send_to_server(server: &mut Session, client: &mut ClientConnection, data: &[u8]) -> usize {
+fn send_to_client(server: &mut Session, client: &mut ClientConnection, data: &[u8]) -> usize {
     let mut out = data.to_vec();
-    server.seal(&mut out, 0);
+    server.encrypt_output(&mut out, 0);
     assert_eq!(client_read(client, &out).unwrap(), data);
     out.len()
 }
@@ -48,7 +49,7 @@ fn encrypt(client: &mut ClientConnection, data: &[u8]) -> Vec<u8> {
 
 /// Encrypts `records` with the client's first key. Returns the data that the server received, and
 /// whether it saw `close_notify`.
-fn receive_records(records: &[TestRecord<'_>]) -> Result<(Vec<u8>, bool), Error> {
+fn send_records_to_new_session(records: &[TestRecord<'_>]) -> Result<(Vec<u8>, bool), Error> {
     send_records(established_session(""), records)
 }
 
@@ -67,11 +68,11 @@ fn send_records(
         sent.extend(encrypter.encrypt(message, sequence).unwrap().encode());
     }
     let status = server.receive(&sent, &mut plain, &mut Vec::new())?;
-    Ok((plain, status.has_ended))
+    Ok((plain, status.peer_closed))
 }
 
 #[test]
-fn records_of_an_incomplete_handshake_message_are_buffered_only_up_to_the_limit() {
+fn incomplete_handshake_message_is_buffered_only_up_to_the_limit() {
     // The header announces 65,535 bytes, and each further record adds one.
     let mut records: Vec<TestRecord<'_>> = vec![(Handshake, &[24, 0, 0xff, 0xff])];
     records.resize(100, (Handshake, &[0]));
@@ -91,7 +92,7 @@ fn every_suite_transfers_data_across_key_updates() {
             client.refresh_traffic_keys().unwrap();
             assert_eq!(exchange(&mut server, &mut client, chunk).unwrap(), data);
             assert_eq!(server.buffered.capacity(), 0);
-            send_to_server(&mut server, &mut client, &data);
+            send_to_client(&mut server, &mut client, &data);
         }
     }
 }
@@ -107,7 +108,7 @@ fn pending_input_and_key_update_survive_releasing_rustls() {
             let mut out = Vec::new();
             server.receive(part, &mut plain, &mut out).unwrap();
             client_read(&mut client, &out).unwrap();
-            send_to_server(&mut server, &mut client, b"response");
+            send_to_client(&mut server, &mut client, b"response");
         }
         assert!(plain == b"hello" && matches!(server.layer, TlsLayer::Records(_)));
     }
@@ -120,7 +121,7 @@ fn key_is_updated_before_its_record_limit() {
     exchange(&mut server, &mut client, 1_000).unwrap();
     let TlsLayer::Records(records) = &mut server.layer else { unreachable!() };
     assert_eq!(std::mem::replace(&mut records.sent_max, 3), 1 << 24);
-    let sizes = [0; 5].map(|_| send_to_server(&mut server, &mut client, b"x"));
+    let sizes = [0; 5].map(|_| send_to_client(&mut server, &mut client, b"x"));
     assert_eq!(sizes, [23, 23, 50, 23, 50], "a key update takes 27 bytes");
 }
 
@@ -143,7 +144,7 @@ fn modified_replayed_and_unencrypted_records_end_the_session() {
         assert!(client_read(&mut client, &out).unwrap_err().contains(alert), "{alert}");
         assert!(server.receive(&second, &mut plain, &mut out).is_err());
         assert_eq!(plain, b"one");
-        server.seal(&mut plain, 0);
+        server.encrypt_output(&mut plain, 0);
         assert_eq!(plain, b"");
     }
 }
@@ -153,10 +154,10 @@ fn control_records_are_validated_per_rfc_8446() {
     let (data, empty): (TestRecord<'_>, TestRecord<'_>) =
         ((ApplicationData, b"x"), (ApplicationData, b""));
     let closing = [data, (Alert, &[1, 90]), (Alert, &[1, 0]), data];
-    assert_eq!(receive_records(&closing), Ok((b"x".to_vec(), true)));
+    assert_eq!(send_records_to_new_session(&closing), Ok((b"x".to_vec(), true)));
     let flood = [empty; CONTROL_RECORDS_MAX as usize + 1];
     let tolerated = [&flood[1..], &[data], &flood[1..]].concat();
-    assert_eq!(receive_records(&tolerated), Ok((b"x".to_vec(), false)));
+    assert_eq!(send_records_to_new_session(&tolerated), Ok((b"x".to_vec(), false)));
     let cases: [(&[TestRecord<'_>], &str); 11] = [
         (&flood, "UnexpectedMessage"),
         // The fragmented update is accepted, so the old key is no longer valid.
@@ -172,7 +173,7 @@ fn control_records_are_validated_per_rfc_8446() {
         (&[(ApplicationData, &[7; RECORD_BYTES_MAX + 1])], "RecordOverflow"),
     ];
     for (records, expected) in cases {
-        let error = receive_records(records).expect_err(expected).to_string();
+        let error = send_records_to_new_session(records).expect_err(expected).to_string();
         assert!(error.contains(expected), "{error} instead of {expected}");
     }
 }
