@@ -241,7 +241,7 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
         cores: shared.settings.cores.len() as u16,
         domain: &xds.domain,
         metrics: shared.metrics.core(core),
-        redo: shared.redo.clone(),
+        reregistration: shared.redo.clone(),
         readiness: shared.readiness.clone(),
         epoch: shared.epoch,
     };

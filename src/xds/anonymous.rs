@@ -8,19 +8,19 @@ use std::rc::Rc;
 /// The namespaces that streams without credentials may read, and the networks they may come from.
 pub struct AnonymousAccess {
     networks: Vec<Network>,
-    namespaces: Rc<[String]>,
+    readable_namespaces: Rc<[String]>,
 }
 
 impl AnonymousAccess {
     pub fn new(networks: &[Network], namespaces: &[String]) -> Self {
-        Self { networks: networks.to_vec(), namespaces: namespaces.into() }
+        Self { networks: networks.to_vec(), readable_namespaces: namespaces.into() }
     }
 
     /// Returns the namespaces that `peer` may read without credentials, or `None` if it is not in a
     /// listed network. Loopback is not implied, because a sidecar proxy forwards every client from
     /// a loopback address.
-    pub(crate) fn namespaces(&self, peer: IpAddr) -> Option<Rc<[String]>> {
+    pub(crate) fn readable_namespaces(&self, peer: IpAddr) -> Option<Rc<[String]>> {
         let is_listed = self.networks.iter().any(|network| network.contains(peer.to_canonical()));
-        is_listed.then(|| Rc::clone(&self.namespaces))
+        is_listed.then(|| Rc::clone(&self.readable_namespaces))
     }
 }

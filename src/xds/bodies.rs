@@ -11,9 +11,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 #[derive(Default)]
-pub struct BodyCache(RefCell<Option<Body>>);
+pub struct BodyCache(RefCell<Option<CachedBody>>);
 
-struct Body {
+struct CachedBody {
     protocol: Protocol,
     /// Part of the cache key, because the same resources can be requested under several type URLs.
     type_url: String,
@@ -30,7 +30,7 @@ impl BodyCache {
         resources: Vec<Rc<Resource>>,
     ) -> Bytes {
         let mut latest = self.0.borrow_mut();
-        let is_same = |body: &&Body| {
+        let is_same = |body: &&CachedBody| {
             let mut pairs = body.resources.iter().zip(&resources);
             body.protocol == protocol
                 && body.type_url == type_url
@@ -41,7 +41,7 @@ impl BodyCache {
             return body.bytes.clone();
         }
         let bytes: Bytes = encode(protocol, &type_url, &resources).into();
-        *latest = Some(Body { protocol, type_url, resources, bytes: bytes.clone() });
+        *latest = Some(CachedBody { protocol, type_url, resources, bytes: bytes.clone() });
         bytes
     }
 
@@ -59,7 +59,7 @@ fn encode(protocol: Protocol, url: &str, resources: &[Rc<Resource>]) -> Vec<u8> 
         }
         Protocol::Delta => {
             let resources = resources.iter().map(|item| discovery::Resource {
-                version: item.version.text(),
+                version: item.version.to_hex(),
                 resource: Some(any(item)),
                 name: (*item.name).to_owned(),
             });

@@ -16,7 +16,7 @@ pub struct ClusterNames(RefCell<HashMap<ServiceKey, Vec<Rc<str>>, ahash::RandomS
 
 impl ClusterNames {
     /// Records a name that the proxy has from an earlier stream.
-    pub fn adopt(&self, names: &ResourceNames, name: &str) {
+    pub fn record(&self, names: &ResourceNames, name: &str) {
         if let Some(key) = names.service_of_cluster(name) {
             self.0.borrow_mut().entry(key).or_default().push(name.into());
         }

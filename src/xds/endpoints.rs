@@ -66,7 +66,7 @@ pub fn from_instances(instances: &[Instance]) -> Endpoints {
 
 /// Like [`from_instances`], for clients that honour only locality weights, such as gRPC libraries:
 /// instances of different weights get different localities. `None` if all weights are 1.
-pub fn by_weight(instances: &[Instance]) -> Option<Endpoints> {
+pub fn group_by_weight(instances: &[Instance]) -> Option<Endpoints> {
     let is_plain = |it: &UsableInstance<'_>| it.instance.weight == 1.0;
     if usable_instances(instances).iter().all(is_plain) {
         return None;
@@ -176,17 +176,17 @@ mod tests {
     }
 
     #[test]
-    fn by_weight_splits_localities_by_weight() {
+    fn instances_of_different_weights_get_separate_localities() {
         let mut all = [1.0, 3.0, 3.0].map(|weight| instance("10.0.0.1", 80, weight));
         (1..).zip(&mut all).for_each(|(port, it)| it.port = port);
-        let localities = by_weight(&all).expect("other localities").assignment.endpoints;
+        let localities = group_by_weight(&all).expect("other localities").assignment.endpoints;
         let summary = localities.iter().map(|it| {
             let name = it.locality.as_ref().map_or("", |it| &it.sub_zone);
             let weight = it.load_balancing_weight.as_ref().map_or(0, |it| it.value);
             (name, it.lb_endpoints.len(), weight)
         });
         assert_eq!(summary.collect::<Vec<_>>(), [("", 1, 1), ("weight 3", 2, 6)]);
-        assert!(by_weight(&all[..1]).is_none());
+        assert!(group_by_weight(&all[..1]).is_none());
     }
 
     #[test]

@@ -44,7 +44,7 @@ fn find_field(message: &[u8], number: u32) -> Option<&[u8]> {
 }
 
 /// Whether a request is from a gRPC library. `node` is the field number of the request's `Node`.
-pub fn is_from_grpc(message: &[u8], node: u32) -> bool {
+pub fn is_from_grpc_library(message: &[u8], node: u32) -> bool {
     let agent = find_field(message, node).and_then(|node| find_field(node, USER_AGENT_FIELD));
     agent.is_some_and(|agent| agent.starts_with(b"gRPC"))
 }
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_split_from_the_rest() {
+    fn resource_names_are_split_from_other_fields() {
         let long = "x".repeat(300);
         let (bytes, mut names) = (request(&["a", "", &long]), Vec::new());
         let others = split_names(&bytes, |name| names.push(name));
@@ -105,8 +105,8 @@ mod tests {
             node.extend(agent.as_bytes());
             [&[2 << 3 | 2, node.len() as u8], &node[..]].concat()
         };
-        assert!(is_from_grpc(&node("gRPC Go"), 2));
-        assert!(!is_from_grpc(&node("envoy"), 2));
-        assert!(!is_from_grpc(&node("gRPC Go"), 1) && !is_from_grpc(&[], 2));
+        assert!(is_from_grpc_library(&node("gRPC Go"), 2));
+        assert!(!is_from_grpc_library(&node("envoy"), 2));
+        assert!(!is_from_grpc_library(&node("gRPC Go"), 1) && !is_from_grpc_library(&[], 2));
     }
 }

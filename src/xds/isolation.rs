@@ -6,7 +6,7 @@
 use super::Xds;
 use super::limits::ISOLATION_CHECK_INTERVAL;
 use super::session::Session;
-use super::watch::{Entry, Kind, Watch};
+use super::watch::{Kind, Watch, WatchEntry};
 use nacre_api::typed_api::RpcError;
 use nacre_runtime::executor::sleep;
 use nacre_shards::limits::RECONNECT_GAP_MS;
@@ -38,7 +38,7 @@ impl Xds {
 
 impl Session {
     /// Fails if the client must use another node.
-    pub fn check_node(&self) -> Result<(), RpcError> {
+    pub fn check_node_available(&self) -> Result<(), RpcError> {
         self.xds.readiness.check_lists()?;
         match self.xds.readiness.stream_redirects() == self.redirects_at_start {
             true => Ok(()),
@@ -50,26 +50,26 @@ impl Session {
 
     /// Whether to withhold a resource because the client's copy from an earlier stream may be
     /// newer.
-    pub fn keeps_resource(&self, watch: &Watch, entry: &Entry) -> bool {
+    pub fn should_withhold_resource(&self, watch: &Watch, entry: &WatchEntry) -> bool {
         entry.is_resumed
             && entry.sent.is_none()
             && matches!(watch.kind, Kind::Endpoints | Kind::Routes)
             && self.xds.is_isolated()
-            && !self.has_changed(entry)
+            && !self.has_changed_since_reconnect(entry)
     }
 
     /// Whether to withhold a wildcard response because the client's resource set may be newer. A
     /// ServiceEntry includes endpoints, so that set is sent as soon as any service changes.
-    pub fn keeps_resource_set(&self, watch: &Watch) -> bool {
+    pub fn should_withhold_resource_set(&self, watch: &Watch) -> bool {
         watch.is_wildcard
             && self.xds.is_isolated()
             && (watch.kind == Kind::Cluster
-                || !watch.entries.values().any(|entry| self.has_changed(entry)))
+                || !watch.entries.values().any(|entry| self.has_changed_since_reconnect(entry)))
     }
 
     /// Whether the entry's service has changed on this node since the client may have lost its
     /// previous stream.
-    fn has_changed(&self, entry: &Entry) -> bool {
+    fn has_changed_since_reconnect(&self, entry: &WatchEntry) -> bool {
         let Some(service) = &entry.service else { return false };
         service.state().is_some_and(|state| {
             // Watching an unknown service creates it with the current time as revision: not a

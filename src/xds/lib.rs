@@ -125,7 +125,7 @@ pub struct XdsParams<'a> {
     /// The domain suffix of all host names.
     pub domain: &'a str,
     pub metrics: metrics::CoreMetricsHandle,
-    pub redo: ReregistrationPeriod,
+    pub reregistration: ReregistrationPeriod,
     pub readiness: Readiness,
     pub epoch: Epoch,
 }
@@ -140,14 +140,14 @@ pub struct Xds {
     authenticator: Authenticator,
     anonymous: AnonymousAccess,
     metrics: metrics::CoreMetricsHandle,
-    redo: ReregistrationPeriod,
+    reregistration: ReregistrationPeriod,
     readiness: Readiness,
     epoch: Epoch,
     streams: Cell<u64>,
     was_isolated: Cell<bool>,
 }
 
-type Outcome<T> = Result<T, RpcError>;
+type RpcResult<T> = Result<T, RpcError>;
 
 impl TaskCallHandler for Xds {
     fn method(&self, path: &[u8]) -> Option<Method> {
@@ -163,12 +163,13 @@ impl TaskCallHandler for Xds {
             let _open = StreamGuard::new(&xds);
             let result = async {
                 // The metadata holds only credentials, so empty metadata means an anonymous client.
-                let access = match xds.anonymous.namespaces(peer).filter(|_| metadata.is_empty()) {
-                    Some(listed) => {
-                        StreamAccess::anonymous(&xds.authenticator, peer, listed).await?
-                    }
-                    None => StreamAccess::new(&xds.authenticator, metadata, peer).await?,
-                };
+                let access =
+                    match xds.anonymous.readable_namespaces(peer).filter(|_| metadata.is_empty()) {
+                        Some(listed) => {
+                            StreamAccess::anonymous(&xds.authenticator, peer, listed).await?
+                        }
+                        None => StreamAccess::new(&xds.authenticator, metadata, peer).await?,
+                    };
                 let mut session = Session::new(Rc::clone(&xds), (protocol, fixed_type), access);
                 session.on_request(&message)?;
                 session.serve(&mut inbox, &client).await
@@ -211,7 +212,7 @@ impl Drop for StreamGuard<'_> {
 impl Xds {
     pub fn new(params: XdsParams<'_>) -> Rc<Self> {
         let XdsParams { shard_client, authenticator, tables, cores, domain, .. } = params;
-        let XdsParams { anonymous, metrics, redo, readiness, epoch, .. } = params;
+        let XdsParams { anonymous, metrics, reregistration, readiness, epoch, .. } = params;
         let names = ResourceNames::new(domain);
         Rc::new(Self {
             services: ServiceCache::new(shard_client.clone(), names.clone()),
@@ -222,7 +223,7 @@ impl Xds {
             authenticator,
             anonymous,
             metrics,
-            redo,
+            reregistration,
             readiness,
             epoch,
             streams: Cell::new(0),
@@ -242,11 +243,11 @@ impl Xds {
 
     /// Whether providers may still be re-registering their instances after a restart.
     fn is_warming_up(&self) -> bool {
-        !self.redo.is_over()
+        !self.reregistration.is_over()
     }
 }
 
-enum Event {
+enum StreamEvent {
     Request(Option<Vec<u8>>),
     Changed(Changes),
     /// A timer or an identity change: re-evaluate all resources or the user's permissions.
@@ -256,10 +257,10 @@ enum Event {
 impl Session {
     /// Serves the client until it half-closes. Outstanding requests still get their responses:
     /// tools such as grpcurl send all requests and half-close immediately.
-    async fn serve(&mut self, inbox: &mut Inbox, client: &ClientHandle) -> Outcome<()> {
+    async fn serve(&mut self, inbox: &mut Inbox, client: &ClientHandle) -> RpcResult<()> {
         let mut inbox = Some(inbox);
         loop {
-            self.check_node()?;
+            self.check_node_available()?;
             client.wait_for_capacity().await;
             while let Some(response) = self.next_response() {
                 client.push(response).await;
@@ -270,10 +271,10 @@ impl Session {
                 return Ok(());
             }
             match self.next_event(&mut inbox).await {
-                Event::Request(Some(message)) => self.on_request(&message)?,
-                Event::Request(None) => inbox = None,
-                Event::Changed(changes) => self.on_changes(&changes)?,
-                Event::Recheck => {
+                StreamEvent::Request(Some(message)) => self.on_request(&message)?,
+                StreamEvent::Request(None) => inbox = None,
+                StreamEvent::Changed(changes) => self.on_changes(&changes)?,
+                StreamEvent::Recheck => {
                     let has_waited =
                         self.is_withholding.get() && self.withhold_time_left().is_zero();
                     if self.access.recheck()? || has_waited {
@@ -286,14 +287,14 @@ impl Session {
     }
 
     /// Waits for the next request, change or timer. `inbox` is `None` after a half-close.
-    async fn next_event(&self, inbox: &mut Option<&mut Inbox>) -> Event {
+    async fn next_event(&self, inbox: &mut Option<&mut Inbox>) -> StreamEvent {
         let request = async {
             match inbox {
-                Some(inbox) => Event::Request(inbox.next().await),
+                Some(inbox) => StreamEvent::Request(inbox.next().await),
                 None => future::pending().await,
             }
         };
-        let changed = async { Event::Changed(poll_fn(|cx| self.signal.poll(cx)).await) };
+        let changed = async { StreamEvent::Changed(poll_fn(|cx| self.signal.poll(cx)).await) };
         let withheld = self.is_withholding.get().then(|| self.withhold_time_left());
         let permissions = self.access.is_restricted().then_some(PERMISSION_CHECK_INTERVAL);
         let due = async {
@@ -301,12 +302,12 @@ impl Session {
                 Some(time) => sleep(time).await,
                 None => future::pending().await,
             }
-            Event::Recheck
+            StreamEvent::Recheck
         };
         // Polled first, so that a busy stream cannot postpone its revocation.
         let revocation = async {
             self.access.identities_changed().await;
-            Event::Recheck
+            StreamEvent::Recheck
         };
         future::or(future::or(revocation, request), future::or(changed, due)).await
     }

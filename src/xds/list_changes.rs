@@ -11,7 +11,7 @@ use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::Poll;
 
-pub struct ListChanges {
+pub struct ServiceListWatcher {
     shard_client: ShardClient,
     /// One cursor per core.
     cursors: Vec<Cursor>,
@@ -26,7 +26,7 @@ struct Cursor {
     pending: Option<Pin<Box<dyn Future<Output = Option<u64>>>>>,
 }
 
-impl ListChanges {
+impl ServiceListWatcher {
     pub fn new(shard_client: ShardClient, cores: u16) -> Self {
         Self { shard_client, cursors: (0..cores).map(|_| Cursor::default()).collect() }
     }
@@ -39,7 +39,7 @@ impl ListChanges {
     }
 
     /// Waits for a change since the previous call, or until a long poll times out.
-    pub async fn next(&mut self) {
+    pub async fn wait_for_change(&mut self) {
         let succeeded = poll_fn(|cx| {
             let (mut has_ended, mut succeeded) = (false, true);
             for (core, Cursor { latest, pending }) in self.cursors.iter_mut().enumerate() {

@@ -56,7 +56,7 @@ impl ResourceNames {
     }
 
     /// The cluster name of a service for wildcard subscriptions.
-    pub fn cluster(&self, key: &ServiceKey, port: u16) -> String {
+    pub fn cluster_name(&self, key: &ServiceKey, port: u16) -> String {
         format!("outbound|{port}||{}", self.host(key))
     }
 
@@ -92,10 +92,10 @@ impl ResourceNames {
     pub fn service_of_cluster(&self, name: &str) -> Option<ServiceKey> {
         let (port, _) = name.strip_prefix("outbound|")?.split_once("||")?;
         let port = port.parse().ok().filter(|port| *port > 0)?;
-        self.service(name).filter(|key| self.cluster(key, port) == name)
+        self.service(name).filter(|key| self.cluster_name(key, port) == name)
     }
 
-    pub fn target(&self, routes: &str) -> RouteTarget {
+    pub fn route_target(&self, routes: &str) -> RouteTarget {
         if routes.ends_with(ROUTES_SUFFIX) { RouteTarget::Proxy } else { RouteTarget::Plain }
     }
 }
@@ -136,7 +136,7 @@ mod tests {
         ] {
             let key = ServiceKey::new(namespace, group, service).unwrap();
             assert_eq!(names.service(&names.host(&key)), Some(key.clone()));
-            assert_eq!(names.service(&names.cluster(&key, 8080)), Some(key.clone()));
+            assert_eq!(names.service(&names.cluster_name(&key, 8080)), Some(key.clone()));
             let short = names.host(&key).replace(".nacos", "");
             assert_eq!(names.service(&format!("{short}{ROUTES_SUFFIX}")), Some(key));
         }
@@ -149,7 +149,7 @@ mod tests {
             ServiceKey::new(PUBLIC, DEFAULT_GROUP, "orders").unwrap(),
         );
         let cluster = "outbound|8080||orders.DEFAULT-GROUP.public.nacos";
-        assert_eq!(names.cluster(&key, 8080), cluster);
+        assert_eq!(names.cluster_name(&key, 8080), cluster);
         for name in ["orders", "orders:8080", "orders.DEFAULT-GROUP.public.nacos:8080"] {
             assert_eq!(names.service(name), Some(key.clone()), "{name}");
         }

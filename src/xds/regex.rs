@@ -51,7 +51,7 @@ pub fn validate(pattern: &str) -> Result<(), RegexError> {
     }
     let parsed = ParserBuilder::new().octal(true).build().parse(&normalize(pattern));
     let parsed = parsed.map_err(|error| RegexError::Syntax(error.kind().to_string()))?;
-    ast::visit(&parsed, Re2Subset::default())
+    ast::visit(&parsed, Re2Validator::default())
 }
 
 /// Escapes `\Q...\E`, and the `{` that RE2 reads as a literal.
@@ -129,12 +129,12 @@ fn starts_repetition(text: &str) -> bool {
 }
 
 #[derive(Default)]
-struct Re2Subset {
+struct Re2Validator {
     /// One entry per enclosing repetition: its count multiplied by the counts of all outer ones.
     products: Vec<u32>,
 }
 
-impl ast::Visitor for Re2Subset {
+impl ast::Visitor for Re2Validator {
     type Output = ();
     type Err = RegexError;
 

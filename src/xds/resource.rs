@@ -22,7 +22,7 @@ impl Version {
         Self(RandomState::with_seeds(1, 2, 3, 4).hash_one((name, content)))
     }
 
-    pub fn text(self) -> String {
+    pub fn to_hex(self) -> String {
         format!("{:x}", self.0)
     }
 
@@ -44,14 +44,14 @@ impl UnnamedResource {
         Self { fields, cached: RefCell::new(None) }
     }
 
-    pub fn named(&self, name: &Rc<str>) -> Rc<Resource> {
+    pub fn with_name(&self, name: &Rc<str>) -> Rc<Resource> {
         if let Some(cached) = self.cached.borrow().as_ref().filter(|cached| cached.name == *name) {
             return Rc::clone(cached);
         }
         let mut bytes = Vec::with_capacity(name.len() + self.fields.len() + 4);
         // Field 1, length-delimited.
         bytes.push(1 << 3 | 2);
-        write_length(&mut bytes, name.len());
+        write_varint(&mut bytes, name.len());
         bytes.extend_from_slice(name.as_bytes());
         bytes.extend_from_slice(&self.fields);
         let resource = Rc::new(Resource::new(Rc::clone(name), bytes.into()));
@@ -67,7 +67,7 @@ impl Resource {
     }
 }
 
-fn write_length(out: &mut Vec<u8>, mut length: usize) {
+fn write_varint(out: &mut Vec<u8>, mut length: usize) {
     while length >= 0x80 {
         out.push(length as u8 | 0x80);
         length >>= 7;
@@ -86,7 +86,7 @@ mod tests {
         let cluster = Cluster { discovery_type: DiscoveryType::Eds.into(), ..Cluster::default() };
         let content = UnnamedResource::new(cluster.encode_to_vec());
         for name in ["a", &"b".repeat(300), "a"] {
-            let resource = content.named(&name.into());
+            let resource = content.with_name(&name.into());
             let read = Cluster::decode(&resource.content[..]).expect("a cluster");
             assert_eq!(read, Cluster { name: name.to_owned(), ..cluster.clone() });
         }
@@ -95,12 +95,12 @@ mod tests {
     #[test]
     fn a_version_depends_on_name_and_content() {
         let version = |name: &str, fields: &[u8]| {
-            UnnamedResource::new(fields.to_vec()).named(&name.into()).version
+            UnnamedResource::new(fields.to_vec()).with_name(&name.into()).version
         };
         assert_eq!(version("a", &[16, 3]), version("a", &[16, 3]));
         assert_ne!(version("a", &[16, 3]), version("b", &[16, 3]));
         assert_ne!(version("a", &[16, 3]), version("a", &[16, 4]));
-        let text = version("a", &[]).text();
+        let text = version("a", &[]).to_hex();
         assert_eq!(Version::parse(&text), Some(version("a", &[])));
     }
 }

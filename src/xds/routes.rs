@@ -26,11 +26,11 @@ pub fn listener(name: &Rc<str>) -> Rc<Resource> {
     let manager = Any::pack(CONNECTION_MANAGER, &manager);
     let api_listener = Some(ApiListener { api_listener: Some(manager) });
     let listener = Listener { name: String::new(), api_listener };
-    UnnamedResource::new(listener.encode_to_vec()).named(name)
+    UnnamedResource::new(listener.encode_to_vec()).with_name(name)
 }
 
 /// An unnamed route configuration that sends every request to this cluster.
-pub fn to_cluster(cluster: &str) -> RouteConfiguration {
+pub fn route_all_to_cluster(cluster: &str) -> RouteConfiguration {
     let route = Route {
         r#match: Some(RouteMatch { prefix: Some(String::new()), ..RouteMatch::default() }),
         route: Some(RouteAction {

@@ -29,13 +29,13 @@ static LAST_VALID: LazyLock<ArcSwap<HashMap<ConfigKey, Arc<RouteRules>>>> =
 pub struct RuleCache {
     tables: Arc<Tables>,
     names: ResourceNames,
-    inner: RefCell<Inner>,
+    inner: RefCell<RuleIndex>,
     streams: RefCell<Vec<Weak<ChangeSignal>>>,
     task: RefCell<Option<Task<()>>>,
 }
 
 #[derive(Default)]
-struct Inner {
+struct RuleIndex {
     /// The config table slots at the last scan. Only replaced slots are read again.
     seen: Vec<Arc<Slot>>,
     configs: Configs,
@@ -62,7 +62,7 @@ impl RuleCache {
         self.streams.borrow_mut().push(Rc::downgrade(signal));
         let mut task = self.task.borrow_mut();
         if task.as_ref().is_none_or(Task::is_finished) {
-            self.scan();
+            self.rescan_configs();
             *task = Some(spawn(scan_loop(Rc::downgrade(self))));
         }
     }
@@ -73,7 +73,7 @@ impl RuleCache {
     }
 
     /// Resolves a service name in a rule. A bare name refers to `namespace`.
-    pub fn service(&self, name: &str, namespace: &str) -> Option<ServiceKey> {
+    pub fn resolve(&self, name: &str, namespace: &str) -> Option<ServiceKey> {
         let key = self.names.service(name)?;
         if name.contains('.') {
             return Some(key);
@@ -82,7 +82,7 @@ impl RuleCache {
     }
 
     /// Returns whether the rules have changed.
-    fn scan(&self) -> bool {
+    fn rescan_configs(&self) -> bool {
         let inner = &mut *self.inner.borrow_mut();
         let mut has_changed = false;
         for number in 0..SLOTS {
@@ -101,7 +101,7 @@ impl RuleCache {
             for (key, cached) in all {
                 let namespace = namespace(key);
                 for host in cached.rules.iter().flat_map(|rules| rules.hosts()) {
-                    let service = self.service(host, namespace);
+                    let service = self.resolve(host, namespace);
                     let service = service.filter(|service| service.namespace() == namespace);
                     if let (Some(service), Some(rules)) = (service, &cached.rules) {
                         // If several configs match, the first by name wins.
@@ -179,12 +179,12 @@ async fn scan_loop(weak: Weak<RuleCache>) {
     loop {
         sleep(RULES_SCAN_INTERVAL).await;
         let Some(cache) = weak.upgrade() else { return };
-        let has_changed = cache.scan();
+        let has_changed = cache.rescan_configs();
         let mut streams = cache.streams.borrow_mut();
         streams.retain(|signal| {
             let signal = signal.upgrade();
             if let Some(signal) = signal.as_ref().filter(|_| has_changed) {
-                signal.rules_changed();
+                signal.notify_rules_changed();
             }
             signal.is_some()
         });

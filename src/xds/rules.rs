@@ -20,7 +20,7 @@ const DEPTH_MAX: usize = 16;
 
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Document {
+struct VirtualService {
     api_version: String,
     kind: String,
     #[serde(rename = "metadata")]
@@ -131,7 +131,7 @@ pub fn parse(text: &str) -> Result<RouteRules, RulesError> {
     if text.len() > RULES_BYTES_MAX {
         return Err(RulesError::TooLarge(text.len()));
     }
-    let document: Document = serde_saphyr::from_str_with_options(text, options())
+    let document: VirtualService = serde_saphyr::from_str_with_options(text, yaml_options())
         .map_err(|error| RulesError::Yaml(error.into()))?;
     if document.kind != "VirtualService" {
         return Err(RulesError::Kind(document.kind));
@@ -155,7 +155,7 @@ impl Rule {
             return Err("expected either route or redirect".to_owned());
         }
         // As in Istio, a single destination receives all traffic whatever its weight.
-        let total: u64 = self.route.iter().map(|share| u64::from(share.weight)).sum();
+        let total: u64 = self.route.iter().map(|target| u64::from(target.weight)).sum();
         if self.route.len() > 1 && !(1..=u64::from(u32::MAX)).contains(&total) {
             return Err(format!("the weights add up to {total}, expected 1 to {}", u32::MAX));
         }
@@ -179,7 +179,7 @@ impl Rule {
     }
 }
 
-fn options() -> Options {
+fn yaml_options() -> Options {
     serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_total_scalar_bytes: RULES_BYTES_MAX,
@@ -199,12 +199,12 @@ impl RouteRules {
     }
 
     pub fn destinations(&self) -> impl Iterator<Item = &str> {
-        let shares = self.0.http.iter().flat_map(|rule| &rule.route);
-        shares.map(|share| share.destination.host.as_str())
+        let targets = self.0.http.iter().flat_map(|rule| &rule.route);
+        targets.map(|target| target.destination.host.as_str())
     }
 
     /// Builds an unnamed route configuration. `cluster` maps a destination to its cluster name.
-    pub fn routes(&self, cluster: impl Fn(&str) -> String) -> RouteConfiguration {
+    pub fn to_route_config(&self, cluster: impl Fn(&str) -> String) -> RouteConfiguration {
         let routes = self.0.http.iter().flat_map(|rule| {
             let conditions = match rule.conditions.is_empty() {
                 true => &[Condition::default()][..],
@@ -229,16 +229,16 @@ fn route(rule: &Rule, condition: &Condition, cluster: &impl Fn(&str) -> String) 
         let redirect = RedirectAction { host_redirect: to.authority.clone(), path_redirect: path };
         return Route { r#match: matcher, redirect: Some(redirect), ..Route::default() };
     }
-    let shares = rule.route.iter().filter(|share| share.weight > 0 || rule.route.len() == 1);
-    let shares = shares.map(|share| ClusterWeight {
-        name: cluster(&share.destination.host),
-        weight: Some(UInt32Value { value: share.weight }),
+    let targets = rule.route.iter().filter(|target| target.weight > 0 || rule.route.len() == 1);
+    let targets = targets.map(|target| ClusterWeight {
+        name: cluster(&target.destination.host),
+        weight: Some(UInt32Value { value: target.weight }),
     });
-    let mut shares: Vec<_> = shares.collect();
-    let single = if shares.len() == 1 { shares.pop().map(|it| it.name) } else { None };
+    let mut targets: Vec<_> = targets.collect();
+    let single = if targets.len() == 1 { targets.pop().map(|it| it.name) } else { None };
     let action = RouteAction {
         cluster: single,
-        weighted_clusters: Some(WeightedClusters { clusters: shares })
+        weighted_clusters: Some(WeightedClusters { clusters: targets })
             .filter(|it| !it.clusters.is_empty()),
         prefix_rewrite: rule.rewrite.uri.clone(),
         host_rewrite_literal: Some(rule.rewrite.authority.clone()).filter(|it| !it.is_empty()),
@@ -294,7 +294,7 @@ mod tests {
 
     fn routes(http: &str) -> Vec<Route> {
         let rules = parse(&format!("{HEAD}{http}")).expect("valid rules");
-        let config = rules.routes(|host| format!("to-{host}"));
+        let config = rules.to_route_config(|host| format!("to-{host}"));
         config.virtual_hosts.into_iter().flat_map(|host| host.routes).collect()
     }
 
@@ -316,10 +316,10 @@ mod tests {
         let action = first.route.as_ref().expect("an action");
         assert_eq!((action.cluster.as_deref(), &*action.prefix_rewrite), (Some("to-next"), "/"));
         assert_eq!(second.r#match.as_ref().and_then(|it| it.path.as_deref()), Some("/new"));
-        let shares = last.route.as_ref().and_then(|it| it.weighted_clusters.as_ref());
-        let shares = shares.expect("two clusters").clusters.iter();
+        let targets = last.route.as_ref().and_then(|it| it.weighted_clusters.as_ref());
+        let targets = targets.expect("two clusters").clusters.iter();
         let weights: Vec<_> =
-            shares.map(|it| it.weight.as_ref().map_or(0, |it| it.value)).collect();
+            targets.map(|it| it.weight.as_ref().map_or(0, |it| it.value)).collect();
         assert_eq!(weights, [90, 10]);
     }
 
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_unsupported_field() {
+    fn parse_errors_name_the_unsupported_field() {
         let route = "route: [{destination: {host: a}}]";
         for (http, reason) in [
             (format!("  - {route}\n    mirror: {{host: b}}\n"), "mirror"),

@@ -36,7 +36,7 @@ pub struct EntryParams {
 
 /// Converts `name` to a valid DNS name, as Istio requires, by replacing invalid characters with
 /// `-`. Returns `None` if a label is empty or the name is too long.
-pub fn dns_host(name: &str) -> Option<String> {
+pub fn to_dns_host(name: &str) -> Option<String> {
     let name = name.replace("%2E", ".").replace("%2D", "-");
     let fits = |byte: char| byte.is_ascii_alphanumeric() || byte == '.';
     let host: String = name.chars().map(|byte| if fits(byte) { byte } else { '-' }).collect();
@@ -56,7 +56,7 @@ pub fn displaced_services(
     let (mut holders, mut displaced) = (HashMap::new(), BTreeSet::new());
     for key in services {
         let name = names.host(key);
-        let Some(host) = dns_host(&name) else { continue };
+        let Some(host) = to_dns_host(&name) else { continue };
         let capitals = key.service().bytes().filter(u8::is_ascii_uppercase).count();
         let rank = ((host != name, capitals, key.group() != DEFAULT_GROUP), key);
         let holder = holders.entry(host.to_ascii_lowercase()).or_insert(rank);
@@ -106,7 +106,7 @@ pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> 
     let metadata = Metadata {
         name: name.clone(),
         create_time: Some(Timestamp { seconds: (params.first_seen_ms / 1_000) as i64 }),
-        version: bare.version.text(),
+        version: bare.version.to_hex(),
         labels: [("registryType".to_owned(), "nacos".to_owned())].into(),
         annotations: [("virtual".to_owned(), "1".to_owned())].into(),
     };
@@ -142,7 +142,7 @@ fn is_label_key(key: &str) -> bool {
         Some((prefix, name)) => (Some(prefix), name),
         None => (None, key),
     };
-    let is_prefix = |prefix: &str| dns_host(prefix).is_some_and(|host| host == prefix);
+    let is_prefix = |prefix: &str| to_dns_host(prefix).is_some_and(|host| host == prefix);
     !name.is_empty() && is_label_value(name) && prefix.is_none_or(is_prefix)
 }
 
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn hosts_are_valid_dns_names() {
-        let to_host = |name: &str| dns_host(name).unwrap_or_default();
+        let to_host = |name: &str| to_dns_host(name).unwrap_or_default();
         assert_eq!(
             to_host("orders.DEFAULT-GROUP.public.nacos"),
             "orders.DEFAULT-GROUP.public.nacos"

@@ -1,7 +1,7 @@
 //! The names of all services, rescanned on change while any wildcard subscription exists.
 
 use super::limits::{LIST_CHANGES_MAX, RETRY_DELAY, SCAN_TIME_DIVISOR};
-use super::list_changes::ListChanges;
+use super::list_changes::ServiceListWatcher;
 use super::names::ResourceNames;
 use super::service_entry;
 use super::signal::ChangeSignal;
@@ -36,7 +36,7 @@ pub struct ServiceList {
     /// Recent changes, oldest first: `true` if the service was added, `false` if it was removed.
     changes: VecDeque<(ServiceKey, bool)>,
     /// Number of the latest change.
-    latest: u64,
+    latest_change: u64,
     /// See [`service_entry::displaced_services`]. Computed on demand; the previous result is kept
     /// so that only new collisions are logged.
     displaced: OnceCell<BTreeSet<ServiceKey>>,
@@ -45,18 +45,18 @@ pub struct ServiceList {
 
 impl ServiceList {
     /// The sequence number of the latest change, for [`ServiceList::changes_since`].
-    pub fn latest(&self) -> u64 {
-        self.latest
+    pub fn latest_change(&self) -> u64 {
+        self.latest_change
     }
 
     /// Whether a stream that has applied the changes up to number `seen` has all names.
     pub fn is_current(&self, seen: Option<u64>) -> bool {
-        self.is_loaded && seen == Some(self.latest)
+        self.is_loaded && seen == Some(self.latest_change)
     }
 
     /// The changes after number `seen`. `None` if no longer retained: read all names instead.
     pub fn changes_since(&self, seen: u64) -> Option<impl Iterator<Item = &(ServiceKey, bool)>> {
-        let missed = usize::try_from(self.latest - seen).unwrap_or(usize::MAX);
+        let missed = usize::try_from(self.latest_change - seen).unwrap_or(usize::MAX);
         let skip = self.changes.len().checked_sub(missed)?;
         Some(self.changes.iter().skip(skip))
     }
@@ -66,7 +66,7 @@ impl ServiceList {
         let find = || {
             let displaced = service_entry::displaced_services(names, &self.names);
             for key in displaced.difference(&self.displaced_before) {
-                let host = service_entry::dns_host(&names.host(key)).unwrap_or_default();
+                let host = service_entry::to_dns_host(&names.host(key)).unwrap_or_default();
                 let host = service_entry::unique_host(&host, key);
                 tracing::warn!(target: "nacre::xds::service_names", service = key.text(), %host, "ServiceEntry host collision; adding a hash to the host");
             }
@@ -80,16 +80,16 @@ impl ServiceList {
         let added = scanned.difference(&self.names).map(|key| (key.clone(), true));
         let removed = self.names.difference(&scanned).map(|key| (key.clone(), false));
         let changes: Vec<_> = added.chain(removed).collect();
-        let is_new = !changes.is_empty() || !self.is_loaded;
-        if is_new && let Some(displaced) = self.displaced.take() {
+        let has_changed = !changes.is_empty() || !self.is_loaded;
+        if has_changed && let Some(displaced) = self.displaced.take() {
             self.displaced_before = displaced;
         }
-        self.latest += changes.len() as u64;
+        self.latest_change += changes.len() as u64;
         self.changes.extend(changes);
         let excess = self.changes.len().saturating_sub(LIST_CHANGES_MAX);
         self.changes.drain(..excess);
         (self.names, self.is_loaded) = (scanned, true);
-        is_new
+        has_changed
     }
 }
 
@@ -139,12 +139,12 @@ impl ServiceCatalog {
     }
 
     /// Notifies the streams if `has_changed`. Returns whether any stream is left.
-    fn notify(&self, is_new: bool) -> bool {
+    fn notify_streams(&self, has_changed: bool) -> bool {
         let mut streams = self.streams.borrow_mut();
         streams.retain(|signal| {
             let signal = signal.upgrade();
-            if let Some(signal) = signal.as_ref().filter(|_| is_new) {
-                signal.names_changed();
+            if let Some(signal) = signal.as_ref().filter(|_| has_changed) {
+                signal.notify_names_changed();
             }
             signal.is_some()
         });
@@ -154,7 +154,7 @@ impl ServiceCatalog {
 
 async fn scan_loop(weak: Weak<ServiceCatalog>) {
     let mut changes = match weak.upgrade() {
-        Some(catalog) => ListChanges::new(catalog.shard_client.clone(), catalog.cores),
+        Some(catalog) => ServiceListWatcher::new(catalog.shard_client.clone(), catalog.cores),
         None => return,
     };
     changes.start().await;
@@ -163,8 +163,8 @@ async fn scan_loop(weak: Weak<ServiceCatalog>) {
         let started = now();
         let names = catalog.scan().await;
         let succeeded = names.is_some();
-        let is_new = names.is_some_and(|names| catalog.list.borrow_mut().update(names));
-        if !catalog.notify(is_new) {
+        let has_changed = names.is_some_and(|names| catalog.list.borrow_mut().update(names));
+        if !catalog.notify_streams(has_changed) {
             // The next stream must not see a stale list.
             *catalog.list.borrow_mut() = ServiceList::default();
             return;
@@ -172,7 +172,7 @@ async fn scan_loop(weak: Weak<ServiceCatalog>) {
         drop(catalog);
         sleep(started.elapsed() * SCAN_TIME_DIVISOR).await;
         if succeeded {
-            changes.next().await;
+            changes.wait_for_change().await;
         } else {
             sleep(RETRY_DELAY).await;
         }
@@ -190,25 +190,25 @@ mod tests {
     #[test]
     fn stream_is_not_current_until_it_has_applied_the_first_scan() {
         let mut list = ServiceList::default();
-        let seen = Some(list.latest());
+        let seen = Some(list.latest_change());
         assert!(!list.is_current(seen));
         list.update(names(0..2));
         assert!(!list.is_current(seen), "a response would remove all clusters");
-        assert!(list.is_current(Some(list.latest())));
+        assert!(list.is_current(Some(list.latest_change())));
     }
 
     #[test]
-    fn since_returns_unseen_changes_while_they_are_retained() {
+    fn changes_since_returns_missed_changes_while_they_are_retained() {
         let mut list = ServiceList::default();
         assert!(list.update(BTreeSet::new()), "the first scan is a change, even if empty");
         assert!(!list.update(BTreeSet::new()));
-        let seen = list.latest();
+        let seen = list.latest_change();
         assert!(list.update(names(0..2)) && list.update(names(1..2)));
         let changes = |seen| {
             list.changes_since(seen).map(|all| all.map(|change| change.1).collect::<Vec<_>>())
         };
         assert_eq!(changes(seen), Some(vec![true, true, false]));
-        assert_eq!(changes(list.latest()), Some(vec![]));
+        assert_eq!(changes(list.latest_change()), Some(vec![]));
         assert!(list.update(names(0..2 * LIST_CHANGES_MAX)));
         assert!(list.changes_since(seen).is_none(), "the changes are no longer retained");
         assert!(list.changes.len() <= LIST_CHANGES_MAX);

@@ -69,23 +69,23 @@ impl ServiceState {
         key: &ServiceKey,
         view: Arc<View>,
         names: &ResourceNames,
-        earlier: Option<&Self>,
+        previous: Option<&Self>,
     ) -> Self {
         let instances = instances(&view);
         let lowest = instances.iter().filter_map(|it| u16::try_from(it.port).ok());
         let lowest = lowest.filter(|port| *port > 0).min().unwrap_or_default();
-        let port = earlier.map_or(0, |earlier| earlier.port);
+        let port = previous.map_or(0, |previous| previous.port);
         let port = if port == 0 { lowest } else { port };
         let declared = instances.iter().find_map(|it| it.metadata.as_ref()?.get("protocol"));
-        let protocol = match (declared, earlier) {
+        let protocol = match (declared, previous) {
             (Some(text), _) => AppProtocol::from_metadata(text),
-            (None, Some(earlier)) if instances.is_empty() => earlier.protocol,
+            (None, Some(previous)) if instances.is_empty() => previous.protocol,
             (None, _) => AppProtocol::default(),
         };
         let Endpoints { assignment, is_empty } = endpoints::from_instances(&instances);
-        let cluster_name = match earlier.filter(|earlier| earlier.port == port) {
-            Some(earlier) => Rc::clone(&earlier.cluster_name),
-            None => names.cluster(key, port).into(),
+        let cluster_name = match previous.filter(|previous| previous.port == port) {
+            Some(previous) => Rc::clone(&previous.cluster_name),
+            None => names.cluster_name(key, port).into(),
         };
         Self {
             key: key.clone(),
@@ -106,41 +106,42 @@ impl ServiceState {
     }
 
     pub fn cluster(&self, name: &Rc<str>) -> Rc<Resource> {
-        self.cluster.named(name)
+        self.cluster.with_name(name)
     }
 
     pub fn endpoints(&self, name: &Rc<str>) -> Rc<Resource> {
-        self.endpoints.named(name)
+        self.endpoints.with_name(name)
     }
 
     /// The endpoints for clients that honour only locality weights.
     pub fn endpoints_by_weight(&self, name: &Rc<str>) -> Rc<Resource> {
         let make = || {
-            let endpoints = endpoints::by_weight(&instances(&self.view))?;
+            let endpoints = endpoints::group_by_weight(&instances(&self.view))?;
             Some(UnnamedResource::new(endpoints.assignment.encode_to_vec()))
         };
         let other = self.endpoints_by_weight.get_or_init(make);
-        other.as_ref().unwrap_or(&self.endpoints).named(name)
+        other.as_ref().unwrap_or(&self.endpoints).with_name(name)
     }
 
     /// Returns `None` if the service has no port yet or its name cannot be a host name.
-    pub fn entry(
+    pub fn service_entry(
         &self,
         names: &ResourceNames,
-        since: u64,
+        first_seen_ms: u64,
         is_displaced: bool,
     ) -> Option<&service_entry::EncodedEntry> {
         let make = || {
-            let host = service_entry::dns_host(&names.host(&self.key)).filter(|_| self.port > 0)?;
+            let host =
+                service_entry::to_dns_host(&names.host(&self.key)).filter(|_| self.port > 0)?;
             let host =
                 if is_displaced { service_entry::unique_host(&host, &self.key) } else { host };
-            let host = service_entry::dns_host(&host)?;
+            let host = service_entry::to_dns_host(&host)?;
             let instances = instances(&self.view);
             let params = service_entry::EntryParams {
                 host,
                 port: self.port,
                 protocol: self.protocol,
-                first_seen_ms: since,
+                first_seen_ms,
             };
             Some(service_entry::build(&self.key, &params, &instances))
         };

@@ -67,7 +67,7 @@ impl ServiceCache {
     /// Wakes every stream that watches a service.
     pub fn wake_streams(&self) {
         let services: Vec<_> = self.watched.borrow().values().filter_map(Weak::upgrade).collect();
-        services.iter().for_each(|service| service.notify());
+        services.iter().for_each(|service| service.notify_streams());
     }
 
     /// Returns a service if it is already watched.
@@ -110,7 +110,7 @@ impl WatchedService {
     }
 
     /// Interns a resource name, so that streams share one allocation of the common names.
-    pub fn intern(&self, name: &str) -> Rc<str> {
+    pub fn intern_name(&self, name: &str) -> Rc<str> {
         let state = self.state.borrow();
         let names = [Some(&self.key_text), state.as_ref().map(|state| &state.cluster_name)];
         let it = names.into_iter().flatten().find(|it| ***it == *name);
@@ -135,9 +135,9 @@ impl WatchedService {
         }
     }
 
-    fn notify(&self) {
+    fn notify_streams(&self) {
         for signal in self.streams.borrow().iter().filter_map(Weak::upgrade) {
-            signal.service_changed(self.id);
+            signal.notify_service_changed(self.id);
         }
     }
 }
@@ -176,11 +176,11 @@ async fn watch_loop(
                     service.first_seen_ms.set(state.revision());
                 }
                 *service.state.borrow_mut() = Some(Rc::new(state));
-                service.notify();
+                service.notify_streams();
             }
             CallResult::Rejected(rejection) if rejection.reason == ErrorKind::Invalid => {
                 service.is_invalid.set(true);
-                return service.notify();
+                return service.notify_streams();
             }
             _ => {
                 drop(service);

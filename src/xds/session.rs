@@ -7,7 +7,7 @@ use super::names::RouteTarget;
 use super::resource::{Resource, UnnamedResource};
 use super::services::WatchedService;
 use super::signal::{ChangeSignal, Changes};
-use super::watch::{Entry, Kind, Protocol, Watch};
+use super::watch::{Kind, Protocol, Watch, WatchEntry};
 use super::{endpoints, routes};
 use nacre_api::typed_api::{RpcError, StreamAccess};
 use nacre_node::reactor::task_calls::EncodedMessage;
@@ -32,7 +32,7 @@ pub struct Session {
     pub access: StreamAccess,
     pub watches: Vec<Watch>,
     /// True if the client is a gRPC library, which honours only locality weights.
-    pub is_grpc: bool,
+    pub is_grpc_library: bool,
     /// The entries that are derived from each service, by service id.
     uses: HashMap<u64, ServiceUses, ahash::RandomState>,
     /// The route entries whose rules have a service as destination, by service id.
@@ -80,14 +80,14 @@ impl ServiceUses {
     }
 }
 
-enum Lookup {
+enum ResolvedResource {
     /// The resource is not known yet or is withheld. The client keeps its current version.
     Unknown,
     Absent,
     Present(Rc<Resource>),
 }
 
-type Outcome<T> = Result<T, RpcError>;
+type RpcResult<T> = Result<T, RpcError>;
 
 impl Session {
     pub fn new(
@@ -104,7 +104,7 @@ impl Session {
             signal: Rc::default(),
             access,
             watches: Vec::new(),
-            is_grpc: false,
+            is_grpc_library: false,
             uses: HashMap::default(),
             route_uses: HashMap::default(),
             last_list_change: None,
@@ -117,12 +117,12 @@ impl Session {
     }
 
     /// Subscribes to a resource. `service` is given for wildcard entries, else parsed from `name`.
-    pub fn add(
+    pub fn add_entry(
         &mut self,
         watch_index: usize,
         name: &str,
         service: Option<ServiceKey>,
-    ) -> Outcome<()> {
+    ) -> RpcResult<()> {
         let resources: usize = self.watches.iter().map(|watch| watch.entries.len()).sum();
         if resources >= RESOURCES_PER_STREAM_MAX {
             self.xds.metrics.inc(Counter::LimitXdsResources);
@@ -132,14 +132,16 @@ impl Session {
         let is_wildcard = service.is_some();
         let service = service.or_else(|| self.xds.names.service(name));
         let service = service.map(|key| self.watch_service(&key)).transpose()?;
-        let shared = service.as_ref().map(|service| service.intern(name));
+        let shared = service.as_ref().map(|service| service.intern_name(name));
         let key = shared.unwrap_or_else(|| name.into());
         if let Some(service) = &service {
-            self.subscribe(service);
+            self.subscribe_on_first_use(service);
             self.uses.entry(service.id).or_default().add((watch_index, Rc::clone(&key)));
         }
         self.watches[watch_index].dirty.insert(Rc::clone(&key));
-        self.watches[watch_index].entries.insert(Rc::clone(&key), Entry::new(service, is_wildcard));
+        self.watches[watch_index]
+            .entries
+            .insert(Rc::clone(&key), WatchEntry::new(service, is_wildcard));
         if self.watches[watch_index].kind == Kind::Routes {
             if !std::mem::replace(&mut self.has_routes, true) {
                 self.xds.rules.subscribe(&self.signal);
@@ -156,14 +158,14 @@ impl Session {
 
     /// Watches the destinations of an entry's route rules, because routes contain their cluster
     /// names.
-    fn watch_destinations(&mut self, at: usize, key: &Rc<str>) -> Outcome<()> {
+    fn watch_destinations(&mut self, at: usize, key: &Rc<str>) -> RpcResult<()> {
         let xds = Rc::clone(&self.xds);
         let Some(service) = xds.names.service(key) else { return Ok(()) };
         let Some(rules) = xds.rules.get(&service) else { return Ok(()) };
         for host in rules.destinations() {
-            let Some(destination) = xds.rules.service(host, service.namespace()) else { continue };
+            let Some(destination) = xds.rules.resolve(host, service.namespace()) else { continue };
             let destination = self.watch_service(&destination)?;
-            self.subscribe(&destination);
+            self.subscribe_on_first_use(&destination);
             if self.route_uses.entry(destination.id).or_default().insert((at, Rc::clone(key))) {
                 let destinations = &mut self.watches[at].destinations;
                 destinations.entry(Rc::clone(key)).or_default().push(destination);
@@ -172,7 +174,7 @@ impl Session {
         Ok(())
     }
 
-    fn watch_service(&self, key: &ServiceKey) -> Outcome<Rc<WatchedService>> {
+    fn watch_service(&self, key: &ServiceKey) -> RpcResult<Rc<WatchedService>> {
         self.xds.services.watch(key).map_err(|_| {
             self.xds.metrics.inc(Counter::LimitXdsServices);
             let text = "the limit of watched services on this core is reached";
@@ -185,20 +187,20 @@ impl Session {
     }
 
     /// Subscribes to changes of the service. Call it before the first use is recorded.
-    fn subscribe(&self, service: &WatchedService) {
+    fn subscribe_on_first_use(&self, service: &WatchedService) {
         if !self.uses_service(service) {
             service.subscribe(&self.signal);
         }
     }
 
-    pub fn remove(&mut self, at: usize, key: &str) {
+    pub fn remove_entry(&mut self, at: usize, key: &str) {
         let Some(entry) = self.watches[at].remove(key) else { return };
         if let Some(service) = entry.service {
             let uses = self.uses.get_mut(&service.id);
             if uses.is_some_and(|uses| !uses.remove(&self.watches)) {
                 self.uses.remove(&service.id);
             }
-            self.unsubscribe(&service);
+            self.unsubscribe_if_unused(&service);
         }
         let Some(destinations) = self.watches[at].destinations.remove(key) else { return };
         let entry_ref: EntryRef = (at, key.into());
@@ -209,26 +211,26 @@ impl Session {
                     self.route_uses.remove(&service.id);
                 }
             }
-            self.unsubscribe(&service);
+            self.unsubscribe_if_unused(&service);
         }
     }
 
-    fn unsubscribe(&self, service: &WatchedService) {
+    fn unsubscribe_if_unused(&self, service: &WatchedService) {
         if !self.uses_service(service) {
             service.unsubscribe(&self.signal);
         }
     }
 
-    pub fn add_wildcard(&mut self, at: usize) -> Outcome<()> {
+    pub fn add_wildcard(&mut self, at: usize) -> RpcResult<()> {
         self.watches[at].is_wildcard = true;
         if self.last_list_change.is_none() {
-            self.last_list_change = Some(self.xds.catalog.list().latest());
+            self.last_list_change = Some(self.xds.catalog.list().latest_change());
             self.xds.catalog.subscribe(&self.signal);
         }
         if matches!(self.watches[at].kind, Kind::Cluster | Kind::ServiceEntry) {
             let names: Vec<_> = self.xds.catalog.list().names.iter().cloned().collect();
             for key in names {
-                self.add(at, key.text(), Some(key.clone()))?;
+                self.add_entry(at, key.text(), Some(key.clone()))?;
             }
         }
         Ok(())
@@ -238,18 +240,18 @@ impl Session {
         self.watches[at].is_wildcard = false;
         let entries = self.watches[at].entries.iter().filter(|(_, entry)| entry.is_wildcard);
         for key in entries.map(|(key, _)| Rc::clone(key)).collect::<Vec<_>>() {
-            self.remove(at, &key);
+            self.remove_entry(at, &key);
         }
     }
 
     /// How much longer to withhold responses that would remove a reconnecting client's resources.
     pub fn withhold_time_left(&self) -> Duration {
         let grace = self.grace_end.map(|end| end.saturating_duration_since(now()));
-        self.xds.redo.remaining().max(grace.unwrap_or_default())
+        self.xds.reregistration.remaining().max(grace.unwrap_or_default())
     }
 
     /// Marks the entries that are affected by the changes as dirty.
-    pub fn on_changes(&mut self, changes: &Changes) -> Outcome<()> {
+    pub fn on_changes(&mut self, changes: &Changes) -> RpcResult<()> {
         for id in &changes.services {
             let routes = self.route_uses.get(id).into_iter().flatten();
             let direct = self.uses.get(id).into_iter().flat_map(|uses| &uses.entries);
@@ -269,11 +271,11 @@ impl Session {
         if changes.names { self.sync_wildcards() } else { Ok(()) }
     }
 
-    fn sync_wildcards(&mut self) -> Outcome<()> {
+    fn sync_wildcards(&mut self) -> RpcResult<()> {
         let Some(seen) = self.last_list_change else { return Ok(()) };
         let xds = Rc::clone(&self.xds);
         let list = xds.catalog.list();
-        self.last_list_change = Some(list.latest());
+        self.last_list_change = Some(list.latest_change());
         let changes: Option<Vec<_>> = list.changes_since(seen).map(|all| all.cloned().collect());
         let is_wildcard = |watch: &Watch| {
             watch.is_wildcard && matches!(watch.kind, Kind::Cluster | Kind::ServiceEntry)
@@ -302,8 +304,8 @@ impl Session {
             for (key, is_added) in changes {
                 let exists = self.watches[at].entries.contains_key(key.text());
                 match is_added {
-                    true if !exists => self.add(at, key.text(), Some(key.clone()))?,
-                    false if exists => self.remove(at, key.text()),
+                    true if !exists => self.add_entry(at, key.text(), Some(key.clone()))?,
+                    false if exists => self.remove_entry(at, key.text()),
                     _ => {}
                 }
             }
@@ -311,36 +313,36 @@ impl Session {
         Ok(())
     }
 
-    fn resolve(&self, watch: &Watch, key: &Rc<str>, entry: &Entry) -> Lookup {
-        let Some(service) = &entry.service else { return Lookup::Absent };
+    fn resolve_entry(&self, watch: &Watch, key: &Rc<str>, entry: &WatchEntry) -> ResolvedResource {
+        let Some(service) = &entry.service else { return ResolvedResource::Absent };
         if service.is_invalid() {
-            return Lookup::Absent;
+            return ResolvedResource::Absent;
         }
         if !self.access.may_read(&for_service(&service.key)) {
             // Do not withdraw a sent resource: access may be lost only briefly during a role
             // change.
             if entry.sent.is_some() && !self.access.is_hidden(&service.key) {
-                return Lookup::Unknown;
+                return ResolvedResource::Unknown;
             }
             // Send an empty list, because a client keeps the endpoints that a response omits.
             if watch.kind == Kind::Endpoints && may_be_private(&service.key) {
                 let empty = endpoints::from_instances(&[]).assignment.encode_to_vec();
-                return Lookup::Present(UnnamedResource::new(empty).named(key));
+                return ResolvedResource::Present(UnnamedResource::new(empty).with_name(key));
             }
-            return Lookup::Absent;
+            return ResolvedResource::Absent;
         }
         if watch.kind == Kind::Listener {
-            return Lookup::Present(routes::listener(key));
+            return ResolvedResource::Present(routes::listener(key));
         }
-        let Some(state) = service.state() else { return Lookup::Unknown };
+        let Some(state) = service.state() else { return ResolvedResource::Unknown };
         // The service's providers may not have re-registered yet.
         if state.is_empty && entry.sent.is_none() && watch.is_resumed() && self.xds.is_warming_up()
         {
             self.is_withholding.set(true);
-            return Lookup::Unknown;
+            return ResolvedResource::Unknown;
         }
-        if self.keeps_resource(watch, entry) {
-            return Lookup::Unknown;
+        if self.should_withhold_resource(watch, entry) {
+            return ResolvedResource::Unknown;
         }
         let resource = match watch.kind {
             Kind::Cluster if entry.is_wildcard && state.port == 0 => None,
@@ -348,13 +350,14 @@ impl Session {
                 Some(state.cluster(&self.cluster_names.get(&service.key, &state)))
             }
             Kind::Cluster => Some(state.cluster(key)),
-            Kind::Endpoints if self.is_grpc => Some(state.endpoints_by_weight(key)),
+            Kind::Endpoints if self.is_grpc_library => Some(state.endpoints_by_weight(key)),
             Kind::Endpoints => Some(state.endpoints(key)),
-            Kind::Routes => return self.routes(key, &service.key),
+            Kind::Routes => return self.resolve_routes(key, &service.key),
             Kind::ServiceEntry => {
                 let is_displaced =
                     self.xds.catalog.list().is_displaced(&self.xds.names, &service.key);
-                let entry = state.entry(&self.xds.names, service.first_seen_ms(), is_displaced);
+                let entry =
+                    state.service_entry(&self.xds.names, service.first_seen_ms(), is_displaced);
                 entry.map(|entry| match self.protocol {
                     Protocol::Delta => Rc::clone(&entry.bare),
                     _ => Rc::clone(&entry.wrapped),
@@ -362,18 +365,18 @@ impl Session {
             }
             Kind::Listener | Kind::Other => None,
         };
-        resource.map_or(Lookup::Absent, Lookup::Present)
+        resource.map_or(ResolvedResource::Absent, ResolvedResource::Present)
     }
 
     /// The routes for a service: to its cluster, or to the destinations of its rules.
-    fn routes(&self, name: &Rc<str>, service: &ServiceKey) -> Lookup {
+    fn resolve_routes(&self, name: &Rc<str>, service: &ServiceKey) -> ResolvedResource {
         let is_pending = Cell::new(false);
         let cluster = |destination: &ServiceKey| {
-            if self.xds.names.target(name) == RouteTarget::Plain {
+            if self.xds.names.route_target(name) == RouteTarget::Plain {
                 return self.xds.names.host(destination);
             }
             if !self.access.may_read(&for_service(destination)) {
-                return self.hidden_cluster(destination);
+                return self.hidden_cluster_name(destination);
             }
             let state = self.xds.services.get(destination).and_then(|service| service.state());
             is_pending.set(is_pending.get() || state.is_none());
@@ -382,24 +385,25 @@ impl Session {
                 .unwrap_or_default()
         };
         let routes = match self.xds.rules.get(service) {
-            Some(rules) => rules.routes(|host| {
-                let destination = self.xds.rules.service(host, service.namespace());
+            Some(rules) => rules.to_route_config(|host| {
+                let destination = self.xds.rules.resolve(host, service.namespace());
                 destination.map_or_else(|| host.to_owned(), |destination| cluster(&destination))
             }),
-            None => routes::to_cluster(&cluster(service)),
+            None => routes::route_all_to_cluster(&cluster(service)),
         };
         if is_pending.get() {
-            return Lookup::Unknown;
+            return ResolvedResource::Unknown;
         }
-        Lookup::Present(UnnamedResource::new(routes.encode_to_vec()).named(name))
+        ResolvedResource::Present(UnnamedResource::new(routes.encode_to_vec()).with_name(name))
     }
 
     /// The cluster name of a destination that the client may not read: the name sent before it lost
     /// access, if any. Otherwise the name has port 0, as if the service did not exist.
-    fn hidden_cluster(&self, key: &ServiceKey) -> String {
+    fn hidden_cluster_name(&self, key: &ServiceKey) -> String {
         let watches = self.watches.iter().filter(|watch| watch.kind == Kind::Cluster);
         let mut sent = watches.filter_map(|watch| watch.entries.get(key.text())?.sent.as_ref());
-        sent.next().map_or_else(|| self.xds.names.cluster(key, 0), |sent| (*sent.name).to_owned())
+        sent.next()
+            .map_or_else(|| self.xds.names.cluster_name(key, 0), |sent| (*sent.name).to_owned())
     }
 
     /// Builds the next response, if any. It includes all changes since the previous one.
@@ -442,11 +446,11 @@ impl Session {
         for key in std::mem::take(&mut watch.dirty) {
             let Some(entry) = watch.entries.get(&key) else { continue };
             let must_send = entry.must_send;
-            let current = match self.resolve(watch, &key, entry) {
+            let current = match self.resolve_entry(watch, &key, entry) {
                 // The service sends a notification once its state is known.
-                Lookup::Unknown => continue,
-                Lookup::Absent => None,
-                Lookup::Present(current) => Some(current),
+                ResolvedResource::Unknown => continue,
+                ResolvedResource::Absent => None,
+                ResolvedResource::Present(current) => Some(current),
             };
             let previous = watch.set_sent(&key, current.clone());
             let version = |it: &Option<Rc<Resource>>| it.as_ref().map(|it| it.version);
@@ -467,7 +471,7 @@ impl Session {
         let must_wait =
             self.xds.is_warming_up() || (may_name_clusters && !self.withhold_time_left().is_zero());
         let differs = watch.initial_version_sum.is_some_and(|sum| sum != watch.version_sum);
-        if differs && (must_wait || self.keeps_resource_set(watch)) {
+        if differs && (must_wait || self.should_withhold_resource_set(watch)) {
             // The client may have a resource that this node lacks so far, or names differently.
             self.is_withholding.update(|is_withholding| is_withholding || must_wait);
             return None;
@@ -475,7 +479,7 @@ impl Session {
         watch.initial_version_sum = None;
         (watch.must_respond, watch.removed) = (false, Vec::new());
         let resources = watch.entries.values().filter_map(|entry| entry.sent.clone()).collect();
-        Some(self.encode(watch, resources, Vec::new()))
+        Some(self.encode_response(watch, resources, Vec::new()))
     }
 
     /// Builds a response with the changed resources of a type, up to the size limit.
@@ -493,15 +497,15 @@ impl Session {
         {
             let Some(entry) = watch.entries.get(&key) else { continue };
             let is_required = entry.must_send;
-            match self.resolve(watch, &key, entry) {
+            match self.resolve_entry(watch, &key, entry) {
                 // The service sends a notification once its state is known.
-                Lookup::Unknown => {}
-                Lookup::Absent => {
+                ResolvedResource::Unknown => {}
+                ResolvedResource::Absent => {
                     let previous =
                         watch.set_sent(&key, None).map(|previous| Rc::clone(&previous.name));
                     removed.extend(previous.or(is_required.then_some(key)));
                 }
-                Lookup::Present(current) => {
+                ResolvedResource::Present(current) => {
                     let initial = watch.initial_versions.remove(&current.name);
                     let is_same = |previous: &Rc<Resource>| previous.version == current.version;
                     let is_unchanged = entry.sent.as_ref().is_some_and(is_same) && !is_required;
@@ -527,7 +531,7 @@ impl Session {
         if resources.is_empty() && !(is_delta && (is_required || !removed.is_empty())) {
             return None;
         }
-        Some(self.encode(watch, resources, removed))
+        Some(self.encode_response(watch, resources, removed))
     }
 
     /// Whether the client has received all requested resources that exist.
@@ -537,8 +541,9 @@ impl Session {
 
     /// Whether every entry that has not been sent yet can be resolved.
     fn is_resolved(&self, watch: &Watch) -> bool {
-        let is_pending = |(key, entry): (&Rc<str>, &Entry)| {
-            entry.sent.is_none() && matches!(self.resolve(watch, key, entry), Lookup::Unknown)
+        let is_pending = |(key, entry): (&Rc<str>, &WatchEntry)| {
+            entry.sent.is_none()
+                && matches!(self.resolve_entry(watch, key, entry), ResolvedResource::Unknown)
         };
         !watch.entries.iter().any(is_pending)
     }
@@ -564,7 +569,7 @@ impl Session {
         }
     }
 
-    fn encode(
+    fn encode_response(
         &mut self,
         watch: &mut Watch,
         resources: Vec<Rc<Resource>>,
@@ -575,6 +580,6 @@ impl Session {
         watch.nonce = self.responses.to_string();
         let message = watch.kind.type_url(&watch.url, self.protocol);
         let body = self.xds.bodies.get_or_encode(self.protocol, message, resources);
-        super::wire::response(self.protocol, watch, body, &removed)
+        super::wire::encode_response(self.protocol, watch, body, &removed)
     }
 }

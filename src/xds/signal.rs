@@ -25,17 +25,17 @@ pub struct Changes {
 }
 
 impl ChangeSignal {
-    pub fn service_changed(&self, id: u64) {
+    pub fn notify_service_changed(&self, id: u64) {
         self.services.borrow_mut().insert(id);
         self.wake();
     }
 
-    pub fn names_changed(&self) {
+    pub fn notify_names_changed(&self) {
         self.names.set(true);
         self.wake();
     }
 
-    pub fn rules_changed(&self) {
+    pub fn notify_rules_changed(&self) {
         self.rules.set(true);
         self.wake();
     }

@@ -61,7 +61,7 @@ impl Kind {
         !matches!(self, Self::Endpoints | Self::Routes)
     }
 
-    pub fn has_wildcard(self) -> bool {
+    pub fn supports_wildcard(self) -> bool {
         self.needs_full_state()
     }
 
@@ -77,7 +77,7 @@ impl Kind {
 }
 
 /// A resource that a client subscribes to. There may be thousands for each client.
-pub struct Entry {
+pub struct WatchEntry {
     /// The service that the resource name refers to, if any.
     pub service: Option<Rc<WatchedService>>,
     /// The resource that was last sent to the client.
@@ -90,7 +90,7 @@ pub struct Entry {
     pub is_resumed: bool,
 }
 
-impl Entry {
+impl WatchEntry {
     pub fn new(service: Option<Rc<WatchedService>>, is_wildcard: bool) -> Self {
         Self { service, sent: None, is_wildcard, must_send: !is_wildcard, is_resumed: false }
     }
@@ -106,7 +106,7 @@ pub struct Watch {
     pub has_named: bool,
     /// The subscribed resources, keyed by the requested name, or by the service key for a wildcard.
     /// Sorted, so that streams with the same resources send identical responses.
-    pub entries: BTreeMap<Rc<str>, Entry>,
+    pub entries: BTreeMap<Rc<str>, WatchEntry>,
     /// The destination services of each entry's route rules.
     pub destinations: HashMap<Rc<str>, Vec<Rc<WatchedService>>, ahash::RandomState>,
     /// The digest of the names in the latest request.
@@ -156,7 +156,7 @@ impl Watch {
         std::mem::replace(&mut entry.sent, sent)
     }
 
-    pub fn remove(&mut self, key: &str) -> Option<Entry> {
+    pub fn remove(&mut self, key: &str) -> Option<WatchEntry> {
         let previous = self.set_sent(key, None);
         let entry = self.entries.remove(key)?;
         self.dirty.remove(key);
@@ -189,7 +189,7 @@ mod tests {
         let mut watch = Watch::default();
         let resource =
             |text: &'static str| Rc::new(Resource::new("a".into(), text.as_bytes().into()));
-        watch.entries.insert("a".into(), Entry::new(None, true));
+        watch.entries.insert("a".into(), WatchEntry::new(None, true));
         watch.set_sent("a", Some(resource("1")));
         let first = watch.version_sum;
         watch.set_sent("a", Some(resource("2")));

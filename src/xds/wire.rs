@@ -1,6 +1,6 @@
 //! Requests and responses of state-of-the-world xDS, delta xDS and MCP.
 
-use super::fields::{digest_names, is_from_grpc, split_names};
+use super::fields::{digest_names, is_from_grpc_library, split_names};
 use super::limits::TYPES_PER_STREAM_MAX;
 use super::resource::Version;
 use super::session::Session;
@@ -25,19 +25,19 @@ const HEAD_BYTES: usize = 160;
 /// The wildcard name: subscribes to all resources of a type, in addition to named ones.
 const WILDCARD: &str = "*";
 
-type Outcome<T> = Result<T, RpcError>;
+type RpcResult<T> = Result<T, RpcError>;
 
 impl Session {
-    pub fn on_request(&mut self, message: &[u8]) -> Outcome<()> {
+    pub fn on_request(&mut self, message: &[u8]) -> RpcResult<()> {
         match self.protocol {
             Protocol::Sotw => {
                 // Only the first request of a stream identifies the client.
-                self.is_grpc |= is_from_grpc(message, 2);
+                self.is_grpc_library |= is_from_grpc_library(message, 2);
                 let (others, names) = digest_names(message, self.hasher());
                 self.on_sotw_request(decode(&others)?, names, message)
             }
             Protocol::Delta => {
-                self.is_grpc |= is_from_grpc(message, 1);
+                self.is_grpc_library |= is_from_grpc_library(message, 1);
                 self.on_delta_request(decode(message)?)
             }
             Protocol::Mcp => {
@@ -56,7 +56,7 @@ impl Session {
     }
 
     /// Returns the index of the watch for a type, and whether it was just created.
-    fn watch_for_type(&mut self, mut url: String) -> Outcome<(usize, bool)> {
+    fn watch_for_type(&mut self, mut url: String) -> RpcResult<(usize, bool)> {
         if url.is_empty() {
             url = self.fixed_type.unwrap_or_default().to_owned();
         }
@@ -91,7 +91,7 @@ impl Session {
         request: DiscoveryRequest,
         digest: u64,
         message: &[u8],
-    ) -> Outcome<()> {
+    ) -> RpcResult<()> {
         let (at, is_new) = self.watch_for_type(request.type_url)?;
         self.on_nack(at, request.error_detail);
         let watch = &mut self.watches[at];
@@ -116,7 +116,7 @@ impl Session {
         let is_wildcard = names.contains(WILDCARD) || !watch.has_named;
         let is_first_for_endpoints = is_new && watch.kind == Kind::Endpoints;
         match (is_wildcard, watch.is_wildcard) {
-            (true, false) if watch.kind.has_wildcard() => self.add_wildcard(at)?,
+            (true, false) if watch.kind.supports_wildcard() => self.add_wildcard(at)?,
             (false, true) => {
                 // The next response waits for the named resources, so that none is dropped.
                 watch.must_respond = true;
@@ -130,11 +130,11 @@ impl Session {
         let entries = self.watches[at].entries.iter().filter(|(_, entry)| !entry.is_wildcard);
         let dropped = entries.filter(|(key, _)| !names.contains(&***key));
         for key in dropped.map(|(key, _)| Rc::clone(key)).collect::<Vec<_>>() {
-            self.remove(at, &key);
+            self.remove_entry(at, &key);
         }
         for name in names {
             if name != WILDCARD && !self.watches[at].entries.contains_key(name) {
-                self.add(at, name, None)?;
+                self.add_entry(at, name, None)?;
             }
         }
         if is_new {
@@ -150,12 +150,12 @@ impl Session {
         let is_resumed =
             |watch: &Watch| watch.kind == Kind::Cluster && watch.is_wildcard && watch.is_resumed();
         if self.watches.iter().any(is_resumed) {
-            names.iter().for_each(|name| self.cluster_names.adopt(&self.xds.names, name));
+            names.iter().for_each(|name| self.cluster_names.record(&self.xds.names, name));
             self.watches.iter_mut().for_each(Watch::mark_all_dirty);
         }
     }
 
-    fn on_delta_request(&mut self, request: DeltaDiscoveryRequest) -> Outcome<()> {
+    fn on_delta_request(&mut self, request: DeltaDiscoveryRequest) -> RpcResult<()> {
         let (at, is_new) = self.watch_for_type(request.type_url)?;
         self.on_nack(at, request.error_detail);
         let mut subscribe = request.resource_names_subscribe;
@@ -171,12 +171,12 @@ impl Session {
                 let named: HashSet<&str> = subscribe.iter().map(String::as_str).collect();
                 let initial = self.watches[at].initial_versions.keys();
                 let unnamed = initial.filter(|name| !named.contains(&***name));
-                unnamed.for_each(|name| self.cluster_names.adopt(&self.xds.names, name));
+                unnamed.for_each(|name| self.cluster_names.record(&self.xds.names, name));
             }
         }
         for name in request.resource_names_unsubscribe {
             if name != WILDCARD {
-                self.remove(at, &name);
+                self.remove_entry(at, &name);
                 continue;
             }
             self.remove_wildcard(at);
@@ -185,7 +185,7 @@ impl Session {
         for name in subscribe {
             let watch = &mut self.watches[at];
             if name == WILDCARD {
-                if watch.kind.has_wildcard() && !watch.is_wildcard {
+                if watch.kind.supports_wildcard() && !watch.is_wildcard {
                     watch.must_respond = true;
                     self.add_wildcard(at)?;
                 }
@@ -194,7 +194,7 @@ impl Session {
                 entry.must_send = true;
                 watch.dirty.insert(name.into());
             } else {
-                self.add(at, &name, None)?;
+                self.add_entry(at, &name, None)?;
             }
         }
         if is_new {
@@ -205,14 +205,14 @@ impl Session {
 }
 
 /// Encodes a response. `body` has its resources; `removed` is sent only in the delta protocol.
-pub fn response(
+pub fn encode_response(
     protocol: Protocol,
     watch: &Watch,
     body: Bytes,
     removed: &[Rc<str>],
 ) -> EncodedMessage {
     let (type_url, nonce, version) =
-        (watch.url.clone(), watch.nonce.clone(), watch.version_sum.text());
+        (watch.url.clone(), watch.nonce.clone(), watch.version_sum.to_hex());
     let mut bytes = Vec::with_capacity(HEAD_BYTES);
     let head = match protocol {
         Protocol::Sotw => {
